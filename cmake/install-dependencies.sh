@@ -18,7 +18,7 @@ quick="python3-redis python3-jsonschema redis-tools curl iproute2"
 tests="$runner git
 redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl
 etcd-server etcd-client python3-jsonschema"
-clients="python3-pip python3-setuptools python3-wheel nodejs node-typescript"
+clients="tzdata python3-pip python3-setuptools python3-wheel nodejs node-typescript"
 checks="ccache clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
 $clients eslint golang-go go-staticcheck"
 packages="debhelper"

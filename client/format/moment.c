@@ -23,21 +23,30 @@
 #define UNIX_DIGITS 10
 
 #define DAY_SECONDS ((time_t)24 * 3600)
-#define TEXT_BYTES  128
+#define TEXT_BYTES  256
 #define DIGITS      "0123456789"
 #define CAPITALS    "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-/* This marks a year or day that the text leaves out. */
+/* No zone is further west. */
+#define OFFSET_SECONDS_MIN (-12L * 3600)
+
+/* This marks a field that the text leaves out. */
 #define UNSET (-10000)
 
 struct reading {
     struct tm date;
+    int weekday;   /* as tm_wday, or UNSET */
+    int days_back; /* 0 after "today", 1 after "yesterday", or UNSET */
+    bool lacks_date;
     bool has_offset;
     long offset_s;
     char zone[sizeof "CHADT"]; /* an abbreviation, or empty */
     uint64_t first_us, unit_us;
     const char *problem;
 };
+
+static const char range_problem[] = "the part after the minus is read as an offset from UTC, and "
+                                    "not as the end of a range; give one time";
 
 /* ---- The text ---- */
 
@@ -91,8 +100,12 @@ static const char *parse_fraction(const char *text, uint64_t *ret_us, uint64_t *
 static bool take_offset(const char **text, struct reading *reading)
 {
     struct tm offset = {0};
-    reading->has_offset = take(text, "%z", &offset);
+    reading->has_offset =
+        take(text, "%z", &offset) || take(text, " GMT%z", &offset) || take(text, " UTC%z", &offset);
     reading->offset_s = offset.tm_gmtoff;
+    if (reading->offset_s < OFFSET_SECONDS_MIN) {
+        reading->problem = range_problem;
+    }
     return reading->has_offset;
 }
 
@@ -113,40 +126,66 @@ static void take_zone(const char **text, struct reading *reading)
 
 static bool take_date_and_time(const char **text, struct reading *reading)
 {
-    static const char *const forms[] = {"%Y-%m-%dT%R", "%Y-%m-%d %R",  "%Y/%m/%d %R",
-                                        "%b %d %R",    "%d %b %R",     "%d %b %Y %R",
-                                        "%R",          "%Y%m%dT%H%M%S"};
+    static const char *const forms[] = {"%Y-%m-%d %R", "%Y/%m/%d %R", "%b %d %R",    "%b %d %Y %R",
+                                        "%d %b %R",    "%d %b %Y %R", "%d/%b/%Y:%R", "%R"};
     struct tm *date = &reading->date;
-    bool has_time = false;
+    const bool is_compact = take(text, "%Y%m%dT%H%M%S", date);
+    const bool is_iso = is_compact || take(text, "%Y-%m-%dT%R", date);
+    bool has_time = is_iso;
     for (size_t i = 0; i < sizeof forms / sizeof forms[0] && !has_time; i++) {
         has_time = take(text, forms[i], date);
     }
     if (!has_time) {
-        return take(text, "%Y-%m-%d", date) && **text != '-';
+        return (take(text, "%Y-%m-%d", date) || take(text, "%Y/%m/%d", date) ||
+                reading->days_back != UNSET) &&
+               **text != '-';
     }
-    (void)take(text, ":%S", date);
+    const bool has_seconds = take(text, ":%S", date) || is_compact;
+    if (!has_seconds && fnmatch("[.,][0-9]*", *text, 0) == 0) {
+        reading->problem = "the digits after the minutes are read as a fraction of a second; write "
+                           "seconds after a colon, as in 12:34:56";
+    }
+    if (!has_seconds && !is_iso && **text == '-') {
+        reading->problem = range_problem;
+    }
     *text = parse_fraction(*text, &reading->first_us, &reading->unit_us);
-    const bool is_afternoon = toupper((unsigned char)(*text)[strspn(*text, " ")]) == 'P';
+    const bool is_afternoon = (*text)[strspn(*text, " ")] == 'P';
     if (date->tm_hour <= 12 && take(text, " %p", &(struct tm){0})) {
         date->tm_hour = date->tm_hour % 12 + (is_afternoon ? 12 : 0);
     }
     return true;
 }
 
+static void take_year(const char **text, struct tm *date)
+{
+    if (date->tm_year == UNSET && date->tm_mday != UNSET) {
+        (void)take(text, " %Y", date);
+    }
+}
+
+/* The text is in capitals. */
 static bool read_calendar(const char *text, struct reading *reading)
 {
     struct tm *date = &reading->date;
     *date = (struct tm){.tm_year = UNSET, .tm_mday = UNSET, .tm_isdst = -1};
-    const bool has_weekday = take(&text, "%a, ", date) || take(&text, "%a ", date);
-    if (!take_date_and_time(&text, reading) || (has_weekday && date->tm_mday == UNSET)) {
+    reading->days_back = take(&text, "YESTERDAY ", date) ? 1
+                         : take(&text, "TODAY ", date)   ? 0
+                                                         : UNSET;
+    reading->weekday =
+        take(&text, "%a, ", date) || take(&text, "%a ", date) ? date->tm_wday : UNSET;
+    if (!take_date_and_time(&text, reading)) {
         return false;
     }
+    const bool has_date = date->tm_mday != UNSET;
+    if (has_date ? reading->days_back != UNSET : reading->weekday != UNSET) {
+        return false;
+    }
+    reading->lacks_date = !has_date && reading->days_back == UNSET;
+    take_year(&text, date); /* git prints the year before the zone, and date(1) after it */
     if (!reading->has_offset) {
         take_zone(&text, reading);
     }
-    if (date->tm_year == UNSET && date->tm_mday != UNSET) {
-        (void)take(&text, " %Y", date);
-    }
+    take_year(&text, date);
     return *text == '\0';
 }
 
@@ -219,6 +258,8 @@ static void complete_date(struct reading *reading)
     tzset();
     (void)(reading->has_offset ? gmtime_r : localtime_r)(&now, &today);
     if (date->tm_mday == UNSET) {
+        today.tm_mday -= MAX(reading->days_back, 0);
+        (void)timegm(&today); /* This carries into the month and the year. */
         date->tm_mon = today.tm_mon;
         date->tm_mday = today.tm_mday;
     }
@@ -235,6 +276,10 @@ static bool place_calendar(struct reading *reading)
     if (date.tm_mday != reading->date.tm_mday || as_utc < -DAY_SECONDS) {
         reading->problem = "that date does not exist, or is before 1970";
         return false;
+    }
+    if (reading->weekday != UNSET && reading->weekday != date.tm_wday) {
+        reading->problem =
+            "that date falls on another weekday, and the weekday is ignored; check the date";
     }
     const time_t seconds =
         reading->has_offset ? as_utc - reading->offset_s : local_seconds(reading, date, as_utc);
@@ -281,7 +326,12 @@ static bool read_moment(char *text, struct reading *reading)
     if (digits > 0 && *parse_fraction(number + digits, &(uint64_t){0}, &(uint64_t){0}) == '\0') {
         return read_unix(text, reading);
     }
-    return read_calendar(text, reading) && place_calendar(reading);
+    for (char *at = text; *at != '\0'; at++) {
+        *at = (char)toupper((unsigned char)*at);
+    }
+    const bool has_brackets = fnmatch("\\[* [-+]????]", text, 0) == 0; /* as in nginx's log */
+    text[strlen(text) - has_brackets] = '\0';
+    return read_calendar(text + has_brackets, reading) && place_calendar(reading);
 }
 
 bool format_moment_parse(const char *text, struct format_moment *ret)
@@ -294,6 +344,9 @@ bool format_moment_parse(const char *text, struct format_moment *ret)
     }
     (void)cut_end(copy, " m=[-+][0-9]*"); /* Go's monotonic clock */
     trim_end(copy);
+    if (fnmatch("* GMT[-+]*", copy, 0) == 0) {
+        (void)cut_end(copy, " (*)"); /* JavaScript's name of the zone */
+    }
     const char *offset = cut_end(copy, " [-+][0-9][0-9]:[0-9][0-9]");
     trim_end(copy);
     if ((offset != NULL && !take_offset(&offset, &reading)) || !read_moment(copy, &reading)) {
@@ -301,6 +354,7 @@ bool format_moment_parse(const char *text, struct format_moment *ret)
         return false;
     }
     *ret = (struct format_moment){MAX(reading.first_us, 2) - 1,
-                                  MAX(reading.first_us + reading.unit_us, 2) - 1, reading.problem};
+                                  MAX(reading.first_us + reading.unit_us, 2) - 1, reading.problem,
+                                  reading.lacks_date};
     return true;
 }

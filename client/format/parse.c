@@ -52,7 +52,7 @@ struct format_unit format_unit_of(uint64_t ms)
     return *unit;
 }
 
-/* Read the unit at *text, and move past it. Only a word may follow a space. 0: there is none. */
+/* Read the unit at *text, and move past it. 0: there is none. */
 static uint64_t take_unit(const char **text)
 {
     enum { MINUTE = 60 * 1000, HOUR = 60 * MINUTE, DAY = 24 * HOUR, WEEK = 7 * DAY };
@@ -63,7 +63,7 @@ static uint64_t take_unit(const char **text)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const size_t size = strlen(names[i].name);
         const bool is_word = size > strlen("ms");
-        const char *at = *text + (is_word && **text == ' ');
+        const char *at = *text + (**text == ' ');
         if (strncmp(at, names[i].name, size) != 0) {
             continue;
         }
@@ -76,6 +76,21 @@ static uint64_t take_unit(const char **text)
     return 0;
 }
 
+/* Read up to three decimal places at *text, and move past them. */
+static uint64_t take_thousandths(const char **text)
+{
+    uint64_t sum = 0;
+    if (**text != '.' || !isdigit((unsigned char)(*text)[1])) {
+        return 0;
+    }
+    ++*text;
+    for (uint64_t place = 100; place > 0 && isdigit((unsigned char)**text); place /= 10) {
+        sum += place * (uint64_t)(**text - '0');
+        ++*text;
+    }
+    return sum;
+}
+
 /* The units must descend, so that a slip such as 1m30m is refused. */
 static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
 {
@@ -86,11 +101,15 @@ static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
         char *end;
         const uint64_t number = strtoull(text, &end, 10);
         text = end;
+        const uint64_t thousandths = take_thousandths(&text);
         const uint64_t unit_ms = take_unit(&text);
         if (unit_ms == 0 || unit_ms >= last_unit_ms || number > (max_ms - sum_ms) / unit_ms) {
             return false;
         }
-        sum_ms += number * unit_ms;
+        sum_ms += number * unit_ms + thousandths * unit_ms / 1000;
+        if (sum_ms > max_ms || thousandths * unit_ms % 1000 != 0) {
+            return false;
+        }
         last_unit_ms = unit_ms;
         text += strspn(text, FORMAT_SPACES);
     }

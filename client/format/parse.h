@@ -24,7 +24,7 @@ bool format_policy_parse(const char *text, kv_policy *ret);
 /* These may surround a duration or a time. */
 #define FORMAT_SPACES " \t\r\n"
 
-/* "500ms", "5s", "1h30m", "1w" or "10 minutes" in milliseconds, 1..KVCTL_TIME_MS_MAX; a number
+/* "500ms", "1.5s", "1h30m", "1w" or "10 minutes" in milliseconds, 1..KVCTL_TIME_MS_MAX; a number
  * without unit is refused. */
 bool format_time_parse(const char *text, uint64_t *ret_ms);
 

@@ -243,12 +243,11 @@ task = loop.create_task(kv.elect("stopped", "late")); loop.call_later(0.3, loop.
         kvctl("keep-history", "zoned", "--for", "1h")
         seconds, micros = divmod(int(self.kv.put("zoned", "then")[:16], 16), 10**6)
         self.kv.put("zoned", "now")
-        self.assertRaisesRegex(kvclient.Invalid, "no zone", self.kv.get, "zoned", at="Jul 14 12:34:56")
         url = self.started["http"]
         python = f"import sys, kvclient\nfor at in sys.argv[1:]: print(kvclient.Client('{url}').get('zoned', at=at).value.decode())"
         node = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
             for (const at of process.argv.slice(1)) console.log(String((await new Client('{url}').get('zoned', {{ at }})).value));"""
         for command, zone, east in (([sys.executable, "-Bc", python], "AAA+9:30", -9.5), (["node", "--input-type=module", "-e", node], "Asia/Kolkata", 5.5)):
-            texts = [time.strftime(f"{form}.{micros:06}", time.gmtime(seconds + 3600 * east)) for form in ("%F %T", "%FT%T", "%Y%m%dT%H%M%S")]
+            texts = [time.strftime(f"{form}.{micros:06}", time.gmtime(seconds + 3600 * east)) for form in ("%F %T", "%FT%T", "%Y%m%dT%H%M%S", "%b %d %T")]
             texts.append(time.strftime(f"%FT%T.{micros:06}Z", time.gmtime(seconds)))
-            self.assertEqual(subprocess.check_output(command + texts, cwd=CLIENTS / "python", env={**os.environ, "TZ": zone}).split(), [b"then"] * 4)
+            self.assertEqual(subprocess.check_output(command + texts, cwd=CLIENTS / "python", env={**os.environ, "TZ": zone}).split(), [b"then"] * 5)

@@ -3,6 +3,7 @@
 import { Buffer } from 'node:buffer';
 import { types } from 'node:util';
 import { Conflict, Denied, InDoubt, Invalid, KvError, Lost, Unavailable } from './errors.js';
+import { withZone } from './zones.js';
 
 /** @typedef {string | Uint8Array} Data */
 /** @typedef {Record<string, Data | undefined>} Query */
@@ -110,29 +111,6 @@ export function unlessMissing(error) {
 
 /** A number is in Unix milliseconds, and a text is as for kvctl, such as '10m' for that long ago.
  * @typedef {Date | number | string} Moment */
-
-// The groups of these times without a zone are the year, month, day, hour and minute.
-const LOCAL_TIMES = [
-  /^(?=\d)(?:(\d{4})-(\d\d?)-(\d\d?))?(?:T?\s*(\d\d?):(\d\d?)[:.,\d]*)?$/,
-  /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)[.,\d]+$/,
-];
-const ANY_LOCAL_TIME = /^([^:]*[\sT])?\d+:[:.,\d]+\s*([ap]m)?( \d{4})?$/i;
-
-/** A gateway would read a time without a zone in its own.
- * @param {string} text */
-function withZone(text) {
-  const found = LOCAL_TIMES.map((form) => form.exec(text.trim())).find(Boolean);
-  if (!found && ANY_LOCAL_TIME.test(text.trim())) {
-    throw new Invalid('INVALID', `"${text}" has no zone; add one, or write YYYY-MM-DD HH:MM`);
-  }
-  if (!found) return text;
-  const today = new Date();
-  const defaults = [today.getFullYear(), today.getMonth() + 1, today.getDate(), 0, 0];
-  const [year, month, day, hour, minute] = defaults.map((part, i) => Number(found[i + 1] || part));
-  const east = -new Date(year, month - 1, day, hour, minute).getTimezoneOffset();
-  const digits = String(Math.abs(100 * Math.trunc(east / 60) + (east % 60))).padStart(4, '0');
-  return `${found[0]} ${east < 0 ? '-' : '+'}${digits.slice(0, 2)}:${digits.slice(2)}`;
-}
 
 /** @param {Moment} [time] */
 export function moment(time) {

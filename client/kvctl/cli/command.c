@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/kvctl/cli/report.h"
+#include "multicast/base/clock.h"
 
 uint32_t kvctl_command_words(const struct kvctl_command *command)
 {
@@ -44,6 +45,9 @@ enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
     return KVCTL_EXIT_OK;
 }
 
+/* A time that the cluster has printed may be this far ahead of a right clock. */
+#define FUTURE_US 2000000
+
 enum kvctl_exit kvctl_read_moment(const struct kvctl_options *options, enum kvctl_option option,
                                   struct format_moment *ret)
 {
@@ -61,6 +65,17 @@ enum kvctl_exit kvctl_read_moment(const struct kvctl_options *options, enum kvct
     }
     if (ret->problem != NULL) {
         kvctl_warn(options, "%s: --%s '%s': %s", options->arguments[0], name, text, ret->problem);
+    }
+    const bool is_future = ret->before_us > kv_unix_us() + FUTURE_US;
+    if (is_future && ret->lacks_date) {
+        kvctl_warn(options,
+                   "%s: --%s '%s' means today, and is in the future; did you mean 'yesterday %s'?",
+                   options->arguments[0], name, text, text);
+    } else if (is_future) {
+        kvctl_warn(
+            options,
+            "%s: --%s '%s' is in the future by this machine's clock; check its date and zone",
+            options->arguments[0], name, text);
     }
     return KVCTL_EXIT_OK;
 }

@@ -3,12 +3,12 @@
 
 import json
 import math
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from urllib.parse import quote, urlencode
 
 from ._errors import Conflict, Denied, Error, InDoubt, Invalid, Lost, Unavailable
+from ._zones import with_zone
 
 Data = str | bytes
 Step = Sequence[Data | int]
@@ -32,10 +32,6 @@ ERRORS: dict[int | str, type[Error]] = {
 }
 # With these statuses, a proxy asks for a repeat of a request that it has not forwarded.
 PROXY_REFUSALS = (408, 425, 429)
-# The groups of the first two times without a zone are the year, month, day, hour and minute.
-LOCAL_TIME = re.compile(r"(?=\d)(?:(\d{4})-(\d\d?)-(\d\d?))?(?:T?\s*(\d\d?):(\d\d?)[:.,\d]*)?")
-COMPACT_TIME = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)[.,\d]+")
-ANY_LOCAL_TIME = re.compile(r"(?i)([^:]*[\sT])?\d+:[:.,\d]+\s*([ap]m)?( \d{4})?")
 
 
 def to_bytes(data: Data) -> bytes:
@@ -62,22 +58,6 @@ def to_json(fields: Mapping[str, object]) -> bytes:
 
 def milliseconds(seconds: float | None) -> int | None:
     return None if seconds is None else math.ceil(1000 * seconds)
-
-
-def with_zone(text: str) -> str:
-    """A gateway would read a time without a zone in its own."""
-    found = LOCAL_TIME.fullmatch(text.strip()) or COMPACT_TIME.fullmatch(text.strip())
-    if not found and ANY_LOCAL_TIME.fullmatch(text.strip()):
-        raise Invalid("INVALID", f"{text!r} has no zone; add one, or write YYYY-MM-DD HH:MM")
-    if not found:
-        return text
-    defaults = (*datetime.now().timetuple()[:3], 0, 0)
-    year, month, day, hour, minute = (int(a or b) for a, b in zip(found.groups(), defaults))
-    try:
-        local = datetime(year, month, day, hour, minute).astimezone()
-        return f"{found[0]} {local.isoformat()[-6:]}"
-    except (ValueError, OverflowError, OSError):  # The gateway says what is wrong.
-        return text
 
 
 def moment(time: Moment | None) -> str | None:

@@ -91,8 +91,8 @@ static void a_time_without_a_zone_is_local_unless_an_offset_follows(void **state
 static void what_a_time_leaves_out_comes_from_the_present(void **state)
 {
     (void)state;
-    static const char *const ages[] = {"90m", "-90m", "90 minutes ago", " 1h30m0s ",
-                                       "1 hour 30 min ago +01:00"};
+    static const char *const ages[] = {
+        "90m", "1.5h", "90 m", "-90m", "90 minutes ago", " 1h30m0s ", "1 hour 30 min ago +01:00"};
     const uint64_t start_us = kv_unix_us();
     for (size_t i = 0; i < sizeof ages / sizeof ages[0]; i++) {
         const uint64_t now_us = first_us(ages[i]) + 3 * HOUR_US / 2;
@@ -101,6 +101,8 @@ static void what_a_time_leaves_out_comes_from_the_present(void **state)
     const uint64_t midnight_us = first_us("00:00 -11:00");
     assert_in_range(midnight_us, start_us - 24 * HOUR_US, kv_unix_us());
     assert_int_equal(midnight_us % (24 * HOUR_US), 11 * HOUR_US);
+    assert_in_range(first_us("yesterday 23:50 -11:00") + HOUR_US / 6, midnight_us,
+                    first_us("today -11:00"));
     for (time_t days = 0; days < 330; days++) {
         char logged[64];
         const time_t then = (time_t)(start_us / SECOND_US) - days * 24 * 3600;

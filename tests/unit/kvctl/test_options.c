@@ -125,20 +125,11 @@ static void a_time_needs_a_unit_and_is_bounded(void **state)
         const char *text;
         uint64_t ms;
     } good[] = {{"1ms", 1},     {"500ms", 500},    {"5s", 5000},
-                {"2m", 120000}, {"24h", 86400000}, {"1d", 86400000}};
-    static const char *const bad[] = {"",
-                                      "5",
-                                      "ms",
-                                      "0s",
-                                      "-1s",
-                                      "1.5s",
-                                      "5 s",
-                                      "5S",
-                                      "25h",
-                                      "2d",
-                                      "s5",
-                                      "+5s",
-                                      "99999999999999999999s"};
+                {"2m", 120000}, {"24h", 86400000}, {"1d", 86400000},
+                {"1.5s", 1500}, {"5 s", 5000},     {"0.025h", 90000}};
+    static const char *const bad[] = {
+        "",      "5",    "ms", "0s",  "-1s", "1.5ms", "1.s", "1.0001s",
+        "24.5h", "5 5s", "5S", "25h", "2d",  "s5",    "+5s", "99999999999999999999s"};
     uint64_t ms;
     for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
         assert_true(format_time_parse(good[i].text, &ms));
