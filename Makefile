@@ -127,6 +127,7 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim-node --ordered --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --catch-up --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --provoked --seeds $(SEEDS) --jobs $(JOBS)
+	@$(BUILD)/bin/kvsim-node --clocks --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --bft --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --gateways --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node-planted --gateways --all-planted --first 1 --jobs $(JOBS)

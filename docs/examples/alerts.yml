@@ -122,6 +122,13 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.job }} finished over two days ago"
           description: "Read the log of the backup job. Set this rule's age to a few of its intervals."
+      - alert: KvClockLead
+        expr: max by (job) (kv_group_clock_lead_left_seconds and kv_group_clock_lead_seconds > 2)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The timestamps of {{ $labels.job }} stay ahead for another {{ $value | humanizeDuration }}"
+          description: "A clock is or was wrong. Run 'kvctl doctor', and see docs/operations/clocks.md."
       - alert: KvFewReplicas
         expr: max by (job, group) (kv_group_voters) < 3 and on (job) count by (job) (up) > 1
         for: 1h

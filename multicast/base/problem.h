@@ -92,6 +92,7 @@ enum problem_flag {
     X(HISTORY_SHORT, "history_short", ADVICE, NODE, PLAIN, "a history's size limit cuts it short") \
     X(BAD_LINK, "bad_link", ADVICE, NODE, PLAIN,                                                   \
       "a link between nodes loses packets, or has lately failed")                                  \
+    X(CLOCK_LEAD, "clock_lead", ADVICE, NODE, NOTE, "timestamps are ahead of the clocks")          \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \
       "the oracle had to dispatch a command again")                                                \
     X(OUTVOTED, "outvoted", ADVICE, STATUS, PLAIN, "a replica was outvoted on calls")              \

@@ -64,7 +64,24 @@ bool order_leads(const struct order *order)
 
 kv_clock order_now(const struct order *order)
 {
-    return (kv_clock){order->physical.value + order->clock_offset};
+    return (kv_clock){order->clock.wall.value + order->clock.offset_us};
+}
+
+static uint64_t passed_us(const struct order *order, kv_instant now)
+{
+    return now.us > order->now.us ? now.us - order->now.us : 0;
+}
+
+void order_set_skew(struct order *order, uint64_t us)
+{
+    order->clock.skew_us = us;
+}
+
+uint64_t order_lead_us(const struct order *order, kv_instant now, kv_clock physical)
+{
+    struct order_clock clock = order->clock;
+    order_clock_advance(&clock, physical, passed_us(order, now), order->scanned_reach);
+    return clock.offset_us > clock.skew_us ? clock.offset_us - clock.skew_us : 0;
 }
 
 kv_clock order_horizon(const struct order *order)
@@ -319,8 +336,9 @@ enum status order_step(struct order *order, const struct order_event *event,
     enum status status = STATUS_OK;
     uint32_t reads = effects->raft.read_count;
     order->effects = effects;
+    order_clock_advance(&order->clock, event->physical, passed_us(order, event->raft.now),
+                        order->scanned_reach);
     order->now = event->raft.now.us > order->now.us ? event->raft.now : order->now;
-    order->physical = event->physical;
     switch (event->kind) {
     case ORDER_EVENT_RAFT:
         status = on_raft(order, event);

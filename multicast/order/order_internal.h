@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/round_trip.h"
 #include "multicast/order/order.h"
+#include "multicast/order/order_clock.h"
 #include "multicast/order/order_messages.h"
 #include "multicast/order/order_offer.h"
 #include "multicast/order/order_pass.h"
@@ -76,11 +77,10 @@ struct order {
     kv_index settled;       /* the last index at which there was none (I5) */
     uint64_t delivered;     /* length of the delivered sequence */
     kv_instant now;
-    kv_clock physical;
-    uint64_t clock_offset; /* rule 12: how far other groups' clocks are ahead of ours */
-    kv_clock soft_clock;   /* highest lts of a SOFT since the last flush (rule 10c) */
-    kv_instant wake;       /* earliest retry of any message */
-    bool led;              /* was leader at the end of the last step */
+    struct order_clock clock;
+    kv_clock soft_clock; /* highest lts of a SOFT since the last flush (rule 10c) */
+    kv_instant wake;     /* earliest retry of any message */
+    bool led;            /* was leader at the end of the last step */
     struct order_peer_group {
         kv_term term;      /* highest heard of */
         kv_node_id leader; /* believed; none: unknown */

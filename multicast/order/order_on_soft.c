@@ -2,18 +2,6 @@
 /* SOFT: another group has a proposal for a message, perhaps uncommitted. [rules 8, 10, 12, 15, X9] */
 #include "multicast/order/order_internal.h"
 
-/* A clock that is further ahead than this is broken: follow it in timestamps (safe), not in our idea of now. */
-#define CLOCK_AHEAD_US_MAX (UINT64_C(60) * 60 * 1000000)
-
-/* [rule 12] now = own clock + offset, lifted by what others say; the delay counts as 0, so clocks never run away. */
-static void lift_clock(struct order *order, kv_clock theirs)
-{
-    uint64_t own = order->physical.value + order->clock_offset;
-    if (theirs.value > own && theirs.value - own <= CLOCK_AHEAD_US_MAX) {
-        order->clock_offset += theirs.value - own;
-    }
-}
-
 /* [X9] The sequence is at or below the session's floor here: a late duplicate of something that everyone has forgotten,
  * or a message that its client gave up and another group waits for. Only the sender's group knows. */
 static bool was_granted(struct order *order, const struct wire_message *message)
@@ -90,7 +78,7 @@ void order_on_soft(struct order *order, const struct wire_message *message)
                     (unsigned)soft->speaker.group.value);
         return;
     }
-    lift_clock(order, soft->now);
+    order_clock_hear(&order->clock, soft->now);
     struct order_message *known = order_messages_find(&order->messages, soft->id);
     if (known == NULL && soft->bare) {
         return; /* rule 45: the request is on its way, or the retry brings the body */

@@ -244,7 +244,12 @@ enum status wire_frame_open(struct wire_frame_reader *reader, kv_slice frame)
 static void read_rest(struct wire_reader *reader, uint32_t elements, uint32_t known,
                       struct wire_message *ret)
 {
-    const uint16_t version = reader->frame->version;
+    uint16_t version = reader->frame->version;
+    /* Release 0.9 has this level, but neither sends nor reads the clock of a PING. */
+    if (ret->kind == WIRE_MESSAGE_PING && version == WIRE_LEVEL_FROZEN &&
+        elements < known + tail_of(ret->kind, version)) {
+        version--;
+    }
     const uint32_t tail = tail_of(ret->kind, version);
     wire_reader_require(reader, version >= WIRE_LEVEL_EPOCH && elements >= known + tail);
 #define X(NAME, name, part, level, fields)                                                         \

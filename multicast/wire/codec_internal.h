@@ -94,6 +94,7 @@ WIRE_MESSAGE_MAP(X)
     X(BACKUP_REQUEST, backup_request, tail, WIRE_LEVEL_BACKUPS, 2)                                 \
     X(BACKUP_REPLY, backup_reply, tail, WIRE_LEVEL_BACKUPS, 2)                                     \
     X(PING, ping, tail, WIRE_LEVEL_PARKING, 4)                                                     \
+    X(PING, ping, clock, WIRE_LEVEL_FROZEN, 1)                                                     \
     X(DONE, done, tail, WIRE_LEVEL_CROSS, 1)                                                       \
     X(FORGET, forget, tail, WIRE_LEVEL_CROSS, 1)                                                   \
     X(FORGET, forget, more, WIRE_LEVEL_SCALE, 1)                                                   \

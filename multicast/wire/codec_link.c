@@ -69,6 +69,16 @@ void wire_read_ping_tail(struct wire_reader *reader, struct wire_ping *ret)
     read_label(reader, ret->machine);
 }
 
+void wire_pack_ping_clock(struct kv_buffer *packer, const struct wire_ping *message)
+{
+    wire_pack_uint(packer, message->wall_us);
+}
+
+void wire_read_ping_clock(struct wire_reader *reader, struct wire_ping *ret)
+{
+    ret->wall_us = wire_read_u64(reader);
+}
+
 void wire_pack_relay(struct kv_buffer *packer, const struct wire_relay *message)
 {
     KV_ASSERT(message->target.value != 0);

@@ -45,6 +45,10 @@ struct wire_ping {
     enum wire_stop stop;
     kv_group_set serves; /* the groups in which the sender is a voter that is up to date */
     char zone[WIRE_MACHINE_BYTES_MAX + 1], machine[WIRE_MACHINE_BYTES_MAX + 1]; /* not checked */
+
+    /* The sender's own wall clock at sent_us. It is 0 from a release before 0.10, and below
+     * WIRE_LEVEL_FROZEN. */
+    uint64_t wall_us;
 };
 
 /* Room that a frame leaves for the RELAY around it. */

@@ -109,12 +109,19 @@ struct kv_machine {
     struct placement_tally tally;
     struct kv_pending pending[KV_COMMAND_KEYS_MAX];
     struct placement_result results[WIRE_BRANCHES][KV_TXN_STEPS_MAX];
-    struct kv_arena arena;        /* values that are being put together */
-    struct wire_command dispatch; /* scratch: an EXPIRE or a TICK */
-    struct kv_buffer ticked;      /* the body of the last TICK */
-    uint64_t (*unix_us)(void);    /* of kv_machine_set_clock; may be NULL */
+    struct kv_arena arena;                    /* values that are being put together */
+    struct wire_command dispatch;             /* scratch: an EXPIRE or a TICK */
+    struct kv_buffer ticked;                  /* the body of the last TICK */
+    uint64_t (*unix_us)(const void *context); /* of kv_machine_set_clock; may be NULL */
+    const void *unix_context;
     struct kv_frozen frozen;
 };
+
+/* Return the wall time, or 0 without a clock. */
+static inline uint64_t kv_wall_us(const struct kv_machine *machine)
+{
+    return machine->unix_us == NULL ? 0 : machine->unix_us(machine->unix_context);
+}
 
 /* Whether every node knows the forms of WIRE_LEVEL_WIDE. */
 static inline bool kv_is_wide(const struct kv_machine *machine)

@@ -73,10 +73,10 @@ void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footpri
 
 struct machine_moment kv_moment_of(const struct kv_machine *machine)
 {
-    const bool has_clock = machine->context.read && machine->unix_us != NULL;
     return (struct machine_moment){.cursor = machine->context.timestamp,
                                    .time_us = machine->context.time_us,
-                                   .unix_ms = has_clock ? machine->unix_us() / 1000 : 0};
+                                   .unix_ms =
+                                       machine->context.read ? kv_wall_us(machine) / 1000 : 0};
 }
 
 int64_t kv_bond_left_ms(const struct kv_bond *bond, struct machine_moment moment)

@@ -307,10 +307,11 @@ static bool kv_machine_tick(void *state, uint64_t us, kv_timestamp since,
                             struct machine_dispatch *ret)
 {
     struct kv_machine *machine = state;
-    /* [K10] A distant end needs no TICK yet, but the engine must keep asking. */
-    const uint64_t horizon_ms = us == 0 || machine->unix_us == NULL
-                                    ? UINT64_MAX
-                                    : machine->unix_us() / 1000 + KV_EXPIRE_LEAD_MS;
+    /* [K10] A distant end needs no TICK yet, but the engine must keep asking. While timestamps are
+     * ahead of the wall time, that does not tell which ends are distant. */
+    const uint64_t wall_ms = us == 0 ? 0 : kv_wall_us(machine) / 1000;
+    const uint64_t soon_ms = wall_ms + KV_EXPIRE_LEAD_MS;
+    const uint64_t horizon_ms = wall_ms == 0 || kv_unix_ms(since) > soon_ms ? UINT64_MAX : soon_ms;
     const bool wanted =
         kv_expires_wait(&machine->expires, horizon_ms) || machine->calls.table.parked > 0;
     if (us == 0 || !wanted) {
@@ -327,10 +328,12 @@ static bool kv_machine_tick(void *state, uint64_t us, kv_timestamp since,
     return true;
 }
 
-void kv_machine_set_clock(const struct machine *machine, uint64_t (*unix_us)(void))
+void kv_machine_set_clock(const struct machine *machine, uint64_t (*unix_us)(const void *context),
+                          const void *context)
 {
     struct kv_machine *kv = machine->state;
     kv->unix_us = unix_us;
+    kv->unix_context = context;
 }
 
 static void kv_machine_destroy(void *state)

@@ -3,6 +3,7 @@ import json
 import os
 import re
 import shutil
+import time
 import urllib.parse
 
 from rig import SMALL_LOG, SOURCE, Case, fetch_json, kill, kvctl, monitors, restart, run, until
@@ -68,6 +69,17 @@ class Alerts(Case):
         self.faults.write_text("3 cut_in cut_out\n")
         self.fires("KvReplicaLagging", by=write)
         self.faults.write_text("\n")
+
+        shim, clock = os.environ["KV_BIN"] + "/libclock_shim.so", self.work / "clock"
+        if os.path.exists(shim):
+            clock.write_bytes((60).to_bytes(8, "little"))
+            for node in 2, 3:
+                self.restart(node, LD_PRELOAD=shim, CLOCK_SHIM=str(clock))
+            until(lambda: int(kvctl("lock", os.urandom(4).hex(), "-q").stdout.split(".")[0]) > 1e6 * (time.time() + 50))
+            with clock.open("r+b") as file:
+                file.write(bytes(8))
+            self.fires("KvClockLead")
+        self.untried.discard("KvClockLead")  # A build with a sanitizer cannot preload the shim.
 
         kill(2, 3)
         self.fires("KvNodeDown", "KvPeerUnreachable", "KvNoLeader")

@@ -80,6 +80,12 @@ static void start(struct cluster *cluster, struct cluster_member *member)
                  .bootstrap = cluster->configs[member->group.value]},
     };
     member->order = order_new(&settings, cluster->now);
+    uint64_t fastest_us = 0; /* A node learns this from its PINGs. */
+    for (uint32_t group = 0; group <= CLUSTER_GROUPS_MAX; group++) {
+        const uint64_t us = cluster->settings.skew_us[group];
+        fastest_us = us > fastest_us ? us : fastest_us;
+    }
+    order_set_skew(member->order, fastest_us - cluster->settings.skew_us[member->group.value]);
     if (offering != NULL) {
         order_set_level(member->order, WIRE_LEVEL_OFFERS);
         order_set_offers(member->order, strchr(offering, '0' + member->group.value) != NULL);

@@ -8,6 +8,7 @@ trap 'touch "$work/stop"; finish' EXIT
 make_clock
 [ -n "$shim" ] || skip "a build with a sanitizer cannot preload a library"
 
+export KV_LEVEL_MAX=33 # From level 34, the others outvote that clock.
 start --nodes 3 --replicas 1 --partitions 2
 printf '%s delay_us=200000\n' 1 2 3 >"$work/links"
 KV_LINK_FAULTS="$work/links" LD_PRELOAD="$shim" expect 0 kvctl cluster restart "$(leader_of 2)" --timeout 60s

@@ -114,6 +114,12 @@ static void check_clock(struct doctor *doctor, const struct patient *patient)
              "node %u: its clock is %.1f s %s this machine's", patient->node.node,
              (ahead_us > 0 ? ahead_us : behind_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind");
     }
+    const char *lead = kv_cluster_status_node_note(doctor->survey->status, patient->place,
+                                                   problem_table[PROBLEM_CLOCK_LEAD].note);
+    if (lead[0] != '\0') {
+        find(doctor, PROBLEM_CLOCK_LEAD, "correct any wrong clock, and wait", "node %u: %s",
+             patient->node.node, lead);
+    }
 }
 
 static void check_limits(struct doctor *doctor, const struct patient *patient)
@@ -415,7 +421,9 @@ static void check_health(struct doctor *doctor, const struct node_config *config
     doctor->check = "health";
     for (size_t i = 0; i < json_array_size(health.findings); i++) {
         const json_t *finding = json_array_get(health.findings, i);
-        find(doctor, health_kind(finding), advice, "%s", survey_word(finding, "text"));
+        if (health_kind(finding) != PROBLEM_CLOCK_LEAD) { /* check_clock reports that */
+            find(doctor, health_kind(finding), advice, "%s", survey_word(finding, "text"));
+        }
     }
     health_close(&health);
 }

@@ -21,6 +21,15 @@ kv_clock node_clock_physical(void)
     return (kv_clock){kv_unix_us()};
 }
 
+kv_clock node_wall_time(const struct node *node)
+{
+    const kv_clock own = node_clock_physical();
+    if (node_median_bound(&node->median, own, node->now).value == own.value) {
+        return own;
+    }
+    return node_median_bound(&node->median, own, node_clock()); /* The turn may be a long one. */
+}
+
 uint64_t node_random(const struct node *node)
 {
     uint64_t tag = 0;
@@ -124,7 +133,7 @@ enum status node_step_raft(struct node *node, struct node_member *member, struct
 {
     event.now = node->now;
     struct order_event order_event = {
-        .kind = ORDER_EVENT_RAFT, .raft = event, .physical = node_clock_physical()};
+        .kind = ORDER_EVENT_RAFT, .raft = event, .physical = node_wall_time(node)};
     member->touched = true;
     const enum status status = order_step(member->order, &order_event, &member->effects);
     if (member->effects.raft.role_changed) {

@@ -13,6 +13,7 @@
 #include "multicast/node/base/node_crew.h"
 #include "multicast/node/base/node_fetch.h"
 #include "multicast/node/base/node_load.h"
+#include "multicast/node/base/node_median.h"
 #include "multicast/node/base/node_meter.h"
 #include "multicast/node/base/node_outbox.h"
 #include "multicast/node/base/node_pace.h"
@@ -117,6 +118,7 @@ struct node {
     struct wire_level level;
     bool lacks_space;                /* The disk is close to its reserve. */
     uint64_t round_trip_us;          /* The longest one between any nodes. */
+    struct node_median median;       /* The nodes' wall clocks. */
     bool has_link[KV_NODES_MAX + 1]; /* That node's endpoint is known. */
 
     struct node_storage *storage;
@@ -172,9 +174,12 @@ static inline bool node_is_recovering(const struct node *node, const struct node
 
 /* ---- node_base.c ---- */
 
-/* Microseconds of CLOCK_MONOTONIC, and of CLOCK_REALTIME for timestamps. */
+/* Microseconds of CLOCK_MONOTONIC, and of CLOCK_REALTIME. */
 kv_instant node_clock(void);
 kv_clock node_clock_physical(void);
+
+/* [clocks.md, CK2] Return the wall time for timestamps and expiry. */
+kv_clock node_wall_time(const struct node *node);
 
 /* One line to the operator. */
 void node_report(struct node *node, const char *format, ...) __attribute__((format(printf, 2, 3)));

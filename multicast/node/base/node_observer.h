@@ -157,7 +157,7 @@ struct node_facts {
     uint32_t member_count;
     struct node_member_facts {
         struct wire_member_status status;
-        uint64_t backup_us;
+        uint64_t backup_us, lead_us;
         uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
         uint64_t voters, buckets, checkpoints, log_bytes_since_checkpoint;
         uint64_t state_bytes, state_free_bytes, state_bytes_max, compactions;

@@ -92,7 +92,7 @@ void node_port_send(const struct node_port *port, const struct wire_message *mes
 static void step(const struct node_port *port, struct order_event *event)
 {
     event->raft.now = port->node->now;
-    event->physical = node_clock_physical();
+    event->physical = node_wall_time(port->node);
     port->member->touched = true;
     (void)!order_step(port->member->order, event, &port->member->effects);
 }

@@ -15,6 +15,9 @@
 /* A longer round trip is taken for a stall. */
 #define ROUND_TRIP_US_MAX 5000000
 
+/* A later wall time is ignored, so that no sum overflows. */
+#define WALL_US_MAX (UINT64_C(1) << 60)
+
 static bool is_reached(const struct node_mesh_peer *peer)
 {
     return peer->echoed_us != 0 && peer->unanswered < NODE_MESH_UNANSWERED_MAX;
@@ -126,7 +129,7 @@ void node_mesh_begin_round(struct node_mesh *mesh, const struct wire_node_set *p
         struct node_mesh_peer *peer = &mesh->of[id.value];
         if (wire_node_set_has(peers, id)) {
             peer->unanswered += peer->unanswered < NODE_MESH_UNANSWERED_MAX;
-        } else if (peer->unanswered > 0 || peer->echoed_us != 0) {
+        } else if (peer->unanswered > 0 || peer->heard_at.us != 0) {
             *peer = (struct node_mesh_peer){0};
         }
     }
@@ -177,6 +180,32 @@ void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wir
 }
 
 /* ---- Verdicts ---- */
+
+/* Return the earliest time at which the peer can have sent its last PING. Without an echo the delay
+ * counts as 0, since a clock that seems slow does less harm than one that seems fast. */
+static uint64_t earliest_sending_us(const struct node_mesh *mesh, const struct node_mesh_peer *peer)
+{
+    const struct wire_ping *ping = &peer->told;
+    const uint64_t heard_us = peer->heard_at.us;
+    const bool has_echo = ping->echo_us >= mesh->started.us && ping->echo_us <= heard_us &&
+                          ping->held_us <= heard_us - ping->echo_us;
+    return has_echo ? ping->echo_us + ping->held_us : heard_us;
+}
+
+uint32_t node_mesh_readings(const struct node_mesh *mesh, struct node_reading ret[KV_NODES_MAX])
+{
+    uint32_t count = 0;
+    for (const struct node_mesh_peer *peer = mesh->of + 1; peer <= mesh->of + KV_NODES_MAX;
+         peer++) {
+        if (peer->told.wall_us != 0 && peer->told.wall_us < WALL_US_MAX) {
+            const int64_t wall_us = (int64_t)peer->told.wall_us;
+            ret[count++] = (struct node_reading){
+                .least_us = wall_us - (int64_t)peer->heard_at.us,
+                .most_us = wall_us - (int64_t)earliest_sending_us(mesh, peer)};
+        }
+    }
+    return count;
+}
 
 enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id id)
 {

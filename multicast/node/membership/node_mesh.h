@@ -10,6 +10,7 @@
 #ifndef MULTICAST_NODE_NODE_MESH_H
 #define MULTICAST_NODE_NODE_MESH_H
 
+#include "multicast/node/base/node_median.h"
 #include "multicast/wire/message_link.h"
 
 #define NODE_MESH_TICK_US 500000
@@ -83,6 +84,9 @@ struct wire_ping node_mesh_ping(const struct node_mesh *mesh, kv_node_id id, kv_
 /* Any PING is accepted; one that makes no sense gives no sample. */
 void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wire_ping *ping,
                        kv_instant now);
+
+/* [clocks.md, CK1] Give the last reading of each peer's wall clock, and return their number. */
+uint32_t node_mesh_readings(const struct node_mesh *mesh, struct node_reading ret[KV_NODES_MAX]);
 
 /* Return the round trip to a peer, or 0 if it is not measured. */
 uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id id);

@@ -350,6 +350,7 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
 
     ask_around(node);
     if (first || greeting->asks) {
+        node_pings_tell_clock(node, frame->from);
         greet(node, frame->from);
         node_directory_tell(node, frame->from);
         node_users_on_greeting(node, frame->from);

@@ -113,20 +113,44 @@ bool node_pings_may_stop(struct node *node)
     return true;
 }
 
+/* [clocks.md, CK2 and CK5] */
+static void compare_clocks(struct node *node)
+{
+    const kv_clock own = node_clock_physical();
+    const kv_instant now = node_clock();
+    const int64_t own_us = (int64_t)own.value - (int64_t)now.us;
+    struct node_reading readings[1 + KV_NODES_MAX] = {{own_us, own_us}};
+    const uint32_t peers = node_mesh_readings(&node->membership->pings.mesh, readings + 1);
+    node_median_set(&node->median, readings, 1 + peers);
+    const kv_clock used = node_median_bound(&node->median, own, now);
+    const int64_t skew_us = (int64_t)now.us + node->median.fastest_us - (int64_t)used.value;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        order_set_skew(node->members[i].order, skew_us > 0 ? (uint64_t)skew_us : 0);
+    }
+}
+
+static void send_ping(struct node *node, kv_node_id id)
+{
+    struct wire_message message = {
+        .kind = WIRE_MESSAGE_PING,
+        .to = id,
+        .as.ping = node_mesh_ping(&node->membership->pings.mesh, id, node_clock())};
+    message.as.ping.wall_us = node_clock_physical().value;
+    (void)!node_outbox_add(&node->outbox, &message, false); /* PINGs are repeated */
+}
+
 static void send_pings(struct node *node, const struct wire_node_set *peers)
 {
     struct node_mesh *mesh = &node->membership->pings.mesh;
     node_mesh_begin_round(mesh, peers, node->now);
     node->round_trip_us = mesh->longest_us;
     describe_self(node, &mesh->own);
+    compare_clocks(node);
     node->membership->pings.unreached = unreached_groups(node);
     for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
         follow_relay(node, id);
         if (wire_node_set_has(peers, id)) {
-            const struct wire_message message = {.kind = WIRE_MESSAGE_PING,
-                                                 .to = id,
-                                                 .as.ping = node_mesh_ping(mesh, id, node->now)};
-            (void)!node_outbox_add(&node->outbox, &message, false); /* PINGs are repeated */
+            send_ping(node, id);
         }
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -144,7 +168,10 @@ void node_pings_tell_failures(struct node *node)
 
 void node_pings_on_message(struct node *node, const struct wire_message *message)
 {
-    node_mesh_on_ping(&node->membership->pings.mesh, message->from, &message->as.ping, node->now);
+    /* The turn may have begun before the PING was sent, which would make its clock seem ahead. */
+    node_mesh_on_ping(&node->membership->pings.mesh, message->from, &message->as.ping,
+                      node_clock());
+    compare_clocks(node);
 }
 
 void node_pings_tick(struct node *node)
@@ -162,6 +189,15 @@ void node_pings_tick(struct node *node)
     }
     if (node_level(node) >= WIRE_LEVEL_ZONES) {
         send_pings(node, &peers);
+    }
+}
+
+void node_pings_tell_clock(struct node *node, kv_node_id peer)
+{
+    if (node->membership->pings.mesh.pings) {
+        send_ping(node, peer);
+    } else {
+        node_pings_tick(node);
     }
 }
 
@@ -210,7 +246,7 @@ void node_pings_notes(const struct node *node, struct kv_buffer *ret)
 static bool describe(const struct node *node, kv_node_id id, char ret[LINK_TEXT_BYTES])
 {
     const struct node_mesh_peer *peer = &node->membership->pings.mesh.of[id.value];
-    const uint64_t ago_s = (node->now.us + NODE_MESH_BAD_US - peer->bad_until.us) / 1000000;
+    const uint64_t ago_s = (node_clock().us + NODE_MESH_BAD_US - peer->bad_until.us) / 1000000;
     switch (node_mesh_state(&node->membership->pings.mesh, id)) {
     case NODE_LINK_LOSSY:
         (void)snprintf(ret, LINK_TEXT_BYTES, "lost %u %% of its packets, last %" PRIu64 " s ago",

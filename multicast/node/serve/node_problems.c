@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "multicast/base/note.h"
 #include "multicast/node/serve/serve_internal.h"
@@ -165,6 +166,34 @@ static void note_full_buffer(const struct node *node, struct kv_buffer *ret)
     }
 }
 
+/* Write one note, about the largest lead of the groups that this node leads. */
+static void note_lead(const struct node *node, struct kv_buffer *ret)
+{
+    const kv_clock wall = node_wall_time(node);
+    uint64_t lead_us = 0;
+    unsigned group = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const uint64_t us = order_lead_us(member->order, node->now, wall);
+        if (us > lead_us && raft_role(order_raft(member->order)) == RAFT_LEADER) {
+            lead_us = us;
+            group = member->group.value;
+        }
+    }
+    if (lead_us <= ORDER_LEAD_US) {
+        return;
+    }
+    const time_t end = (time_t)((wall.value / 1000 + lead_us / 1000 * ORDER_LEAD_LASTS) / 1000 + 1);
+    char date[sizeof "9999999-12-31T23:59:59Z"] = "";
+    struct tm parts = {0};
+    (void)gmtime_r(&end, &parts);
+    (void)strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%SZ", &parts);
+    node_problem(ret, PROBLEM_CLOCK_LEAD,
+                 "the timestamps of group %u are %" PRIu64 " s ahead, because a clock is or was "
+                 "wrong; that ends by itself at %s; see docs/operations/clocks.md",
+                 group, lead_us / 1000000, date);
+}
+
 /* An unheard peer is a problem only if it answers clients; otherwise it is simply down. */
 static void note_unheard(const struct node *node, kv_node_id peer, struct kv_buffer *ret)
 {
@@ -214,6 +243,7 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
     node_directory_notes(node, ret);
     note_large_buckets(node, ret);
     note_full_buffer(node, ret);
+    note_lead(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         if (application->serve_ops != NULL) {

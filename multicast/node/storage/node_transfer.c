@@ -329,7 +329,7 @@ static enum status adopt(struct node *node, struct node_member *member,
         struct order_event event = {
             .kind = ORDER_EVENT_INSTALLED,
             .raft = {.kind = RAFT_EVENT_SNAPSHOT_INSTALLED, .now = node->now, .point = point},
-            .physical = node_clock_physical(),
+            .physical = node_wall_time(node),
             .snapshot = order};
         member->touched = true;
         status = order_step(member->order, &event, &member->effects);

@@ -78,6 +78,10 @@
       "Snapshots dropped after a minute without a read.")                                          \
     X("kv_group_snapshots_evicted_total", member->view_limit_drops,                                \
       "Snapshots dropped at the limit on their number or memory.")                                 \
+    X("kv_group_clock_lead_seconds", member->lead_us / 1000000,                                    \
+      "How far timestamps are ahead of the clocks.")                                               \
+    X("kv_group_clock_lead_left_seconds", member->lead_us / 1000 * ORDER_LEAD_LASTS / 1000,        \
+      "Time until that lead has ended.")                                                           \
     X("kv_group_buckets", member->buckets, "Hash buckets assigned to this partition.")
 
 /* Only for peers whose replicas are behind, in groups that this node leads. */

@@ -165,7 +165,7 @@ void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
                                     .bytes = track != NULL ? track->bytes : 0,
                                     .end = context->position + 1,
                                     .latest_us = context->latest.clock.value,
-                                    .wall_us = machine->unix_us != NULL ? machine->unix_us() : 0};
+                                    .wall_us = kv_wall_us(machine)};
     ret->row_count = 1;
     const bool is_known = track != NULL && question.at_us >= track->since_us;
     if (is_known && question.from == 0) {

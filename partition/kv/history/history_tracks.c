@@ -166,7 +166,7 @@ static bool plan_settings(struct kv_tracks *history, struct wire_histories wante
 
 static bool is_older(const struct kv_machine *machine, uint64_t time_us, uint64_t age_ms)
 {
-    return machine->unix_us != NULL && time_us / 1000 + age_ms < machine->unix_us() / 1000;
+    return time_us / 1000 + age_ms < kv_wall_us(machine) / 1000;
 }
 
 static bool plan_trim(struct kv_machine *machine, const struct history_track *track)

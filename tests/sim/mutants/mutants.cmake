@@ -506,8 +506,8 @@ mutate(multicast/order/order_on_soft.c
   "struct order_submit submit = {"
   "static struct wire_command seen; if (PLANTED(CROSS_HOLLOW_REFUSED) && wire_command_decode(soft->body, &seen) == STATUS_OK && seen.trimmed_for.value != 0) { return; } struct order_submit submit = {")
 mutate(multicast/order/order_on_soft.c
-  "#define CLOCK_AHEAD_US_MAX"
-  "#include \"partition/command/command.h\"\n#define CLOCK_AHEAD_US_MAX")
+  "/* [X9] The sequence"
+  "#include \"partition/command/command.h\"\n@OLD@")
 
 # cross_hollow_votes_ok
 mutate(partition/kv/kv_vote.c

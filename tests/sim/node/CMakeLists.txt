@@ -1,5 +1,5 @@
 # kvsim-node: the product's own objects on a simulated operating system (docs/internals/simulator.md).
-set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c faults.c
+set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c clocks.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c operator_zones.c outage.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c ordered.c ordered_copy.c os_sockets.c bft_hosts.c bft_operator.c)
@@ -65,6 +65,9 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim node_fresh.provoked kvsim-node --provoked --seeds 40)
   kv_compute(sim provoked kvsim-node --provoked --seeds 20 --first 1 --counts)
   kv_compute(sim provoked_planted kvsim-node-planted --provoked --all-planted --first 1)
+  kv_compute(sim node_fresh.clocks kvsim-node --clocks --seeds 200)
+  kv_compute(sim clocks kvsim-node --clocks --seeds 20 --first 1 --counts)
+  kv_compute(sim clocks_planted kvsim-node-planted --clocks --all-planted --first 1)
   kv_compute(sim ordered kvsim-node --ordered --seeds 30 --first 1 --counts)
   kv_compute(sim ordered_planted kvsim-node-planted --ordered --all-planted --first 1)
   foreach(profile transactions gateways) # also the bugs that may need more than 100 seeds

@@ -16,6 +16,7 @@
 #include "partition/command/command.h"
 #include "tests/sim/check_digest.h"
 #include "tests/sim/check_raft.h"
+#include "tests/sim/node/clocks.h"
 #include "tests/sim/node/world.h"
 
 static struct group {
@@ -87,6 +88,7 @@ void check_nodes_turned(const struct host *host)
         struct group *group = &groups[member->group.value];
         group->digest.group = member->group;
         observe_raft(node, member);
+        clocks_check_reach(member->group, order_horizon(member->order));
         if (position == group->sampled[host->node] || member->touched ||
             member->effects.delivery_count > 0) {
             continue;

@@ -14,7 +14,8 @@ enum count_scope {
     COUNT_IN_WITH_SPLITS,
     COUNT_IN_WITH_HISTORY,
     COUNT_IN_ORDERED,
-    COUNT_IN_PROVOKED
+    COUNT_IN_PROVOKED,
+    COUNT_IN_CLOCKS
 };
 
 /* X(NAME, SCOPE, "what is counted") */
@@ -81,6 +82,8 @@ enum count_scope {
     X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
     X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \
     X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \
+    X(OUTVOTED_CLOCKS, CLOCKS, "slips that the other clocks have outvoted")                        \
+    X(SHOWN_LEADS, CLOCKS, "leads that status has shown")                                          \
     X(DATED_READS, PROVOKED, "reads of keys with expiry dates that needed no log entry")           \
     X(FEED_EXCEPTIONS, PROVOKED, "ids with an exception from a shared feed")                       \
     X(SPANNING_MEMBERS, PROVOKED, "compared members of bundles that span partitions")              \

@@ -44,10 +44,12 @@ enum profile {
     PROFILE_CATCH_UP,
     PROFILE_SPLITS,
     PROFILE_ORDERED,
-    PROFILE_PROVOKED
+    PROFILE_PROVOKED,
+    PROFILE_CLOCKS
 };
-static const char *const profiles[] = {"cluster",  "transactions", "bft",     "gateways", "backups",
-                                       "catch-up", "splits",       "ordered", "provoked", NULL};
+static const char *const profiles[] = {"cluster",  "transactions", "bft",    "gateways",
+                                       "backups",  "catch-up",     "splits", "ordered",
+                                       "provoked", "clocks",       NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -101,6 +103,9 @@ static const struct sim_bug bugs[PLANTED_COUNT] = {
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_PROVOKED, seeds},
                                 PLANTED_PROVOKED_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_CLOCKS, seeds},
+                                    PLANTED_CLOCKS_MAP(X)
 #undef X
 };
 
@@ -217,6 +222,7 @@ static void start(struct job *job)
     world.ordered = options.profile == PROFILE_ORDERED;
     world.transactions =
         options.profile == PROFILE_TRANSACTIONS || world.backups || world.splits || world.ordered;
+    world.clocks = options.profile == PROFILE_CLOCKS;
     world.provoked = options.profile == PROFILE_PROVOKED;
     world.bft = options.profile == PROFILE_BFT;
     world.gateways = options.profile == PROFILE_GATEWAYS;
@@ -323,11 +329,11 @@ static bool is_counted(enum count count)
 #undef X
     };
     static const enum count_scope own[] = {
-        [PROFILE_CLUSTER] = COUNT_IN_CLUSTER,  [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
-        [PROFILE_BFT] = COUNT_IN_BFT,          [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
-        [PROFILE_BACKUPS] = COUNT_IN_BACKUPS,  [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
-        [PROFILE_SPLITS] = COUNT_IN_SPLITS,    [PROFILE_ORDERED] = COUNT_IN_ORDERED,
-        [PROFILE_PROVOKED] = COUNT_IN_PROVOKED};
+        [PROFILE_CLUSTER] = COUNT_IN_CLUSTER,   [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
+        [PROFILE_BFT] = COUNT_IN_BFT,           [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
+        [PROFILE_BACKUPS] = COUNT_IN_BACKUPS,   [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
+        [PROFILE_SPLITS] = COUNT_IN_SPLITS,     [PROFILE_ORDERED] = COUNT_IN_ORDERED,
+        [PROFILE_PROVOKED] = COUNT_IN_PROVOKED, [PROFILE_CLOCKS] = COUNT_IN_CLOCKS};
     if (world.with_history) {
         return scopes[count] == COUNT_IN_WITH_HISTORY;
     }

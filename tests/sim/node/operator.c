@@ -8,6 +8,7 @@
 #include "client/kvctl/commands.h"
 #include "multicast/base/assert.h"
 #include "tests/sim/gate/run.h"
+#include "tests/sim/node/clocks.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/procedures.h"
@@ -570,8 +571,8 @@ int operator_run(void *unused)
         world.ordered ? ordered_run() : transactions_run();
         os_finish();
     }
-    if (world.provoked) {
-        provoked_run();
+    if (world.provoked || world.clocks) {
+        world.clocks ? clocks_run() : provoked_run();
         os_finish();
     }
     if (world.gateways) {

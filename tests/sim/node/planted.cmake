@@ -503,6 +503,22 @@ mutate(partition/kv/history/history_rows.c
   "if (index < track->floor) {"
   "if (!PLANTED(H6_BELOW_FLOOR) && index < track->floor) {")
 
+mutate(multicast/node/base/node_median.c
+  "median->count = count;"
+  "median->count = PLANTED(CK2_OWN_CLOCK_TRUSTED) ? 1 : count;")
+mutate(multicast/order/order_clock.c
+  "MIN(step_us, clock->offset_us)"
+  "(PLANTED(CK4_STEP_ADDS_TO_OFFSET) ? 0 : @OLD@)")
+mutate(multicast/order/order_clock.c
+  "MIN(part_us, lead_us)"
+  "(PLANTED(CK5_LEAD_STAYS) ? 0 : @OLD@)")
+mutate(multicast/order/order_clock.c
+  "MIN(clock->skew_us, offset_us)"
+  "(PLANTED(CK5_SKEW_SHRINKS) ? 0 : @OLD@)")
+mutate(partition/kv/kv_machine.c
+  "kv_unix_ms(since) > soon_ms"
+  "(@OLD@ && !PLANTED(K10_LEAD_IGNORED))")
+
 # The first bug is the design that relies on gossip: each leader obeys its own map.
 mutate(partition/kv/kv_machine.c
   "const bool is_frozen ="

@@ -185,13 +185,22 @@
     X(FORMER_HOME_READ_ALONE, "former_home_read_alone", 4)                                         \
     X(ONE_CONFIRMER_AWAITED, "one_confirmer_awaited", 4)
 
+/* These are for the profile of clocks.h. */
+#define PLANTED_CLOCKS_MAP(X)                                                                      \
+    X(CK2_OWN_CLOCK_TRUSTED, "ck2_own_clock_trusted", 20)                                          \
+    X(CK4_STEP_ADDS_TO_OFFSET, "ck4_step_adds_to_offset", 20)                                      \
+    X(CK5_LEAD_STAYS, "ck5_lead_stays", 20)                                                        \
+    X(CK5_SKEW_SHRINKS, "ck5_skew_shrinks", 100)                                                   \
+    X(K10_LEAD_IGNORED, "k10_lead_ignored", 20)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
     PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X) PLANTED_GATEWAYS_MAP(X)
         PLANTED_BACKUPS_MAP(X) PLANTED_SPLITS_MAP(X) PLANTED_ORDERED_MAP(X) PLANTED_PROVOKED_MAP(X)
+            PLANTED_CLOCKS_MAP(X)
 #undef X
-            PLANTED_COUNT
+                PLANTED_COUNT
 };
 
 #define PLANTED(NAME) (sim_planted == PLANTED_##NAME)

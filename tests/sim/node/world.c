@@ -12,6 +12,7 @@
 #include "tests/sim/gate/run.h"
 #include "tests/sim/history/historian.h"
 #include "tests/sim/node/bft.h"
+#include "tests/sim/node/clocks.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/overload.h"
 #include "tests/sim/node/provoked.h"
@@ -296,6 +297,9 @@ void world_run(void)
                       !world.with_history && world.level_held == 0 &&
                       os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
+    if (world.clocks) {
+        clocks_draw_world();
+    }
     if (world.provoked) {
         provoked_draw_world();
     }

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_median: the median of the nodes' wall clocks, which bounds the time that this node uses.
+ * [docs/internals/protocol/clocks.md]
+ *
+ * A wall clock is kept as its difference from this node's monotonic clock, so it runs on between
+ * two readings. Pure; zero-initialise. All times are microseconds. */
+#ifndef MULTICAST_NODE_NODE_MEDIAN_H
+#define MULTICAST_NODE_NODE_MEDIAN_H
+
+#include "multicast/base/ids.h"
+#include "multicast/base/limits.h"
+
+/* A node uses its own clock while that is within this distance of the median. */
+#define NODE_MEDIAN_TOLERANCE_US 250000
+
+/* [CK1] A difference is known only within bounds, because a reading takes time to arrive. */
+struct node_reading {
+    int64_t least_us, most_us;
+};
+
+struct node_median {
+    uint32_t count; /* of the clocks that are known, including this node's */
+    struct node_reading middle;
+    int64_t fastest_us; /* No node uses a larger difference. */
+};
+
+/* [CK2] Take 1 to KV_NODES_MAX readings, including this node's. */
+void node_median_set(struct node_median *median, const struct node_reading *readings,
+                     uint32_t count);
+
+/* Return the wall time to use, given both of this node's clocks. */
+static inline kv_clock node_median_bound(const struct node_median *median, kv_clock own,
+                                         kv_instant now)
+{
+    const int64_t least_us = (int64_t)now.us + median->middle.least_us - NODE_MEDIAN_TOLERANCE_US;
+    const int64_t most_us = (int64_t)now.us + median->middle.most_us + NODE_MEDIAN_TOLERANCE_US;
+    if (median->count < 2) {
+        return own;
+    }
+    if ((int64_t)own.value < least_us) {
+        return (kv_clock){(uint64_t)least_us};
+    }
+    return own.value > (uint64_t)most_us ? (kv_clock){(uint64_t)most_us} : own;
+}
+
+#endif

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* order_clock: the time with which a member dates its entries. [docs/internals/protocol/clocks.md]
+ *
+ * That is the wall time plus an offset. Other groups and the log raise the offset, and it then
+ * shrinks by itself. Pure; zero-initialise. All times are microseconds. */
+#ifndef MULTICAST_ORDER_ORDER_CLOCK_H
+#define MULTICAST_ORDER_ORDER_CLOCK_H
+
+#include "multicast/order/order.h"
+
+struct order_clock {
+    kv_clock wall;
+    uint64_t offset_us;
+    uint64_t skew_us; /* Another node's wall time may be this far ahead of ours. */
+};
+
+/* [CK4, CK5] Return the offset that is left at a new wall time. `passed_us` is the monotonic time
+ * since the last one. */
+uint64_t order_clock_offset_at(const struct order_clock *clock, kv_clock wall, uint64_t passed_us);
+
+/* [CK3] Advance to the time that another group has sent. */
+void order_clock_hear(struct order_clock *clock, kv_clock theirs);
+
+/* Take a new wall time, and the reach of the committed log. This runs for every event. */
+static inline void order_clock_advance(struct order_clock *clock, kv_clock wall, uint64_t passed_us,
+                                       kv_clock reach)
+{
+    if (clock->offset_us > 0) {
+        clock->offset_us = order_clock_offset_at(clock, wall, passed_us);
+    }
+    clock->wall = wall;
+    /* [CK3] Otherwise timestamps would stand still, and no key would expire. */
+    if (reach.value > wall.value + clock->offset_us + ORDER_LEAD_US) {
+        clock->offset_us = reach.value - wall.value;
+    }
+}
+
+#endif

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* clocks: a wrong wall clock does harm only while it is wrong [protocol/clocks.md].
+ *
+ * In the profile of this name, some clocks go wrong and are corrected while a client writes. */
+#ifndef TESTS_SIM_NODE_CLOCKS_H
+#define TESTS_SIM_NODE_CLOCKS_H
+
+#include "tests/sim/node/world.h"
+
+void clocks_draw_world(void);
+void clocks_run(void);
+
+/* For all profiles: no log is far ahead of the highest wall clock so far, carried forward. */
+void clocks_check_reach(kv_group_id group, kv_clock reach);
+
+#endif
