@@ -132,6 +132,9 @@ static bool client_maybe_outlive(struct client *client, struct client_operation 
         client->abandoned + 1 >= CLIENT_ABANDONED_MAX) {
         return false;
     }
+    if (operation->list == &client->kept_back) {
+        client_send_kept(client, operation); /* Nobody would let it go. */
+    }
     client_tell(client, operation, CLIENT_IN_DOUBT, NULL, "interrupted");
     client->abandoned++;
     operation->role = CLIENT_ROLE_GIVE_BACK;
@@ -342,17 +345,49 @@ bool client_has_abandoned(const struct client *client)
     return client->abandoned > 0;
 }
 
+static void client_end_now(struct client *client, struct client_operation *operation)
+{
+    operation->deadline = client->now;
+    operation->patience_us = 0;
+    operation->outlives = operation->op == WIRE_OP_UNLOCK && !operation->inherited;
+    client->next_pass = client->now;
+    client_wake_at(client, client->now);
+}
+
 void client_expire(struct client *client)
 {
     for (uint32_t i = 0; i < client->pool_end; i++) {
-        struct client_operation *operation = client->pool[i];
-        if (client_has_caller(operation)) {
-            operation->deadline = client->now;
-            operation->outlives = operation->op == WIRE_OP_UNLOCK && !operation->inherited;
+        if (client_has_caller(client->pool[i])) {
+            client_end_now(client, client->pool[i]);
         }
     }
-    client->next_pass = client->now;
-    client_wake_at(client, client->now);
+}
+
+bool client_cancel(struct client *client, const void *context, const char *why)
+{
+    bool has_found = false;
+    for (uint32_t i = 0; i < client->pool_end; i++) {
+        struct client_operation *operation = client->pool[i];
+        if (operation->state != CLIENT_OPERATION_FREE && client_has_caller(operation) &&
+            (operation->role == CLIENT_ROLE_PART ? operation->parent : operation)->context ==
+                context) {
+            client_end_now(client, operation);
+            operation->cancelled = why;
+            has_found = true;
+        }
+    }
+    return has_found;
+}
+
+void client_renew_kept(struct client *client, kv_instant now)
+{
+    struct client_operation *operation;
+    TAILQ_FOREACH(operation, &client->kept_back, link)
+    {
+        if (operation->patience_us != 0) {
+            operation->deadline = kv_instant_add(now, operation->patience_us);
+        }
+    }
 }
 
 bool client_has_outliving(const struct client *client)

@@ -95,6 +95,8 @@ struct client_submit {
     bool shared;       /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
     bool is_accepted;  /* its callers were promised room before, so it is never FULL */
     bool is_kept_back; /* it is not sent before its LET_GO [bundles.md, BU4] */
+    uint64_t
+        patience_us; /* with that: its timeout, for client_renew_kept; 0: the deadline is fixed */
     const struct client_aim *aim; /* NULL, unless it is for a snapshot or a bundle */
     void *context;                /* given back with the completion */
 };
@@ -174,6 +176,7 @@ struct client_completion {
     uint32_t attempts;      /* sendings, on all legs */
     uint32_t partitions;    /* that the last attempt went to */
     bool via_oracle;        /* it went to the oracle, too, or to it alone */
+    bool may_wait_for_lock; /* it was sent, and a lock would explain why it has no answer */
     const char *why;        /* valid until the next step; "" when answered */
     kv_node_id unreachable; /* a leader that its replicas name, but that is silent here; or none */
 };

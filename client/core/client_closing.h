@@ -14,6 +14,13 @@ bool client_has_abandoned(const struct client *client);
  * then goes on without its caller. */
 void client_expire(struct client *client);
 
+/* Do that to the operation with this context, for a reason that is a static text. Returns false if
+ * there is none. */
+bool client_cancel(struct client *client, const void *context, const char *why);
+
+/* The operations that are kept back with a `patience_us` have that time again from now. */
+void client_renew_kept(struct client *client, kv_instant now);
+
 /* Such an UNLOCK may need a map and a session, which a closed client no longer gets. So the driver
  * delays CLIENT_EVENT_CLOSE while this function returns true. */
 bool client_has_outliving(const struct client *client);

@@ -12,6 +12,9 @@
 #include <stddef.h>
 #include <string.h>
 
+static const char client_silent_group[] = "no answer from the group that owns the key";
+static const char client_silent_groups[] = "no answer from the groups that own the keys";
+
 void client_set_state(struct client_operation *operation, enum client_operation_state state)
 {
     static const uint8_t allowed[] = {
@@ -235,6 +238,11 @@ void client_tell(struct client *client, struct client_operation *operation,
     };
     if (result == CLIENT_IN_DOUBT || result == CLIENT_UNAVAILABLE) {
         effect->as.complete.unreachable = client_distance_missed_leader(client, operation);
+        effect->as.complete.may_wait_for_lock =
+            (why == client_silent_group || why == client_silent_groups) && !operation->in_order &&
+            !operation->stale_ok &&
+            (wire_op_is_access(operation->op) || wire_op_is_per_key(operation->op) ||
+             operation->op == WIRE_OP_LOCK);
     }
     if (reply != NULL) {
         effect->as.complete.index = reply->index;
@@ -360,7 +368,7 @@ static const char *client_why_waiting(const struct client *client,
                "once, or allow more time";
     }
     if (operation->list == &client->kept_back) {
-        return "an earlier write of this client, which this operation must follow, got no answer";
+        return "an earlier operation of this client, which this one must follow, got no answer";
     }
     if (operation->list == &client->spanning.line) {
         return CLIENT_WHY_OVERLOADED;
@@ -397,10 +405,10 @@ static const char *client_why_sent(const struct client *client,
     }
     /* Only chance decides whether the deadline falls into a pause, so the reasons begin alike. */
     if (operation->leg_count > 1) {
-        return sent || !busy ? "no answer from the groups that own the keys"
+        return sent || !busy ? client_silent_groups
                              : "none of the groups that own the keys accepted the operation";
     }
-    return sent   ? "no answer from the group that owns the key"
+    return sent   ? client_silent_group
            : busy ? "the group that owns the key is busy, or gets no answer from another group "
                     "that the command needs"
                   : "no answer from the group that owns the key, which has no leader";
@@ -412,6 +420,9 @@ static const char *client_why(const struct client *client, const struct client_o
     if (operation->inherited) {
         return "the operation was in flight at a fork, and was left to another process, which may "
                "or may not complete it";
+    }
+    if (operation->cancelled != NULL) {
+        return operation->cancelled;
     }
     if (operation->stuck != NULL) {
         return operation->stuck;
@@ -468,7 +479,7 @@ void client_give_up(struct client *client, struct client_operation *operation)
                      "sequence %llu is still in doubt -> its session is left",
                      (unsigned long long)operation->id.sequence);
     }
-    if (client_lacks_space(client, operation)) {
+    if (operation->cancelled == NULL && client_lacks_space(client, operation)) {
         client_fail(client, operation, CLIENT_NO_SPACE, client->full.why);
         return;
     }

@@ -126,6 +126,8 @@ struct client_operation {
     kv_node_id node;    /* the only one that it may go to; none: any member */
     enum client_target_choice choice;
     kv_instant submitted, deadline;
+    uint64_t patience_us;  /* as in client_submit */
+    const char *cancelled; /* the reason of client_cancel, or NULL */
 
     /* The attempt. */
     enum wire_request_mode mode;

@@ -189,11 +189,12 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     client->counters.bundles += operation->bundled > 0;
     client_wake_at(client, operation->deadline);
 
-    if (submit->map_is_old && !client_has_targets(client, submit)) {
+    if (submit->is_kept_back) {
+        operation->patience_us = submit->patience_us;
+        client_wait(operation, &client->kept_back);
+    } else if (submit->map_is_old && !client_has_targets(client, submit)) {
         client_wait(operation, &client->waiting_map);
         client_refresh(client);
-    } else if (submit->is_kept_back) {
-        client_wait(operation, &client->kept_back);
     } else if (client->map_known && !kv_instant_reached(operation->deadline, client->now)) {
         client_route(client, operation, command);
     } else {
@@ -222,6 +223,17 @@ bool client_find_kept(const struct client *client, const void *context, struct w
     return operation != NULL;
 }
 
+void client_send_kept(struct client *client, struct client_operation *operation)
+{
+    if (!client->map_known) {
+        client_wait(operation, &client->waiting_map);
+        return;
+    }
+    /* Its submission goes on here, so client_fail must not complete it in this step. */
+    client_set_state(operation, CLIENT_OPERATION_FREE);
+    client_attempt(client, operation);
+}
+
 void client_on_let_go(struct client *client, const struct client_event *event)
 {
     struct client_operation *operation = client_kept_with(client, event->submit.context);
@@ -231,8 +243,6 @@ void client_on_let_go(struct client *client, const struct client_event *event)
         client->counters.submitted--;
         client_release(client, operation);
     } else if (operation != NULL && !kv_instant_reached(operation->deadline, client->now)) {
-        /* Its submission goes on here, so client_fail must not complete it in this step. */
-        client_set_state(operation, CLIENT_OPERATION_FREE);
-        client_attempt(client, operation);
+        client_send_kept(client, operation);
     }
 }

@@ -288,7 +288,7 @@ typedef void (*kv_done)(void *context, kv_status status, kv_result *result);
 
 /* Start an operation. KV_OK: done (may be NULL) will be called exactly once, at the deadline at the latest, with NULL for the result unless
  * there is an answer. KV_BUSY, KV_INVALID, KV_TOO_LARGE, KV_CLOSED: done will never be called. Operations in flight at the same time may
- * take effect in any order; wait for one before starting another that must come after it. */
+ * take effect in any order; wait for one before starting another that must come after it, or use kv_client_keep_order. */
 kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *context);
 
 /* Run the client's work until something completes, for up to timeout_ms (0: without waiting; negative: without end, but not if nothing is
@@ -664,6 +664,8 @@ void kv_cursor_close(kv_cursor **cursor);
 
 #include "kv_access.h"
 #include "kv_freeze.h"
+#include "kv_locks.h"
+#include "kv_operations.h"
 #include "kv_placement.h"
 #include "kv_watches.h"
 #endif

@@ -242,7 +242,7 @@ static bool ask_around(kv_client *client, struct backup_listener *listener,
 
 static kv_status begin(kv_client *client, uint64_t until_us)
 {
-    if (client == NULL || client->in_callback) {
+    if (client == NULL || !kv_may_block(client)) {
         return KV_INVALID;
     }
     if (!kv_find_cluster(client, until_us)) {
@@ -418,7 +418,7 @@ void kv_backup_drop(kv_client *client, uint64_t cut)
 {
     const struct wire_backup_request request = {.step = WIRE_BACKUP_DROP, .cut = cut};
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return;
     }
     stop_reading_ahead(&client->read_ahead);

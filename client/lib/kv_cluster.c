@@ -44,10 +44,23 @@ struct kv_cluster_status {
     kv_member_status *members;
 };
 
+static bool kv_require_node(kv_client *client, uint32_t node)
+{
+    return kv_require(client, node <= KV_NODES_MAX,
+                      "no node has such a high id; see 'kvctl status'");
+}
+
 static bool kv_has_map(kv_client *client, struct kv_wait *wait)
 {
     (void)wait;
     return client_partitions(client->core) > 0;
+}
+
+void kv_blame_cluster(kv_client *client)
+{
+    const char *refusal = client_refusal(client->core);
+    kv_set_error(client, "%s", refusal[0] != '\0' ? refusal : "no node of the cluster answered");
+    kv_explain_silence(client);
 }
 
 bool kv_find_cluster(kv_client *client, uint64_t until_us)
@@ -63,10 +76,7 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
     }
     kv_turn(client);
     if (!kv_wait(client, until_us, kv_has_map, NULL) || client->spent) {
-        const char *refusal = client_refusal(client->core);
-        kv_set_error(client, "%s",
-                     refusal[0] != '\0' ? refusal : "no node of the cluster answered");
-        kv_explain_silence(client);
+        kv_blame_cluster(client);
         return false;
     }
     return true;
@@ -358,7 +368,7 @@ static kv_status kv_status_within(kv_client *client, uint32_t node, struct kv_ti
 {
     *ret = NULL;
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX) {
+    if (!claim.is_held || !kv_may_block(client) || !kv_require_node(client, node)) {
         return KV_INVALID;
     }
     const struct kv_nodes nodes = kv_nodes_of(node);
@@ -529,7 +539,7 @@ static bool kv_ask_transfer(kv_client *client, struct kv_transfer_listener *list
 kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, uint64_t timeout_ms)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX) {
+    if (!claim.is_held || !kv_may_block(client) || !kv_require_node(client, node)) {
         return KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
@@ -645,8 +655,9 @@ kv_status kv_set_workers(kv_client *client, uint32_t node, uint32_t workers, uin
     struct wire_message question = {.kind = WIRE_MESSAGE_WORKERS_REQUEST};
     const bool automatic = workers == KV_WORKERS_AUTOMATIC;
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX ||
-        (!automatic && workers > KV_WORKERS_MAX)) {
+    if (!claim.is_held || !kv_may_block(client) || !kv_require_node(client, node) ||
+        !kv_require(client, automatic || workers <= KV_WORKERS_MAX,
+                    "a node has at most 64 workers")) {
         return KV_INVALID;
     }
     question.as.workers_request =
@@ -704,7 +715,7 @@ static kv_status kv_look_at(kv_client *client, struct kv_nodes *nodes, uint64_t 
 kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || node > KV_NODES_MAX) {
+    if (!claim.is_held || !kv_may_block(client) || !kv_require_node(client, node)) {
         return KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;

@@ -105,7 +105,7 @@ kv_status kv_cursor_status(const kv_cursor *cursor)
     return cursor == NULL ? KV_INVALID : cursor->status;
 }
 
-static kv_status open_on(kv_reader *read, void *source, const kv_op *op, kv_cursor **ret)
+kv_status kv_cursor_new(kv_reader *read, void *source, const kv_op *op, kv_cursor **ret)
 {
     enum { BOUND_BYTES_MAX = KV_KEY_BYTES_MAX + 1 }; /* a key and a zero byte */
     *ret = NULL;
@@ -129,21 +129,6 @@ static kv_status open_on(kv_reader *read, void *source, const kv_op *op, kv_curs
     return KV_OK;
 }
 
-kv_status kv_cursor_open(kv_client *client, const kv_op *op, kv_cursor **ret)
-{
-    return open_on(kv_read_client, client, op, ret);
-}
-
-kv_status kv_snapshot_cursor(kv_snapshot *snapshot, const kv_op *op, kv_cursor **ret)
-{
-    return open_on(kv_read_snapshot, snapshot, op, ret);
-}
-
-kv_status kv_tx_cursor(kv_tx *tx, const kv_op *op, kv_cursor **ret)
-{
-    return open_on(kv_read_tx, tx, op, ret);
-}
-
 void kv_cursor_close(kv_cursor **cursor)
 {
     if (*cursor != NULL) {
@@ -151,4 +136,17 @@ void kv_cursor_close(kv_cursor **cursor)
         free(*cursor);
         *cursor = NULL;
     }
+}
+
+kv_bytes kv_prefix_end(kv_bytes prefix, void *room)
+{
+    uint8_t *bytes = room;
+    kv_bytes end = copy_to(bytes, prefix);
+    while (end.size > 0 && bytes[end.size - 1] == UINT8_MAX) {
+        end.size--;
+    }
+    if (end.size > 0) {
+        bytes[end.size - 1]++;
+    }
+    return end;
 }

@@ -39,4 +39,7 @@ void kv_cursor_skip_to(kv_cursor *cursor, kv_bytes key);
 /* Frees the last page, and returns the status. */
 kv_status kv_cursor_finish(kv_cursor *cursor);
 
+/* Allocate a cursor that has a copy of the bounds. The statuses are those of kv_cursor_open. */
+kv_status kv_cursor_new(kv_reader *read, void *source, const kv_op *op, kv_cursor **ret);
+
 #endif

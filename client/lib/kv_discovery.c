@@ -181,22 +181,31 @@ static bool has_new_map(kv_client *client, struct kv_wait *wait)
     return client_welcomes(client->core) != *(const uint64_t *)wait->context;
 }
 
+void kv_discovery_ask(kv_client *client)
+{
+    if (!client->discovery.asking) {
+        ask(client);
+    }
+}
+
 bool kv_discovery_await(kv_client *client, uint64_t until_us)
 {
     kv_turn(client); /* an answer may have waited in the socket since the client last ran */
     uint64_t before = client_welcomes(client->core);
-    if (!client->discovery.asking) {
-        ask(client);
-    }
+    kv_discovery_ask(client);
     return kv_wait(client, until_us, has_new_map, &before);
+}
+
+uint64_t kv_discovery_patience(uint64_t until_us)
+{
+    const uint64_t now_us = kv_now_us();
+    const uint64_t half_us = until_us > now_us ? (until_us - now_us) / 2 : 0;
+    return now_us + (half_us < MAP_REFRESH_US ? half_us : MAP_REFRESH_US);
 }
 
 void kv_discovery_refresh(kv_client *client, uint64_t until_us)
 {
-    const uint64_t now_us = kv_now_us();
-    const uint64_t half_us = until_us > now_us ? (until_us - now_us) / 2 : 0;
-    (void)kv_discovery_await(client,
-                             now_us + (half_us < MAP_REFRESH_US ? half_us : MAP_REFRESH_US));
+    (void)kv_discovery_await(client, kv_discovery_patience(until_us));
 }
 
 /* ---- Sharing ---- */

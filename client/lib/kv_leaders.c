@@ -47,7 +47,8 @@ static kv_status edit(kv_client *client, uint32_t group, const char *places,
 kv_status kv_prefer_leaders(kv_client *client, uint32_t group, const char *places)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || places == NULL) {
+    if (!claim.is_held || !kv_may_block(client) ||
+        !kv_require(client, places != NULL, "the places are NULL; \"any\" removes a preference")) {
         return KV_INVALID;
     }
     struct wire_directory *map = kv_try_alloc(client, sizeof *map);

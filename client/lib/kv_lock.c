@@ -170,126 +170,315 @@ void kv_locks_close(kv_client *client)
     }
 }
 
-/* A lock of which it is not known when it was granted: the answer to a renewal tells until when it is good. Any other status than
- * KV_OK and KV_LOCK_LOST tells nothing. */
-static kv_status kv_confirm(kv_client *client, kv_token token, uint64_t ttl_us, uint64_t *sent_at)
+bool kv_locks_any(const kv_client *client)
+{
+    const struct kv_held *held = client->held;
+    while (held != NULL && (held->left || held->lost || held->key.size == 0)) {
+        held = held->next;
+    }
+    return held != NULL;
+}
+
+/* ---- Requests: each takes or ends a lock or session, in one operation after another ---- */
+
+enum kv_request_phase {
+    KV_REQUEST_TAKES,
+    /* Nobody knows when it was granted. The answer to a renewal tells until when it is good. */
+    KV_REQUEST_CONFIRMS,
+    KV_REQUEST_UNLOCKS,
+    /* UNLOCK is answered when no renewal counts any more. The lock itself ends a moment later, at
+     * one place of the order. A read under its token that gets LOCK_LOST has passed that place. */
+    KV_REQUEST_AWAITS_END
+};
+
+struct kv_request {
+    kv_client *client;
+    kv_done done;
+    void *context;
+    enum kv_request_phase phase;
+    bool is_session;
+    kv_token token;
+    struct kv_held_key key;
+    uint64_t ttl_us, sent_at;
+    uint64_t until_us; /* of KV_REQUEST_AWAITS_END */
+};
+
+static void kv_on_step(void *context, kv_status status, kv_result *result);
+
+bool kv_locks_call_is_for(const struct kv_call *call, kv_done done, const void *context)
+{
+    const struct kv_request *request = call->context;
+    return call->done == kv_on_step && request->done == done && request->context == context;
+}
+
+static void kv_request_end(struct kv_request *request, kv_status status, kv_result *result)
+{
+    if (request->is_session && status == KV_LOCK_LOST) {
+        status = KV_SESSION_ENDED;
+        kv_note_status(request->client, status);
+    }
+    if (request->done != NULL) {
+        request->done(request->context, status, result);
+    }
+    kv_free(request);
+}
+
+/* Submit the first operation, for a copy of the request. */
+static kv_status kv_request_begin(const struct kv_request *wanted, const kv_op *op, kv_bytes key)
+{
+    struct kv_request *request = kv_try_alloc(wanted->client, sizeof *request);
+    if (request == NULL) {
+        return KV_CLOSED;
+    }
+    *request = *wanted;
+    request->sent_at = kv_lock_now_us();
+    if (key.size > 0 && kv_fits_key(key)) {
+        request->key.size = key.size;
+        memcpy(request->key.data, key.data, key.size);
+    }
+    const kv_status status = kv_submit(request->client, op, kv_on_step, request);
+    if (status != KV_OK) {
+        kv_free(request);
+    }
+    return status;
+}
+
+static kv_op kv_confirmation_of(const struct kv_request *request)
+{
+    const uint64_t timeout_us =
+        request->client->timeout_ms * 1000; /* a short ttl is no silent cluster */
+    const uint64_t wait_us = request->ttl_us > timeout_us ? request->ttl_us : timeout_us;
+    return (kv_op){
+        .code = KV_OP_KEEPALIVE, .token = request->token, .deadline_us = kv_now_us() + wait_us};
+}
+
+static void kv_on_confirmed(struct kv_request *request, kv_status status)
+{
+    kv_client *client = request->client;
+    const kv_token token = request->token;
+    if (status == KV_LOCK_LOST) {
+        kv_request_end(request, status, NULL);
+        return;
+    }
+    if (status != KV_OK) { /* it may be lost for all that is known: it is given back */
+        const bool is_interrupted = client->interrupted || status == KV_INTERRUPTED;
+        (void)!kv_submit(client, &(kv_op){.code = KV_OP_UNLOCK, .token = token}, NULL, NULL);
+        kv_request_end(request, is_interrupted ? KV_INTERRUPTED : KV_UNAVAILABLE, NULL);
+        return;
+    }
+    struct kv_held *held = kv_held_new(client, token, request->ttl_us, request->sent_at);
+    if (held == NULL) {
+        kv_request_end(request, KV_IN_DOUBT, NULL); /* it is granted, and ends by its ttl */
+        return;
+    }
+    held->key = request->key;
+    kv_request_end(request, KV_OK,
+                   &(kv_result){.timestamp = token.clock, .timestamp_group = token.group});
+}
+
+static void kv_on_granted(struct kv_request *request, const kv_result *result)
 {
     const uint64_t now = kv_lock_now_us();
-    const uint64_t timeout_us = client->timeout_ms * 1000; /* a short ttl is no silent cluster */
-    const uint64_t wait_us = ttl_us > timeout_us ? ttl_us : timeout_us;
-    const kv_op op = {
-        .code = KV_OP_KEEPALIVE, .token = token, .deadline_us = kv_now_us() + wait_us};
-    const kv_status status = kv_execute(client, &op, NULL);
-    if (status == KV_OK) {
-        *sent_at = now;
+    request->token = kv_result_token(result);
+    if (now - request->sent_at < request->ttl_us / LOCK_RENEWALS) {
+        kv_on_confirmed(request, KV_OK);
+        return;
     }
-    return status;
+    request->phase = KV_REQUEST_CONFIRMS;
+    request->sent_at = now;
+    const kv_op op = kv_confirmation_of(request);
+    const kv_status status = kv_submit(request->client, &op, kv_on_step, request);
+    if (status != KV_OK) {
+        kv_on_confirmed(request, status);
+    }
 }
 
-/* Renew a lock or a session that was granted from now on. */
-static kv_status kv_keep(kv_client *client, kv_token token, kv_bytes key, uint64_t ttl_us,
-                         uint64_t sent_at)
+static void kv_await_end(struct kv_request *request)
 {
-    const bool waited = kv_lock_now_us() - sent_at >= ttl_us / LOCK_RENEWALS;
-    const kv_status confirmed = waited ? kv_confirm(client, token, ttl_us, &sent_at) : KV_OK;
-    if (confirmed == KV_LOCK_LOST) {
-        return KV_LOCK_LOST;
+    const kv_op look = {.code = KV_OP_GET,
+                        .key = {request->key.data, request->key.size},
+                        .token = request->token,
+                        .deadline_us = request->until_us};
+    request->phase = KV_REQUEST_AWAITS_END;
+    if (request->key.size == 0 || kv_submit(request->client, &look, kv_on_step, request) != KV_OK) {
+        kv_request_end(request, KV_OK, NULL);
     }
-    if (confirmed != KV_OK) { /* it may be lost for all that is known: it is given back */
-        const kv_status status = client->interrupted ? KV_INTERRUPTED : KV_UNAVAILABLE;
-        (void)!kv_submit(client, &(kv_op){.code = KV_OP_UNLOCK, .token = token}, NULL, NULL);
-        (void)kv_take_interrupt(client); /* After an interrupt, closing sees an UNLOCK through. */
-        return status;
-    }
-    struct kv_held *held = kv_held_new(client, token, ttl_us, sent_at);
-    if (held == NULL) {
-        return KV_IN_DOUBT; /* it is granted, and ends by its ttl */
-    }
-    held->key.size = key.size;
-    if (key.size > 0) {
-        memcpy(held->key.data, key.data, key.size);
-    }
-    return KV_OK;
 }
 
-static kv_status kv_take(kv_client *client, const kv_op *op, kv_token *ret)
+static void kv_on_step(void *context, kv_status status, kv_result *result)
+{
+    struct kv_request *request = context;
+    switch (request->phase) {
+    case KV_REQUEST_TAKES:
+        if (status == KV_OK) {
+            kv_on_granted(request, result);
+            return;
+        }
+        break;
+    case KV_REQUEST_CONFIRMS:
+        kv_on_confirmed(request, status);
+        return;
+    case KV_REQUEST_UNLOCKS:
+        if (status == KV_OK) {
+            request->until_us = kv_now_us() + request->client->timeout_ms * 1000;
+            kv_await_end(request);
+            return;
+        }
+        break;
+    case KV_REQUEST_AWAITS_END:
+        if (status == KV_OK || status == KV_NOT_FOUND) {
+            kv_await_end(request);
+            return;
+        }
+        status = KV_OK;
+        break;
+    }
+    kv_request_end(request, status, NULL);
+}
+
+/* ---- Taking ---- */
+
+static kv_status kv_submit_take(kv_client *client, kv_op op, kv_done done, void *context)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held) {
+    if (!claim.is_held || !kv_require(client, done != NULL,
+                                      "a lock or lease needs a callback, which gets its token")) {
         return KV_INVALID;
     }
-    const uint64_t sent_at = kv_lock_now_us();
-    kv_result *result = NULL;
-    kv_status status = kv_execute(client, op, &result);
-    const kv_token token = kv_result_token(result);
-    kv_result_free(result);
-    if (status == KV_OK) {
-        const kv_bytes key = op->count > 0 ? op->keys[0] : kv_bytes_of(NULL, 0);
-        status = kv_keep(client, token, key, (uint64_t)op->ttl_ms * 1000, sent_at);
-    }
-    if (status == KV_OK) {
-        *ret = token;
+    op.ttl_ms = op.ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : op.ttl_ms;
+    const struct kv_request request = {client,
+                                       done,
+                                       context,
+                                       KV_REQUEST_TAKES,
+                                       .is_session = op.code == KV_OP_SESSION,
+                                       .ttl_us = (uint64_t)op.ttl_ms * 1000};
+    return kv_request_begin(&request, &op,
+                            op.count > 0 && op.keys != NULL ? op.keys[0] : kv_bytes_of(NULL, 0));
+}
+
+static kv_status kv_await_grant(kv_client *client, struct kv_waiter *waiter, kv_result **ret)
+{
+    const kv_status status = kv_await(client, waiter, ret);
+    if (status == KV_INTERRUPTED) {
+        (void)kv_take_interrupt(client); /* After an interrupt, closing sees an UNLOCK through. */
     }
     return status;
 }
 
-kv_status kv_lock(kv_client *client, const kv_bytes *keys, uint32_t count,
-                  const kv_lock_options *options, kv_token *ret)
+static kv_status kv_take(kv_client *client, kv_op op, kv_token *ret)
+{
+    struct kv_waiter waiter;
+    kv_result *result = NULL;
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || !kv_waiter_init(client, &result, &waiter)) {
+        return KV_INVALID;
+    }
+    kv_status status = kv_take_interrupt(client) ? KV_INTERRUPTED
+                                                 : kv_submit_take(client, op, kv_on_done, &waiter);
+    if (status == KV_OK) {
+        status = kv_await_grant(client, &waiter, &result);
+    }
+    if (status == KV_OK) {
+        *ret = kv_result_token(result);
+    }
+    kv_result_free(result);
+    return status;
+}
+
+static kv_op kv_lock_op(const kv_bytes *keys, uint32_t count, const kv_lock_options *options)
 {
     kv_op op = {.code = KV_OP_LOCK, .keys = keys, .count = count};
-    op.ttl_ms = options == NULL || options->ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : options->ttl_ms;
+    op.ttl_ms = options == NULL ? 0 : options->ttl_ms;
     op.shared = options != NULL && options->shared;
     op.no_wait = options != NULL && options->no_wait;
     if (options != NULL && options->wait_ms != 0) {
         op.deadline_us =
             options->wait_ms == UINT64_MAX ? UINT64_MAX : kv_now_us() + options->wait_ms * 1000;
     }
-    return kv_take(client, &op, ret);
+    return op;
+}
+
+kv_status kv_lock(kv_client *client, const kv_bytes *keys, uint32_t count,
+                  const kv_lock_options *options, kv_token *ret)
+{
+    return kv_take(client, kv_lock_op(keys, count, options), ret);
+}
+
+kv_status kv_submit_lock(kv_client *client, const kv_bytes *keys, uint32_t count,
+                         const kv_lock_options *options, kv_done done, void *context)
+{
+    return kv_submit_take(client, kv_lock_op(keys, count, options), done, context);
 }
 
 kv_status kv_lock_keep(kv_client *client, kv_token token, kv_bytes key, uint32_t ttl_ms)
 {
+    struct kv_waiter waiter;
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || token.clock == 0 || ttl_ms == 0 ||
-        !kv_fits_key(key) || kv_held_find(client, token) != NULL) {
+    if (!claim.is_held || !kv_waiter_init(client, NULL, &waiter) ||
+        !kv_require(client, token.clock != 0 && ttl_ms != 0 && kv_fits_key(key),
+                    "kv_lock_keep needs the lock's token, one of its keys, and its TTL") ||
+        !kv_require(client, kv_held_find(client, token) == NULL,
+                    "this client already renews that lock")) {
         return KV_INVALID;
     }
-    return kv_keep(client, token, key, (uint64_t)ttl_ms * 1000, /* sent_at */ 0);
+    const struct kv_request request = {client,         kv_on_done,
+                                       &waiter,        KV_REQUEST_CONFIRMS,
+                                       .token = token, .ttl_us = (uint64_t)ttl_ms * 1000};
+    const kv_op op = kv_confirmation_of(&request);
+    return kv_request_begin(&request, &op, key) == KV_OK ? kv_await_grant(client, &waiter, NULL)
+                                                         : KV_UNAVAILABLE;
 }
 
-/* UNLOCK is answered when no renewal counts any more; the lock itself ends a moment later, at all partitions at one place of the order. Who
- * is told so under its token has seen that place. */
-static void kv_await_end(kv_client *client, kv_token token, kv_bytes key)
-{
-    const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
-    const kv_op look = {.code = KV_OP_GET, .key = key, .token = token, .deadline_us = until_us};
-    kv_status status = KV_OK;
-    while (status == KV_OK || status == KV_NOT_FOUND) {
-        status = kv_execute(client, &look, NULL);
-    }
-}
+/* ---- Ending ---- */
 
-kv_status kv_unlock(kv_client *client, kv_token token)
+static void kv_held_leave(struct kv_held *held)
 {
-    KV_CLAIM(claim, client);
-    if (!claim.is_held) {
-        return KV_INVALID;
-    }
-    struct kv_held_key key = {.size = 0};
-    struct kv_held *held = kv_held_find(client, token);
     if (held != NULL) {
-        key = held->key;
         held->left = true;
         if (!held->asking) {
             kv_held_free(held);
         }
     }
-    const kv_status status =
-        kv_execute(client, &(kv_op){.code = KV_OP_UNLOCK, .token = token}, NULL);
-    if (status == KV_OK && key.size > 0) {
-        kv_await_end(client, token, kv_bytes_of(key.data, key.size));
+}
+
+static kv_status kv_submit_end(kv_client *client, kv_token token, bool is_session, kv_done done,
+                               void *context)
+{
+    KV_CLAIM(claim, client);
+    if (!claim.is_held) {
+        return KV_INVALID;
+    }
+    struct kv_held *held = kv_held_find(client, token);
+    const struct kv_request request = {client,     done,          context, KV_REQUEST_UNLOCKS,
+                                       is_session, .token = token};
+    const kv_status status = kv_request_begin(
+        &request, &(kv_op){.code = KV_OP_UNLOCK, .token = token},
+        held == NULL ? kv_bytes_of(NULL, 0) : kv_bytes_of(held->key.data, held->key.size));
+    if (status == KV_OK) {
+        kv_held_leave(held);
     }
     return status;
+}
+
+static kv_status kv_end(kv_client *client, kv_token token, bool is_session)
+{
+    struct kv_waiter waiter;
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || !kv_waiter_init(client, NULL, &waiter)) {
+        return KV_INVALID;
+    }
+    const kv_status status = kv_submit_end(client, token, is_session, kv_on_done, &waiter);
+    return status == KV_OK ? kv_await(client, &waiter, NULL) : status;
+}
+
+kv_status kv_unlock(kv_client *client, kv_token token)
+{
+    return kv_end(client, token, /* is_session */ false);
+}
+
+kv_status kv_submit_unlock(kv_client *client, kv_token token, kv_done done, void *context)
+{
+    return kv_submit_end(client, token, /* is_session */ false, done, context);
 }
 
 uint64_t kv_lock_left_us(const kv_client *client, kv_token token)
@@ -313,21 +502,24 @@ bool kv_lock_has_ended(const kv_client *client, kv_token token)
 
 /* ---- Sessions: a lease in the same way, on no keys ---- */
 
-static kv_status kv_session_status(kv_status status)
-{
-    return status == KV_LOCK_LOST ? KV_SESSION_ENDED : status;
-}
-
 kv_status kv_session_open(kv_client *client, uint32_t ttl_ms, kv_token *ret)
 {
-    const kv_op op = {.code = KV_OP_SESSION,
-                      .ttl_ms = ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : ttl_ms};
-    return kv_session_status(kv_take(client, &op, ret));
+    return kv_take(client, (kv_op){.code = KV_OP_SESSION, .ttl_ms = ttl_ms}, ret);
+}
+
+kv_status kv_submit_session_open(kv_client *client, uint32_t ttl_ms, kv_done done, void *context)
+{
+    return kv_submit_take(client, (kv_op){.code = KV_OP_SESSION, .ttl_ms = ttl_ms}, done, context);
 }
 
 kv_status kv_session_close(kv_client *client, kv_token session)
 {
-    return kv_session_status(kv_unlock(client, session));
+    return kv_end(client, session, /* is_session */ true);
+}
+
+kv_status kv_submit_session_close(kv_client *client, kv_token session, kv_done done, void *context)
+{
+    return kv_submit_end(client, session, /* is_session */ true, done, context);
 }
 
 bool kv_session_is_lost(const kv_client *client, kv_token session)

@@ -62,10 +62,17 @@ void *kv_try_alloc(kv_client *client, size_t size)
 
 void kv_call_back(kv_client *client, struct kv_call *call, kv_status status, kv_result *result)
 {
-    const kv_done done = call->done;
-    void *context = call->context;
-    client->completed++;
+    if (call->ticket != NULL) {
+        kv_sequence_remove(client, call, status);
+    }
     kv_call_free(client, call);
+    kv_tell_caller(client, call->done, call->context, status, result);
+}
+
+void kv_tell_caller(kv_client *client, kv_done done, void *context, kv_status status,
+                    kv_result *result)
+{
+    client->completed++;
     if (done != NULL) {
         struct kv_rescue *const ours = kv_rescue_set(NULL);
         client->in_callback = true;

@@ -334,8 +334,9 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
     if (op->code == KV_OP_LOCKS && !client->spent) {
         return submit_locks(client, op, done, context);
     }
-    const bool reads = !client->spent && client->sealed == NULL && done != NULL &&
-                       kv_is_plain_read(op) && has_valid_steps(client, op);
+    /* A reading may need a second operation, which would lose its place in the order. */
+    const bool reads = !client->spent && client->sealed == NULL && !client->keeps_order &&
+                       done != NULL && kv_is_plain_read(op) && has_valid_steps(client, op);
     struct reading *reading = reads ? reading_new(client, op) : NULL;
     if (reading != NULL) {
         reading->done = done;

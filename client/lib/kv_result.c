@@ -5,6 +5,7 @@
  *    nothing is copied.
  * 2. A kept result is one piece of memory: the struct, its rows, their bytes. */
 #include <endian.h>
+#include <stdio.h>
 #include <string.h>
 #include <stdlib.h>
 
@@ -193,6 +194,31 @@ kv_result kv_result_of(const struct client_completion *completion)
     };
 }
 
+void kv_note_status(kv_client *client, kv_status status)
+{
+    if (!kv_is_cut_short(client)) {
+        const char *text = kv_status_text(status);
+        memcpy(client->error, text, strlen(text) + 1);
+        client->is_denied = false;
+    }
+}
+
+/* A node says nothing while a command waits for a lock, so only the lack of another cause tells. */
+static void kv_explain_wait(kv_client *client, const struct client_completion *completion)
+{
+    const size_t at = strlen(client->error);
+    kv_name_unreachable(client, completion->unreachable);
+    kv_explain_silence(client);
+    if (completion->may_wait_for_lock && client->error[at] == '\0' && !kv_is_cut_short(client)) {
+        (void)snprintf(
+            client->error + at, sizeof client->error - at,
+            "; no connection has failed, so it may have waited for a lock: see 'kvctl locks'%s",
+            kv_locks_any(client)
+                ? "; this client's own locks hold it up too, unless it has their token"
+                : "");
+    }
+}
+
 void kv_complete(kv_client *client, const struct client_completion *completion)
 {
     struct kv_call *call = completion->context;
@@ -223,14 +249,17 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
                          "the limits are %d bytes for a value, %d for an answer, and %d for the "
                          "data that one command sends between partitions",
                          KV_VALUE_BYTES_MAX, KV_BODY_BYTES_MAX, KV_SIGNAL_BYTES_MAX);
+        } else if (status != KV_OK) {
+            kv_note_status(client, status);
         }
     } else {
-        status = status == KV_UNAVAILABLE && client->interrupted ? KV_INTERRUPTED : status;
+        status = status == KV_UNAVAILABLE && (client->interrupted || call->is_cancelled)
+                     ? KV_INTERRUPTED
+                     : status;
         kv_set_error(client, "%s (requests sent: %u)", completion->why, completion->attempts);
         client->is_denied = completion->why == client_refusal(client->core);
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
-            kv_name_unreachable(client, completion->unreachable);
-            kv_explain_silence(client);
+            kv_explain_wait(client, completion);
         }
         kv_maybe_blame_level(client, call, completion);
         if (strcmp(completion->why, CLIENT_WHY_NO_PARTITION) == 0) {
@@ -297,6 +326,9 @@ kv_status kv_give_rows(kv_client *client, kv_op_code code, kv_result *rows, kv_r
     if (ret != NULL && (*ret = kv_result_keep(rows)) == NULL) {
         kv_spend(client);
         return KV_CLOSED;
+    }
+    if (absent) {
+        kv_note_status(client, KV_NOT_FOUND);
     }
     return absent ? KV_NOT_FOUND : KV_OK;
 }

@@ -411,8 +411,9 @@ static kv_status open_snapshot(kv_client *client, kv_bytes from, kv_bytes to, un
 {
     *ret = NULL;
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback ||
-        flags > (KV_SNAPSHOT_FOR_WATCH | KV_SNAPSHOT_NO_PAUSE)) {
+    if (!claim.is_held || !kv_may_block(client) ||
+        !kv_require(client, flags <= (KV_SNAPSHOT_FOR_WATCH | KV_SNAPSHOT_NO_PAUSE),
+                    "a flag is unknown to this version of libkv")) {
         return KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), client->timeout_ms * 1000).us;
@@ -470,7 +471,8 @@ kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **
 {
     *ret = NULL;
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || name == NULL) {
+    if (!claim.is_held || !kv_may_block(client) ||
+        !kv_require(client, name != NULL, "the snapshot's name is NULL")) {
         return KV_INVALID;
     }
     const kv_status status =
@@ -711,7 +713,8 @@ kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result 
         *ret = NULL;
     }
     KV_CLAIM(claim, snapshot == NULL ? NULL : snapshot->client);
-    if (!claim.is_held || op == NULL || snapshot->client->in_callback) {
+    if (!claim.is_held || !kv_require(snapshot->client, op != NULL, "the operation is NULL") ||
+        !kv_may_block(snapshot->client)) {
         return KV_INVALID;
     }
     kv_client *client = snapshot->client;
@@ -739,7 +742,7 @@ kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **r
     uint8_t room[KV_KEY_BYTES_MAX];
     *ret = NULL;
     KV_CLAIM(claim, snapshot == NULL ? NULL : snapshot->client);
-    if (!claim.is_held || !kv_fits_key(prefix)) {
+    if (!claim.is_held || !kv_require_prefix(snapshot->client, prefix)) {
         return KV_INVALID;
     }
     if ((snapshot->flags & KV_SNAPSHOT_FOR_WATCH) == 0 || snapshot->past.at_us != 0 ||

@@ -13,10 +13,6 @@
 /* A read without the log fetches the earlier values again; above this many bytes it is ordered. */
 #define REREAD_BYTES_MAX 65536
 
-/* The longest pause before the first retry of kv_transact; it doubles until it passes the limit. */
-#define RETRY_US     1000
-#define RETRY_US_MAX 200000
-
 enum tx_write { TX_UNWRITTEN, TX_PUT, TX_DELETE };
 
 struct tx_key {
@@ -47,6 +43,7 @@ struct kv_tx {
     bool has_life; /* a PUT has fixed the next two */
     uint32_t ttl_ms;
     kv_token session;
+    kv_token lock; /* zero: none */
 
     /* The state of the kv_tx_execute or kv_tx_commit that is running. */
     const kv_op *op;
@@ -300,6 +297,7 @@ static kv_status run_guarded(kv_tx *tx, kv_op op, const kv_result **ret)
     op.guard_count = (uint32_t)(guard - tx->steps);
     op.steps = tx->steps + tx->guards;
     op.policy = KV_POLICY_EXCHANGE;
+    op.token = tx->lock;
     const kv_status status = fetch(tx, op, ret);
     return status == KV_OK && kv_result_number(*ret) == 0 ? conflict(tx) : status;
 }
@@ -314,7 +312,8 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
     struct wire_command *command = client->command;
     const kv_result *found = NULL;
     if (client->sealed != NULL || client_level(client->core).number < WIRE_LEVEL_RANGES ||
-        tx->read_bytes > REREAD_BYTES_MAX || tx->guards + count > kv_client_steps_max(client)) {
+        tx->lock.clock != 0 || tx->read_bytes > REREAD_BYTES_MAX ||
+        tx->guards + count > kv_client_steps_max(client)) {
         return false;
     }
     for (uint32_t i = 0; i < tx->range_count; i++) {
@@ -631,8 +630,11 @@ static kv_status execute(kv_tx *tx)
     if (status != KV_OK) {
         return status;
     }
-    if (op->token.clock != 0) {
-        kv_set_error(tx->client, "a transaction cannot run under a lock; use kv_txn");
+    const bool has_range = op->code == KV_OP_DELETE_RANGE || kv_reads_range(op->code);
+    if (!kv_require(tx->client, op->token.clock == 0 || op->token.clock == tx->lock.clock,
+                    "a lock applies to a whole transaction; call kv_tx_use_lock first") ||
+        !kv_require(tx->client, !has_range || tx->lock.clock == 0,
+                    "a lock covers no range; list the keys beforehand, or leave out the lock")) {
         return KV_INVALID;
     }
     if (op->code == KV_OP_GET || op->code == KV_OP_MGET) {
@@ -670,8 +672,10 @@ static kv_status commit(kv_tx *tx)
         }
     }
     KV_ASSERT(step == tx->steps + tx->guards + tx->writes);
-    const kv_op op = {
-        .step_count = tx->writes, .no_wait = true, .ttl_ms = tx->ttl_ms, .session = tx->session};
+    const kv_op op = {.step_count = tx->writes,
+                      .no_wait = tx->lock.clock == 0,
+                      .ttl_ms = tx->ttl_ms,
+                      .session = tx->session};
     return tx->writes == 0 ? KV_OK : run_guarded(tx, op, &done);
 }
 
@@ -695,8 +699,9 @@ static kv_status call(kv_tx *tx, const kv_op *op, kv_result **ret)
         memcpy(tx->client->error, tx->error, sizeof tx->error);
         return tx->failure;
     }
-    if (tx->ended || tx->client->in_callback) {
-        kv_set_error(tx->client, "the transaction has been committed, or this is a callback");
+    if (!kv_may_block(tx->client) ||
+        !kv_require(tx->client, !tx->ended,
+                    "the transaction has been committed; begin a new one")) {
         return KV_INVALID;
     }
     tx->op = op;
@@ -736,7 +741,10 @@ kv_status kv_tx_execute(kv_tx *tx, const kv_op *op, kv_result **ret)
     if (ret != NULL) {
         *ret = NULL;
     }
-    return tx == NULL || op == NULL ? KV_INVALID : call(tx, op, ret);
+    KV_CLAIM(claim, tx == NULL ? NULL : tx->client);
+    return claim.is_held && kv_require(tx->client, op != NULL, "the operation is NULL")
+               ? call(tx, op, ret)
+               : KV_INVALID;
 }
 
 kv_status kv_tx_commit(kv_tx *tx)
@@ -754,47 +762,21 @@ void kv_tx_free(kv_tx **tx)
     *tx = NULL;
 }
 
-/* Nothing was written, and another attempt may succeed. */
-static bool is_transient(kv_status status)
+void kv_tx_use_lock(kv_tx *tx, kv_token token)
 {
-    return status == KV_CONFLICT || status == KV_LOCKED || status == KV_UNAVAILABLE;
+    tx->lock = token;
 }
 
-kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
-                      uint64_t timeout_ms)
+kv_client *kv_tx_client(const kv_tx *tx)
 {
-    KV_CLAIM(claim, client);
-    if (!claim.is_held || body == NULL || client->in_callback) {
-        return KV_INVALID;
+    return tx->client;
+}
+
+kv_status kv_tx_conclude(kv_tx *tx, kv_status status, kv_status *ret_failure)
+{
+    if (tx->failure != KV_OK || (status == KV_OK && !tx->ended)) {
+        status = kv_tx_commit(tx); /* A failed commit overrides the status of the body. */
     }
-    if (timeout_ms == 0) {
-        timeout_ms = client->timeout_ms;
-    }
-    const uint64_t until_us =
-        timeout_ms > UINT32_MAX ? UINT64_MAX : kv_now_us() + timeout_ms * 1000;
-    uint64_t pause_us = RETRY_US;
-    for (;;) {
-        kv_tx *tx = NULL;
-        kv_status status = kv_tx_begin(client, &tx);
-        if (status != KV_OK) {
-            return status;
-        }
-        status = body(tx, context);
-        if (tx->failure != KV_OK || (status == KV_OK && !tx->ended)) {
-            status = kv_tx_commit(tx); /* A failed commit overrides the status of the body. */
-        }
-        const bool again = is_transient(tx->failure);
-        kv_tx_free(&tx);
-        const uint64_t delay_us = again ? kv_random() % pause_us : 0;
-        if (!again || kv_now_us() + delay_us >= until_us) {
-            return status;
-        }
-        kv_run_for(client, delay_us);
-        if (client->interrupted) {
-            return KV_INTERRUPTED;
-        }
-        if (pause_us < RETRY_US_MAX) {
-            pause_us *= 2;
-        }
-    }
+    *ret_failure = tx->failure;
+    return status;
 }

@@ -18,6 +18,39 @@ void kv_begin_call(kv_client *client)
     client->interrupted = client->interrupted && client->in_callback;
 }
 
+void kv_refuse_call(kv_client *client, const char *error)
+{
+    kv_begin_call(client);
+    kv_set_error(client, "%s", error);
+}
+
+bool kv_require_prefix(kv_client *client, kv_bytes prefix)
+{
+    if (prefix.size > KV_KEY_BYTES_MAX) {
+        kv_begin_call(client);
+        kv_set_error(client, "the prefix has %zu bytes, at most %d are allowed", prefix.size,
+                     KV_KEY_BYTES_MAX);
+        return false;
+    }
+    return kv_require(client, kv_fits_key(prefix), "the prefix has a size, but its data is NULL");
+}
+
+bool kv_may_block(kv_client *client)
+{
+    return kv_require(client, !client->in_callback,
+                      "a callback must not call a function that blocks or runs the client; use a "
+                      "form of kv_submit, or call it after kv_client_run has returned");
+}
+
+int kv_ms_until(uint64_t until_us)
+{
+    const uint64_t now_us = kv_now_us();
+    if (until_us == UINT64_MAX) {
+        return -1;
+    }
+    return until_us > now_us ? (int)MIN((until_us - now_us + 999) / 1000, INT_MAX) : 0;
+}
+
 bool kv_is_interrupted(const kv_client *client)
 {
     return client->is_interrupted != NULL && client->is_interrupted(client->interrupt_context);

@@ -37,6 +37,24 @@ void kv_run_until(kv_client *client, uint64_t us, uint64_t until_us);
 /* kv_begin_call forgets why the waits of the last call ended. */
 void kv_begin_call(kv_client *client);
 
+/* Begin a call that fails at once with this text. */
+void kv_refuse_call(kv_client *client, const char *error);
+
+/* These check a public call before it does anything. If they return false, they have set the
+ * client's error. kv_may_block is false in a callback. */
+static inline bool kv_require(kv_client *client, bool condition, const char *error)
+{
+    if (!condition) {
+        kv_refuse_call(client, error);
+    }
+    return condition;
+}
+bool kv_require_prefix(kv_client *client, kv_bytes prefix);
+bool kv_may_block(kv_client *client);
+
+/* Return a timeout for poll(2). UINT64_MAX gives -1. */
+int kv_ms_until(uint64_t until_us);
+
 /* kv_is_interrupted asks the program. */
 bool kv_is_interrupted(const kv_client *client);
 

@@ -15,7 +15,7 @@
 
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/kv_internal.h"
-#include "client/lib/watch/kv_stream.h"
+#include "client/lib/watch/kv_watch_internal.h"
 #include "multicast/base/limits.h"
 
 /* A node answers within a second (node_watch.h) if it is alive; then the next one is asked. */
@@ -34,46 +34,6 @@
 /* A gap waits for answers that come at once, and those have one change at most. After so many
  * changes there is probably a backlog, so the next question asks for a whole answer. */
 #define WATCH_SINGLE_CHANGES_MAX 16
-
-/* Nodes that are asked for their map before a partition is said not to exist. */
-#define WATCH_MAPS_MAX 3
-
-/* No history reaches this index, so it gives a gap wherever it is resumed. JSON holds it exactly. */
-#define WATCH_INDEX_FOREIGN ((UINT64_C(1) << 53) - WIRE_WATCH_PLACES)
-
-struct watch_group {
-    uint32_t group;
-    struct kv_stream *stream;
-    kv_node_id node;   /* that is asked */
-    uint64_t number;   /* of the question that is out; 0: none */
-    uint64_t until_us; /* when it is given up; with none out: when the next may be asked */
-    uint64_t asked_us; /* of the first question since the last answer; 0: none */
-    kv_node_id round;  /* where the round over all nodes began */
-    bool forgotten;    /* a node of this round, or of one before, has forgotten */
-    bool silent;       /* a node of this round may know, and has not said */
-    uint64_t first;    /* forgotten: least of what they have; and since when that is known */
-    uint64_t since_us;
-    uint64_t gap_until_us; /* until when its stream's gap may grow or wait; 0: not at all */
-    bool awaited;          /* a gap was waiting for its answer when the question was asked */
-    uint32_t singles;      /* changes that such questions have got one by one */
-    bool confirmed;        /* a node has accepted its position */
-    uint64_t reaches;      /* the partition is known to reach this index */
-};
-
-struct kv_watch {
-    struct kv_listener listener;
-    kv_client *client;
-    uint8_t prefix[KV_KEY_BYTES_MAX];
-    size_t prefix_size;
-    uint32_t turn;           /* the group that is looked at first */
-    unsigned wants;          /* as in a request */
-    struct wire_change last; /* that was taken */
-    bool probing;            /* within kv_watch_probe */
-    uint64_t forks; /* The questions that are out were asked by the process with this kv_forks. */
-    uint32_t group_count;
-    struct watch_group groups[KV_GROUPS_MAX];
-    struct kv_stream streams[KV_GROUPS_MAX];
-};
 
 /* ---- Questions ---- */
 
@@ -208,7 +168,7 @@ static void hear_changes(kv_watch *watch, struct watch_group *group,
     kv_stream_fill(group->stream, reply);
 }
 
-static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_message *message)
+void kv_watch_hear(struct kv_listener *listener, uint32_t slot, const struct wire_message *message)
 {
     kv_watch *watch = (kv_watch *)listener;
     const struct wire_watch_reply *reply = &message->as.watch_reply;
@@ -246,7 +206,7 @@ static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_
 }
 
 /* A partition that was born under a watch is watched from its beginning. */
-static void follow_births(kv_watch *watch)
+void kv_watch_follow_births(kv_watch *watch)
 {
     struct client *core = watch->client->core;
     for (; watch->group_count < client_partitions(core); watch->group_count++) {
@@ -265,7 +225,7 @@ static void step(kv_watch *watch)
 {
     const bool has_forked = watch->forks != kv_forks();
     watch->forks = kv_forks();
-    follow_births(watch);
+    kv_watch_follow_births(watch);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[i];
         if (has_forked) { /* The answer goes to the parent. */
@@ -297,7 +257,10 @@ static void step(kv_watch *watch)
 /* When a step has something to do: at once, if something was heard since the last one. */
 uint64_t kv_watch_due_us(const kv_watch *watch)
 {
-    uint64_t next_us = UINT64_MAX;
+    uint64_t next_us = watch->opening.due_us;
+    if (watch->opening.phase != KV_OPENING_POSITIONS && watch->opening.status != KV_OK) {
+        return next_us;
+    }
     for (uint32_t i = 0; i < watch->group_count; i++) {
         const struct watch_group *group = &watch->groups[i];
         if (needs_answer(watch, group) && group->until_us < next_us) {
@@ -311,81 +274,10 @@ uint64_t kv_watch_due_us(const kv_watch *watch)
     return next_us;
 }
 
-/* ---- Opening ---- */
-
-/* Return whether these are the positions of a whole watch with more partitions than the map. */
-static bool exceeds_map(const kv_client *client, const kv_watch_position *positions, uint32_t count)
-{
-    bool exceeds = count > client_partitions(client->core);
-    for (uint32_t i = 0; i < count && exceeds; i++) {
-        exceeds = positions[i].group == i + 1 && positions[i].index != 0;
-    }
-    return exceeds;
-}
-
-/* [OW13] Each stream gets a gap up to the present, which only a leader can tell. */
-static void begin_with_gaps(kv_watch *watch)
-{
-    for (uint32_t i = 0; i < watch->group_count; i++) {
-        watch->streams[i].position = WATCH_INDEX_FOREIGN;
-        kv_streams_skip(watch->streams, watch->group_count, i, /* first */ 0);
-    }
-}
-
-static bool takes_positions(kv_watch *watch, const kv_watch_position *positions, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (positions[i].group == 0 || positions[i].group > watch->group_count) {
-            kv_set_error(watch->client, "there is no partition %u", positions[i].group);
-            return false;
-        }
-        watch->streams[positions[i].group - 1].position = positions[i].index;
-    }
-    /* Who names all partitions that there once were goes on from before the births of the others. */
-    uint32_t named = 0;
-    while (named < count && named < watch->group_count && watch->streams[named].position != 0) {
-        named++;
-    }
-    if (named == count && count >= client_founded(watch->client->core)) {
-        watch->group_count = count;
-        follow_births(watch);
-    }
-    return true;
-}
-
-/* A partition that the map lacks would be refused in a position, or be taken for one that is born
- * under the watch and be read from its beginning. So the map must be fresh. */
-static bool find_partitions(kv_client *client, const kv_watch_position *positions, uint32_t count,
-                            uint64_t until_us)
-{
-    const bool had_map = client_partitions(client->core) > 0;
-    uint32_t named = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        named = positions[i].group > named ? positions[i].group : named;
-    }
-    if (!kv_find_cluster(client, until_us)) {
-        return false;
-    }
-    for (uint32_t i = 0;
-         i < WATCH_MAPS_MAX && ((i == 0 && had_map) || named > client_partitions(client->core));
-         i++) {
-        kv_discovery_refresh(client, until_us);
-    }
-    return true;
-}
-
-static bool has_begun(const kv_watch *watch)
-{
-    for (uint32_t i = 0; i < watch->group_count; i++) {
-        if (watch->streams[i].position == 0) {
-            return false;
-        }
-    }
-    return true;
-}
+/* ---- Waiting ---- */
 
 /* A wait of a watch wakes when its next question is due, and sends that with its next turn. */
-static void plan_step(const kv_watch *watch, struct kv_wait *wait)
+void kv_watch_plan_step(const kv_watch *watch, struct kv_wait *wait)
 {
     const uint64_t step_us = kv_watch_due_us(watch);
     wait->makes_turns = true;
@@ -402,82 +294,7 @@ void kv_watch_advance(kv_watch *watch)
 static void advance(kv_watch *watch, struct kv_wait *wait)
 {
     kv_watch_advance(watch);
-    plan_step(watch, wait);
-}
-
-static bool try_to_begin(kv_client *client, struct kv_wait *wait)
-{
-    (void)client;
-    if (!has_begun(wait->context)) {
-        advance(wait->context, wait);
-    }
-    return has_begun(wait->context);
-}
-
-static kv_status begin(kv_watch *watch, const kv_watch_position *positions, uint32_t count,
-                       uint64_t until_us)
-{
-    kv_client *client = watch->client;
-    const bool seems_foreign = exceeds_map(client, positions, count);
-    if (seems_foreign) {
-        begin_with_gaps(watch);
-    } else if (!takes_positions(watch, positions, count)) {
-        return KV_INVALID;
-    }
-    if (!kv_wait(client, until_us, try_to_begin, watch) ||
-        (seems_foreign && !kv_discovery_await(client, until_us))) {
-        kv_set_error(client, "not every partition reported its current position");
-        return kv_no_answer(client);
-    }
-    if (seems_foreign && !exceeds_map(client, positions, count)) {
-        kv_set_error(client, "the cluster map was out of date; try again");
-        return KV_UNAVAILABLE;
-    }
-    return KV_OK;
-}
-
-kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_position *positions,
-                        uint32_t count, uint64_t timeout_ms, kv_watch **ret)
-{
-    *ret = NULL;
-    KV_CLAIM(claim, client);
-    if (!claim.is_held) {
-        return KV_INVALID;
-    }
-    if (client != NULL && prefix.size > KV_KEY_BYTES_MAX) {
-        kv_set_error(client, "the prefix has %zu bytes, at most %d are allowed", prefix.size,
-                     KV_KEY_BYTES_MAX);
-    }
-    if (client == NULL || client->in_callback || !kv_fits_key(prefix) ||
-        (count > 0 && positions == NULL) || client->watcher != NULL) {
-        return client != NULL && client->watcher != NULL ? KV_BUSY : KV_INVALID;
-    }
-    const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
-    if (!find_partitions(client, positions, count, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
-    }
-    kv_watch *watch = kv_try_alloc(client, sizeof *watch);
-    if (watch == NULL) {
-        return KV_CLOSED;
-    }
-    watch->listener.hear = hear;
-    watch->client = client;
-    watch->group_count = client_partitions(client->core);
-    watch->prefix_size = prefix.size;
-    if (prefix.size > 0) {
-        memcpy(watch->prefix, prefix.data, prefix.size);
-    }
-    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
-        watch->groups[i] = (struct watch_group){.group = i + 1, .stream = &watch->streams[i]};
-    }
-    client->watcher = &watch->listener;
-    const kv_status status = begin(watch, positions, count, until_us);
-    if (status != KV_OK) {
-        kv_watch_close(&watch);
-        return status;
-    }
-    *ret = watch;
-    return KV_OK;
+    kv_watch_plan_step(watch, wait);
 }
 
 static bool try_to_probe(kv_client *client, struct kv_wait *wait)
@@ -511,7 +328,7 @@ void kv_watch_close(kv_watch **watch_ref)
 {
     kv_watch *watch = *watch_ref;
     KV_CLAIM(claim, watch == NULL ? NULL : watch->client);
-    if (!claim.is_held || watch->client->in_callback) {
+    if (!claim.is_held || !kv_may_block(watch->client)) {
         return;
     }
     watch->client->watcher = NULL;
@@ -593,8 +410,11 @@ void kv_watch_want(kv_watch *watch, unsigned wants)
 kv_status kv_watch_ask_previous(kv_watch *watch)
 {
     KV_CLAIM(claim, watch->client);
-    if (!claim.is_held || watch->client->in_callback) {
+    if (!claim.is_held || !kv_may_block(watch->client)) {
         return KV_INVALID;
+    }
+    if (!kv_watch_await_open(watch, UINT64_MAX)) {
+        return kv_watch_status(watch);
     }
     const kv_status status = kv_watch_check(
         watch->client, kv_bytes_of(watch->prefix, watch->prefix_size), WIRE_WATCH_PREVIOUS);
@@ -693,7 +513,7 @@ static bool try_to_take(kv_client *client, struct kv_wait *wait)
     }
     advance(taking->watch, wait);
     const bool taken = take(taking->watch, taking->change);
-    plan_step(taking->watch, wait); /* Taking may have emptied a stream. */
+    kv_watch_plan_step(taking->watch, wait); /* Taking may have emptied a stream. */
     return taken;
 }
 
@@ -701,13 +521,21 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
 {
     kv_client *client = watch->client;
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return false;
     }
     const uint64_t until_us =
         timeout_ms < 0 ? UINT64_MAX : kv_now_us() + (uint64_t)timeout_ms * 1000;
     kv_begin_call(client);
-    return kv_wait(client, until_us, try_to_take, &(struct taking){watch, ret});
+    return (watch->opening.status == KV_OK || kv_watch_await_open(watch, until_us)) &&
+           kv_wait(client, until_us, try_to_take, &(struct taking){watch, ret});
+}
+
+int kv_watch_timeout_ms(const kv_watch *watch)
+{
+    const int client_ms = kv_client_timeout_ms(watch->client);
+    const int own_ms = kv_is_cut_short(watch->client) ? -1 : kv_ms_until(kv_watch_due_us(watch));
+    return own_ms >= 0 && (client_ms < 0 || own_ms < client_ms) ? own_ms : client_ms;
 }
 
 const struct wire_change *kv_watch_last(const kv_watch *watch)

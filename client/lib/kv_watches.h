@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_watches.h: the details of a change, ordered watches and history. This is a part of kv.h, which
- * includes it; the rules for threads, ownership and errors are there. */
+/* kv_watches.h: watches in an event loop, the details of a change, ordered watches and history.
+ * This is a part of kv.h, which includes it; the rules for threads, ownership and errors are there. */
 #ifndef KV_WATCHES_H
 #define KV_WATCHES_H
 
@@ -13,6 +13,17 @@ extern "C" {
 #if defined(__GNUC__)
 #pragma GCC visibility push(default)
 #endif
+
+/* This is kv_watch_open without blocking. kv_watch_next then opens the watch, within the client's
+ * timeout. kv_watch_status is KV_BUSY until then, and afterwards what kv_watch_open would have
+ * returned. Close the watch also if that is a failure. */
+kv_status kv_watch_begin(kv_client *client, kv_bytes prefix, const kv_watch_position *positions,
+                         uint32_t count, kv_watch **ret);
+kv_status kv_watch_status(const kv_watch *watch);
+
+/* An event loop with a watch calls kv_watch_next with the timeout 0 until it returns false, in
+ * place of kv_client_run. It then uses this in place of kv_client_timeout_ms. */
+int kv_watch_timeout_ms(const kv_watch *watch);
 
 /* A change has these details, in both kinds of watch. */
 typedef struct kv_change_details {

@@ -36,8 +36,9 @@ json_t *request_reason_json(const struct request_reason *reason, kv_status statu
     if (status == KV_SNAPSHOT_TOO_OLD && strstr(reason->error, "history") != NULL) {
         return format_text_json("%s", reason->error); /* A new snapshot would not help. */
     }
-    /* The client keeps its last error, and sets none for the other answers. */
+    /* The client knows no more than the status about the other answers. */
     const bool explains = reason->error[0] != '\0' &&
+                          strcmp(reason->error, kv_status_text(status)) != 0 &&
                           (status < 0 || status == KV_TOO_LARGE || status == KV_SNAPSHOT_TOO_OLD);
     return format_text_json("%s%s%s%s", kv_status_text(status), explains ? ": " : "",
                             explains ? reason->error : "", reason->reserved);

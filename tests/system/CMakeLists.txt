@@ -25,6 +25,12 @@ kv_program(bundles bundles.c LIBS kv_client)
 kv_program(placed placed.c LIBS kv_client)
 kv_program(forks forks.c LIBS kv_client)
 
+# The clients of libkv_calls.sh.
+kv_program(libkv_calls libkv_calls.c LIBS kv_client PkgConfig::CMOCKA)
+kv_program(event_loop ${PROJECT_SOURCE_DIR}/docs/examples/event_loop.c LIBS kv_client)
+target_include_directories(event_loop PRIVATE ${PROJECT_SOURCE_DIR}/client/lib)
+kv_script(system libkv_calls libkv_calls.sh)
+
 # Scripts that run real processes on the loopback network.
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store

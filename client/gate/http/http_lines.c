@@ -224,11 +224,13 @@ static bool more_answers(struct http_request *request)
         request->broken = request->body_taken < request->body.size; /* lines without an answer */
         return false;
     }
+    (void)kv_client_keep_order(request->caller.base.client, request->keeps_order);
     for (uint32_t count = kv_client_outstanding(request->caller.base.client);
          count < PIPE_OUTSTANDING_MAX && request->body_taken < request->body.size &&
          take_line(request);) {
         count++;
     }
+    (void)kv_client_keep_order(request->caller.base.client, false); /* It goes back to a pool. */
     if (kv_client_outstanding(request->caller.base.client) == 0) {
         return !http_writer_is_empty(&request->writer) || request->body_taken < request->body.size;
     }
@@ -239,7 +241,7 @@ static bool more_answers(struct http_request *request)
 void http_on_pipe(struct http_request *request)
 {
     http_warn_of_ignored_key(request);
-    if (decode_body(request)) {
+    if (http_flag(request, "ordered", &request->keeps_order) && decode_body(request)) {
         http_send_stream(request, "application/x-ndjson", more_answers);
     }
 }

@@ -295,11 +295,13 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_WRITTEN,
      KVCTL_TEXTS({KVCTL_OPTION_FORMAT, NULL, "format of the file; default: detected"},
                  KVCTL_TIMEOUT_TEXT("5s, or 60s for a Redis"))},
-    {"pipe", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT)), 0, kvctl_run_pipe,
-     "run JSON operations from stdin concurrently, one per line",
+    {"pipe", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT), KVCTL_WITH(ORDERED)), 0,
+     kvctl_run_pipe, "run JSON operations from stdin concurrently, one per line",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "
      "they complete. Up to 1024 operations are in flight, so do not send an operation that needs "
-     "the result of another before that has been answered.\n\n"
+     "the result of another before that has been answered. With --ordered, the operations of each "
+     "key take effect in the order of their lines. A write that ends in doubt may still land "
+     "later.\n\n"
      "  {\"id\":1,\"op\":\"get\",\"key\":\"a\"}             result: value, or null if there is no "
      "such key\n"
      "  {\"id\":2,\"op\":\"put\",\"key\":\"a\",\"value\":\"1\"}\n"
@@ -337,7 +339,8 @@ static const struct kvctl_command commands[] = {
      "not failures.\n",
      .keys = KVCTL_KEYS_WRITTEN, .writes_by_line = true,
      KVCTL_TEXTS(
-         {KVCTL_OPTION_STRICT, NULL, "reject unknown fields, and exit with 1 if a line fails"})},
+         {KVCTL_OPTION_STRICT, NULL, "reject unknown fields, and exit with 1 if a line fails"},
+         {KVCTL_OPTION_ORDERED, NULL, "keep the order of the operations of each key"})},
     {"ttl", "KEY", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), KV_OP_TTL,
      kvctl_run_ttl, "show the time until a key expires",
      "Prints a duration in the format of --ttl, 'none' if the key does not expire, or "

@@ -343,6 +343,9 @@ enum kvctl_exit kvctl_run_pipe(const struct kvctl_command *command,
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
+    if (kvctl_given(options, KVCTL_OPTION_ORDERED)) {
+        (void)kv_client_keep_order(pipeline.requests.client, true);
+    }
     pipe_requests_open(&pipeline.requests);
     pipeline.told = json_object();
     code = run_pipeline(&pipeline, options);

@@ -193,7 +193,7 @@ static kv_status change(kv_client *client, const kv_slice *tag, uint32_t partiti
 kv_status kv_tags_enable(kv_client *client)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return KV_INVALID;
     }
     kv_status status = change(client, NULL, 0); /* The oracle saves only a map that has changed. */
@@ -207,7 +207,7 @@ kv_status kv_tags_enable(kv_client *client)
 kv_status kv_move_tag(kv_client *client, kv_bytes tag, uint32_t partition)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return KV_INVALID;
     }
     const kv_slice name = {tag.data, kv_fits_key(tag) ? tag.size : 0};
@@ -220,7 +220,7 @@ kv_status kv_placed_tags(kv_client *client, kv_result **ret)
     struct wire_row rows[WIRE_PLACED_TAGS_MAX];
     kv_place places[WIRE_PLACED_TAGS_MAX];
     *ret = NULL;
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return KV_INVALID;
     }
     struct wire_directory *map = kv_try_alloc(client, sizeof *map);

@@ -123,7 +123,7 @@ static kv_status apply(kv_client *client, struct change *change)
 kv_status kv_freeze(kv_client *client, kv_bytes prefix, kv_freeze_kind kind)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return KV_INVALID;
     }
     if ((prefix.data == NULL && prefix.size > 0) || (unsigned)kind > KV_MIRRORED) {
@@ -151,7 +151,8 @@ kv_status kv_freeze_list(kv_client *client,
                          void *context)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || each == NULL) {
+    if (!claim.is_held || !kv_may_block(client) ||
+        !kv_require(client, each != NULL, "the callback is NULL")) {
         return KV_INVALID;
     }
     struct wire_directory *map = kv_try_alloc(client, sizeof *map);

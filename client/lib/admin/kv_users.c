@@ -39,7 +39,7 @@ static bool hash_password(kv_client *client, const char *password, char ret[cryp
 /* Older nodes would not understand, so nothing is sent below the level. */
 static kv_status begin(kv_client *client)
 {
-    if (client == NULL || client->in_callback) {
+    if (client == NULL || !kv_may_block(client)) {
         return KV_INVALID;
     }
     const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
@@ -251,7 +251,9 @@ kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_u
     }
     struct wire_users users = {0};
     const struct wire_user *user;
-    const kv_status status = each == NULL ? KV_INVALID : kv_users_fetch(client, &users);
+    const kv_status status = !kv_require(client, each != NULL, "the callback is NULL")
+                                 ? KV_INVALID
+                                 : kv_users_fetch(client, &users);
     for (uint32_t number = 1; status == KV_OK && (user = wire_users_at(&users, number)) != NULL;
          number++) {
         char name[WIRE_USER_NAME_BYTES_MAX + 1] = "";
@@ -391,7 +393,8 @@ kv_status kv_audit(kv_client *client, uint32_t node,
                                           .as.access_request.what = WIRE_ACCESS_AUDIT};
     const kv_node_id id = {(uint16_t)node};
     struct audit_listener listener = {.listener = {hear_audit}};
-    const kv_status status = each == NULL ? KV_INVALID : begin(client);
+    const kv_status status =
+        !kv_require(client, each != NULL, "the callback is NULL") ? KV_INVALID : begin(client);
     if (status != KV_OK) {
         return status;
     }

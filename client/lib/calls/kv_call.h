@@ -12,15 +12,16 @@ enum kv_summary { KV_SUMMARY_NONE, KV_SUMMARY_PAGE, KV_SUMMARY_COUNT, KV_SUMMARY
 struct kv_call {
     kv_done done;
     void *context;
-    bool is_bundle;        /* the call is the head of a kv_bundle, and has no other field */
-    bool may_join;         /* a bundle, after the one that it waits for */
-    bool each;             /* the answer has a verdict for each key */
-    uint32_t key_count;    /* the caller's count, if there is a place_of */
-    uint32_t *place_of;    /* the place of the caller's key i in the command; NULL: i */
-    struct kv_call *next;  /* in the free list, or in that of kv_order_end */
-    struct kv_call *older; /* list of all, free or not */
-    struct kv_kept *kept;  /* NULL, unless it waits for a bundle (kv_order.h) */
-    bool flying, writes, of_procedure, has_ranges;
+    bool is_bundle;           /* the call is the head of a kv_bundle, and has no other field */
+    bool may_join;            /* a bundle, after the one that it waits for */
+    bool each;                /* the answer has a verdict for each key */
+    uint32_t key_count;       /* the caller's count, if there is a place_of */
+    uint32_t *place_of;       /* the place of the caller's key i in the command; NULL: i */
+    struct kv_call *next;     /* in the free list, or in that of kv_order_end */
+    struct kv_call *older;    /* list of all, free or not */
+    struct kv_kept *kept;     /* NULL, unless it waits for a bundle (kv_order.h) */
+    struct kv_ticket *ticket; /* NULL, unless it keeps an order (kv_sequence.h) */
+    bool flying, writes, of_procedure, has_ranges, is_cancelled;
     uint8_t summary;        /* enum kv_summary */
     uint16_t level;         /* that its command needs; 0: the cluster is known to have it */
     bool of_view;           /* the nodes must know that level, but need not be at it */

@@ -218,6 +218,9 @@ void kv_members_answer(kv_client *client, const struct kv_members *members,
             result.count = result.rows->present ? 1 : 0;
             status = result.rows->present ? KV_OK : KV_NOT_FOUND;
         }
+        if (status != KV_OK) {
+            kv_note_status(client, status);
+        }
         kv_call_back(client, members->of[m].call, status, &result);
     }
 }

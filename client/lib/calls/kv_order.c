@@ -206,18 +206,18 @@ static bool is_wide(const struct wire_command *command)
     return command->ranges.count > 0 || command->op == WIRE_OP_CALL;
 }
 
-/* Return the smallest range that has all of these. Without any, it has every key. */
-static struct wire_range hull_of(const struct wire_ranges *ranges)
+struct wire_range kv_order_join(struct wire_range a, struct wire_range b)
+{
+    const bool ends_later = b.to.size == 0 || (a.to.size > 0 && kv_slice_compare(b.to, a.to) > 0);
+    return (struct wire_range){kv_slice_compare(b.from, a.from) < 0 ? b.from : a.from,
+                               ends_later ? b.to : a.to};
+}
+
+struct wire_range kv_order_hull(const struct wire_ranges *ranges)
 {
     struct wire_range hull = ranges->count > 0 ? ranges->of[0].range : (struct wire_range){0};
     for (uint32_t i = 1; i < ranges->count; i++) {
-        const struct wire_range range = ranges->of[i].range;
-        if (kv_slice_compare(range.from, hull.from) < 0) {
-            hull.from = range.from;
-        }
-        if (range.to.size == 0 || (hull.to.size > 0 && kv_slice_compare(range.to, hull.to) > 0)) {
-            hull.to = range.to;
-        }
+        hull = kv_order_join(hull, ranges->of[i].range);
     }
     return hull;
 }
@@ -230,20 +230,25 @@ static kv_slice copy_to(uint8_t *room, kv_slice bytes)
     return kv_slice_of(room, bytes.size);
 }
 
+struct wire_range kv_order_copy(uint8_t *room, struct wire_range range)
+{
+    return (struct wire_range){copy_to(room, range.from),
+                               copy_to(room + range.from.size, range.to)};
+}
+
 static void keep(struct kv_order *order, const struct client_submit *submit, struct kv_ahead ahead,
                  kv_group_set groups)
 {
     const struct wire_command *command = submit->command;
-    const struct wire_range hull = hull_of(&command->ranges);
+    const struct wire_range hull = kv_order_hull(&command->ranges);
     struct kv_kept *kept = kv_alloc(sizeof *kept + command->key_count * sizeof *kept->claims +
                                     hull.from.size + hull.to.size);
     uint8_t *room = (uint8_t *)&kept->claims[command->key_count];
-    *kept = (struct kv_kept){
-        .call = submit->context,
-        .ahead = {ahead.groups, ahead.serial, groups},
-        .is_wide = is_wide(command),
-        .range = {copy_to(room, hull.from), copy_to(room + hull.from.size, hull.to)},
-        .count = command->key_count};
+    *kept = (struct kv_kept){.call = submit->context,
+                             .ahead = {ahead.groups, ahead.serial, groups},
+                             .is_wide = is_wide(command),
+                             .range = kv_order_copy(room, hull),
+                             .count = command->key_count};
     for (uint32_t i = 0; i < kept->count; i++) {
         add_claim(order, &kept->claims[i], kv_order_hash(command->keys[i]), &kept->ahead);
     }

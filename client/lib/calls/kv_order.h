@@ -38,6 +38,13 @@ struct kv_order;
 
 uint64_t kv_order_hash(kv_slice key);
 
+/* Return the smallest range that has both, or all of these. Without any, it has every key. */
+struct wire_range kv_order_join(struct wire_range a, struct wire_range b);
+struct wire_range kv_order_hull(const struct wire_ranges *ranges);
+
+/* Copy the bounds to `room`, which must hold both. */
+struct wire_range kv_order_copy(uint8_t *room, struct wire_range range);
+
 /* Return whether a write of this key, to these partitions, has nothing to wait for. */
 bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash,
                       kv_group_set groups);

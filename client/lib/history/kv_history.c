@@ -289,7 +289,7 @@ kv_status kv_history_describe(kv_client *client, kv_bytes prefix, kv_history_fac
     struct wire_history setting;
     struct wire_past_facts all = {0};
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback || !kv_fits_key(prefix)) {
+    if (!claim.is_held || !kv_may_block(client) || !kv_require_prefix(client, prefix)) {
         return KV_INVALID;
     }
     const struct wire_range range =
@@ -404,7 +404,7 @@ kv_status kv_history_keep(kv_client *client, kv_bytes prefix, uint64_t age_ms, u
                           unsigned flags)
 {
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return KV_INVALID;
     }
     if (!kv_fits_key(prefix) || flags > KV_HISTORY_OFF || age_ms > WIRE_HISTORY_AGE_MS_MAX) {

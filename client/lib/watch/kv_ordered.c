@@ -252,8 +252,10 @@ static unsigned wants_of(unsigned flags)
 
 static kv_status check_cluster(kv_client *client, kv_bytes prefix, unsigned flags)
 {
-    if (client == NULL || client->in_callback ||
-        flags > (KV_ORDERED_PREVIOUS | KV_ORDERED_HISTORY | KV_ORDERED_EXPIRIES)) {
+    if (client == NULL || !kv_may_block(client) ||
+        !kv_require(client,
+                    flags <= (KV_ORDERED_PREVIOUS | KV_ORDERED_HISTORY | KV_ORDERED_EXPIRIES),
+                    "a flag is unknown to this version of libkv")) {
         return KV_INVALID;
     }
     if ((flags & (KV_ORDERED_HISTORY | KV_ORDERED_EXPIRIES)) == KV_ORDERED_EXPIRIES) {
@@ -413,7 +415,7 @@ void kv_ordered_close(kv_ordered **ordered_ref)
 {
     kv_ordered *ordered = *ordered_ref;
     KV_CLAIM(claim, ordered == NULL ? NULL : ordered->client);
-    if (!claim.is_held || ordered->client->in_callback) {
+    if (!claim.is_held || !kv_may_block(ordered->client)) {
         return;
     }
     disown_questions(ordered);
@@ -489,7 +491,7 @@ bool kv_ordered_next(kv_ordered *ordered, int timeout_ms, kv_commit *ret)
 {
     kv_client *client = ordered->client;
     KV_CLAIM(claim, client);
-    if (!claim.is_held || client->in_callback) {
+    if (!claim.is_held || !kv_may_block(client)) {
         return false;
     }
     const uint64_t until_us =

@@ -171,7 +171,7 @@ uint32_t operator_redundancy(const struct host *host)
 
 static bool let_faults_rage(void)
 {
-    os_sleep(os_spread(2 * OS_SECOND, 16 * OS_SECOND));
+    pipeline_run(os.now + os_spread(2 * OS_SECOND, 16 * OS_SECOND));
     return true;
 }
 

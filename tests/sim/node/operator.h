@@ -80,6 +80,11 @@ bool operator_queue_for_locks(void);
 
 bool operator_cut_off_minority(void);
 
+/* ---- pipeline.c ---- */
+
+/* Checks the order of a pipeline, until about this time. */
+void pipeline_run(uint64_t until);
+
 /* ---- shared.c ---- */
 
 bool operator_lose_checkpoints(void);

@@ -221,7 +221,7 @@ mutate(client/lib/kv_tx.c
   "if (key->read) {"
   "if (key->read && (key->version_size > 0 || tx->op != NULL || !PLANTED(ABSENT_NOT_GUARDED))) {")
 
-mutate(client/lib/kv_tx.c
+mutate(client/lib/kv_transact.c
   "return status == KV_CONFLICT ||"
   "return (PLANTED(RETRY_IN_DOUBT) && status == KV_IN_DOUBT) || status == KV_CONFLICT ||")
 
@@ -503,6 +503,9 @@ mutate(partition/kv/history/history_rows.c
   "if (index < track->floor) {"
   "if (!PLANTED(H6_BELOW_FLOOR) && index < track->floor) {")
 
+mutate(client/lib/calls/kv_sequence.c
+  "return own->awaited > 0;"
+  "return own->awaited > 0 && !PLANTED(KO1_NOT_KEPT);")
 mutate(multicast/node/base/node_median.c
   "median->count = count;"
   "median->count = PLANTED(CK2_OWN_CLOCK_TRUSTED) ? 1 : count;")

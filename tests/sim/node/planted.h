@@ -39,6 +39,7 @@
     X(EXPIRED_IS_BEGUN, "expired_is_begun", 100)                                                   \
     X(BACKLOG_GOES_FIRST, "backlog_goes_first", 300)                                               \
     X(LW1_ORDERED_WAITS, "lw1_ordered_waits", 100)                                                 \
+    X(KO1_NOT_KEPT, "ko1_not_kept", 100)                                                           \
     X(LW2_WAITER_NOT_KEPT, "lw2_waiter_not_kept", 100)                                             \
     X(LW3_LOCK_OVERTAKES, "lw3_lock_overtakes", 100)                                               \
     X(LW4_TURN_OUT_OF_ORDER, "lw4_turn_out_of_order", 100)                                         \

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_sequence: the order of kv_client_keep_order. [docs/internals/protocol/client.md, KO1 to KO4]
+ *
+ * Each operation counts the earlier ones that it must follow, and the core keeps it back until that
+ * count is zero. Everything but kv_sequence_close runs inside of kv_try, and leaves it to the caller
+ * to carry out the core's effects. */
+#ifndef CLIENT_LIB_CALLS_KV_SEQUENCE_H
+#define CLIENT_LIB_CALLS_KV_SEQUENCE_H
+
+#include "client/lib/calls/kv_call.h"
+#include "partition/command/command.h"
+
+/* NULL is a client that has not kept any order yet. */
+struct kv_sequence;
+
+/* Add a call that is about to be submitted. Returns whether it has to wait. */
+bool kv_sequence_add(struct kv_sequence **sequence, struct kv_call *call,
+                     const struct wire_command *command);
+
+/* Remove a call that has ended with this status, and send or fail those that have waited for it. */
+void kv_sequence_remove(kv_client *client, struct kv_call *call, kv_status status);
+
+void kv_sequence_close(struct kv_sequence **sequence);
+
+#endif
