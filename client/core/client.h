@@ -93,11 +93,12 @@ struct client_submit {
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
     bool map_is_old;   /* a target that the map lacks is judged by the next map, and REFUSED then */
     bool shared;       /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
+    bool leaves_early; /* it stops waiting in time to learn that it was not executed [LW8] */
     bool is_accepted;  /* its callers were promised room before, so it is never FULL */
     bool is_kept_back; /* it is not sent before its LET_GO [bundles.md, BU4] */
     uint64_t
         patience_us; /* with that: its timeout, for client_renew_kept; 0: the deadline is fixed */
-    const struct client_aim *aim; /* NULL, unless it is for a snapshot or a bundle */
+    const struct client_aim *aim; /* NULL, unless it is for a snapshot, a bundle or an unlock */
     void *context;                /* given back with the completion */
 };
 

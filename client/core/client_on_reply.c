@@ -416,7 +416,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
         return;
     case WIRE_VERDICT_LOCK_LOST:
         /* Perhaps it only went to the wrong partition, which does not know the token: the oracle knows the right one. */
-        if (!operation->exec && client_can_exec(operation)) {
+        if (!operation->exec && !operation->aimed && client_can_exec(operation)) {
             client_on_no(client, operation, leg);
         } else {
             client_on_verdict(client, operation, response->reply);

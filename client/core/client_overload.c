@@ -31,7 +31,8 @@ void client_overload_on_busy(struct client *client, const struct client_operatio
     const uint64_t waited_us = client->now.us - operation->launched.us;
     /* A call has waited for its own tag or procedure, which says nothing about the group. */
     if (operation->op == WIRE_OP_CALL || leg->busy > 0 || operation->stuck != NULL ||
-        !client_is_load(operation, leg) || waited_us < CLIENT_TIMEOUT_US ||
+        operation->leaves_early || !client_is_load(operation, leg) ||
+        waited_us < CLIENT_TIMEOUT_US ||
         waited_us < (operation->deadline.us - operation->launched.us) / 2) {
         return;
     }

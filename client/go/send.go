@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"strings"
 	"time"
@@ -23,6 +24,10 @@ const (
 	slow = time.Second
 	// A waiter that gets no connection asks this often whether its lock is free.
 	lockPoll = 2 * time.Second
+	// After this many different holders of its key, a write queues for its turn.
+	holdersMax = 3
+	// A gateway may use this part of the time that is left; its answer needs the rest.
+	queuePart = 0.9
 )
 
 var (
@@ -52,6 +57,7 @@ type sending struct {
 	idempotencyKey string
 	gateway        int32
 	inDoubt        bool
+	holders        map[string]bool
 	unfit          map[int32]bool // No repeat at these gateways can succeed.
 }
 
@@ -76,6 +82,7 @@ func (c *Client) send(ctx context.Context, r request, result any) (*answer, erro
 		r.timeout = shorter(r.timeout, repeatMax)
 	}
 	s := &sending{request: r, client: c, began: time.Now(), gateway: -1, unfit: map[int32]bool{}}
+	s.holders = map[string]bool{}
 	defer s.freeSlot()
 	for tries := 0; ; tries++ {
 		a, e := s.attempt(ctx, result)
@@ -84,6 +91,9 @@ func (c *Client) send(ctx context.Context, r request, result any) (*answer, erro
 		}
 		if e == nil {
 			e = errorOf(a.StatusCode, a.body)
+			if holder := a.Header.Get("Kv-Holder"); holder != "" && len(s.holders) < holdersMax {
+				s.holders[holder] = true
+			}
 			replayed := a.Header.Get("Idempotent-Replayed") != ""
 			if a.StatusCode == 412 || storedFailures[e.Code] || replayed {
 				return nil, e
@@ -219,7 +229,7 @@ func (s *sending) noteStall(sent time.Time) {
 func (s *sending) exchange(ctx context.Context, result any) (*answer, *Error) {
 	address := s.client.config.Gateways[s.gateway]
 	for {
-		formed := s.form()
+		formed := s.form(ctx)
 		attempt := s.client.attempt
 		if s.unlock != nil {
 			attempt = s.client.attemptLock
@@ -264,7 +274,7 @@ func (s *sending) networkError(ctx context.Context, a *answer, err error) *Error
 }
 
 // A write takes its slot only now, so that those in the queue need none.
-func (s *sending) form() request {
+func (s *sending) form(ctx context.Context) request {
 	c, r := s.client, s.request
 	unsafeInPath := r.key != "" && !plainKey.MatchString(r.key)
 	c.mutex.Lock()
@@ -280,6 +290,14 @@ func (s *sending) form() request {
 		s.slot = slot{hex.EncodeToString(random(16)), 1}
 	default:
 		s.slot, c.slots = c.slots[last], c.slots[:last]
+	}
+	if len(s.holders) == holdersMax || !r.waitsUntil.IsZero() {
+		left := shorter(r.timeout-time.Since(s.began), r.patience)
+		if end, limited := ctx.Deadline(); limited {
+			left = shorter(left, time.Until(end))
+		}
+		queueMs := math.Max(0, queuePart*float64(left.Milliseconds()))
+		r.headers = r.headers.with("Kv-Queue", fmt.Sprint(int64(queueMs)))
 	}
 	if s.idempotencyKey != "" {
 		r.headers = r.headers.with("Idempotency-Key", s.idempotencyKey)

@@ -97,7 +97,8 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 			continue
 		}
 		e := fail(ErrConflict, "CONFLICT",
-			"other clients kept changing what was read; not executed")
+			"other clients kept changing what was read; not executed; "+
+				"if they keep winning, lock the keys and run it under that lock")
 		if time.Since(began) >= c.timeout() {
 			return e
 		}

@@ -293,14 +293,20 @@ static void kv_on_granted(struct kv_request *request, const kv_result *result)
     }
 }
 
-static void kv_await_end(struct kv_request *request)
+/* `last` answered the last read, or the UNLOCK. A partition that has known the token needs no
+ * oracle to confirm its LOCK_LOST, so the next read is aimed at it. */
+static void kv_await_end(struct kv_request *request, const kv_result *last)
 {
     const kv_op look = {.code = KV_OP_GET,
                         .key = {request->key.data, request->key.size},
                         .token = request->token,
                         .deadline_us = request->until_us};
+    const struct client_aim aim = {.group = {(uint16_t)last->group}};
+    const struct kv_sending sending = {.deadline_us = look.deadline_us,
+                                       .aim = last->via_oracle ? NULL : &aim};
     request->phase = KV_REQUEST_AWAITS_END;
-    if (request->key.size == 0 || kv_submit(request->client, &look, kv_on_step, request) != KV_OK) {
+    if (request->key.size == 0 || kv_check_op(request->client, &look) != KV_OK ||
+        kv_submit_command(request->client, sending, kv_on_step, request) != KV_OK) {
         kv_request_end(request, KV_OK, NULL);
     }
 }
@@ -321,13 +327,13 @@ static void kv_on_step(void *context, kv_status status, kv_result *result)
     case KV_REQUEST_UNLOCKS:
         if (status == KV_OK) {
             request->until_us = kv_now_us() + request->client->timeout_ms * 1000;
-            kv_await_end(request);
+            kv_await_end(request, result);
             return;
         }
         break;
     case KV_REQUEST_AWAITS_END:
         if (status == KV_OK || status == KV_NOT_FOUND) {
-            kv_await_end(request);
+            kv_await_end(request, result);
             return;
         }
         status = KV_OK;

@@ -347,11 +347,12 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
         }
         free(reading); /* the TXN gets the same refusal, in its own words, or none */
     }
-    const struct kv_variant variant = {.shared = shared,
-                                       .apart = true,
-                                       .skips_count = true,
-                                       .checks_ends = op->code == KV_OP_MGET &&
-                                                      op->number == KV_MGET_CHECKS_ENDS,
-                                       .form = form_for(client, op)};
+    const struct kv_variant variant = {
+        .shared = shared,
+        .apart = true,
+        .skips_count = true,
+        .leaves_early = op->code == KV_OP_TXN && op->number == KV_TXN_LEAVES_EARLY,
+        .checks_ends = op->code == KV_OP_MGET && op->number == KV_MGET_CHECKS_ENDS,
+        .form = form_for(client, op)};
     return kv_submit_variant(client, op, variant, done, context);
 }

@@ -71,6 +71,10 @@ static inline bool kv_is_plain_read(const kv_op *op)
  * several partitions. [placement.md, R11] */
 #define KV_MGET_CHECKS_ENDS 1
 
+/* The `number` of a TXN that gives up its wait for a lock about a second before its deadline. In a
+ * healthy cluster it then ends as KV_UNAVAILABLE, and not in doubt. [lock-waits.md, LW8] */
+#define KV_TXN_LEAVES_EARLY (-1)
+
 /* As kv_submit, or with `shared` as kv_submit_shared, except for these operations:
  *
  * A plain read, as above. With stale_ok, any replicas may answer it, or an MGET; the parts of

@@ -9,7 +9,7 @@
 /* The options of a command that its kv_op does not carry. */
 struct kv_variant {
     bool shared;
-    bool apart, checks_ends, skips_count; /* as in client_submit */
+    bool apart, checks_ends, skips_count, leaves_early; /* as in client_submit */
     enum wire_form form;
     int64_t locks_number;  /* the `number` of a LOCKS (forms.h) */
     const kv_op *locks_of; /* a LOCKS needs only the locks that can be in the way of this */

@@ -240,6 +240,7 @@ static bool take_page(struct request_search *search, const kv_result *locks)
     struct obstacle held;
     if (find_obstacle(locks, search->op, "held", &(uint32_t){0}, &held)) {
         search->holder = held.token;
+        reason->holder = held.token;
         reason->reserved[0] = '\0';
         snprintf(reason->held, sizeof reason->held, "'%s' has been locked for %.1f s (by %.40s)",
                  held.key, strtod(held.fields[4], NULL) / 1000.0, held.fields[2]);
@@ -416,6 +417,16 @@ static kv_status await_free_keys(struct request_caller *caller, const kv_op *op)
     return caller->pause(caller, 0) ? KV_OK : KV_CLOSED;
 }
 
+/* [LW8] The write has just been refused for a lock, which stays the reason if it gets no turn. */
+static kv_status queue_behind_locks(struct request_caller *caller, kv_op op, kv_result **ret)
+{
+    op.deadline_us = caller->queues_until_us;
+    op.number = KV_TXN_LEAVES_EARLY;
+    kv_result_free(*ret);
+    const kv_status status = execute_once(caller, &op, ret);
+    return status == KV_UNAVAILABLE ? KV_LOCKED : status;
+}
+
 kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_result **ret)
 {
     const struct request_policy policy = request_policy_of(caller->front);
@@ -435,7 +446,11 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
         }
     }
     sent.no_wait = op->no_wait || (writes && policy.write == REQUEST_REFUSES);
-    const kv_status status = execute_once(caller, &sent, ret);
+    kv_status status = execute_once(caller, &sent, ret);
+    if (status == KV_LOCKED && writes && op->code == KV_OP_TXN &&
+        kv_now_us() < caller->queues_until_us) {
+        status = queue_behind_locks(caller, *op, ret);
+    }
     if (status == KV_LOCK_LOST &&
         (is_write_on_keys(op) || is_read_on_keys(op) || is_on_each_key(op))) {
         find_uncovered(caller, op);

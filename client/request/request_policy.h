@@ -39,6 +39,7 @@ struct request_reason {
     bool is_whole; /* `error` comes from the front end, and is the complete message */
     char held[REQUEST_LOCK_BYTES];     /* "'k' has been locked for 1.2 s (by 1732700000000.1)" */
     char reserved[REQUEST_LOCK_BYTES]; /* a clause to append, about a lock that still waits */
+    kv_token holder;                   /* of `held` */
     bool is_denied; /* KV_REFUSED comes from a node, and all nodes know of receipts */
 };
 
@@ -52,6 +53,7 @@ json_t *request_reason_json(const struct request_reason *reason, kv_status statu
 struct request_caller {
     enum request_front front;
     uint64_t timeout_ms;
+    uint64_t queues_until_us; /* With REQUEST_REFUSES, a TXN may wait this long; 0: not at all. */
     /* Submit an operation once with kv_submit_read, and wait. As kv_execute, and after a failure it
      * calls request_caller_note. */
     kv_status (*execute)(struct request_caller *caller, const kv_op *op, kv_result **ret);

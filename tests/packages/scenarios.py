@@ -10,7 +10,7 @@ import time
 import types
 import urllib.parse
 
-from harness import kill, pause, resume
+from harness import exchange, kill, pause, resume
 from rig import TIMED, kvctl, until
 from web import add_user
 
@@ -531,6 +531,45 @@ def a_waiter_keeps_its_place_and_leaves_only_a_gateway_that_has_failed(stage):
     same(waiter.held(lock=waiter.next()), True)
 
 
+def waiting_locks_starve_no_read_and_no_write(stage):
+    client, key, stop = stage.client(), stage.prefix + "key", threading.Event()
+
+    def work(worker):
+        while not stop.is_set():
+            lock = worker.lock(keys=[key], ttl=600)
+            stop.wait(0.5)
+            worker.release(lock=lock)
+
+    workers = [threading.Thread(target=work, args=[stage.client()]) for _ in range(3)]
+    for worker in workers:
+        worker.start()
+        stage.callback(worker.join)
+    stage.callback(stop.set)
+    until(lambda: len(waiters(stage)) == 2)
+    version = client.put(key=key, value="1", timeout=20)
+    assert isinstance(client.put(key=key, value="2", if_version=version, ttl=600, timeout=20), str)
+    client.incr(key=key, by="1", timeout=20)
+    same([client.get(key=key, timeout=20)["value"], client.delete(key=key, timeout=20)], ["3", True])
+
+
+def a_write_that_has_queued_in_vain_is_not_executed(stage):
+    relay, holder, key = stage.relay(), stage.client(), stage.prefix + "key"
+    lock = holder.lock(keys=[key], ttl=600)
+    relay.on("PUT", *(refuse(409, "LOCKED", **{"Kv-Holder": f"{i}.1"}) for i in range(3)))
+    same(stage.client(relay).put(key=key, value="late", timeout=4)["not_executed"], True)
+    same(["Kv-Queue" in seen.headers for seen in relay.seen if "PUT" in seen.line][:4], [False] * 3 + [True])
+    same(exchange(stage.gate.http, "PUT", "/v1/keys/" + key, "late", {"Kv-Queue": "2000"})[0], 409)
+    holder.release(lock=lock)
+    same(holder.get(key=key), None)
+
+
+def a_waiter_leaves_at_its_deadline_behind_a_proxy_that_hides_its_close(stage):
+    holder, key = stage.client(), stage.prefix + "key"
+    holder.lock(keys=[key], ttl=600)
+    same(stage.client(stage.relay()).lock(keys=[key], ttl=600, timeout=2)["not_executed"], True)
+    until(lambda: not waiters(stage))
+
+
 def those_who_wait_for_a_holder_never_block_it(stage):
     client, keys = stage.client(connections=4), [f"{stage.prefix}{i}" for i in range(8)]
     lock = client.lock(keys=keys, ttl=TTL_S)
@@ -759,6 +798,8 @@ QUICK = [
     work_goes_on_after_a_close_and_ends_with_a_shutdown,
 ]
 SLOW = [
+    waiting_locks_starve_no_read_and_no_write,
+    a_waiter_leaves_at_its_deadline_behind_a_proxy_that_hides_its_close,
     a_grant_that_is_on_its_way_when_its_caller_leaves_is_released,
     stalled_calls_leave_files_for_the_program_and_its_renewals,
     a_crowd_of_transactions_on_one_key_gets_through,
@@ -793,6 +834,7 @@ RELEASED = [each for each in QUICK if each is not writes_share_a_slot_and_use_th
 ]
 # On a machine so busy that requests take 250 ms, they are stalled and rightly get more connections.
 CALM = [
+    a_write_that_has_queued_in_vain_is_not_executed,
     a_burst_shares_few_connections_and_slots,
 ]
 SECURE = [

@@ -107,17 +107,20 @@ static void send_grant(struct http_request *request, const char *field,
     http_send(request, MHD_HTTP_CREATED, http_with(response, "Content-Type", "application/json"));
 }
 
-/* The first attempt does not wait, which tells a locked key from a cluster that does not answer. */
+/* The first attempt does not wait, which tells a locked key from a cluster that does not answer. A
+ * caller that knows of the lock saves that attempt with Kv-Queue. */
 static void lock(struct http_request *request, struct kvctl_operation *operation)
 {
     struct gate_caller *caller = &request->caller;
-    kv_token token;
+    kv_token token = {0};
     const bool withdraws = operation->timeout_ms > 0;
     caller->withdraws = withdraws;
     if (operation->timeout_ms == NOMINAL_WAIT_MS) {
         operation->timeout_ms = 0;
     }
-    kv_status status = request_grant(&caller->base, operation, /* waits */ false, &token);
+    const bool queues = operation->timeout_ms > 0 && http_header(request, "Kv-Queue") != NULL;
+    kv_status status =
+        queues ? KV_LOCKED : request_grant(&caller->base, operation, /* waits */ false, &token);
     const bool waits = status == KV_LOCKED && operation->timeout_ms > 0 && !caller->abandoned;
     if (waits && gate_caller_begin_wait(caller, /* for_lock */ true) != KV_OK) {
         http_send_failure(request, KV_BUSY, /* wrote */ false);

@@ -26,6 +26,10 @@ const REFUSED_MS = 60000;
 export const SIDE_LANE = 1 / 4;
 // After an attempt of this length, the repeats of an ordinary request have a lane of their own.
 const SLOW_MS = 1000;
+// After this many different holders of its key, a write queues for its turn.
+const HOLDERS_MAX = 3;
+// A gateway may use this part of the time that is left; its answer needs the rest.
+const QUEUE_PART = 0.9;
 // A waiter that gets no connection asks this often whether its lock is free.
 const LOCK_POLL_MS = 2000;
 // A proxy that normalizes paths leaves such a key alone.
@@ -73,6 +77,7 @@ class Sending {
     this.idempotencyKey = '';
     this.gateway = gateways.current;
     this.inDoubt = false;
+    this.holders = new Set();
     this.lane = request.lane || call.lane;
     this.unfit = new Set();
   }
@@ -86,6 +91,8 @@ class Sending {
       });
       if ('status' in answer && answer.status < 300) return answer;
       let error = 'status' in answer ? errorOf(answer) : answer;
+      const holder = 'status' in answer && answer.headers['kv-holder'];
+      if (holder && this.holders.size < HOLDERS_MAX) this.holders.add(holder);
       const stored =
         'status' in answer && (answer.status === 412 || answer.headers['idempotent-replayed']);
       if (stored || STORED_FAILURES.includes(error.code)) throw error;
@@ -199,6 +206,10 @@ class Sending {
       } else {
         this.idempotencyKey = randomUUID();
       }
+    }
+    if (this.holders.size === HOLDERS_MAX || request.waitsUntil) {
+      const left = Math.min(this.call.end, this.began + this.timeout) - now();
+      headers['Kv-Queue'] = (QUEUE_PART * Math.max(0, Math.min(left, this.patience))).toFixed();
     }
     if (this.idempotencyKey) headers['Idempotency-Key'] = this.idempotencyKey;
     else if (this.slot) query.once = this.slot.join('.');

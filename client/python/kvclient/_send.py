@@ -27,6 +27,10 @@ SIDE_LANE = 1 / 4
 SLOW_S = 1
 # A waiter that gets no connection asks this often whether its lock is free.
 LOCK_POLL_S = 2
+# After this many different holders of its key, a write queues for its turn.
+HOLDERS_MAX = 3
+# A gateway may use this part of the time that is left; its answer needs the rest.
+QUEUE_PART = 0.9
 # A proxy that normalizes paths leaves such a key alone.
 PLAIN_KEY = re.compile(rb"[\w:-][\w:.-]*(/[\w:-][\w:.-]*)*")
 
@@ -72,6 +76,7 @@ class Sending:
         self.idempotency_key = ""
         self.gateway = gateways.current
         self.in_doubt = False
+        self.holders: set[str] = set()
         self.lane = call.lane if request.lane is None else request.lane
         self.unfit: set[int] = set()  # No repeat at these gateways can succeed.
 
@@ -86,6 +91,8 @@ class Sending:
                 if answer.response.status < 300:
                     return answer
                 error = error_of(answer.response.status, answer.body)
+                if len(self.holders) < HOLDERS_MAX and "kv-holder" in answer.response.headers:
+                    self.holders.add(answer.response.headers["kv-holder"])
                 if (
                     answer.response.status == 412
                     or error.code in STORED_FAILURES
@@ -194,6 +201,10 @@ class Sending:
                     self.slot = (secrets.token_hex(16), 1)
             else:
                 self.idempotency_key = secrets.token_hex(16)
+        if len(self.holders) == HOLDERS_MAX or request.waits_until > -math.inf:
+            left = min(self.call.end, self.began + self.timeout) - time.monotonic()
+            queue_s = QUEUE_PART * max(0, min(left, self.patience))
+            headers = {**headers, "Kv-Queue": str(int(1000 * queue_s))}
         if self.idempotency_key:
             headers = {**headers, "Idempotency-Key": self.idempotency_key}
         elif self.slot:

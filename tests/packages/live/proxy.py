@@ -1,4 +1,4 @@
-"""A proxy before a gateway that loses, delays and repeats requests and answers. It passes on the close of a connection."""
+"""A proxy before a gateway that loses, delays and repeats requests and answers. It may hide the close of a connection for a while."""
 import asyncio
 import collections
 import contextlib
@@ -9,7 +9,7 @@ from rig import place
 
 # The longest delay exceeds the application's TTLs, leases and attempts.
 DELAYS_S = (0, 0, 0.05, 0.3, 1, 4)
-ODDS = {"lost request": 0.02, "late request": 0.02, "lost answer": 0.02, "cut answer": 0.01, "late answer": 0.02, "repeat": 0.3}
+ODDS = {"lost request": 0.02, "late request": 0.02, "lost answer": 0.02, "cut answer": 0.01, "late answer": 0.02, "repeat": 0.3, "hidden close": 0.3}
 
 
 class Proxy:
@@ -55,7 +55,11 @@ class Proxy:
             self.start(self.pass_answers(answers, client, unanswered, task))
             with contextlib.closing(gate):
                 while True:
-                    head = await requests.readuntil(b"\r\n\r\n")
+                    try:
+                        head = await requests.readuntil(b"\r\n\r\n")
+                    except EOFError:
+                        await self.strikes("hidden close")
+                        return
                     length = re.search(rb"(?i)\ncontent-length: *(\d+)", head)
                     request = head + await requests.readexactly(int(length[1]) if length else 0)
                     self.unsettled.add(task)
