@@ -285,6 +285,7 @@ bench-overload: everything ## plot goodput against offered load, beside etcd, in
 
 bench-locks: everything ## waiting for locks; OTHER_KVD=FILE adds a column for another version
 	@bench/scripts/locks.sh $(BUILD)/bin 5 $(OTHER_KVD)
+	@bench/scripts/lock_costs.py 3 $(BUILD)/bin $(BUILD)/client/lib/libkv.so
 
 bench-placement: everything ## create, move and locate; a placed tenant; the oracle's memory
 	@bench/scripts/placement.sh $(BUILD)/bin

@@ -114,24 +114,26 @@ class Kv:
 
 
 class Etcd:
-    def __init__(self, stack: contextlib.ExitStack) -> None:
+    def __init__(self, stack: contextlib.ExitStack, route: Callable[[str], str] = str) -> None:
+        """`route` returns the address through which the others reach a member."""
         self.stack = stack
         self.directory = stack.enter_context(tempfile.TemporaryDirectory())
         with contextlib.ExitStack() as held:
             sockets = [held.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(6)]
             addresses = [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+            self.routes = [route(peer) for peer in addresses[3:]]
         self.clients, self.peers = addresses[:3], addresses[3:]
         self.processes = [self.start(node) for node in range(3)]
         self.leader = 0
         self.writes: dict[str, Write] = {"put at a follower": self.put}
 
     def start(self, node: int) -> subprocess.Popen[bytes]:
-        members = ",".join(f"{name}=http://{peer}" for name, peer in enumerate(self.peers))
+        members = ",".join(f"{name}=http://{peer}" for name, peer in enumerate(self.routes))
         peer, client = "http://" + self.peers[node], "http://" + self.clients[node]
         process = self.stack.enter_context(subprocess.Popen(
             ["etcd", f"--name={node}", f"--data-dir={self.directory}/{node}",
              f"--initial-cluster={members}", f"--listen-peer-urls={peer}",
-             f"--initial-advertise-peer-urls={peer}", f"--listen-client-urls={client}",
+             f"--initial-advertise-peer-urls=http://{self.routes[node]}", f"--listen-client-urls={client}",
              f"--advertise-client-urls={client}"], stderr=subprocess.DEVNULL))
         self.stack.callback(process.kill)
         return process
@@ -205,4 +207,5 @@ def main() -> None:
         print("|", " | ".join(row), "|", figure, "|")
 
 
-main()
+if __name__ == "__main__":
+    main()
