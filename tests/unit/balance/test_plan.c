@@ -251,6 +251,8 @@ static void a_load_that_only_one_period_shows_moves_nothing(void **state)
         demand[tenant_buckets[0]] = 1;
         sample(&facts.trial);
         assert_int_equal(plan(BALANCE_BY_LOAD), BALANCE_NO_GAIN);
+        memset(seed % 2 == 0 ? &facts.planned : &facts.trial, 0, sizeof facts.trial);
+        assert_int_equal(plan(BALANCE_BY_LOAD), BALANCE_LIGHT);
     }
 }
 
@@ -304,15 +306,28 @@ static void untagged_keys_are_weighed_only_on_request_and_not_beside_the_planner
     assert_int_equal(plan(BALANCE_BY_SIZE), BALANCE_NO_GAIN);
     next.rebalance = WIRE_REBALANCE_OFF;
     assert_int_equal(plan(BALANCE_BY_SIZE), BALANCE_PLANNED);
+    facts.weights.of[tenant_buckets[0]].name_bytes = KV_SIGNAL_BYTES_MAX;
+    assert_int_equal(balance_plan(&facts, BALANCE_BY_DEFAULT, &map, &next).large_tags, 0);
 }
 
-/* Odd partitions are in one zone, and even ones in another. */
-static void set_zones(void)
+enum difference { OTHER_ZONE, FURTHER_ZONE, OTHER_PREFERENCE, DIFFERENCES };
+
+/* Odd partitions differ from even ones in this way. */
+static void set_zones(enum difference difference)
 {
     (void)snprintf(map.wanted.nodes[1].zone, sizeof map.wanted.nodes[1].zone, "east");
     (void)snprintf(map.wanted.nodes[2].zone, sizeof map.wanted.nodes[2].zone, "west");
     for (uint16_t group = 0; group < KV_GROUPS_MAX; group++) {
-        map.wanted.voters[group] = (struct wire_config){1, {{{(uint16_t)(1 + group % 2)}, true}}};
+        struct wire_config *voters = &map.wanted.voters[group];
+        *voters = (struct wire_config){2, {{{1}, true}, {{2}, true}}};
+        if (difference == OTHER_ZONE) {
+            *voters = (struct wire_config){1, {voters->members[group % 2]}};
+        } else if (difference == FURTHER_ZONE) {
+            voters->count = group % 2 == 0 ? 1 : 2;
+        } else {
+            memcpy(map.wanted.preferences.of[group], group % 2 == 0 ? "east" : "west",
+                   sizeof "east");
+        }
     }
     next = map.wanted;
 }
@@ -326,13 +341,13 @@ static uint32_t count_zone_changes(void)
     return count;
 }
 
-static void a_tenant_changes_its_zones_only_on_request(void **state)
+static void a_tenant_changes_its_zones_or_leaders_only_on_request(void **state)
 {
     uint32_t on_request = 0;
     (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         begin(seed, 8);
-        set_zones();
+        set_zones((enum difference)(seed % DIFFERENCES));
         (void)plan(BALANCE_BY_DEFAULT);
         assert_int_equal(count_zone_changes(), 0);
         next = map.wanted;
@@ -427,6 +442,9 @@ static void a_bucket_takes_its_share_of_the_checkpoint_to_its_target(void **stat
     assert_int_equal((uint64_t)fill.bytes, 1100 * MIB);
     facts.sizes[1].limit_bytes = facts.sizes[2].limit_bytes = 10000 * MIB;
     assert_false(balance_may_fill(facts.sizes, &map, &next.homes));
+    facts.sizes[1].limit_bytes = facts.sizes[2].limit_bytes = 0; /* unknown */
+    assert_false(balance_may_fill(facts.sizes, &map, &next.homes));
+    assert_int_equal(balance_fullest(&facts, &map, &next).partition, 0);
 }
 
 static void the_placed_keys_of_a_retiring_partition_count_at_the_others(void **state)
@@ -480,6 +498,23 @@ static void a_new_partition_gets_large_tags_if_splits_are_on(void **state)
     }
 }
 
+/* Partition 1 has two busy tenants. Partition 2 is as large, and has nothing to give in return. */
+static void a_plan_for_the_load_does_not_spoil_the_sizes(void **state)
+{
+    (void)state;
+    for (uint64_t share = 2; share <= 50; share += 4) {
+        begin(share, 2);
+        memset(&facts.weights, 0, sizeof facts.weights);
+        add_tenant(0, share * MIB);
+        add_tenant(2, (100 - share) * MIB);
+        facts.weights.of[1].bytes = 100 * MIB;
+        demand[0] = demand[2] = 1;
+        watch();
+        const bool stays_even = 1 + (double)share / 100 <= BALANCE_PEAK_EVEN;
+        assert_int_equal(plan(BALANCE_BY_DEFAULT), stays_even ? BALANCE_PLANNED : BALANCE_NO_GAIN);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -491,7 +526,7 @@ int main(void)
         cmocka_unit_test(spreading_by_number_leaves_a_plan_alone),
         cmocka_unit_test(placed_large_and_untagged_buckets_stay),
         cmocka_unit_test(untagged_keys_are_weighed_only_on_request_and_not_beside_the_planner),
-        cmocka_unit_test(a_tenant_changes_its_zones_only_on_request),
+        cmocka_unit_test(a_tenant_changes_its_zones_or_leaders_only_on_request),
         cmocka_unit_test(a_new_partition_gets_its_share_and_without_load_nothing_else_moves),
         cmocka_unit_test(a_retired_partition_keeps_nothing_and_without_load_nothing_else_moves),
         cmocka_unit_test(the_scans_of_a_resting_partition_hide_no_peak),
@@ -500,6 +535,7 @@ int main(void)
         cmocka_unit_test(the_placed_keys_of_a_retiring_partition_count_at_the_others),
         cmocka_unit_test(with_little_data_a_hot_key_does_not_decide_where_future_keys_go),
         cmocka_unit_test(a_new_partition_gets_large_tags_if_splits_are_on),
+        cmocka_unit_test(a_plan_for_the_load_does_not_spoil_the_sizes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,6 +10,7 @@ kv_test(unit client_stream test_client_stream.c LIBS kv_client kv_machine)
 kv_test(unit merge test_merge.c LIBS kv_merge)
 kv_test(unit client_memory test_client_memory.c fake_server.c
   LIBS kv_client Threads::Threads -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc)
+kv_test(unit client_freeze test_client_freeze.c ${PROJECT_SOURCE_DIR}/client/lib/admin/kv_freeze.c LIBS kv_command)
 kv_test(unit client_command test_client_command.c LIBS kv_client)
 
 # The header is valid in all its languages, and the example of the documentation builds with the shared library.

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "multicast/wire/directory.h"
+
 struct bench *bench_new(uint64_t seed, uint32_t outstanding_max)
 {
     struct bench *bench = kv_alloc_zero(1, sizeof *bench);
@@ -258,6 +260,19 @@ void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window)
     message.as.welcome.version = bench->version != 0 ? bench->version : WIRE_LEVEL_FIRST;
     message.as.welcome.longest_us = bench->longest_us;
     bench_message(bench, 0, 1, &message);
+}
+
+void bench_welcome_grown(struct bench *bench, uint32_t partitions)
+{
+    static struct wire_directory map;
+    struct kv_buffer bytes = {0};
+    struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
+    bench_fill_welcome(&message, "bench", partitions, KV_SESSION_OUTSTANDING_MAX);
+    wire_directory_found(&map, partitions);
+    wire_directory_encode(&map, &bytes);
+    message.as.welcome.directory = kv_buffer_slice(&bytes);
+    bench_message(bench, 0, 1, &message);
+    kv_buffer_close(&bytes);
 }
 
 void bench_welcome_from(struct bench *bench, uint16_t node)

@@ -113,6 +113,7 @@ void bench_give_room(struct bench *bench, kv_node_id node);
 /* Step a message from a node (through its slot; node 0: through endpoint `slot`). */
 void bench_message(struct bench *bench, uint32_t slot, uint16_t from, struct wire_message *message);
 void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window);
+void bench_welcome_grown(struct bench *bench, uint32_t partitions); /* with a cluster map */
 void bench_welcome_from(struct bench *bench, uint16_t node); /* by its slot; of one partition */
 void bench_welcome_named(struct bench *bench, uint32_t slot, const char *name);
 

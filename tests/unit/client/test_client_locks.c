@@ -190,6 +190,27 @@ static void a_lock_is_waited_for_until_it_can_be_given_back(void **state)
     assert_int_equal(client_counters(bench->client).sessions_left, 0);
 }
 
+/* [elastic.md, B8] A partition refuses the sessions that were registered before its birth. */
+static void no_session_outlives_a_new_partition_even_as_a_spare(void **state)
+{
+    struct bench *bench = *state;
+    (void)bench_begin_session(bench, 1);
+    assert_int_equal(submit_lock(bench, 1, false, FOR_LONG), STATUS_OK);
+    const struct bench_send lock = bench_expect_send(bench);
+    write_many(bench, CLIENT_OUTSTANDING_MAX - 1);
+    assert_int_equal(submit_keepalive(bench, 2), STATUS_OK);
+    (void)bench_open_session(bench);
+    const struct bench_send renewal = bench_expect_send(bench);
+    bench_answer(bench, &renewal, WIRE_VERDICT_OK);
+    grant(bench, &lock);
+
+    bench_welcome_grown(bench, 2);
+    bench_skip(bench);
+    assert_int_equal(bench_submit(bench, 3, WIRE_OP_PUT, bench_key_on(2, 2, 0), SECOND), STATUS_OK);
+    const kv_session_id fresh = bench_open_session(bench);
+    assert_int_equal(kv_session_compare(bench_next_request(bench, 0).id.session, fresh), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
 
 int main(void)
@@ -201,6 +222,7 @@ int main(void)
         TEST(a_lock_that_comes_when_nobody_waits_any_more_is_given_back),
         TEST(what_was_not_granted_is_not_given_back),
         TEST(a_lock_is_waited_for_until_it_can_be_given_back),
+        TEST(no_session_outlives_a_new_partition_even_as_a_spare),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -150,6 +150,7 @@ static void only_writes_of_the_prefix_are_stopped(void **state)
     assert_true(stops_op(WIRE_OP_DELETE, TEXT(PAGE "b/k")));
     assert_true(stops_op(WIRE_OP_PUT, TEXT("\0kvgate\0paging")));
     assert_false(stops_op(WIRE_OP_PUT, TEXT("\0kvgate\0probe")));
+    assert_true(stops_op(WIRE_OP_PUT, TEXT("\0others\0probe")));
 }
 
 static void a_call_is_stopped_if_its_tag_shares_keys_with_the_prefix(void **state)
@@ -169,6 +170,7 @@ static void a_deleted_range_is_stopped_if_it_meets_the_prefix_in_any_database(vo
     freeze_only(TEXT("b/"), WIRE_FREEZE_ALL);
     assert_true(stops_range(deletes, TEXT("a"), TEXT("")));
     assert_true(stops_range(deletes, TEXT("b/x"), TEXT("b/y")));
+    assert_false(stops_range(deletes, TEXT("b/y"), TEXT("b/x")));
     assert_false(stops_range(deletes, TEXT("a"), TEXT("b/")));
     assert_false(stops_range(deletes, TEXT("b0"), TEXT("")));
     assert_false(stops_range(WIRE_RANGE_GUARD, TEXT("a"), TEXT("")));
@@ -198,7 +200,15 @@ static void a_removal_passes_unless_another_prefix_stops_it(void **state)
     command.owners[0] = 1;
     command.trimmed_for.value = 2;
     assert_false(is_stopped());
+    command.steps[0].kind = WIRE_GUARD_EQ;
+    assert_true(is_stopped());
+    command.steps[0].kind = WIRE_GUARD_NE;
     command.trimmed_for.value = 1;
+    assert_true(is_stopped());
+
+    /* A command without guards has no mark, whatever an earlier one has left in its steps. */
+    assert_true(stops_op(WIRE_OP_MPUT, TEXT("b/k")));
+    command.trimmed_for.value = 2;
     assert_true(is_stopped());
 
     assert_true(wire_freezes_set(&all, TEXT("b"), WIRE_FREEZE_ALL));
@@ -215,6 +225,9 @@ static void only_an_admin_that_moves_its_position_writes_a_mirrored_prefix(void 
     add_step(steps, WIRE_STEP_PUT, TEXT(WIRE_MIRROR_KEY_PREFIX "b/"), TEXT(""));
     add_step(steps, WIRE_STEP_PUT, TEXT("b/k"), TEXT(""));
     assert_false(is_stopped());
+    command.form = WIRE_BUNDLE_TXNS;
+    assert_true(is_stopped());
+    command.form = WIRE_FORM_PLAIN;
     assert_null(wire_command_forbidden(&command, &(struct wire_user){.role = WIRE_USER_ADMIN}));
     assert_non_null(
         wire_command_forbidden(&command, &(struct wire_user){.role = WIRE_USER_WRITER}));
@@ -225,6 +238,39 @@ static void only_an_admin_that_moves_its_position_writes_a_mirrored_prefix(void 
     freeze_only(TEXT("b/"), WIRE_FREEZE_BUT_MIRROR);
     command.keys[0] = TEXT(WIRE_MIRROR_KEY_PREFIX "b");
     assert_true(is_stopped());
+    char lookalike[] = WIRE_MIRROR_KEY_PREFIX "b/";
+    lookalike[0] = 'a';
+    command.keys[0] = TEXT(lookalike);
+    assert_true(is_stopped());
+}
+
+static void a_hold_delays_only_what_may_create_or_lock_a_tagged_key(void **state)
+{
+    static const struct {
+        const char *key;
+        uint64_t token;
+        enum wire_op op;
+        bool is_held;
+    } rows[] = {
+        {"{t}k", 0, WIRE_OP_PUT, true},     {"{t}k", 0, WIRE_OP_CREATE, true},
+        {"{t}k", 0, WIRE_OP_LOCK, true},    {"k{t}", 0, WIRE_OP_PUT, false},
+        {"k", 0, WIRE_OP_LOCK, false},      {"{t}k", 1, WIRE_OP_PUT, false},
+        {"{t}k", 0, WIRE_OP_DELETE, false}, {"{t}k", 0, WIRE_OP_MGET, false},
+        {"{t}k", 0, WIRE_OP_MOVE, false},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        wire_command_begin(&command, rows[i].op);
+        command.keys[command.key_count++] = kv_slice_of_text(rows[i].key);
+        command.token.clock.value = rows[i].token;
+        assert_int_equal(wire_command_hinders_tags(&command), rows[i].is_held);
+    }
+    wire_command_begin(&command, WIRE_OP_TXN);
+    add_step(&command.branch_count[WIRE_BRANCH_THEN], WIRE_STEP_PUT, TEXT("k"), TEXT(""));
+    add_step(&command.branch_count[WIRE_BRANCH_THEN], WIRE_STEP_GET, TEXT("{t}1"), TEXT(""));
+    assert_false(wire_command_hinders_tags(&command));
+    add_step(&command.branch_count[WIRE_BRANCH_ELSE], WIRE_STEP_PUT, TEXT("{t}2"), TEXT(""));
+    assert_true(wire_command_hinders_tags(&command));
 }
 
 int main(void)
@@ -238,6 +284,7 @@ int main(void)
         cmocka_unit_test(a_deleted_range_is_stopped_if_it_meets_the_prefix_in_any_database),
         cmocka_unit_test(a_removal_passes_unless_another_prefix_stops_it),
         cmocka_unit_test(only_an_admin_that_moves_its_position_writes_a_mirrored_prefix),
+        cmocka_unit_test(a_hold_delays_only_what_may_create_or_lock_a_tagged_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-foreach(test number operations kv_model views lists)
+foreach(test number operations kv_model views lists frozen)
   kv_test(unit kv_${test} test_${test}.c script.c LIBS kv_support kv_machine)
 endforeach()
 kv_test(unit kv_changes test_changes.c LIBS kv_machine)

@@ -228,6 +228,26 @@ static void a_move_weighs_its_value_if_the_node_has_a_replica_of_the_source(void
     assert_int_equal(moved_bytes(), KV_VALUE_BYTES_MAX);
 }
 
+static void the_refusal_of_a_frozen_write_shows_any_prefix_on_one_line(void **state)
+{
+    static struct wire_freezes list;
+    static struct application application = {.freezes = &list};
+    const kv_slice prefix = kv_slice_of_text("a ~\r\n'\\\x7f\xff");
+    const char *expected =
+        "the prefix 'a ~\\x0d\\x0a\\x27\\x5c\\x7f\\xff' is frozen; see 'kvctl freeze'";
+    kv_slice why;
+    (void)state;
+    assert_true(wire_freezes_set(&list, prefix, WIRE_FREEZE_ALL));
+    wire_command_begin(&command, WIRE_OP_PUT);
+    command.keys[command.key_count++] = prefix;
+    command.values[command.value_count++] = prefix;
+    encode();
+    assert_true(application_is_frozen(&application, kv_buffer_slice(&body), &why));
+    assert_true(kv_slice_equal(why, kv_slice_of_text(expected)));
+    assert_false(application_is_frozen(&application, kv_slice_of(body.data, body.size - 1), &why));
+    kv_buffer_close(&application.remote);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -237,6 +257,7 @@ int main(void)
         TEST(the_end_of_every_admitted_lock_can_be_encoded),
         TEST(a_read_of_a_snapshot_without_room_for_its_user_is_forbidden),
         TEST(a_move_weighs_its_value_if_the_node_has_a_replica_of_the_source),
+        TEST(the_refusal_of_a_frozen_write_shows_any_prefix_on_one_line),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -114,6 +114,8 @@ static void a_minority_with_wrong_reports_deposes_nobody(void **state)
     open_led_by_1(5, 1, 100);
     cluster.cut[1][2] = true;
     for (uint32_t i = 0; i < 100; i++) {
+        report(1);
+        assert_int_equal(raft_leader(cluster_raft(&cluster, 1)).value, 1);
         report(2);
         report(3);
         cluster_run(&cluster, CLUSTER_HEARTBEAT_US / 2);
@@ -145,6 +147,49 @@ static void a_replica_that_lags_leads_only_if_no_other_can(void **state)
     }
 }
 
+static void a_pre_candidate_gives_way_to_a_newer_log_of_the_same_length(void **state)
+{
+    (void)state;
+    for (uint32_t node = 2; node <= 3; node++) { /* One of them has the earlier turn. */
+        open_led_by_1(3, 1, 100);
+        const struct raft *raft = cluster_raft(&cluster, node);
+        crash_leader();
+        report(node);
+        cluster_run(&cluster, EARLY_US / 2);
+        assert_int_equal(raft_role(raft), RAFT_CANDIDATE);
+        struct wire_message *message = cluster_forge(WIRE_MESSAGE_VOTE_REQUEST, 5 - node, node);
+        message->as.vote_request = (struct wire_vote_request){.term = {term_of(node) + 2},
+                                                              .last_index = raft_commit(raft),
+                                                              .last_term = {term_of(node) + 1},
+                                                              .pre = true};
+        cluster_inject(&cluster, message);
+        assert_int_equal(raft_role(raft), RAFT_FOLLOWER);
+        cluster_close(&cluster);
+    }
+}
+
+/* A leader grants a pre-vote only if that is marked as a transfer. */
+static void no_pre_vote_deposes_a_leader_that_was_elected_early(void **state)
+{
+    (void)state;
+    open_led_by_1(3, 1, 100);
+    crash_leader();
+    report_to_all(0);
+    cluster_run(&cluster, EARLY_US / 2);
+    const uint32_t leader = cluster_leader(&cluster);
+    assert_int_not_equal(leader, 0);
+    struct wire_message *message = cluster_forge(WIRE_MESSAGE_VOTE_REQUEST, 5 - leader, leader);
+    message->as.vote_request =
+        (struct wire_vote_request){.term = {term_of(leader) + 1},
+                                   .last_index = raft_commit(cluster_raft(&cluster, leader)),
+                                   .last_term = {term_of(leader)},
+                                   .pre = true,
+                                   .transfer = true};
+    cluster_inject(&cluster, message);
+    assert_int_equal(cluster_leader(&cluster), leader);
+    cluster_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -153,6 +198,8 @@ int main(void)
         cmocka_unit_test(a_split_vote_is_repeated_early),
         cmocka_unit_test(a_minority_with_wrong_reports_deposes_nobody),
         cmocka_unit_test(a_replica_that_lags_leads_only_if_no_other_can),
+        cmocka_unit_test(a_pre_candidate_gives_way_to_a_newer_log_of_the_same_length),
+        cmocka_unit_test(no_pre_vote_deposes_a_leader_that_was_elected_early),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

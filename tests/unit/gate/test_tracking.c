@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* CLIENT TRACKING under the conditions that real processes cannot be made to meet at a chosen
+ * moment. The feed, the accounts and the connections are fakes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <string.h>
+
+#include "client/gate/redis/server/server_internal.h"
+#include "client/gate/redis/server/tracking.h"
+
+/* A fake ignores most of its arguments. NOLINTBEGIN(misc-unused-parameters) */
+#pragma GCC diagnostic ignored "-Wunused-parameter"
+
+#define WORDS_MAX 8
+#define ON        "client tracking on bcast"
+#define KEY       ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n"
+#define ALL       ">2\r\n$10\r\ninvalidate\r\n_\r\n"
+
+static struct facts {
+    uint32_t changes; /* The feed has so many more. */
+    bool is_stale, is_removed, is_silent, is_turned_away, lacks_memory, is_orphaned;
+    bool has_ended, has_logged;
+} facts;
+
+static struct server fake;
+static struct server_tenant tenants[2];
+static struct server_connection own, other;
+
+bool gate_account_is_fresh(const struct gate_account *account)
+{
+    return !facts.is_stale;
+}
+
+bool gate_account_is_valid(const struct gate_account *account)
+{
+    return !facts.is_removed;
+}
+
+bool gate_account_reads(struct gate_account *account, struct gate_reach reach)
+{
+    return true;
+}
+
+uint64_t gate_account_rights(const struct gate_account *account)
+{
+    return 0;
+}
+
+void gate_log_limit(_Atomic uint64_t *logged_us, const char *text)
+{
+    facts.has_logged = true;
+}
+
+bool kv_client_is_turned_away(const kv_client *client)
+{
+    return facts.is_turned_away;
+}
+
+bool kv_client_is_out_of_memory(const kv_client *client)
+{
+    return facts.lacks_memory;
+}
+
+bool kv_client_is_orphaned(const kv_client *client)
+{
+    return facts.is_orphaned;
+}
+
+uint64_t kv_now_us(void)
+{
+    return 0;
+}
+
+bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
+{
+    *ret = (kv_change){.kind = KV_CHANGE_PUT, .key = kv_bytes_of("k", 1)};
+    return facts.changes > 0 && facts.changes-- > 0;
+}
+
+uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition)
+{
+    return facts.is_silent && partition == 2 ? UINT32_MAX : 0;
+}
+
+void server_connection_send(struct server_connection *connection, const struct redis_reply *reply)
+{
+    kv_buffer_append(&connection->output, reply->bytes.data, reply->bytes.size);
+}
+
+bool server_feed_open(struct redis_call *call, struct gate_account *account, kv_slice prefix,
+                      struct server_feed *feed)
+{
+    feed->watch = (void *)&fake;
+    return true;
+}
+
+void server_feed_adopt(struct server *server, struct server_feed *place, struct server_feed *opened)
+{
+    *place = *opened;
+}
+
+void server_feed_close(struct server *server, struct server_feed *feed)
+{
+    feed->watch = NULL;
+}
+
+void server_session_end_input(struct server_connection *connection)
+{
+    facts.has_ended = true;
+}
+
+void server_link_arm(struct server *server, struct server_link *link, int most_ms) {}
+
+void server_touch(struct server_connection *connection) {}
+
+static int reset(void **state)
+{
+    server_tracking_stop(&own);
+    kv_buffer_close(&own.output);
+    kv_buffer_close(&other.output);
+    memset(&fake, 0, sizeof fake);
+    facts = (struct facts){0};
+    own = (struct server_connection){.server = &fake, .tenant = tenants, .id = 1, .resp3 = true};
+    other = (struct server_connection){.server = &fake, .tenant = tenants, .id = 2};
+    LIST_INSERT_HEAD(&fake.connections, &other, in_server);
+    return 0;
+}
+
+/* Run a command as a job, or as MULTI would, and compare the beginning of its reply. */
+static void run(const char *words, bool is_job, const char *expected)
+{
+    static const struct redis_command client = {.way = REDIS_WAY_SESSION};
+    static const struct gate gate;
+    struct kv_buffer text = {0};
+    struct redis_call *call = kv_alloc_zero(1, sizeof *call + WORDS_MAX * sizeof(kv_slice));
+    struct server_job job = {.gate = &gate,
+                             .task = &(struct gate_task){.owner = &own, .calls = call}};
+    kv_buffer_append(&text, words, strlen(words) + 1);
+    for (char *rest = (char *)text.data; rest != NULL;) {
+        call->words[call->count++] = kv_slice_of_text(strsep(&rest, " "));
+    }
+    call->command = &client;
+    server_maybe_track(call);
+    call->context = is_job ? (void *)&job : &own;
+    (is_job ? call->command->run : server_tracking_run)(call);
+    call->context = &own;
+    if (job.finish != NULL) {
+        job.finish(&job);
+    }
+    assert_true(call->reply.bytes.size >= strlen(expected));
+    assert_memory_equal(call->reply.bytes.data, expected, strlen(expected));
+    redis_call_destroy(&call);
+    kv_buffer_close(&text);
+}
+
+static void turn(bool ticks)
+{
+    fake.tracking_tick_us = !ticks;
+    server_tracking_turn(&fake);
+    server_tracking_send(&own);
+}
+
+static void expect_output(const char *expected)
+{
+    kv_buffer_append(&own.output, "", 1);
+    assert_string_equal((const char *)own.output.data, expected);
+    kv_buffer_clear(&own.output);
+}
+
+static void a_cache_that_cannot_be_kept_correct_is_invalidated(void **state)
+{
+    static const struct {
+        struct facts facts;
+        const char *at_change, *at_tick;
+        bool ends, closes_feed;
+    } rows[] = {
+        {{0}, KEY, "", false, false},
+        {{.is_stale = true}, ALL, "", false, false},
+        {{.is_silent = true}, KEY, ALL, false, false},
+        {{.is_removed = true}, "", ALL, true, false},
+        {{.is_turned_away = true}, KEY, ALL, true, true},
+        {{.lacks_memory = true}, KEY, ALL, true, true},
+        {{.is_orphaned = true}, KEY, ALL, true, true},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        reset(state);
+        run(ON, true, "+OK");
+        facts = rows[i].facts;
+        facts.changes = 1;
+        turn(false);
+        expect_output(rows[i].at_change);
+        turn(true);
+        expect_output(rows[i].at_tick);
+        assert_int_equal(facts.has_ended, rows[i].ends);
+        assert_int_equal(fake.tracking_feed.watch == NULL, rows[i].closes_feed);
+    }
+}
+
+static void a_flood_takes_many_turns_and_a_slow_reader_keeps_no_backlog(void **state)
+{
+    enum { FLOOD = 400000, MIB = 1 << 20 };
+    run(ON, true, "+OK");
+    facts.changes = FLOOD;
+    turn(false);
+    assert_in_range(FLOOD - facts.changes, 1, 1000);
+    while (facts.changes > 0) {
+        turn(false);
+    }
+    assert_in_range(own.output.size, MIB, 2 * MIB);
+    assert_in_range(server_tracking_bytes(&own), 0, MIB / 16);
+    assert_true(facts.has_logged);
+    kv_buffer_clear(&own.output);
+    turn(false);
+    assert_memory_equal(own.output.data + own.output.size - strlen(ALL), ALL, strlen(ALL));
+}
+
+static void resp2_carries_invalidations_only_to_a_subscriber_that_was_named(void **state)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        const bool redirects = i & 1, subscribes = i & 2;
+        reset(state);
+        own.resp3 = false;
+        own.subscription_count = other.subscription_count = subscribes;
+        run(redirects ? ON " redirect 2" : ON, true, "+OK");
+        facts.changes = 1;
+        turn(false);
+        expect_output("");
+        assert_int_equal(other.output.size > 0, redirects && subscribes);
+    }
+}
+
+static void a_wrong_command_starts_no_tracking(void **state)
+{
+    run(ON, false, "-ERR Command not allowed inside a transaction");
+    run(ON " redirect 2 redirect 2", true, "-ERR syntax");
+    run(ON " suffix a", true, "-ERR syntax");
+    other.tenant = &tenants[1];
+    run(ON " redirect 2", true, "-ERR The client ID");
+    other.tenant = own.tenant;
+    other.stream.socket = -1;
+    run(ON " redirect 2", true, "-ERR The client ID");
+    assert_null(own.tracker);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_cache_that_cannot_be_kept_correct_is_invalidated, reset,
+                                        reset),
+        cmocka_unit_test_setup_teardown(a_flood_takes_many_turns_and_a_slow_reader_keeps_no_backlog,
+                                        reset, reset),
+        cmocka_unit_test_setup_teardown(
+            resp2_carries_invalidations_only_to_a_subscriber_that_was_named, reset, reset),
+        cmocka_unit_test_setup_teardown(a_wrong_command_starts_no_tracking, reset, reset),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
+
+/* NOLINTEND(misc-unused-parameters) */
