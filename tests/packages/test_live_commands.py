@@ -6,9 +6,10 @@ import subprocess
 import time
 
 from harness import drivers_of_checkout
-from live import commands
+from live import actions, commands
 from live.application import Application
-from rig import PATIENCE_S, Case
+from live.counters import Counters
+from rig import PATIENCE_S, Case, kvctl
 
 
 def end_group(process):
@@ -68,3 +69,18 @@ class Partitions(Beside):
 
 class Nodes(Beside):
     pass
+
+
+class Random(Case):
+    cluster, listeners, maxDiff = ("--secure",), ("http",), None
+
+    def test_no_rule_is_broken_whatever_the_operator_draws(self):
+        kvctl("user", "add", actions.USER, "--role", "writer", f"--timeout={PATIENCE_S}s")
+        gate = self.another_gate("--anonymous", "admin", "--timeout", "30s", listeners=("http",))
+        app = Application(drivers_of_checkout(self.work), gate, prefix=actions.TAG + "/", workers=2, rest_s=0.2, kept="",
+                          gateway_options=("--anonymous", actions.USER))
+        with app, Counters(app, app.proxies[0].gate) as counters:
+            actions.Operator(app, self.work).play_deck()
+            counters.await_progress()
+        self.assertEqual({rule: cases[:10] for rule, cases in app.violations.items()}, {})
+        self.assertGreater(app.refusals, 0)

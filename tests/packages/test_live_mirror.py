@@ -1,4 +1,5 @@
 """A standby of the live application always balances, although nodes and mirrors are killed, and takes the application over."""
+import contextlib
 import json
 import os
 import subprocess
@@ -8,17 +9,25 @@ import unittest.mock
 from harness import drivers_of_checkout
 from live import faults
 from live.application import Application
+from live.counters import Counters
 from rig import PATIENCE_S, Case, kvctl, program, until
 
 ROUNDS = 3
 
 
-class Standby(Case):
+class TwoSites(Case):
     cluster, listeners, maxDiff = (), ("http",), None
+
+    def setUp(self) -> None:
+        self.standby, self.snapshots = self.work + "/standby", 0
+        self.addCleanup(kvctl, "cluster", "destroy", "--dir", self.standby)
+        kvctl("cluster", "start", "--dir", self.standby, "--partitions", 3, "--timeout", f"{PATIENCE_S}s")
 
     def there(self, *words: object, check: bool = True) -> str:
         return str(kvctl("--cluster", self.standby, *words, check=check))
 
+
+class Standby(TwoSites):
     def start_mirror(self) -> None:
         self.mirror = subprocess.Popen([program("kvctl"), "--cluster", self.standby, "mirror", self.work + "/cluster"], stdin=subprocess.DEVNULL)
         self.addCleanup(self.mirror.wait)
@@ -57,9 +66,6 @@ class Standby(Case):
             self.check_until_current(app)
 
     def test_it_balances_and_takes_the_application_over(self) -> None:
-        self.standby, self.snapshots = self.work + "/standby", 0
-        self.addCleanup(kvctl, "cluster", "destroy", "--dir", self.standby)
-        kvctl("cluster", "start", "--dir", self.standby, "--partitions", 3, "--timeout", f"{PATIENCE_S}s")
         drivers = drivers_of_checkout(self.work)
         with Application(drivers, self.gate, workers=2, rest_s=0.2, kept="") as app:
             app.await_progress()
@@ -90,3 +96,34 @@ class Standby(Case):
             for _ in range(5):
                 later.await_progress()
         self.assertEqual(dict(later.violations), {})
+
+
+class Switch(TwoSites):
+    def test_a_planned_switch_beside_both_sites_applications_breaks_no_rule(self) -> None:
+        """Locks and leases stay behind, so each site has its own application. The counters move with their open requests."""
+        drivers, patience = drivers_of_checkout(self.work), f"--timeout={PATIENCE_S}s"
+        gate = self.another_gate("--cluster", self.standby, "--timeout", "30s", listeners=("http",))
+        old = Application(drivers, self.gate, workers=2, rest_s=0.2, kept="")
+        new = Application(drivers, gate, prefix="later/", workers=2, rest_s=0.2, kept="", gateway_options=("--cluster", self.standby))
+        self.there("keep-history", "", "--for", "1d", patience)
+        with old, Counters(old, self.gate, count=24) as counters, contextlib.ExitStack() as stack:
+            new.open_accounts(old.store)
+            self.there("mirror", self.work + "/cluster", "--once")
+            with new.restricted():
+                stack.enter_context(new)
+                for _ in range(old.random("switch").randint(2, 8)):
+                    old.await_progress()
+                with old.restricted():
+                    kvctl("freeze", "", patience)
+                    counters.await_refusals()
+                    counters.gate = gate
+                    self.there("mirror", self.work + "/cluster", "--once")
+                    self.assertEqual(self.there("scan", "--prefix", old.bank, patience), kvctl("scan", "--prefix", old.bank, patience))
+                    counters.await_refusals()
+                    until(lambda: old.refusals and new.refusals)
+                    self.there("promote", patience)
+                    kvctl("freeze", "", "--off", patience)  # The old application's last checks write.
+            for _ in range(5):
+                counters.await_progress()
+                new.await_progress()
+        self.assertEqual((dict(old.violations), dict(new.violations)), ({}, {}))

@@ -4,9 +4,11 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
+import math
 import os
 import random
 import threading
+import time
 
 from harness import Stage, kvclient
 from rig import PATIENCE_S, kvctl, until
@@ -33,10 +35,13 @@ class Application:
     """The checks use `gate`, which must not be disturbed. Each language has `workers` threads, which rest for `rest_s` after each card.
 
     Under faults, give it a number of `decks`. Endless rivals could starve an optimistic transaction whose requests are delayed.
+    While `may_lock` is false, the services end, and cards that need a lock are skipped.
     """
 
-    def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05, decks=None, kept=None):
-        self.decks, self.kept = decks, prefix if kept is None else kept
+    def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05, decks=None, kept=None, gateway_options=()):
+        self.gateway_options, self.restricted_until, self.refusals = gateway_options, -math.inf, 0
+        self.decks, self.kept, self.may_lock = decks, prefix if kept is None else kept, True
+        self.has_tags = False  # The keys have a hash tag that counts, so they cannot be placed singly.
         self.stages = {language: Stage(command, gate, prefix) for language, command in drivers.items()}
         self.stage, self.store = Stage(None, gate, prefix), kvclient.Client(gate.http, timeout=PATIENCE_S)
         self.prefix, self.bank, self.workers, self.rest_s = prefix, prefix + "bank/", workers, rest_s
@@ -54,13 +59,25 @@ class Application:
         if not holds:
             self.violations[rule].append(facts)
 
+    @contextlib.contextmanager
+    def restricted(self, lag_s=0):
+        """Calls that overlap this block, or the time after it, may be refused."""
+        earlier, self.restricted_until = self.restricted_until, math.inf
+        yield
+        self.restricted_until = max(earlier, time.monotonic() + lag_s)
+
+    def open_accounts(self, store):
+        if not store.get(self.accounts[0]):
+            store.mput(dict.fromkeys(self.accounts, str(BALANCE)))
+
     def __enter__(self):
         print("seed", SEED)
         kvctl("keep-history", self.kept, "--for", "1d", "--timeout", "60s")
-        self.store.mput(dict.fromkeys(self.accounts, str(BALANCE)))
+        self.open_accounts(self.store)
         self.began = time_of(self.store.get(self.accounts[0]).version)
         threads = self.stage.enter_context(concurrent.futures.ThreadPoolExecutor(len(self.stages) * (self.workers + 1)))
-        self.proxies = [self.stage.enter_context(contextlib.closing(Proxy(self.stage.gateway(), self.random("proxy", i)))) for i in range(2)]
+        self.proxies = [self.stage.enter_context(contextlib.closing(Proxy(self.stage.gateway(*self.gateway_options), self.random("proxy", i))))
+                        for i in range(2)]
         self.clients = {language: self.stage.enter_context(stage).client(*self.proxies, attempt_timeout=2) for language, stage in self.stages.items()}
         for language, client in self.clients.items():
             client.submit("watch", prefix=self.bank, ordered=True, listing=True)
@@ -91,7 +108,7 @@ class Application:
             self.played[language, worker] += 1
 
     def serve(self, language):
-        for number in itertools.takewhile(lambda _: not self.stopping.is_set(), itertools.count()):
+        for number in itertools.takewhile(lambda _: not self.stopping.wait(self.rest_s), itertools.count()):
             Card(self, language, self.random(), f"{language}-{number}-service", set()).play("service")
 
     def cards(self):

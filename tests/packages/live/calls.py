@@ -5,7 +5,6 @@ Every card has a key of its own, so the history says how often its write ran.
 import collections
 import concurrent.futures
 import contextlib
-import itertools
 import time
 
 from harness import kvclient
@@ -61,7 +60,8 @@ class Card(contextlib.ExitStack):
         return self.given(**{option: 10 ** self.random.uniform(-3, 0.5) for option in GIVING_UP})
 
     def ask(self, op, meanwhile=lambda: None, **fields):
-        future, end = self.client.submit(op, **fields), time.monotonic() + 2 * PATIENCE_S
+        began = time.monotonic()
+        future, end = self.client.submit(op, **fields), began + 2 * PATIENCE_S
         while not concurrent.futures.wait([future], 0.1).done:
             assert self.client.process.poll() is None, "the driver has died"
             if time.monotonic() > end:
@@ -70,13 +70,18 @@ class Card(contextlib.ExitStack):
         result = future.result()
         if isinstance(result, dict) and "error" in result:
             gave_up = result["code"] == "ABORTED" and fields.keys() & GIVING_UP
-            self.check(gave_up or result["code"] in EXCUSES, "a correct call fails only for a fault", op, result)
+            is_restricted = result["code"] == "REFUSED" and began < self.app.restricted_until
+            self.app.refusals += is_restricted
+            is_bound = result["code"] == "REFUSED" and op in ("create", "move") and self.app.has_tags
+            self.check(gave_up or is_restricted or is_bound or result["code"] in EXCUSES, "a correct call fails only for a fault", op, result)
             raise Failed(result)
         return result
 
     # ---- Holds ----
 
     def hold(self, op, **fields):
+        if op == "lock" and not self.app.may_lock:
+            raise Failed
         token = self.ask(op, **fields)
         self.callback(self.ask, "release", lock=token)
         return token
@@ -122,12 +127,12 @@ class Card(contextlib.ExitStack):
         self.lead(**self.given(ttl=HOLD_S), **self.impatience())
 
     def play_service(self):
-        """This holds a lock, a registration and a leadership for as long as it can."""
+        """This holds a lock, a registration and a leadership for as long as it can and may."""
         registration, chair = f"{self.app.prefix}services/{self.name}", f"{self.app.prefix}leaders/{self.language}"
         lock, lease, leader = self.take_lock(), self.take_lease(), self.hold("elect", key=chair, value=self.name, ttl=HOLD_S)
         self.ask("put", key=registration, value=self.name, lease=lease)
         while self.check_kept(lease, registration) and self.check_kept(leader, chair) and self.check_locked(lock):
-            if self.app.stopping.wait(0.5):
+            if self.app.stopping.wait(0.5) or not self.app.may_lock:
                 break
 
     def play_close(self):
@@ -136,8 +141,13 @@ class Card(contextlib.ExitStack):
 
     # ---- Writes ----
 
-    def prepare(self):
-        return self.store.put(self.key, "old")
+    def prepare(self, value="old"):
+        began = time.monotonic()
+        try:
+            return self.store.put(self.key, value)
+        except kvclient.Denied as error:
+            self.check(began < self.app.restricted_until, "a correct call fails only for a fault", error)
+            raise Failed from error
 
     def lifetime(self):
         return self.given(ttl=self.random.choice([0.01, 0.2, 1.5]), keep_ttl=True, lease=self.take_lease)
@@ -222,7 +232,7 @@ class Card(contextlib.ExitStack):
 
     def play_get(self):
         then = time_of(self.prepare())
-        self.store.put(self.key, "new")
+        self.prepare("new")
         entry = self.ask("get", key=self.key, **self.given(stale=True, at=then), **self.fence(), **self.impatience())
         right = [None, "old", "new"] if self.has("stale") else ["old" if self.has("at") else "new"]
         self.check((entry and entry["value"]) in right, "a result is right", entry)
@@ -244,16 +254,18 @@ class Card(contextlib.ExitStack):
 
     def play_history(self):
         self.prepare()
-        changes = self.ask("history", key=self.key, **self.given(since=time_of(self.store.put(self.key, "new")), previous=True), **self.impatience())
+        changes = self.ask("history", key=self.key, **self.given(since=time_of(self.prepare("new")), previous=True), **self.impatience())
         self.check([change[1] for change in changes] == ["old", "new"][self.has("since"):], "a result is right", changes)
 
     def play_watch(self):
         def count():
-            return self.store.put(self.key, str(next(numbers)))
+            with contextlib.suppress(Failed):
+                versions.append(self.prepare(str(len(versions))))
 
-        numbers, ordered = itertools.count(), self.has("ordered") | self.has("since")
+        ordered = self.has("ordered") | self.has("since")
         fields = self.given(after=lambda: next(event.token for event in self.store.watch(self.key, ordered=ordered) if event.token))
-        fields |= self.given(since=time_of(count()), listing=True, previous=True)
+        versions = [self.prepare("0")]
+        fields |= self.given(since=time_of(versions[0]), listing=True, previous=True)
         changes = self.ask("peek", count, prefix=self.key, limit=3, ordered=ordered, **fields, **self.impatience())
         values = [int(value) for value, _ in changes]
         first = values[0] if values and not fields.keys() & {"after", "since"} else 0

@@ -89,7 +89,7 @@ EXEMPT = {
     r"service (plan|deploy|status|replace|renew|tend|backup|skip|stop|destroy|keygen|receipt|verify)":
         "They manage services on other hosts, which have their own tests under load.",
     r"cluster (kill|pause|resume)": "They are the faults of the application's own test.",
-    r"mirror|promote": "They need a second cluster, and run beside the application in system.live_mirror.",
+    r"mirror|promote": "They need a second cluster, and run beside the application in system.live_mirror and system.live_switch.",
     r"cluster secure": "It shuts out clients without a user, such as the application.",
     r"procedures skip": "It is for a partition whose replicas have all crashed.",
 }
