@@ -141,7 +141,7 @@ def sample(store: Kv | Etcd, cycles: list[Cycle]) -> tuple[float, float]:
 def measure(is_distant: bool, cells: dict[str, dict[str, list[float]]]) -> None:
     os.environ["START"] = f"--zones a,b,c --delay {DISTANCE_MS}ms" if is_distant else ""
     with contextlib.ExitStack() as stack:
-        kv, etcd = Kv(sys.argv[2], stack), Etcd(stack, delayed if is_distant else str)
+        kv, etcd = Kv(sys.argv[2], stack), Etcd(stack, delayed) if is_distant else Etcd(stack)
         kv.kvctl("leader", "prefer", 1)
         kv.choose_leader()
         etcd.choose_leader()

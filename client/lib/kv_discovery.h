@@ -37,4 +37,10 @@ void kv_discovery_offer(kv_client *client, const struct kv_addresses *addresses)
 /* Run until a node has sent its map. False: none has by this time of kv_now_us. */
 bool kv_discovery_await(kv_client *client, uint64_t until_us);
 
+/* Ask for the map, unless that is under way. */
+void kv_discovery_ask(kv_client *client);
+
+/* Return until when a caller that can go on with the old map should wait for a new one. */
+uint64_t kv_discovery_patience(uint64_t until_us);
+
 #endif

@@ -2,6 +2,7 @@
 /* kv_transact: repeats a transaction until it commits. The body may throw a C++ exception, so this
  * file is compiled with -fexceptions, and cleans up by attributes. */
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_tx.h"
 
 /* The longest pause before the first retry of kv_transact; it doubles until it passes the limit. */
 #define RETRY_US     1000

@@ -5,6 +5,7 @@
  *
  * All work runs inside of kv_try, so whatever it allocates hangs on the transaction. */
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_tx.h"
 
 #include <stddef.h>
 #include <stdlib.h>

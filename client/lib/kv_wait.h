@@ -65,4 +65,23 @@ bool kv_take_interrupt(kv_client *client);
 bool kv_is_cut_short(const kv_client *client);
 bool kv_may_wait(const kv_client *client, uint64_t until_us);
 
+#define KV_ERROR_BYTES_MAX 512
+
+/* kv_operation.c: a blocking call submits with kv_on_done and its waiter, and then calls
+ * kv_await. */
+struct kv_waiter {
+    kv_client *client;
+    bool done;
+    bool wants_result, result_lost;
+    kv_status status;
+    kv_result *result;
+    /* Other operations may fail later in the same turn, so a failure's reason is kept here. */
+    bool is_denied;
+    char error[KV_ERROR_BYTES_MAX];
+};
+/* False: the client is NULL, or may not block now. */
+bool kv_waiter_init(kv_client *client, kv_result **ret, struct kv_waiter *waiter);
+void kv_on_done(void *context, kv_status status, kv_result *result);
+kv_status kv_await(kv_client *client, struct kv_waiter *waiter, kv_result **ret);
+
 #endif

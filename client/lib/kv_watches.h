@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_watches.h: watches in an event loop, the details of a change, ordered watches and history.
- * This is a part of kv.h, which includes it; the rules for threads, ownership and errors are there. */
+ * This is a part of kv.h, which includes it; the rules for threads, ownership and errors are
+ * there. */
 #ifndef KV_WATCHES_H
 #define KV_WATCHES_H
 

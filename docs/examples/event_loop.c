@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An event loop that never blocks in libkv. It watches a key, creates it in partition 1, moves it to
- * partition 2, and changes it under a lock and under a guard on its version.
+/* An event loop that never blocks in libkv. It watches a key, creates it in partition 1, moves it
+ * to partition 2, and changes it under a lock and under a guard on its version.
  *
  *     cc event_loop.c $(pkg-config --cflags --libs libkv) -o event_loop
  *     ./event_loop HOST:PORT KEY */

@@ -22,19 +22,11 @@
  * follower. */
 #define NEWS_PER_HEARTBEAT 32
 
-static uint64_t wall_time_us(const void *node)
-{
-    return node_wall_time(node).value;
-}
-
 /* Give the replica cores and an application that have seen nothing. */
 static void make_cores(struct node *node, struct node_member *member)
 {
     const kv_group_id group = member->group;
     member->application = node->settings.application(group, node->settings.application_context);
-    if (member->application.set_clock != NULL) {
-        member->application.set_clock(member->application.state, wall_time_us, node);
-    }
     uint64_t timeout = node->settings.election_timeout_us;
     const struct wire_directory *copy = node->map;
     const bool exists = copy->wanted.version > 0 && group.value <= copy->partitions; /* [N7] */

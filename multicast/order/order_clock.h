@@ -6,7 +6,20 @@
 #ifndef MULTICAST_ORDER_ORDER_CLOCK_H
 #define MULTICAST_ORDER_ORDER_CLOCK_H
 
-#include "multicast/order/order.h"
+#include "multicast/base/ids.h"
+
+struct order;
+
+/* [clocks.md] Only a wrong clock brings timestamps this far ahead of the wall time. Such a lead
+ * lasts ORDER_LEAD_LASTS times its size. */
+#define ORDER_LEAD_US    2000000
+#define ORDER_LEAD_LASTS 4
+
+/* [CK5] Another node's wall time may be this far ahead of this node's. That much is no lead. */
+void order_set_skew(struct order *order, uint64_t us);
+
+/* Return how far this member's timestamps are ahead of every node's wall time. */
+uint64_t order_lead_us(const struct order *order, kv_instant now, kv_clock physical);
 
 struct order_clock {
     kv_clock wall;

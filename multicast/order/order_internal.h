@@ -9,7 +9,6 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/round_trip.h"
 #include "multicast/order/order.h"
-#include "multicast/order/order_clock.h"
 #include "multicast/order/order_messages.h"
 #include "multicast/order/order_offer.h"
 #include "multicast/order/order_pass.h"

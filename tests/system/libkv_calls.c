@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The client of libkv_calls.sh: errors, cancellation, order and locks, against a healthy cluster. */
+/* The client of libkv_calls.sh: errors, cancellation, order and locks, against a healthy
+ * cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

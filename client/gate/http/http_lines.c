@@ -230,7 +230,7 @@ static bool more_answers(struct http_request *request)
          take_line(request);) {
         count++;
     }
-    (void)kv_client_keep_order(request->caller.base.client, false); /* It goes back to a pool. */
+    (void)kv_client_keep_order(request->caller.base.client, false); /* Clients are pooled. */
     if (kv_client_outstanding(request->caller.base.client) == 0) {
         return !http_writer_is_empty(&request->writer) || request->body_taken < request->body.size;
     }

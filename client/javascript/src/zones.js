@@ -14,7 +14,8 @@ const LOCAL_DATE = /^(?:(?:[A-Z]+,? )?\d{4}[-/]\d\d?[-/]\d\d?|TODAY|YESTERDAY)$/
 // A locale knows only the abbreviations of its own region.
 const LOCALES = ['en-US', 'en-GB', 'en-AU', 'en-IN', 'en-ZA', 'ja'];
 
-/** Returns the year, the month from 0, and the day. @param {string} words */
+/** Returns the year, the month from 0, and the day.
+ * @param {string} words */
 function dayOf(words) {
   const today = new Date();
   const found = /(\d{4})[-/](\d\d?)[-/](\d\d?)/.exec(words);
@@ -28,7 +29,8 @@ function dayOf(words) {
   return [Number(/\d{4}/.exec(words) ?? lastYear), month, Number(/\d\d?/.exec(words))];
 }
 
-/** Returns the moments at which the local clock shows this UTC time. @param {number} shown */
+/** Returns the moments at which the local clock shows this UTC time.
+ * @param {number} shown */
 function momentsOf(shown) {
   const offsets = [-DAY_MS, DAY_MS].map((ms) => new Date(shown + ms).getTimezoneOffset());
   return [...new Set(offsets)].flatMap((west) => {

@@ -23,7 +23,7 @@ struct kv_ticket {
     uint64_t awaited; /* An earlier operation counts once for each key that it shares. */
     enum reach reach;
     kv_timestamp token;
-    struct wire_range hull; /* of all its keys and ranges; the bytes follow the claims */
+    struct wire_range hull; /* covers its keys and ranges; the bytes follow the claims */
     uint32_t count;
     struct claim claims[];
 };

@@ -2,8 +2,8 @@
 /* kv_sequence: the order of kv_client_keep_order. [docs/internals/protocol/client.md, KO1 to KO4]
  *
  * Each operation counts the earlier ones that it must follow, and the core keeps it back until that
- * count is zero. Everything but kv_sequence_close runs inside of kv_try, and leaves it to the caller
- * to carry out the core's effects. */
+ * count is zero. Everything but kv_sequence_close runs inside of kv_try, and leaves it to the
+ * caller to carry out the core's effects. */
 #ifndef CLIENT_LIB_CALLS_KV_SEQUENCE_H
 #define CLIENT_LIB_CALLS_KV_SEQUENCE_H
 

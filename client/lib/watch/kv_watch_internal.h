@@ -10,7 +10,7 @@
 enum kv_opening_phase {
     KV_OPENING_NEW,
     KV_OPENING_MAP,       /* The watch waits for a fresh cluster map. */
-    KV_OPENING_POSITIONS, /* It waits for the partitions that begin now. */
+    KV_OPENING_POSITIONS, /* The watch waits for the partitions that begin now. */
     KV_OPENING_FOREIGN,   /* Another map must confirm that its positions are another cluster's. */
     KV_OPENING_OVER
 };
@@ -19,21 +19,21 @@ struct kv_opening {
     enum kv_opening_phase phase;
     kv_status status; /* KV_BUSY until it is over */
     uint64_t until_us, due_us;
-    uint64_t welcomes; /* of the core, when the map was asked for */
-    uint32_t maps;     /* that were asked for */
+    uint64_t welcomes; /* the core's count when the map was asked for */
+    uint32_t maps;     /* the number of maps that were asked for */
     bool seems_foreign;
-    uint32_t count; /* of the watch's `positions` */
+    uint32_t count; /* the length of the watch's `positions` */
     char error[KV_ERROR_BYTES_MAX];
 };
 
 struct watch_group {
     uint32_t group;
     struct kv_stream *stream;
-    kv_node_id node;   /* that is asked */
-    uint64_t number;   /* of the question that is out; 0: none */
-    uint64_t until_us; /* when it is given up; with none out: when the next may be asked */
-    uint64_t asked_us; /* of the first question since the last answer; 0: none */
-    kv_node_id round;  /* where the round over all nodes began */
+    kv_node_id node;   /* the node that is asked */
+    uint64_t number;   /* the number of the open question; 0: none */
+    uint64_t until_us; /* the time to give that up, or to ask the next */
+    uint64_t asked_us; /* the time of the first question since the last answer; 0: none */
+    kv_node_id round;  /* the node at which the round over all nodes began */
     bool forgotten;    /* a node of this round, or of one before, has forgotten */
     bool silent;       /* a node of this round may know, and has not said */
     uint64_t first;    /* forgotten: least of what they have; and since when that is known */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_watch_open: finds the partitions of a new watch and their positions, in steps that never wait. */
+/* kv_watch_open: finds the partitions of a new watch and their positions, in steps that never
+ * wait. */
 #include <string.h>
 
 #include "client/lib/kv_watch.h"
@@ -8,7 +9,8 @@
 /* Nodes that are asked for their map before a partition is said not to exist. */
 #define WATCH_MAPS_MAX 3
 
-/* No history reaches this index, so it gives a gap wherever it is resumed. JSON holds it exactly. */
+/* No history reaches this index, so it gives a gap wherever it is resumed. JSON holds it
+ * exactly. */
 #define WATCH_INDEX_FOREIGN ((UINT64_C(1) << 53) - WIRE_WATCH_PLACES)
 
 /* ---- Positions ---- */

@@ -274,8 +274,6 @@ struct node_application {
     const struct node_checkpoint_ops *checkpoint_ops; /* Without these the log is kept for ever. */
     struct state *checkpoints; /* This part of `state` is the argument of checkpoint_ops. */
     bool exchanges_votes;      /* Only with this do the events REMOTE, FORECAST and MESSAGE come. */
-    /* If this is set, the node calls it once to lend its wall time, for use on its own thread. */
-    void (*set_clock)(void *state, uint64_t (*unix_us)(const void *context), const void *context);
     /* The ordering layer calls these two (order_settings). */
     bool (*vetoes)(void *state, const struct wire_entry *entry);
     order_classify *classify;

@@ -178,9 +178,6 @@ static inline bool node_is_recovering(const struct node *node, const struct node
 kv_instant node_clock(void);
 kv_clock node_clock_physical(void);
 
-/* [clocks.md, CK2] Return the wall time for timestamps and expiry. */
-kv_clock node_wall_time(const struct node *node);
-
 /* One line to the operator. */
 void node_report(struct node *node, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

@@ -19,7 +19,7 @@ struct node_reading {
 };
 
 struct node_median {
-    uint32_t count; /* of the clocks that are known, including this node's */
+    uint32_t count; /* the number of known clocks, including this node's */
     struct node_reading middle;
     int64_t fastest_us; /* No node uses a larger difference. */
 };

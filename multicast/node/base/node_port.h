@@ -109,4 +109,7 @@ void node_port_work(const struct node_port *port, const struct node_work *work);
 /* Return an eventfd for the application's own threads. A write to it wakes the node. */
 int node_port_bell(const struct node_port *port);
 
+/* [clocks.md, CK2] Return the wall time for timestamps and expiry. */
+kv_clock node_wall_time(const struct node *node);
+
 #endif

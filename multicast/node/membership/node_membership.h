@@ -214,7 +214,8 @@ bool node_peers_want_ticks(const struct node *node);
 void node_pings_tell_failures(struct node *node);
 void node_pings_tick(struct node *node);
 
-/* [clocks.md, CK1] Send a PING at once, so that a peer that starts hears this clock before it leads. */
+/* [clocks.md, CK1] Send a PING at once, so that a peer that starts hears this clock before it
+ * leads. */
 void node_pings_tell_clock(struct node *node, kv_node_id peer);
 void node_balance_tick(struct node *node);
 

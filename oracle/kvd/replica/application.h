@@ -23,6 +23,10 @@ struct application_context {
     struct machine (*machine)(kv_group_id group,
                               uint32_t partitions); /* of a partition; NULL: the KV machine */
 
+    /* The running node, and its node_wall_time. Without one, the system's clock is used. */
+    const struct node *node;
+    kv_clock (*wall_time)(const struct node *node);
+
     /* The applications that exist, by group. They enter and remove themselves. */
     struct application *hosted[KV_GROUPS_MAX];
 };

@@ -97,7 +97,8 @@ static void expect_key(const char *name, kv_status expected)
     }
 }
 
-/* Only the partition's own TICKs can end this key. [CK3] Timestamps may stand still for a moment. */
+/* Only the partition's own TICKs can end this key. [CK3] Timestamps may stand still for a
+ * moment. */
 static void expect_expiry(void)
 {
     put_dated("short-lived", SHORT_TTL_MS);

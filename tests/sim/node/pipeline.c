@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pipeline: a client with kv_client_keep_order raises and reads a few counters among the faults, and
- * cancels some operations. Another client locks and moves those keys. [client.md, KO1 to KO4] */
+/* pipeline: a client with kv_client_keep_order raises and reads a few counters among the faults,
+ * and cancels some operations. Another client locks and moves those keys. [client.md, KO1 to
+ * KO4] */
 #include <inttypes.h>
 
 #include "tests/sim/node/operator.h"
@@ -13,7 +14,7 @@
 static const kv_bytes keys[KEYS] = {{"piped0", 6}, {"piped1", 6}, {"piped2", 6}};
 
 struct piped {
-    uint32_t first, count; /* its keys */
+    uint32_t first, count; /* The operation has these keys. */
     bool raises;
     kv_status status;
     int64_t seen[KEYS];

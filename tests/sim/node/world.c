@@ -233,6 +233,16 @@ static void draw_transactions(void)
     }
 }
 
+static void draw_sizes(void)
+{
+    world.segment_bytes = 4 * KIB * os_spread(8, 256);
+    world.checkpoint_bytes = os_spread(4 * KIB, 256 * KIB);
+    world.checkpoint_us = os_spread(2 * OS_SECOND, 60 * OS_SECOND);
+    world.reserve_bytes = os_spread(2048 * KIB, 16384 * KIB);
+    world.chunk_bytes = os_spread(256, 4 * KIB);
+    world.log_bytes_max = os_one_in(8) ? os_spread(1024 * KIB, 4096 * KIB) : 0;
+}
+
 void world_run(void)
 {
     static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5};
@@ -242,12 +252,7 @@ void world_run(void)
     world.partitions = (uint32_t)os_between(1, os_one_in(4) ? 4 : 2);
     world.level_held = os_one_in(8) ? (uint32_t)os_between(WIRE_LEVEL_EPOCH, WIRE_VERSION - 1) : 0;
     world.drift_permille = os_one_in(2) ? 0 : (uint32_t)os_between(1, 50);
-    world.segment_bytes = 4 * KIB * os_spread(8, 256);
-    world.checkpoint_bytes = os_spread(4 * KIB, 256 * KIB);
-    world.checkpoint_us = os_spread(2 * OS_SECOND, 60 * OS_SECOND);
-    world.reserve_bytes = os_spread(2048 * KIB, 16384 * KIB);
-    world.chunk_bytes = os_spread(256, 4 * KIB);
-    world.log_bytes_max = os_one_in(8) ? os_spread(1024 * KIB, 4096 * KIB) : 0;
+    draw_sizes();
     world.keeps_little = os_one_in(2);
     world.workers = os_one_in(4) ? (uint32_t)os_between(1, 2) : 0;
     world.secure = world.level_held == 0 && os_one_in(4);
