@@ -60,8 +60,9 @@ void admit_check(const struct admit *admit);
 
 struct admit_group_facts {
     kv_group_id id;
-    bool is_behind; /* Committed commands wait for a slice. */
-    bool is_paced;  /* A checkpoint holds back the group's writes. */
+    bool is_behind;  /* Committed commands wait for a slice. */
+    bool is_paced;   /* A checkpoint holds back the group's writes. */
+    bool lacks_time; /* The node does not know yet whether its clock or the others are right. */
 };
 
 /* The application tells the cost of a write before it is ordered, and of a read once it has run. */

@@ -107,6 +107,9 @@ static inline uint32_t admit_bit_of(enum admit_reason reason)
 static inline enum admit_reason admit_obstacle_of(const struct admit *admit,
                                                   struct admit_group_facts group)
 {
+    if (group.lacks_time) {
+        return ADMIT_CLOCK;
+    }
     if (group.is_paced) {
         return ADMIT_CHECKPOINT;
     }

@@ -20,6 +20,7 @@ enum admit_scope { ADMIT_SCOPE_LANE, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST
     X(EXECUTION,  "execution",  LANE,       true)  /* committed commands to run, as a write */     \
     X(SLICE,      "execution",  REQUEST,    false) /* those, as a read; key: the group */          \
     X(CHECKPOINT, "checkpoint", LANE,       true)  /* room in the write buffer */                  \
+    X(CLOCK,      "clock",      LANE,       false) /* the other nodes to confirm a new time */     \
     X(CONNECTION, "connection", CONNECTION, true)  /* the client to take earlier replies */        \
     X(DISK,       "pages",      CONNECTION, true)  /* a turn at a busy disk */                     \
     X(PAGES,      "pages",      REQUEST,    false) /* pages that have been requested */            \

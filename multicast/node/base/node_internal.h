@@ -116,9 +116,10 @@ struct node {
     const struct node_config *config;
     const struct wire_directory *map;
     struct wire_level level;
-    bool lacks_space;                /* The disk is close to its reserve. */
-    uint64_t round_trip_us;          /* The longest one between any nodes. */
-    struct node_median median;       /* The nodes' wall clocks. */
+    bool lacks_space;          /* The disk is close to its reserve. */
+    uint64_t round_trip_us;    /* The longest one between any nodes. */
+    struct node_median median; /* The nodes' wall clocks. */
+    bool lacks_time;           /* In this turn, new writes wait for the peers' clocks [CK6]. */
     bool has_link[KV_NODES_MAX + 1]; /* That node's endpoint is known. */
 
     struct node_storage *storage;

@@ -7,6 +7,9 @@
 
 #include "multicast/base/assert.h"
 
+/* Every peer sends a PING within this time. */
+#define DOUBT_US 1000000
+
 static int compare(const void *a, const void *b)
 {
     const int64_t first = *(const int64_t *)a;
@@ -40,4 +43,18 @@ void node_median_set(struct node_median *median, const struct node_reading *read
     median->middle.most_us = median_near(last.most_us, most_us, count);
     median->fastest_us = MIN(most_us[count - 1], most_us[count / 2] + NODE_MEDIAN_TOLERANCE_US);
     KV_ASSERT(median->middle.least_us <= median->middle.most_us); /* CK1 */
+}
+
+bool node_median_doubts(struct node_median *median, kv_clock own, kv_instant now)
+{
+    const uint64_t used_us = node_median_bound(median, own, now).value;
+    if (own.value <= used_us) {
+        median->ahead_since = (kv_instant){0};
+        return false;
+    }
+    if (median->ahead_since.us == 0) {
+        median->ahead_since = now;
+    }
+    /* A smaller error costs less than the wait, and a clock may stay near the bound for long. */
+    return own.value - used_us > DOUBT_US && now.us - median->ahead_since.us < DOUBT_US;
 }

@@ -21,7 +21,8 @@ struct node_reading {
 struct node_median {
     uint32_t count; /* the number of known clocks, including this node's */
     struct node_reading middle;
-    int64_t fastest_us; /* No node uses a larger difference. */
+    int64_t fastest_us;     /* No node uses a larger difference. */
+    kv_instant ahead_since; /* The own clock has been above the bound since then; 0: it is not. */
 };
 
 /* [CK2] Take 1 to KV_NODES_MAX readings, including this node's. */
@@ -42,5 +43,9 @@ static inline kv_clock node_median_bound(const struct node_median *median, kv_cl
     }
     return own.value > (uint64_t)most_us ? (kv_clock){(uint64_t)most_us} : own;
 }
+
+/* [CK6] Note both of this node's clocks. Returns true if the wall clock has so recently jumped
+ * ahead that the peers' may have done the same. */
+bool node_median_doubts(struct node_median *median, kv_clock own, kv_instant now);
 
 #endif

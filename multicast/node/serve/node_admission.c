@@ -26,6 +26,7 @@ struct admit_group_facts node_admission_group(const struct node *node,
                                               const struct node_member *member)
 {
     return (struct admit_group_facts){.id = member->group,
+                                      .lacks_time = node->lacks_time,
                                       .is_behind = member->slice.behind_since.us != 0,
                                       .is_paced = node_checkpoint_slows_writes(node, member)};
 }

@@ -232,6 +232,17 @@ static void expect_compensated_skew(void)
     kv_result_free(result);
 }
 
+/* [CK6] The monotonic clocks stand still while a laptop sleeps. */
+static void wake_all_machines(void)
+{
+    for (uint32_t i = 0; i < OS_MACHINES; i++) {
+        world.machines[i].wall_base_us += 3600 * OS_SECOND;
+    }
+    put_dated("after waking", LONG_TTL_MS);
+    os_sleep(HEARD_US);
+    expect_key("after waking", KV_OK);
+}
+
 void clocks_draw_world(void)
 {
     world.nodes = (uint32_t)os_between(1, 5);
@@ -260,6 +271,7 @@ void clocks_run(void)
     for (uint32_t i = 0; i < SLIPS; i++) {
         let_clocks_slip();
     }
+    wake_all_machines();
     if (world.level_held == 0 && world.replicas == 1 && world.nodes >= 3) {
         expect_compensated_skew();
     }
