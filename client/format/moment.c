@@ -145,7 +145,10 @@ static bool take_date_and_time(const char **text, struct reading *reading)
         reading->problem = "the digits after the minutes are read as a fraction of a second; write "
                            "seconds after a colon, as in 12:34:56";
     }
-    if (!has_seconds && !is_iso && **text == '-') {
+    struct tm end = {0};
+    const bool may_end_range = strptime(*text, "-%R", &end) != NULL;
+    if (may_end_range &&
+        (date->tm_mday == UNSET || (!has_seconds && !is_iso && end.tm_hour >= date->tm_hour))) {
         reading->problem = range_problem;
     }
     *text = parse_fraction(*text, &reading->first_us, &reading->unit_us);

@@ -8,9 +8,11 @@ const TEXT_LENGTH_MAX = 255;
 const DAY_MS = 86_400_000;
 const COMPACT = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)[.,\d]+/;
 // The groups are the date, the hour, the minute, AM or PM, and the year and zone that follow.
-const LOCAL_TIME =
-  /^([^:]*?|.*\/\d{4}:)(?<![-+\d])(\d\d?):(\d\d?)[:.,\d]*\s*([AP]M)?((?: \d{4}| [A-Z]{3,5})*)$/;
-const LOCAL_DATE = /^(?:(?:[A-Z]+,? )?\d{4}[-/]\d\d?[-/]\d\d?|TODAY|YESTERDAY)$/;
+const LOCAL_TIME = new RegExp(
+  String.raw`^([^:]*?|.*/\d{4}:)(?<![-+\d])(\d\d?):(\d\d?)[:.,\d]*\s*([AP]M\b)?` +
+    String.raw`((?: \d{4})?(?: ?[A-Z]{3,5})?(?: \d{4})?)$`,
+);
+const LOCAL_DATE = /^((?:[A-Z]+,? )?\d{4}[-/]\d\d?[-/]\d\d?|TODAY|YESTERDAY)(?=[ A-Z]*$)/;
 // A locale knows only the abbreviations of its own region.
 const LOCALES = ['en-US', 'en-GB', 'en-AU', 'en-IN', 'en-ZA', 'ja'];
 
@@ -50,7 +52,7 @@ function isInZone(moment, zone) {
 export function withZone(text) {
   const capitals = text.trim().toUpperCase().slice(0, TEXT_LENGTH_MAX);
   const words = capitals.replace(COMPACT, '$1-$2-$3 $4:$5');
-  const found = LOCAL_TIME.exec(LOCAL_DATE.test(words) ? `${words} 0:0` : words);
+  const found = LOCAL_TIME.exec(words.replace(LOCAL_DATE, '$1 0:0'));
   if (!found) return text;
   const [, before, hour, minute, half, after] = found;
   const hours = half ? (Number(hour) % 12) + 12 * Number(half === 'PM') : Number(hour);
@@ -59,13 +61,17 @@ export function withZone(text) {
   const moments = momentsOf(Date.UTC(year, month, day, hours, Number(minute))).filter(
     (moment) => !zone || isInZone(moment, zone),
   );
-  if (zone && moments.length === 0) return text;
+  if (zone === 'UTC' || zone === 'GMT') return text;
+  if (zone && moments.length === 0) {
+    warn(`${zone} is not known as the local zone, so the gateway's counts; write an offset`);
+    return text;
+  }
   if (moments.length !== 1) {
     warn(`the local time "${text}" occurs twice or never; add an offset`);
   }
   const moment = moments[0] ?? new Date(year, month, day, hours, Number(minute));
   const east = -moment.getTimezoneOffset();
   const digits = String(Math.abs(100 * Math.trunc(east / 60) + (east % 60))).padStart(4, '0');
-  const rest = zone ? text.replace(new RegExp(` ${zone}\\b`, 'i'), '') : text;
+  const rest = zone ? text.replace(new RegExp(` ?${zone}\\b`, 'i'), '') : text;
   return `${rest.trim()} ${east < 0 ? '-' : '+'}${digits.slice(0, 2)}:${digits.slice(2)}`;
 }

@@ -15,9 +15,10 @@ TEXT_LENGTH_MAX = 255
 COMPACT = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)[.,\d]+")
 # The groups are the date, the hour, the minute, AM or PM, and the year and zone that follow.
 LOCAL_TIME = re.compile(
-    r"([^:]*?|.*/\d{4}:)(?<![-+\d])(\d\d?):(\d\d?)[:.,\d]*\s*([AP]M)?((?: \d{4}| [A-Z]{3,5})*)"
+    r"([^:]*?|.*/\d{4}:)(?<![-+\d])(\d\d?):(\d\d?)[:.,\d]*\s*([AP]M\b)?"
+    r"((?: \d{4})?(?: ?[A-Z]{3,5})?(?: \d{4})?)"
 )
-LOCAL_DATE = re.compile(r"(?:[A-Z]+,? )?\d{4}[-/]\d\d?[-/]\d\d?|TODAY|YESTERDAY")
+LOCAL_DATE = re.compile(r"^((?:[A-Z]+,? )?\d{4}[-/]\d\d?[-/]\d\d?|TODAY|YESTERDAY)(?=[ A-Z]*$)")
 
 
 def day_of(words: str) -> date:
@@ -34,7 +35,7 @@ def day_of(words: str) -> date:
 def with_zone(text: str) -> str:
     """Append the offset to a local time, in place of any abbreviation of the local zone."""
     words = COMPACT.sub(r"\1-\2-\3 \4:\5", text.strip().upper()[:TEXT_LENGTH_MAX])
-    found = LOCAL_TIME.fullmatch(words + " 0:0" if LOCAL_DATE.fullmatch(words) else words)
+    found = LOCAL_TIME.fullmatch(LOCAL_DATE.sub(r"\1 0:0", words))
     if not found:
         return text
     before, hour, minute, half, after = found.groups()
@@ -49,7 +50,7 @@ def with_zone(text: str) -> str:
         moments = [moment for moment in moments if moment.tzname() == zone]
         if not moments:
             return text
-        text = re.sub(rf"(?i) {zone}\b", "", text)
+        text = re.sub(rf"(?i) ?{zone}\b", "", text)
     if moments[0] != moments[-1]:
         log.warning("kvclient: the local time %r occurs twice or never; add an offset", text)
     return f"{text.strip()} {moments[0].isoformat()[-6:]}"

@@ -131,6 +131,7 @@ static void an_unclear_time_gets_a_message_with_the_cause(void **state)
     }
     expect_problem("07/04/2027 12:00", false, "day and month");
     expect_problem("1815568440000", false, "milliseconds");
+    expect_problem("01:00:00-02:00", true, "range");
     expect_problem("10", false, "unit");
     expect_problem("2027-02-30", false, "does not exist");
     expect_problem("2027-07-14 12:34 IST", false, "several zones");
