@@ -135,7 +135,8 @@ static bool client_maybe_outlive(struct client *client, struct client_operation 
     if (operation->list == &client->kept_back) {
         client_send_kept(client, operation); /* Nobody would let it go. */
     }
-    client_tell(client, operation, CLIENT_IN_DOUBT, NULL, "interrupted");
+    client_tell(client, operation, CLIENT_IN_DOUBT, NULL,
+                operation->cancelled != NULL ? operation->cancelled : "interrupted");
     client->abandoned++;
     operation->role = CLIENT_ROLE_GIVE_BACK;
     operation->context = NULL;
@@ -379,12 +380,14 @@ bool client_cancel(struct client *client, const void *context, const char *why)
     return has_found;
 }
 
-void client_renew_kept(struct client *client, kv_instant now)
+void client_renew_kept(struct client *client, kv_instant now,
+                       bool (*is_meant)(const void *its_context, const void *context),
+                       const void *context)
 {
     struct client_operation *operation;
     TAILQ_FOREACH(operation, &client->kept_back, link)
     {
-        if (operation->patience_us != 0) {
+        if (operation->patience_us != 0 && is_meant(operation->context, context)) {
             operation->deadline = kv_instant_add(now, operation->patience_us);
         }
     }

@@ -18,8 +18,10 @@ void client_expire(struct client *client);
  * there is none. */
 bool client_cancel(struct client *client, const void *context, const char *why);
 
-/* The operations that are kept back with a `patience_us` have that time again from now. */
-void client_renew_kept(struct client *client, kv_instant now);
+/* The chosen operations that are kept back with a `patience_us` have that time again from now. */
+void client_renew_kept(struct client *client, kv_instant now,
+                       bool (*is_meant)(const void *its_context, const void *context),
+                       const void *context);
 
 /* Such an UNLOCK may need a map and a session, which a closed client no longer gets. So the driver
  * delays CLIENT_EVENT_CLOSE while this function returns true. */

@@ -263,7 +263,8 @@ static kv_status fetch(kv_tx *tx, kv_op op, const kv_result **ret)
 static kv_status fetch_command(kv_tx *tx, kv_policy policy, const kv_result **ret)
 {
     kv_result **kept = next_fetched(tx);
-    const struct kv_sending sending = {.deadline_us = tx->until_us, .policy = policy};
+    const struct kv_sending sending = {
+        .deadline_us = tx->until_us, .policy = policy, .is_in_order = true};
     const kv_status status = kv_execute_command(tx->client, sending, kept);
     *ret = *kept;
     return status;
@@ -765,7 +766,9 @@ void kv_tx_free(kv_tx **tx)
 
 void kv_tx_use_lock(kv_tx *tx, kv_token token)
 {
-    tx->lock = token;
+    if (tx != NULL) {
+        tx->lock = token;
+    }
 }
 
 kv_client *kv_tx_client(const kv_tx *tx)

@@ -291,8 +291,10 @@ static void a_cancelled_request_for_a_lock_holds_nothing(void **state)
     (void)state;
     struct outcome request = {0};
     const kv_token held = lock(other);
+    OK(kv_client_keep_order(client, true));
     OK(kv_submit_lock(client, &key, 1, &(kv_lock_options){.ttl_ms = 600000}, note, &request));
-    (void)kv_client_run(client, 0);
+    FAILS(kv_lock(client, &key, 1, &(kv_lock_options){.no_wait = true}, &(kv_token){0}), KV_LOCKED,
+          "is locked");
     OK(kv_cancel(client, note, &request));
     assert_int_equal(kv_client_timeout_ms(client), 0);
     FAILS(await(&request), KV_IN_DOUBT, "cancelled");
@@ -351,17 +353,34 @@ static void operations_keep_their_order_beside_a_lock(void **state)
     assert_int_equal(listing.rows, 0);
 }
 
+static void a_transaction_reads_what_was_submitted_before_it(void **state)
+{
+    (void)state;
+    struct outcome all[9] = {0};
+    kv_result *result = NULL;
+    OK(kv_client_keep_order(client, true));
+    for (int i = 0; i < 9; i++) {
+        raise_key((kv_token){0}, &all[i]);
+    }
+    OK(kv_tx_begin(client, &open.tx));
+    OK(kv_tx_execute(open.tx, &(kv_op){KV_OP_GET, .key = key}, &result));
+    assert_memory_equal(kv_result_value(result, 0).data, "9", 1);
+    kv_result_free(result);
+    kv_tx_free(&open.tx);
+}
+
 static void a_holder_never_waits_for_what_waits_for_its_lock(void **state)
 {
     (void)state;
-    struct outcome plain = {0}, fenced[3] = {0};
+    struct outcome plain = {0}, unlock = {0}, fenced[3] = {0};
     OK(kv_client_keep_order(client, true));
     const kv_token token = lock(client);
     raise_key((kv_token){0}, &plain);
     for (int i = 0; i < 3; i++) {
         raise_key(token, &fenced[i]);
     }
-    OK(kv_unlock(client, token));
+    OK(kv_submit_unlock(client, token, note, &unlock));
+    OK(kv_cancel(client, note, &unlock)); /* The unlock goes on, and keeps its place. */
     OK(await(&plain));
     assert_int_equal(plain.number, 4);
 }
@@ -409,6 +428,7 @@ int main(int count, char **words)
         TEST(a_cancelled_request_for_a_lock_holds_nothing),
         TEST(cancelling_ends_one_operation_at_once_and_no_other),
         TEST(operations_keep_their_order_beside_a_lock),
+        TEST(a_transaction_reads_what_was_submitted_before_it),
         TEST(a_holder_never_waits_for_what_waits_for_its_lock),
         TEST(nothing_that_waits_for_a_write_in_doubt_is_sent),
         TEST(the_end_of_a_prefix_carries),

@@ -129,6 +129,12 @@ static void lock(struct http_request *request, struct kvctl_operation *operation
     if (waits) {
         status = request_grant(&caller->base, operation, /* waits */ true, &token);
     }
+    const struct request_reason *reason = &caller->base.reason;
+    if (queues && status == KV_LOCKED && reason->held[0] == '\0' && reason->reserved[0] == '\0') {
+        /* No lock explains the wait, so the attempt that was skipped must tell the cause. */
+        operation->timeout_ms = 0;
+        status = request_grant(&caller->base, operation, /* waits */ false, &token);
+    }
     caller->withdraws = false;
     if (status == KV_OK && withdraws && http_has_caller_gone(request)) {
         request->unsent_grant = token;

@@ -27,8 +27,9 @@ kv_status kv_cancel(kv_client *client, kv_done done, void *context)
                : KV_NOT_FOUND;
 }
 
-/* A member cannot leave its bundle, so its call stays in flight without a callback. */
-static void leave_in_bundle(kv_client *client, struct kv_call *call)
+/* A member cannot leave its bundle, and an unlock must keep its place in the order. Such a call
+ * stays in flight without a callback. */
+static void leave_in_flight(kv_client *client, struct kv_call *call)
 {
     const kv_done done = call->done;
     call->done = NULL;
@@ -41,8 +42,8 @@ void kv_cancel_turn(kv_client *client)
     client->has_cancelled = false;
     for (struct kv_call *call = client->calls; call != NULL && !client->spent; call = call->older) {
         if (call->flying && call->is_cancelled && call->done != NULL &&
-            !client_cancel(client->core, call, why)) {
-            leave_in_bundle(client, call);
+            (kv_sequence_holds_unlock(call) || !client_cancel(client->core, call, why))) {
+            leave_in_flight(client, call);
         }
     }
     kv_carry_out(client);

@@ -22,6 +22,8 @@ struct kv_ticket {
     uint64_t serial;
     uint64_t awaited; /* An earlier operation counts once for each key that it shares. */
     enum reach reach;
+    bool is_followed;  /* Nothing waits for a lock or an unlock, which change no value. */
+    uint64_t followed; /* the serial of the last operation that this one has waited for */
     kv_timestamp token;
     struct wire_range hull; /* covers its keys and ranges; the bytes follow the claims */
     uint32_t count;
@@ -49,7 +51,7 @@ kv_status kv_client_keep_order(kv_client *client, bool on)
 /* [KO2] An operation without the token may be waiting for this very lock. */
 static bool must_follow(const struct kv_ticket *later, const struct kv_ticket *earlier)
 {
-    return later->serial > earlier->serial && earlier->reach != REACH_TOKEN &&
+    return later->serial > earlier->serial && earlier->is_followed &&
            (later->token.clock.value == 0 || earlier->token.clock.value != 0);
 }
 
@@ -133,6 +135,7 @@ bool kv_sequence_add(struct kv_sequence **sequence, struct kv_call *call,
                               .serial = (*sequence)->serial,
                               .reach = reach,
                               .token = command->token,
+                              .is_followed = reach != REACH_TOKEN && command->op != WIRE_OP_LOCK,
                               .count = count};
     own->hull = kv_order_copy((uint8_t *)&own->claims[count], hull);
     for (uint32_t i = 0; i < count; i++) {
@@ -157,6 +160,18 @@ struct ending {
     kv_status status;
 };
 
+static void mark_cb(struct kv_ticket *later, void *context)
+{
+    const struct kv_ticket *own = context;
+    later->followed = must_follow(later, own) ? own->serial : 0;
+}
+
+static bool is_marked(const void *call, const void *context)
+{
+    const struct kv_ticket *later = ((const struct kv_call *)call)->ticket;
+    return later != NULL && later->followed == ((const struct kv_ticket *)context)->serial;
+}
+
 static void release_cb(struct kv_ticket *later, void *context)
 {
     const struct ending *ending = context;
@@ -173,9 +188,6 @@ static void release_cb(struct kv_ticket *later, void *context)
     if (later->awaited == 0) {
         const struct client_event event = {
             .kind = CLIENT_EVENT_LET_GO, .now = kv_now(), .submit.context = later->call};
-        if (ending->status >= KV_OK) { /* [KO4] */
-            client_renew_kept(client->core, event.now);
-        }
         const enum status status = client_step(client->core, &event, &client->effects);
         KV_ASSERT(status == STATUS_OK);
     }
@@ -184,6 +196,10 @@ static void release_cb(struct kv_ticket *later, void *context)
 void kv_sequence_remove(kv_client *client, struct kv_call *call, kv_status status)
 {
     struct kv_ticket *own = call->ticket;
+    if (!client->spent && status >= KV_OK) { /* [KO4] */
+        visit_met(client->sequence, own, mark_cb, own);
+        client_renew_kept(client->core, kv_now(), is_marked, own);
+    }
     if (!client->spent) {
         visit_met(client->sequence, own, release_cb, &(struct ending){client, own, status});
     }
@@ -196,6 +212,11 @@ void kv_sequence_remove(kv_client *client, struct kv_call *call, kv_status statu
     }
     call->ticket = NULL;
     kv_free(own);
+}
+
+bool kv_sequence_holds_unlock(const struct kv_call *call)
+{
+    return call->ticket != NULL && call->ticket->reach == REACH_TOKEN && call->ticket->awaited > 0;
 }
 
 void kv_sequence_close(struct kv_sequence **sequence)

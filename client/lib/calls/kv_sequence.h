@@ -20,6 +20,9 @@ bool kv_sequence_add(struct kv_sequence **sequence, struct kv_call *call,
 /* Remove a call that has ended with this status, and send or fail those that have waited for it. */
 void kv_sequence_remove(kv_client *client, struct kv_call *call, kv_status status);
 
+/* Return whether this call is an unlock that waits for operations under its lock. */
+bool kv_sequence_holds_unlock(const struct kv_call *call);
+
 void kv_sequence_close(struct kv_sequence **sequence);
 
 #endif
