@@ -395,6 +395,7 @@ void admit_queue_hold(struct admit_queue *queue, struct admit_request *queued,
 {
     hold_in(queue, queued, admit_lane_of(&queued->arrival), wait);
     queued->reasons |= UINT32_C(1) << wait.reason;
+    queued->last_reason = wait.reason;
 }
 
 static struct admit_share *share_for(const struct admit_queue *queue, uint32_t lane,
@@ -496,18 +497,23 @@ bool admit_queue_rejoin(struct admit_queue *queue, struct admit_request *queued)
     return was_resumed;
 }
 
-void admit_queue_rejoin_cold(struct admit_queue *queue, uint32_t lane)
+/* These waits collect whole backlogs, and promise no order among clients, as a lock's wait does. */
+static bool is_of_backlog(const struct admit_request *queued)
 {
-    const uint32_t cold = UINT32_C(1) << ADMIT_PAGES;
+    return queued->reasons == UINT32_C(1) << ADMIT_PAGES || queued->last_reason == ADMIT_SNAPSHOT;
+}
+
+void admit_queue_rejoin_backlogs(struct admit_queue *queue, uint32_t lane)
+{
     struct queued_list *resumed = &queue->resumed[lane].requests;
-    if (TAILQ_EMPTY(resumed) || TAILQ_FIRST(resumed)->reasons != cold) {
+    if (TAILQ_EMPTY(resumed) || !is_of_backlog(TAILQ_FIRST(resumed))) {
         return;
     }
     /* In this direction, each request finds its place at the head of its connection. */
     for (struct admit_request *next = TAILQ_LAST(resumed, queued_list); next != NULL;) {
         struct admit_request *queued = next;
         next = TAILQ_PREV(queued, queued_list, in_share);
-        if (queued->reasons == cold) {
+        if (is_of_backlog(queued)) {
             (void)admit_queue_rejoin(queue, queued);
         }
     }

@@ -93,8 +93,9 @@ void admit_queue_put_first(struct admit_request *queued);
 /* If the next request is a resumed one, return it to its connection's turn, and return true. */
 bool admit_queue_rejoin(struct admit_queue *queue, struct admit_request *queued);
 
-/* [A25] If the lane's next request has waited only for pages, all such resumed requests rejoin. */
-void admit_queue_rejoin_cold(struct admit_queue *queue, uint32_t lane);
+/* [A6, A25] If the lane's next request comes from a pause, or has waited only for pages, all such
+ * resumed requests rejoin. */
+void admit_queue_rejoin_backlogs(struct admit_queue *queue, uint32_t lane);
 
 void admit_queue_postpone(struct admit_queue *queue, struct admit_request *queued,
                           kv_instant expires);

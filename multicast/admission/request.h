@@ -39,7 +39,8 @@ struct admit_request {
     uint32_t copies; /* This many copies have had no answer. With none, the request is *kept*. */
 
     /* The other fields are private to the core. */
-    uint32_t reasons; /* Each reason for which the request has been held has a bit. */
+    uint32_t reasons;              /* Each reason for which the request has been held has a bit. */
+    enum admit_reason last_reason; /* The request was last held for this reason. */
     kv_instant entered;
     uint64_t serial; /* The queue numbers the requests as they arrive. */
     struct admit_tally tally;

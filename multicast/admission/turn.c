@@ -72,7 +72,7 @@ struct admit_request *admit_next_write(struct admit *admit, struct admit_group_f
 {
     const enum admit_reason obstacle = admit_obstacle_of(admit, group);
     if (obstacle != ADMIT_NO_REASON) {
-        admit_queue_rejoin_cold(admit->queue, group.id.value);
+        admit_queue_rejoin_backlogs(admit->queue, group.id.value);
     }
     return next_unless(admit, group.id.value, obstacle, now);
 }

@@ -257,24 +257,52 @@ static void the_window_follows_distance_but_not_load(void **state)
 }
 
 /* [A12, A25] The backlog changes between two sessions, and its end has not been held. */
-static void a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order(void **state)
+static void expect_turns_after(struct admit_wait wait, void **state)
 {
-    const struct admit_wait pages = {.reason = ADMIT_PAGES};
     for (uint64_t i = 1; i <= 100; i++) {
         struct admit_arrival arrival = arrival_of(1, 0, i);
         arrival.request.id.session.registered.group.value = i / 7 % 2;
         struct admit_request *queued = admit_queue_add(*state, &arrival);
         if (i <= 80) {
-            admit_queue_hold(*state, queued, pages);
+            admit_queue_hold(*state, queued, wait);
         }
     }
-    admit_queue_resume(*state, LANE, pages);
-    admit_queue_rejoin_cold(*state, LANE);
+    admit_queue_resume(*state, LANE, wait);
+    admit_queue_rejoin_backlogs(*state, LANE);
     add(*state, 1, 1, 1);
     assert_int_equal(serve(*state, 1024).route.bytes[0], 1);
     for (uint64_t i = 1; i <= 100; i++) {
         assert_int_equal(serve(*state, 1024).request.id.sequence, i);
     }
+}
+
+static void a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order(void **state)
+{
+    expect_turns_after((struct admit_wait){.reason = ADMIT_PAGES}, state);
+}
+
+/* [A6] */
+static void a_backlog_that_was_paused_takes_turns_again_in_its_order(void **state)
+{
+    expect_turns_after((struct admit_wait){.reason = ADMIT_SNAPSHOT}, state);
+}
+
+/* [A6, LW6] Write 2 met a lock and then the pause, and write 3 met them in the other order. */
+static void the_last_wait_decides_whether_a_write_stays_first(void **state)
+{
+    const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
+    const struct admit_wait waits[][2] = {{pause, pause}, {lock_of(1), pause}, {pause, lock_of(1)}};
+    for (uint8_t i = 0; i < 3; i++) {
+        struct admit_request *queued = add(*state, 1, i / 2, i + 1U);
+        admit_queue_hold(*state, queued, waits[i][0]);
+        admit_queue_hold(*state, queued, waits[i][1]);
+    }
+    admit_queue_resume(*state, LANE, pause);
+    admit_queue_resume(*state, LANE, lock_of(1));
+    admit_queue_rejoin_backlogs(*state, LANE);
+    assert_int_equal(serve(*state, 1024).request.id.sequence, 3);
+    assert_int_equal(serve(*state, 1024).request.id.sequence, 1);
+    assert_int_equal(serve(*state, 1024).request.id.sequence, 2);
 }
 
 int main(void)
@@ -288,6 +316,8 @@ int main(void)
         TEST(what_is_held_or_paused_holds_back_nobody),
         TEST(a_resumed_request_can_rejoin_its_connection),
         TEST(a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order),
+        TEST(a_backlog_that_was_paused_takes_turns_again_in_its_order),
+        TEST(the_last_wait_decides_whether_a_write_stays_first),
         TEST(a_wait_resumes_its_own_requests_first_and_in_their_order),
         TEST(each_request_expires_within_a_tick_of_its_time),
         TEST(a_changed_user_loses_only_its_own_requests),
