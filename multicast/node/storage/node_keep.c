@@ -269,22 +269,30 @@ static kv_index floor_for(const struct node *node, const struct node_member *mem
 }
 
 /* Later entries are of no use to a replica that lacks one below the new floor. */
-static void note_overrun(struct node_member *member, kv_index floor)
+static void note_overrun(struct node *node, struct node_member *member, kv_index floor)
 {
     const struct wire_config *config = raft_config(order_raft(member->order));
     if (floor.value <= member->storage->keep.entries.floor.value) {
         return;
     }
     for (uint32_t i = 0; i < config->count; i++) {
-        if (need_of(member, i).index.value < floor.value) {
+        const struct need need = need_of(member, i);
+        if (need.index.value < floor.value) {
+            if (need.at_any_cost && !has_stalled_learner(order_raft(member->order))) {
+                node_complain(node, NODE_WARN,
+                              "group %u: node %u needs another snapshot, because the log since its "
+                              "last one no longer fits; if this repeats, raise --log-mib-max, free "
+                              "disk space, or give that node a faster link",
+                              (unsigned)member->group.value,
+                              (unsigned)config->members[i].node.value);
+            }
             member->storage->keep.reports[i] =
                 (struct node_keep_report){.node = config->members[i].node, .is_overrun = true};
         }
     }
 }
 
-static void raise_floor(const struct node *node, struct node_member *member,
-                        const struct room *room)
+static void raise_floor(struct node *node, struct node_member *member, const struct room *room)
 {
     const struct raft *raft = order_raft(member->order);
     const struct wire_config *config = raft_config(raft);
@@ -297,7 +305,7 @@ static void raise_floor(const struct node *node, struct node_member *member,
             floor = wanted.value < floor.value ? wanted : floor;
         }
     }
-    note_overrun(member, floor);
+    note_overrun(node, member, floor);
     node_kept_raise(&member->storage->keep.entries, floor);
 }
 

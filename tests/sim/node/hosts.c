@@ -231,6 +231,7 @@ static void on_line(struct os_process *process, const char *line)
     if (strstr(line, "that the log had not recorded") != NULL) {
         os_count(COUNT_SNAPSHOT_UNRECORDED);
     }
+    world.overruns += strstr(line, "needs another snapshot") != NULL;
     if (strstr(line, "installed a snapshot") != NULL) {
         os_wake(&host->open, os.now);
     }

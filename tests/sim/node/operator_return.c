@@ -166,7 +166,12 @@ bool operator_await_return(void)
         interrupt_snapshot(host);
     }
     const uint64_t until = os.now + HEAL_US;
+    const uint32_t overruns = world.overruns;
     while (!status_vouches_for(host)) {
+        /* Follow the advice of a repeated warning, which only a small --log-mib-max justifies. */
+        if (world.log_bytes_max != 0 && world.overruns > overruns + 1) {
+            network.slow_us[machine] = 0;
+        }
         if (os.now > until) {
             os_fail("liveness", "node %u does not catch up", (unsigned)host->node);
         }

@@ -77,6 +77,7 @@ extern struct world {
     uint64_t log_bytes_max;  /* 0: the default */
     uint64_t view_bytes_max; /* 0: the default */
     uint32_t sessions_max;   /* 0: the default */
+    uint32_t overruns;       /* warnings that the log has outgrown its room during a snapshot */
     uint32_t workers;
     /* Unless it is the default, each start of a node draws its patience, and if it is mixed, also
      * whether the node offers. */
