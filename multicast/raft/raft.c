@@ -92,7 +92,7 @@ static enum status raft_restore_entry(struct raft *raft, struct wire_entry *entr
     struct raft_log *log = &raft->log;
     struct wire_config config;
     if (entry->index.value <= log->base.value || entry->index.value > log->last.value + 1 ||
-        entry->term.value > raft->term.value) {
+        entry->term.value == 0 || entry->term.value > raft->term.value) {
         return STATUS_CORRUPT;
     }
     kv_index before = {entry->index.value - 1};

@@ -363,6 +363,41 @@ static void the_members_survive_a_restart_with_the_log(void **state)
     cluster_close(&cluster);
 }
 
+static void want(uint32_t voters, uint32_t dead)
+{
+    const struct wire_config wanted = config_bits(voters, 0);
+    for (uint32_t node = 1; node <= cluster.node_count; node++) {
+        const struct raft_event event = {.kind = RAFT_EVENT_WANTED, .config = &wanted};
+        assert_true(node == dead || cluster_step(&cluster, node, event) == STATUS_OK);
+    }
+}
+
+/* Node 5 is a learner that never answers. Node `dead` is a voter that has failed, unless it is 5. */
+static void any_wanted_voters_are_reached_while_an_unwanted_one_is_dead(void **state)
+{
+    const struct cluster_options options = {
+        .voters = 3, .spare = 2, .roll_calls = true, .delay_min_us = 1000, .delay_max_us = 1000};
+    (void)state;
+    for (uint32_t dead = 1; dead <= 5; dead++) {
+        for (uint32_t voters = 0x02; voters <= 0x1e; voters += 2) {
+            const struct wire_config wanted = config_bits(voters, 0);
+            if ((voters >> dead & 1) != 0) {
+                continue;
+            }
+            cluster_open(&cluster, &options);
+            cluster_isolate(&cluster, 5, true);
+            want(0x2e, 0);
+            cluster_run(&cluster, UINT64_C(5) * CLUSTER_ELECTION_US);
+            cluster_crash(&cluster, dead, 0);
+            cluster_run(&cluster, UINT64_C(5) * CLUSTER_ELECTION_US);
+            want(voters, dead);
+            cluster_run(&cluster, UINT64_C(20) * CLUSTER_ELECTION_US);
+            assert_true(wire_config_alike(config_of(wanted.members[0].node.value), &wanted));
+            cluster_close(&cluster);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -382,6 +417,7 @@ int main(void)
         cmocka_unit_test(a_removed_member_disturbs_nobody),
         cmocka_unit_test(a_member_whose_removal_is_not_committed_still_stands_for_election),
         cmocka_unit_test(the_members_survive_a_restart_with_the_log),
+        cmocka_unit_test(any_wanted_voters_are_reached_while_an_unwanted_one_is_dead),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

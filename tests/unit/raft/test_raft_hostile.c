@@ -19,6 +19,7 @@
 #define HOSTILE_RUNS    3000
 #define HOSTILE_EVENTS  400
 #define HOSTILE_ENTRIES 6
+#define HOSTILE_RECORDS 40
 
 static struct kv_prng prng;
 static struct raft *victim;
@@ -113,7 +114,8 @@ static void random_roll_reply(struct wire_roll_reply *reply)
                                       .leader = {(uint16_t)small(6)}};
     reply->founders.count = (uint32_t)small(KV_MEMBERS_MAX + 1);
     for (uint16_t i = 0; i < reply->founders.count; i++) {
-        reply->founders.members[i] = (struct wire_roll_member){{(uint16_t)(i + 1)}, {small(3)}};
+        reply->founders.members[i] =
+            (struct wire_roll_member){{(uint16_t)(i + 1 + (small(8) == 0))}, {small(3)}};
     }
 }
 
@@ -185,7 +187,8 @@ static void random_message(void)
         random_roll_reply(&message.as.roll_reply);
         break;
     case WIRE_MESSAGE_ADMITTED:
-        message.as.admitted = (struct wire_admitted){{small(3)}, {near_value(term)}, {small(9)}};
+        message.as.admitted = (struct wire_admitted){
+            {small(3)}, {near_value(term)}, {small(20) == 0 ? UINT64_MAX : small(9)}};
         break;
     default:
         break;
@@ -200,20 +203,57 @@ static void step(struct raft_event event)
     roles_seen[raft_role(victim)]++;
 }
 
-/* Install what was offered, as a driver would that believes it. */
+/* The snapshot that the driver is storing; its index is 0 if there is none. */
+static struct raft_snapshot_point offered;
+
+/* Install what was offered, as a driver would that believes it. That takes time, so the leader, the
+ * term and the log may have changed meanwhile. */
 static void install_offer(void)
 {
-    if (!effects.has_chunk_received) {
+    const struct wire_snapshot_chunk *chunk = &effects.chunk_received.chunk;
+    if (effects.has_chunk_received && (offered.index.value == 0 || small(2) == 0)) {
+        offered = (struct raft_snapshot_point){chunk->index, chunk->index_term, chunk->reach,
+                                               chunk->config};
+    }
+    if (offered.index.value == 0 || small(effects.has_chunk_received ? 2 : 16) != 0) {
         return;
     }
-    const struct wire_snapshot_chunk *chunk = &effects.chunk_received.chunk;
-    struct raft_snapshot_point point = {chunk->index, chunk->index_term, chunk->reach,
-                                        chunk->config};
+    const kv_index commit = raft_commit(victim);
     effects.has_chunk_received = false;
     step((struct raft_event){.kind = small(2) == 0 ? RAFT_EVENT_SNAPSHOT_INSTALLED
                                                    : RAFT_EVENT_SNAPSHOT_RECEIVED,
-                             .point = &point,
+                             .point = &offered,
                              .offset = small(3)});
+    assert_true(raft_commit(victim).value >= commit.value);
+    offered.index.value = 0;
+}
+
+/* Restore records that no correct member has written. Those that are refused change nothing. */
+static void restore_at_random(void)
+{
+    for (uint64_t left = small(HOSTILE_RECORDS); left > 0; left--) {
+        const kv_term term = raft_term(victim);
+        const kv_node_id vote = raft_vote(victim);
+        const uint64_t last = raft_last(victim).value;
+        const uint64_t reach = raft_tail_reach(victim).value;
+        struct raft_persist record = {
+            .kind = (enum raft_persist_kind)small(3),
+            .term = {near_value(term.value)},
+            .vote = {(uint16_t)small(4)},
+            .entry = random_entry(last + small(3), term.value + small(2), small(reach + 4)),
+            .point = {{near_value(last)},
+                      {term.value + small(2)},
+                      {reach + small(2)},
+                      random_config()},
+            .keeps_log = small(2) == 0};
+        if (raft_restore(victim, &record) != STATUS_OK) {
+            assert_int_equal(raft_last(victim).value, last);
+            assert_int_equal(raft_term(victim).value, term.value);
+        }
+        assert_true(raft_term(victim).value > term.value || vote.value == 0 ||
+                    kv_node_equal(raft_vote(victim), vote));
+        wire_entry_drop(&record.entry);
+    }
 }
 
 static void own_event(void)
@@ -237,7 +277,9 @@ static void own_event(void)
     }
     case 4: {
         struct wire_config config = random_config();
-        step((struct raft_event){.kind = RAFT_EVENT_CHANGE, .config = &config});
+        step((struct raft_event){.kind = small(8) == 0 && is_sound(&config) ? RAFT_EVENT_WANTED
+                                                                            : RAFT_EVENT_CHANGE,
+                                 .config = &config});
         step((struct raft_event){.kind = RAFT_EVENT_READ});
         step((struct raft_event){.kind = RAFT_EVENT_TRANSFER, .node = {(uint16_t)small(6)}});
         break;
@@ -265,6 +307,10 @@ static void run(uint64_t seed)
         .bootstrap = {.count = 3, .members = {{{1}, true}, {{2}, true}, {{3}, true}}}};
     now = (kv_instant){0};
     victim = raft_new(&settings, now);
+    offered.index.value = 0;
+    if (seed % 4 == 0) {
+        restore_at_random();
+    }
     for (int i = 0; i < HOSTILE_EVENTS; i++) {
         if (small(3) == 0) {
             own_event();
