@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "multicast/base/clock.h"
@@ -212,6 +213,30 @@ static void a_log_that_costs_more_than_a_snapshot_is_kept_only_to_follow_one(voi
     assert_int_equal(kept_after_a_look(), 0);
 }
 
+static void count_warning(const char *line, void *count)
+{
+    *(uint32_t *)count += strstr(line, "node 2 needs another snapshot") != NULL;
+}
+
+static void a_log_limit_that_makes_a_snapshot_useless_is_reported_once(void **state)
+{
+    static uint32_t warnings;
+    (void)state;
+    fake.node->settings.report = count_warning;
+    fake.node->settings.report_context = &warnings;
+    fake.node->settings.log_bytes_max = 2 * SEGMENT_BYTES;
+    fake.node->storage->space.free_bytes = UINT32_MAX;
+    fake.follower =
+        (struct raft_follower){.answers = true, .receives_snapshot = true, .snapshot = {1}};
+    while (log_segment_now(fake.node->log) < 3) {
+        assert_int_equal(warnings, 0);
+        append(FAKE_GROUP, fake.base.value + 1, fake.base.value + 1, 1, LARGE_BYTES);
+        node_keep_tick(fake.node);
+    }
+    assert_true(kept_after_a_look() < fake.base.value - 1);
+    assert_int_equal(warnings, 1);
+}
+
 static void expect_a_snapshot_instead(void)
 {
     (void)ask(0);
@@ -297,6 +322,7 @@ int main(void)
         TEST(only_entries_above_the_floor_are_offered),
         TEST(the_log_is_kept_for_any_replica_but_a_stalled_learner),
         TEST(a_log_that_costs_more_than_a_snapshot_is_kept_only_to_follow_one),
+        TEST(a_log_limit_that_makes_a_snapshot_useless_is_reported_once),
         TEST(a_damaged_log_is_given_up),
         TEST(a_deleted_segment_is_not_read),
         TEST(progress_counts_the_snapshot_and_then_the_log),
