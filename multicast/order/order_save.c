@@ -191,7 +191,8 @@ enum status order_load(struct order *order, kv_slice bytes)
     if (!kv_le_take_u64(&bytes, &version) || version != SAVE_VERSION ||
         !kv_le_take_u64(&bytes, &reach) || !kv_le_take_u64(&bytes, &clock) ||
         !kv_le_take_u64(&bytes, &group) || group > UINT16_MAX ||
-        !kv_le_take_u64(&bytes, &delivered) || !kv_le_take_u64(&bytes, &count)) {
+        !kv_le_take_u64(&bytes, &delivered) || !kv_le_take_u64(&bytes, &count) ||
+        reach > order_tail_reach(order).value /* O1 */) {
         return STATUS_CORRUPT;
     }
     forget_everything(order);

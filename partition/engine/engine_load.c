@@ -314,9 +314,26 @@ static bool engine_load_place(struct engine *engine, struct engine_run *run)
     if (!run->is_ready) {
         return false; /* it had its turn, so nobody can be in front of it */
     }
+    if (run->releases && run->verdict == WIRE_VERDICT_OK && run->inside_count == 0) {
+        return false; /* E11: without its lock, it would have voted NO */
+    }
     TAILQ_REMOVE(&engine->ready, run, ready);
     run->is_ready = false;
     return true;
+}
+
+/* [E7] A run finishes only when it has all votes, and has made its own. */
+static bool engine_load_finished(struct engine *engine, struct engine_run *run)
+{
+    bool is_sound = true;
+    for (uint32_t i = 0; i < run->signal_count; i++) {
+        is_sound = is_sound && run->signals[i].present;
+    }
+    for (uint32_t i = 0; i < run->owed_count; i++) {
+        is_sound = is_sound && run->owed[i].ready;
+    }
+    engine_run_maybe_forget(engine, run); /* E8: no later message would free it */
+    return is_sound;
 }
 
 /* Put a run where its state says, with what that state needs. */
@@ -334,7 +351,7 @@ static bool engine_load_settle(struct engine *engine, struct engine_run *run,
     case ENGINE_RUN_FINISHED:
         TAILQ_INSERT_TAIL(&engine->done, run, link);
         engine_schedule(engine, run, ENGINE_FOLLOWER_RETRY_US);
-        return entry.size == 0;
+        return entry.size == 0 && engine_load_finished(engine, run);
     case ENGINE_RUN_HELD:
         TAILQ_INSERT_TAIL(&engine->held, run, link);
         engine_schedule(engine, run, ENGINE_FOLLOWER_RETRY_US);
