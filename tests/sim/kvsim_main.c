@@ -92,7 +92,8 @@ struct shared {
 /* The options of a run as they have to be typed. */
 static void format_replay(const struct command_line *line, uint64_t seed, char *ret, size_t size)
 {
-    size_t at = (size_t)snprintf(ret, size, "%s", sim_command_replay(&line->command, seed).text);
+    size_t at = (size_t)snprintf(ret, size, "%s%s", sim_command_replay(&line->command, seed).text,
+                                 line->options.damages ? " --damage" : "");
     for (size_t i = 0; i < CHECKER_COUNT && at < size; i++) {
         if ((line->options.checkers & checkers[i].checker) == 0) {
             at += (size_t)snprintf(ret + at, size - at, " --without %s", checkers[i].name);
@@ -371,8 +372,10 @@ int main(int argc, char **argv)
         return multicast_main(argc - 1, argv + 1);
     }
     struct command_line line = {0};
+    bool damages = false;
     const struct sim_option own[] = {
         {"once", "with --all-planted, run each bug only until it is found", &line.once, NULL},
+        {"damage", "also load damaged copies of each saved state", &damages, NULL},
         {"without", "leave out a checker: raft, order, digest, wgl, replay or once", NULL,
          take_without},
         {0}};
@@ -384,6 +387,7 @@ int main(int argc, char **argv)
     line.options = (struct sim_options){.seed = line.first,
                                         .profile = (enum sim_profile)line.command.profile,
                                         .mutant = (enum sim_mutant)sim_planted,
+                                        .damages = damages,
                                         .checkers = SIM_CHECK_ALL & ~checkers_left_out};
     if (line.command.single) {
         line.options.trace = line.command.trace ? stdout : NULL;

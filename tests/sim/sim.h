@@ -67,6 +67,7 @@ struct sim_options {
     unsigned checkers; /* bits of enum sim_checker */
     FILE *trace;       /* NULL: none */
     bool print;        /* the parameters, before anything else */
+    bool damages;      /* see sim_damage.c */
 };
 
 struct sim_result {

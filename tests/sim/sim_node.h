@@ -157,6 +157,9 @@ void sim_member_durable(struct sim *sim, struct sim_node *node, struct sim_membe
 /* Begin to save the state as it is, if there is anything new in it. */
 void sim_member_save(struct sim *sim, struct sim_node *node, struct sim_member *member);
 
+/* Load damaged copies of the member's state into other cores. The run is not affected. */
+void sim_member_load_damaged(const struct sim *sim, const struct sim_member *member);
+
 /* A snapshot of the node's process `incarnation` has been written; takes it over. */
 void sim_node_on_saved(struct sim *sim, struct sim_node *node, uint64_t incarnation,
                        struct sim_snapshot *snapshot);

@@ -115,6 +115,9 @@ void sim_member_save(struct sim *sim, struct sim_node *node, struct sim_member *
     if (member->saving || index.value <= raft_snapshot_index(raft).value) {
         return;
     }
+    if (sim->options.damages) {
+        sim_member_load_damaged(sim, member);
+    }
     struct kv_buffer bytes = {0};
     put_order(&bytes, member->order);
     put_state(sim, member, &bytes);

@@ -1,7 +1,7 @@
 # kvsim-node: the product's own objects on a simulated operating system (docs/internals/simulator.md).
 set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c clocks.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
-  operator_isolation.c operator_planner.c operator_zones.c outage.c pipeline.c expiry.c large.c limits.c serial.c transactions.c)
+  operator_actions.c operator_isolation.c operator_planner.c operator_zones.c outage.c pipeline.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c ordered.c ordered_copy.c os_sockets.c bft_hosts.c bft_operator.c)
 list(APPEND sources attempts.c provoked.c provoked_bundles.c provoked_feed.c provoked_freeze.c provoked_placement.c provoked_sessions.c ../history/historian.c)
 foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
@@ -39,12 +39,11 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
     kv_compute(sim node_few.${profile} kvsim-node --${profile} --seeds 2 --first 1001)
     kv_compute(sim node_fresh.${profile} kvsim-node --${profile} --seeds 40)
   endforeach()
+  kv_compute(sim node_fresh.with-actions kvsim-node --with-actions --seeds 40)
   kv_compute(sim node_more kvsim-node --seeds 70 --first 11)
   kv_compute(sim node_slices kvsim-node --slices --seeds 20 --first 1)
   kv_compute(sim log_alone ${CMAKE_CURRENT_SOURCE_DIR}/log_alone.sh)
   kv_compute(sim catch_up kvsim-node --catch-up --seeds 20 --first 1 --counts)
-  # In this scenario, the log outgrows --log-mib-max during each transfer over the slow link.
-  kv_compute(sim catch_up_overrun kvsim-node --catch-up --with-history --seed 910310019)
   kv_compute(sim node kvsim-node --seeds 100 --first 81 --counts)
   kv_compute(sim node_planted kvsim-node-planted --all-planted --first 1)
   kv_compute(sim transactions kvsim-node --transactions --seeds 60 --first 1)

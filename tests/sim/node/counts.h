@@ -40,6 +40,12 @@ enum count_scope {
     X(LEASE_EXPIRED, CLUSTER, "reads of a key whose lease had expired")                            \
     X(DATE_EXPIRED, CLUSTER, "reads of a key after its expiry date")                               \
     X(PLANNED_MOVES, CLUSTER, "keys moved by the planner")                                         \
+    X(FREEZES, CLUSTER, "freezes in which the clients' keys were compared")                        \
+    X(HOLDS, CLUSTER, "requests to hold the writes to tagged keys")                                \
+    X(WEIGHED_MOVES, CLUSTER, "plans by weight that have moved buckets")                           \
+    X(OVERWRITES, CLUSTER, "imports and deletions of the clients' keys")                           \
+    X(ALL_DELETED, CLUSTER, "deletions of all keys that were then undone")                         \
+    X(UNDONE, CLUSTER, "writes of an undo beside the clients")                                     \
     X(BOUNDED_RETRIES, CLUSTER, "commands that found their moved keys within the bound")           \
     X(VERIFIED, CLUSTER, "settlements of verified calls, at each replica")                         \
     X(CLIENT_ENDED, CLUSTER, "client sessions ended by another client")                            \

@@ -35,6 +35,7 @@
 {"fence_misses_new_partition", 32}, /* 0 of 4 */
 {"fence_passes_front", 2}, /* 3 of 4 */
 {"fences_ignore_fences", 2}, /* 3 of 4 */
+{"forecast_ignores_freeze", 142},
 {"forgets_right_places", 1}, /* 4 of 4 */
 {"former_home_read_alone", 1}, /* 4 of 4 */
 {"ga3_exemption_forgotten", 1}, /* 4 of 4 */

@@ -122,6 +122,7 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_WITHDRAWN_KEEPS_KEYS] = WORLD_NEEDS_OLD_WAITS,
     [PLANTED_WATCH_PAST_PARKED] = WORLD_NEEDS_OLD_WAITS,
     [PLANTED_CUT_AWAITS_NO_DONE] = WORLD_NEEDS_SLOW_LINKS,
+    [PLANTED_FORECAST_IGNORES_FREEZE] = WORLD_NEEDS_PARTITIONS,
     [PLANTED_NO_VETO] = WORLD_NEEDS_APART,
     [PLANTED_STAMP_OF_LAST_KEY] = WORLD_NEEDS_PARTITIONS,
     [PLANTED_READ_NOT_CONFIRMED_AGAIN] = WORLD_NEEDS_PARTITIONS,
@@ -149,6 +150,7 @@ static const char *const needed_tasks[PLANTED_COUNT] = {
     [PLANTED_STUCK_KEY_SPREADS] = "stops a partition",
     [PLANTED_SESSION_OUTLIVES] = "stops a partition",
     [PLANTED_VOID_WITHOUT_LEADER] = "loses all checkpoints for a while",
+    [PLANTED_FORECAST_IGNORES_FREEZE] = "acts on keys",
     [PLANTED_NO_RELAY] = "breaks a link",
 };
 
@@ -260,10 +262,10 @@ static void add_verdicts(struct sim_report *report, uint64_t seed, struct totals
 
 static void print_violation(const struct job *job, const struct sim_report *report)
 {
-    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s%s%s", job->seed, report->checker,
+    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s%s%s%s", job->seed, report->checker,
            report->text, sim_command_replay(&options, job->seed).text,
            slices_all ? " --slices" : "", with_splits ? " --with-splits" : "",
-           world.with_bundles ? " --with-bundles" : "",
+           world.with_bundles ? " --with-bundles" : "", world.with_actions ? " --with-actions" : "",
            world.with_history ? " --with-history" : "");
     if (job->schedule != 0) {
         printf(" --schedule %" PRIu64, job->schedule);
@@ -582,6 +584,8 @@ int main(int argc, char **argv)
          NULL},
         {"with-bundles", "let clients bundle MPUTs and transactions", &world.with_bundles, NULL},
         {"with-history", "keep a history, and compare it with a model", &world.with_history, NULL},
+        {"with-actions", "let the operator always act on keys, in cluster and catch-up",
+         &world.with_actions, NULL},
         {"schedule", "N: run a seed's scenario with other delays; the default is 0", NULL,
          take_schedule},
         {"no-leads", "with --all-planted, search unaided", &ignores_leads, NULL},

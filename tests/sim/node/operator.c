@@ -18,6 +18,9 @@
 
 #define TASKS_MAX 4
 
+/* One plan in so many also acts on the clients' keys. */
+#define ACTS_ONE_IN 3
+
 /* Longer than links take to fail and groups to elect: status may be wrong until then. */
 #define NOTICE_US (8 * OS_SECOND)
 
@@ -286,7 +289,7 @@ static struct os_process *start_as_user(const char *command)
     return kvctl;
 }
 
-static int run_as_user(const char *command)
+int operator_run_as_user(const char *command)
 {
     return os_join(start_as_user(command));
 }
@@ -307,10 +310,10 @@ static struct world_text try_locks(void)
     const struct world_text own = unlock_of(start_as_user("lock ann/1 -q --ttl 9m --timeout 30s"));
     const struct world_text other =
         unlock_of(operator_kvctl("lock ann/2 -q --ttl 9m --timeout 30s"));
-    if (run_as_user(other.of) == 0) {
+    if (operator_run_as_user(other.of) == 0) {
         os_fail("rights", "a user releases the lock of another");
     }
-    if (run_as_user("locks --timeout 30s") != 0 || run_as_user(own.of) != 0) {
+    if (operator_run_as_user("locks --timeout 30s") != 0 || operator_run_as_user(own.of) != 0) {
         os_fail("rights", "a user cannot list or release her lock");
     }
     return other;
@@ -324,13 +327,14 @@ static bool manage_user(void)
     }
     operator_insist("user add ann --role writer --prefix ann/");
     world_certify(&world.machines[OS_MACHINES - 1], 0, "ann");
-    if (run_as_user("mput ann/1 x bob/1 y") == 0 || run_as_user("checkpoint") == 0) {
+    if (operator_run_as_user("mput ann/1 x bob/1 y") == 0 ||
+        operator_run_as_user("checkpoint") == 0) {
         os_fail("rights", "a user exceeds her rights");
     }
     operator_settle();
     os_sleep(2 * OS_SECOND); /* a node that was paused has yet to hear of her */
-    if (run_as_user("put ann/1 x --timeout 30s") != 0 ||
-        run_as_user("scan --prefix ann/ --timeout 30s") != 0) {
+    if (operator_run_as_user("put ann/1 x --timeout 30s") != 0 ||
+        operator_run_as_user("scan --prefix ann/ --timeout 30s") != 0) {
         os_fail("rights", "a user is denied her rights");
     }
     const struct world_text unlock = try_locks();
@@ -341,7 +345,7 @@ static bool manage_user(void)
     const bool removed = os_join(operator_kvctl("user remove ann")) == 0;
     (void)os_join(operator_kvctl("audit"));
     operator_settle();
-    if (removed && run_as_user("get ann/1") == 0) {
+    if (removed && operator_run_as_user("get ann/1") == 0) {
         os_fail("rights", "a removed user still reads");
     }
     const uint64_t until = os.now + HEAL_US;
@@ -507,8 +511,22 @@ static const struct task *draw_task(void)
 /* A task that does not apply is replaced by a new draw. */
 struct plan {
     uint64_t count;
-    const struct task *tasks[TASKS_MAX];
+    const struct task *tasks[TASKS_MAX + 1];
 };
+
+/* This task has a draw of its own, because it stands for a dozen commands. They need the newest
+ * feature level. */
+static void maybe_add_actions(struct plan *plan)
+{
+    static const struct task actions = {"acts on keys", operator_act_on_keys, 0};
+    if (world.with_actions || (!world.catch_up && !world.old_waits && os_one_in(ACTS_ONE_IN))) {
+        const uint64_t at = os_between(0, plan->count);
+        for (uint64_t i = plan->count++; i > at; i--) {
+            plan->tasks[i] = plan->tasks[i - 1];
+        }
+        plan->tasks[at] = &actions;
+    }
+}
 
 static struct plan draw_plan(void)
 {
@@ -516,6 +534,9 @@ static struct plan draw_plan(void)
     bool meets_need = world.needed_task == NULL;
     for (uint64_t i = 0; i < plan.count; i++) {
         plan.tasks[i] = draw_task();
+    }
+    maybe_add_actions(&plan);
+    for (uint64_t i = 0; i < plan.count; i++) {
         meets_need = meets_need || strcmp(plan.tasks[i]->name, world.needed_task) == 0;
     }
     if (!meets_need) {
@@ -607,6 +628,7 @@ int operator_run(void *unused)
             restart_from_checkpoints();
         }
         clients_finish();
+        operator_delete_all_and_undo();
         clients_verify(NULL);
         attempts_check();
     }

@@ -23,6 +23,9 @@ void operator_probe_without_one(void);
 /* Start kvctl against the nodes that are enabled now. */
 struct os_process *operator_kvctl(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* Run kvctl with the certificate of the last machine, and return its exit status. */
+int operator_run_as_user(const char *command);
+
 /* Set while the operator waits for a change of partitions that has begun. Clients go on to new
  * keys, whose buckets must not be added to that change with each repetition of the command. */
 extern bool operator_keeps_buckets;
@@ -63,6 +66,14 @@ bool operator_retire_partition(void);
 bool operator_back_up(void);
 bool operator_restore(void);
 bool operator_salvage(void);
+
+/* ---- operator_actions.c ---- */
+
+bool operator_act_on_keys(void);
+
+/* In some runs with that task, delete all keys and undo it, so that the final reads judge the
+ * result. The clients must have finished. */
+void operator_delete_all_and_undo(void);
 
 /* ---- operator_return.c ---- */
 

@@ -397,7 +397,7 @@ static int run_command(void *context)
     os_say("$ %s", command->line);
     for (char *word; (word = strtok_r(rest, " ", &rest)) != NULL;) {
         KV_ASSERT(count < OS_WORDS_MAX);
-        command->words[count++] = word;
+        command->words[count++] = strcmp(word, "''") == 0 ? word + 2 : word;
     }
     optind = 0; /* getopt starts over; nothing waits while it runs */
     return command->run(count, command->words);

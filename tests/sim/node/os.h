@@ -116,7 +116,8 @@ bool os_jitter_one_in(uint64_t times);
 /* Call this before the first draw. With OS_METERED, seed os.prng instead: it serves all draws. */
 void os_seed(uint64_t scenario, uint64_t schedule);
 
-/* A process begins to run when its creator next waits. os_exec splits `line` at spaces. */
+/* A process begins to run when its creator next waits. os_exec splits `line` at spaces, and
+ * takes '' as an empty word. */
 struct os_process *os_spawn(struct os_machine *machine, const char *name, int (*run)(void *context),
                             void *context);
 struct os_process *os_exec(struct os_machine *machine, const char *name,

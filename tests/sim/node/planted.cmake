@@ -535,3 +535,6 @@ mutate(oracle/kvd/replica/application.c
 mutate(client/lib/admin/kv_freeze.c
   "status = await_partitions(client, &map->wanted, until_us);"
   "status = PLANTED(FZ6_NOT_AWAITED) ? KV_OK : await_partitions(client, &map->wanted, until_us);")
+mutate(partition/engine/engine_forecast.c
+  "!footprint->elastic.frozen"
+  "(@OLD@ || PLANTED(FORECAST_IGNORES_FREEZE))")

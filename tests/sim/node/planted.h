@@ -54,6 +54,7 @@
     X(REPLAY_SKIPS_BATCH, "replay_skips_batch", 100)                                               \
     X(WATCH_MISSES_CREATION, "watch_misses_creation", 100)                                         \
     X(WATCH_CUTS_VALUE, "watch_cuts_value", 100)                                                   \
+    X(FORECAST_IGNORES_FREEZE, "forecast_ignores_freeze", 1000)                                    \
     X(NO_RELAY, "no_relay", 300)                                                                   \
     X(NO_VETO, "no_veto", 100)                                                                     \
     X(STUCK_KEY_SPREADS, "stuck_key_spreads", 300)                                                 \

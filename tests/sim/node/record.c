@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "client/format/reserved.h"
 #include "multicast/base/assert.h"
 #include "partition/command/bundle.h"
 #include "tests/sim/check_linear.h"
@@ -20,6 +21,9 @@ static const struct os_process *recorded[OS_MACHINES];
 /* By machine: the number of the last PUT under RECORD_SESSION_PREFIX, and its session. */
 static uint32_t last_submitted[OS_MACHINES];
 static kv_session_id last_sessions[OS_MACHINES];
+
+static const struct os_process *undoer;
+static kv_timestamp last_used[RECORD_GRANTS];
 
 static struct pending {
     const struct os_process *process; /* NULL: it is free */
@@ -163,6 +167,12 @@ static void on_submit(const struct client_submit *submit)
     } else {
         slot->number = ask(command, submit->stale_ok);
     }
+    if (command->op == WIRE_OP_PUT && wire_command_has_token(command)) {
+        last_used[RECORD_LOCK] = command->token;
+    }
+    if (wire_command_has_session(command)) {
+        last_used[RECORD_LEASE] = command->session;
+    }
     const size_t prefix_size = strlen(RECORD_SESSION_PREFIX);
     if (command->op == WIRE_OP_PUT && command->keys[0].size >= prefix_size &&
         memcmp(command->keys[0].data, RECORD_SESSION_PREFIX, prefix_size) == 0) {
@@ -208,6 +218,24 @@ static bool is_recorded(const struct client_submit *submit)
            (command->op != WIRE_OP_MGET || command->form == WIRE_FORM_PLAIN);
 }
 
+void record_undo(const struct os_process *process)
+{
+    undoer = process;
+}
+
+static void on_undo(const struct wire_command *command)
+{
+    for (uint32_t s = command->guard_count; s < wire_command_step_count(command); s++) {
+        const struct wire_step *step = &command->steps[s];
+        const kv_bytes key = format_bytes(command->keys[step->key]);
+        const kv_bytes bytes = format_bytes(step->value);
+        const kv_bytes *value = step->kind == WIRE_STEP_PUT ? &bytes : NULL;
+        record_read(key, value, 0, record_moment());
+        record_possible_write(key, value);
+        os_count(COUNT_UNDONE);
+    }
+}
+
 OS_WRAP(client_step, enum status,
         (struct client * client, const struct client_event *event, struct client_effects *effects),
         (client, event, effects))
@@ -222,6 +250,9 @@ OS_WRAP(client_step, enum status,
     if (status == STATUS_OK && event->kind == CLIENT_EVENT_SUBMIT &&
         recorded[os.self->machine->number] == os.self && is_recorded(&event->submit)) {
         on_submit(&event->submit);
+    }
+    if (status == STATUS_OK && event->kind == CLIENT_EVENT_SUBMIT && os.self == undoer) {
+        on_undo(event->submit.command);
     }
     if (event->kind == CLIENT_EVENT_TAKE_BACK) { /* The operation comes again in a bundle. */
         on_complete(&(struct client_completion){
@@ -269,6 +300,28 @@ void record_read(kv_bytes key, const kv_bytes *value, uint64_t from, uint64_t to
     history_complete(&history, number, &(struct client_completion){.answer = &answer});
     history.operations[number].asked = from;
     history.operations[number].answered = to;
+}
+
+void record_possible_write(kv_bytes key, const kv_bytes *value)
+{
+    static struct wire_command command;
+    wire_command_begin(&command, value != NULL ? WIRE_OP_PUT : WIRE_OP_DELETE);
+    command.keys[command.key_count++] = format_slice(key);
+    if (value != NULL) {
+        command.values[command.value_count++] = format_slice(*value);
+    }
+    history_leave(&history, ask(&command, /* stale */ false));
+}
+
+kv_timestamp record_possible_end(enum record_grant grant)
+{
+    static struct wire_command command;
+    wire_command_begin(&command, WIRE_OP_UNLOCK);
+    command.token = last_used[grant];
+    if (wire_command_has_token(&command)) {
+        history_leave(&history, ask(&command, /* stale */ false));
+    }
+    return command.token;
 }
 
 uint32_t record_count_begin(kv_bytes key)

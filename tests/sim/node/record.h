@@ -27,6 +27,18 @@ uint64_t record_moment(void);
 /* A read of one key that the history has not seen by itself, between two moments. NULL: absent. */
 void record_read(kv_bytes key, const kv_bytes *value, uint64_t from, uint64_t to);
 
+/* Record a write that may take effect once, from now on. NULL: it deletes the key. */
+void record_possible_write(kv_bytes key, const kv_bytes *value);
+
+/* Record the steps of this process's transactions as such writes. Each value must be one that its
+ * key has had before. */
+void record_undo(const struct os_process *process);
+
+/* Record that the lock or lease which a client has last used may be ended from now on. Returns its
+ * token, or zero if there is none. */
+enum record_grant { RECORD_LOCK, RECORD_LEASE, RECORD_GRANTS };
+kv_timestamp record_possible_end(enum record_grant grant);
+
 /* Record an increment of a key by 1: first the request, then its status and the sum. */
 uint32_t record_count_begin(kv_bytes key);
 void record_count_end(uint32_t number, kv_status status, int64_t sum);

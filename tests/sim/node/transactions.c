@@ -111,7 +111,8 @@ static struct serial_operation begin(const char *what)
 
 static void end(struct serial_operation *operation, kv_status status)
 {
-    if (status == KV_INVALID || status == KV_REFUSED || status == KV_PROTOCOL ||
+    const bool may_be_frozen = operation->began < world.thawed;
+    if (status == KV_INVALID || (status == KV_REFUSED && !may_be_frozen) || status == KV_PROTOCOL ||
         status == KV_TOO_LARGE) {
         os_fail("client", "a %s ends with %s", operation->what, kv_status_name(status));
     }

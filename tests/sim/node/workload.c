@@ -25,7 +25,7 @@
 /* Registers; one that is appended to; a counter; large values; one that is locked; and a counter
  * that a procedure keeps, which is a row of TAG. */
 #define REGISTERS "rstu"
-#define LETTERS   REGISTERS "anblp"
+#define LETTERS   WORKLOAD_LETTERS "p"
 #define TAG       PROCEDURES_TAG
 
 /* Transfers among these keep their sum at zero. */
@@ -418,6 +418,20 @@ void workload_draw(void)
     large_draw();
 }
 
+static void count_operation(void)
+{
+    if (++workload.asked % ERA_OPERATIONS == 0 && workload.era + 8 < WORKLOAD_ERAS_MAX) {
+        workload.era++;
+    }
+}
+
+static void await_all(kv_client *client)
+{
+    while (kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, 1000);
+    }
+}
+
 void workload_step(kv_client *client)
 {
     for (uint64_t left = os_between(1, BURST_MAX); left > 0; left--) {
@@ -426,9 +440,7 @@ void workload_step(kv_client *client)
         do {
             kind = os_between(0, KINDS - 1);
         } while ((workload.enabled >> kind & 1) == 0);
-        if (++workload.asked % ERA_OPERATIONS == 0 && workload.era + 8 < WORKLOAD_ERAS_MAX) {
-            workload.era++;
-        }
+        count_operation();
         if (world.with_bundles && os_one_in(4)) {
             run_bundles(client);
         } else if (kinds[kind].run != NULL) {
@@ -441,9 +453,47 @@ void workload_step(kv_client *client)
             (void)kv_submit(client, &request.op, request.done, NULL);
         }
     }
-    while (kv_client_outstanding(client) > 0) {
-        (void)kv_client_run(client, 1000);
+    await_all(client);
+}
+
+static struct name tagged_key(uint32_t number)
+{
+    struct name name;
+    (void)snprintf(name.of, sizeof name.of, WORKLOAD_TAG "%u", number % WORKLOAD_TAGS, number);
+    return name;
+}
+
+static void draw_tagged(struct request *request)
+{
+    add_key(request, tagged_key(workload.tagged++));
+    request->op =
+        (kv_op){KV_OP_PUT_IF_ABSENT, .key = request->keys[0], .value = request->values[0]};
+}
+
+void workload_step_briskly(kv_client *client)
+{
+    void (*const draws[])(struct request *) = {draw_transfer, draw_tagged,
+                                               os_one_in(2) ? draw_several : draw_count};
+    count_operation();
+    for (size_t i = 0; i < sizeof draws / sizeof draws[0]; i++) {
+        struct request request = {0};
+        draws[i](&request);
+        request.op.policy = KV_POLICY_DEFAULT; /* The keys stay in several partitions. */
+        (void)kv_submit(client, &request.op, request.done, NULL);
     }
+    await_all(client);
+}
+
+void workload_read_tagged(kv_client *client)
+{
+    while (workload.first_tagged < workload.tagged) {
+        const struct name key = tagged_key(workload.first_tagged++);
+        (void)kv_submit(client, &(kv_op){KV_OP_GET, .key = bytes_of(key.of)}, NULL, NULL);
+        if (workload.first_tagged % ERA_OPERATIONS == 0) {
+            await_all(client);
+        }
+    }
+    await_all(client);
 }
 
 void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
@@ -460,6 +510,9 @@ void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
     on_accounts(&accounts);
     for (uint32_t i = 0; i < ACCOUNTS; i++) {
         ret[wire_bucket_in(homes, kv_slice_of_text(accounts.names[i].of))] = true;
+    }
+    for (uint32_t i = 0; i < WORKLOAD_TAGS && workload.tagged > 0; i++) {
+        ret[wire_bucket_in(homes, kv_slice_of_text(tagged_key(i).of))] = true;
     }
     for (uint32_t era = workload.first_era; era <= workload.era + 2; era++) {
         for (const char *letter = LETTERS; *letter != '\0'; letter++) {
@@ -664,7 +717,7 @@ void workload_on_change(struct workload_watcher *watcher, const kv_change *chang
         record_read(change->key, &change->value, 0, record_moment());
     }
     if (change->kind != KV_CHANGE_PUT || key[change->key.size - 1] != 'n' || world.mistaken ||
-        world.level_held != 0) {
+        world.level_held != 0 || workload.is_reset[number_of(change->key)]) {
         return;
     }
     int64_t *seen = &watcher->seen[number_of(change->key)];
@@ -683,7 +736,7 @@ bool workload_has_seen_all(const struct workload_watcher *watcher, kv_client *cl
     for (uint32_t era = 0; era <= workload.era && all && watcher->gaps == 0; era++) {
         const struct name key = key_of(era, 'n');
         kv_result *result = NULL;
-        all = watcher->seen[era] == 0 ||
+        all = watcher->seen[era] == 0 || workload.is_reset[era] ||
               (kv_get(client, bytes_of(key.of), &result) == KV_OK &&
                number_of(kv_result_value(result, 0)) == watcher->seen[era]);
         kv_result_free(result);

@@ -9,17 +9,34 @@
 #include "client/lib/kv.h"
 #include "tests/sim/node/world.h"
 
+#define WORKLOAD_ERAS_MAX 256
+
+/* The keys of an era are named "ERA.LETTER". */
+#define WORKLOAD_LETTERS "rstuanbl"
+
+/* Brisk steps also write keys with so many numbered tags. */
+#define WORKLOAD_TAGS 4
+#define WORKLOAD_TAG  "{g%u}"
+
 extern struct workload {
-    uint32_t first_era, era; /* earlier ones were given up by a restore */
-    uint32_t asked;          /* operations so far */
-    uint64_t enabled;        /* kinds of operations */
-    bool calls;              /* the workload's procedure is in use */
+    uint32_t first_era, era;       /* earlier ones were given up by a restore */
+    uint32_t asked;                /* operations so far */
+    uint64_t enabled;              /* kinds of operations */
+    bool calls;                    /* the workload's procedure is in use */
+    uint32_t first_tagged, tagged; /* the numbers of the tagged keys that are not yet read back */
+    bool is_reset[WORKLOAD_ERAS_MAX]; /* the operator may have set back the era's counter */
 } workload;
 
 void workload_draw(void);
 
 /* Run one to four random operations at once, until all have completed. */
 void workload_step(kv_client *client);
+
+/* Run a few operations at once that wait for no lock or timer. One creates a tagged key. */
+void workload_step_briskly(kv_client *client);
+
+/* Read the tagged keys that were created since the last call. */
+void workload_read_tagged(kv_client *client);
 
 /* Read the keys of all eras by one scan. */
 void workload_scan_all(kv_client *client);
@@ -38,7 +55,6 @@ void workload_try_every_command(kv_bytes low, kv_bytes high, const char *when);
 void workload_read_all(kv_client *client, const struct clients_span *span, bool now);
 
 /* A watch sees each counter rise in steps of one, except across a gap. Zero is a new watcher. */
-#define WORKLOAD_ERAS_MAX 256
 struct workload_watcher {
     int64_t seen[WORKLOAD_ERAS_MAX];
     uint32_t gaps;

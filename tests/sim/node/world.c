@@ -299,7 +299,7 @@ void world_run(void)
     draw_machines();
     overload_draw();
     world.old_waits = !world.bft && !world.splits && !world.with_splits && !world.ordered &&
-                      !world.with_history && world.level_held == 0 &&
+                      !world.with_history && !world.with_actions && world.level_held == 0 &&
                       os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     if (world.clocks) {

@@ -92,6 +92,8 @@ extern struct world {
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
+    /* A freeze may refuse a write that has begun before this moment of the history. */
+    uint64_t thawed;
     /* Failures of all replicas (shared.c). Faults of one kind may overlap, so they are counted. */
     uint32_t lmdb_refuses, memory_is_short;
     uint32_t cold_one_in; /* one checked page in this many is not in memory; 0: none */
@@ -108,6 +110,7 @@ extern struct world {
     bool splits;             /* that of splits.h, which includes it too */
     bool with_splits;        /* the option of splits.h, in any profile */
     bool with_bundles;       /* new clients set the option bundle_transactions */
+    bool with_actions;       /* every plan has the task of operator_actions.c */
     bool with_history;       /* the option of ../history/historian.h */
     bool ordered;            /* that of ordered.h, which uses its worlds */
     bool clocks_differ;      /* by so much that a client's writes need not keep their order */

@@ -493,6 +493,20 @@ static void the_cut_of_all_groups_is_the_reference_at_the_mark(void **state)
     assert_true(runs < RUNS || waited > 1000); /* else the hard part was not tested */
 }
 
+static void a_state_from_before_the_cut_is_none(void **state)
+{
+    struct together *together = *state;
+    struct kv_buffer saved = {0};
+    order_put(together, command_id(1, 1), together_key(1, 0), 1, "v");
+    const kv_timestamp cut = {{together->clock + 1}, {0}};
+    apply_all(together, together_leader(together, 1));
+    engine_save(leader_of(together, 1), &saved);
+    struct engine *engine = engine_of(1, kv_buffer_slice(&saved));
+    assert_int_equal(engine_begin_anew(engine, cut, cut), STATUS_CORRUPT);
+    engine_destroy(&engine);
+    kv_buffer_close(&saved);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -509,6 +523,7 @@ int main(void)
         TEST(the_oracle_begins_anew_without_what_it_was_asked_to_run),
         cmocka_unit_test(a_restored_state_has_no_timestamp_after_its_new_beginning),
         cmocka_unit_test(the_cut_of_all_groups_is_the_reference_at_the_mark),
+        TEST(a_state_from_before_the_cut_is_none),
     };
 #undef TEST
     return cmocka_run_group_tests(tests, NULL, NULL);

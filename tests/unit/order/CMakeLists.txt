@@ -1,5 +1,6 @@
 kv_test(unit order test_order.c LIBS kv_order)
 kv_test(unit order_clock test_order_clock.c LIBS kv_order)
+kv_test(unit order_flaws test_order_flaws.c LIBS kv_order)
 kv_test(unit order_groups test_order_groups.c LIBS kv_order)
 kv_test(unit order_sessions test_order_sessions.c LIBS kv_order)
 kv_test(unit round_trip test_round_trip.c LIBS kv_base)

@@ -82,12 +82,41 @@ static void a_saved_table_knows_the_same_ids_when_it_is_loaded(void **state)
     order_sessions_close(&loaded);
 }
 
+static void a_session_that_outlives_a_younger_one_goes_on_noting_its_ids(void **state)
+{
+    (void)state;
+    struct order_sessions sessions = {.max = 2};
+    order_sessions_forget(&sessions, id_of(20, 1));
+    order_sessions_forget(&sessions, id_of(10, 1));
+    order_sessions_forget(&sessions, id_of(30, 1)); /* drops 20 */
+    order_sessions_forget(&sessions, id_of(10, 2));
+    assert_int_equal(order_sessions_look(&sessions, id_of(10, 2)), ORDER_ID_FORGOTTEN);
+    order_sessions_close(&sessions);
+}
+
+static void a_session_that_never_raises_its_floor_is_bounded_and_repeats_nothing(void **state)
+{
+    (void)state;
+    const uint64_t count = 10000, kept = 8192;
+    struct order_sessions sessions = {.max = 2};
+    for (uint64_t i = 0; i < 2 * count; i++) {
+        order_sessions_forget(&sessions, id_of(10, 1 + i / 2));
+    }
+    for (uint64_t sequence = 1; sequence <= count; sequence++) {
+        assert_int_equal(order_sessions_look(&sessions, id_of(10, sequence)),
+                         sequence > count - kept ? ORDER_ID_FORGOTTEN : ORDER_ID_BELOW_FLOOR);
+    }
+    order_sessions_close(&sessions);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_forgotten_id_stays_forgotten_and_the_floor_covers_what_is_below_it),
         cmocka_unit_test(a_session_that_was_dropped_does_not_come_back),
         cmocka_unit_test(a_saved_table_knows_the_same_ids_when_it_is_loaded),
+        cmocka_unit_test(a_session_that_outlives_a_younger_one_goes_on_noting_its_ids),
+        cmocka_unit_test(a_session_that_never_raises_its_floor_is_bounded_and_repeats_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
