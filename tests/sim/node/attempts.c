@@ -141,6 +141,8 @@ void attempts_check(void)
         keys[i] = kv_bytes_of(names[i], strlen(names[i]));
     }
     provoked_expect_ok(mover, kv_mput(mover, keys, keys, KEYS));
+    /* [P11] A request that has to wait for a connection may find its answer recorded. */
+    provoked_expect_ok(client, kv_scan(client, keys[0], keys[1], 0, NULL));
     for (uint32_t round = 0; round < ROUNDS; round++) {
         const uint32_t moved = round == 0 ? KEYS : (uint32_t)os_between(0, 2);
         const uint64_t first = os_between(0, KEYS - 1);
