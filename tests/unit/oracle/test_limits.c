@@ -230,6 +230,7 @@ static enum wire_verdict propose_map(uint32_t founded, uint16_t voter, size_t by
     wire_directory_encode(&map, &bytes);
     oracle->command.values = oracle->command.fixed.values;
     oracle->command.values[0] = kv_slice_of(bytes.data, bytes.size - bytes_cut);
+    oracle->context.timestamp.clock.value = 1;
     const enum wire_verdict verdict = oracle_directory_change(oracle);
     kv_buffer_close(&bytes);
     return verdict;
@@ -296,6 +297,44 @@ static void damage_to_any_byte_of_the_rare_sections_is_refused_or_harmless(void 
     kv_buffer_close(&saved);
 }
 
+/* Each case follows a sound split of bucket 0. The home of the even buckets is partition 1. */
+static void a_saved_split_must_lead_from_its_home_to_another_partition(void **state)
+{
+    static const uint8_t edge[KV_KEY_BYTES_MAX + 1];
+    static const struct {
+        uint16_t bucket;
+        uint8_t from, to;
+        uint16_t edge_size;
+    } cases[] = {
+        {2, 1, 2, 1}, {0, 1, 2, 1},          {KV_BUCKETS, 1, 2, 1},     {2, 2, 1, 1},
+        {2, 1, 1, 1}, {2, 1, 0, 1},          {2, 1, PARTITIONS + 1, 1}, {2, 1, KV_GROUPS_MAX, 1},
+        {2, 1, 2, 0}, {2, 1, 2, sizeof edge}};
+    struct kv_buffer saved = {0};
+    (void)state;
+    assert_int_equal(propose_map(PARTITIONS, 1, 0), WIRE_VERDICT_OK);
+    for (uint32_t bucket = 0; bucket <= 2; bucket += 2) {
+        const struct wire_passage passage = {.bucket = bucket, .from = {1}, .to = {2}};
+        placement_splits_set(&oracle->splits, passage,
+                             kv_slice_of_text(bucket == 0 ? "1st" : "2nd"));
+    }
+    machine.ops->save(machine.state, /* rows */ true, &saved);
+    const uint8_t *begin = (uint8_t *)memmem(saved.data, saved.size, "1st", 3) + 3;
+    const uint8_t *end = (uint8_t *)memmem(saved.data, saved.size, "2nd", 3) + 3;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct kv_buffer copy = {0};
+        kv_buffer_append(&copy, saved.data, (size_t)(begin - saved.data));
+        kv_le_write_u16(&copy, cases[i].bucket);
+        kv_le_write_u8(&copy, cases[i].from);
+        kv_le_write_u8(&copy, cases[i].to);
+        kv_le_write_u16(&copy, cases[i].edge_size);
+        kv_buffer_append(&copy, edge, cases[i].edge_size);
+        kv_buffer_append(&copy, end, saved.size - (size_t)(end - saved.data));
+        assert_int_equal(try_load(kv_buffer_slice(&copy)), i == 0);
+        kv_buffer_close(&copy);
+    }
+    kv_buffer_close(&saved);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -309,6 +348,7 @@ int main(void)
         TEST(a_user_sees_only_its_own_leases),
         TEST(the_history_of_moves_keeps_the_newest_in_any_order),
         TEST(a_map_that_is_cut_foreign_or_names_an_unknown_voter_is_refused),
+        TEST(a_saved_split_must_lead_from_its_home_to_another_partition),
         TEST(damage_to_any_byte_of_the_rare_sections_is_refused_or_harmless),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

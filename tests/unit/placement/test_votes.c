@@ -117,6 +117,39 @@ static void a_vote_speaks_of_steps_and_keys_that_the_command_has(void **state)
     assert_int_equal(decode_own(&bytes), STATUS_OK);
     votes[0].items[0].key = STEPS;
     assert_int_equal(decode_own(&bytes), STATUS_CORRUPT);
+    placement_vote_begin(&votes[0]);
+    votes[0].rows[votes[0].row_count++] = (struct placement_row){.step = STEPS - 1};
+    assert_int_equal(decode_own(&bytes), STATUS_OK);
+    votes[0].rows[0].step = STEPS;
+    assert_int_equal(decode_own(&bytes), STATUS_CORRUPT);
+    kv_buffer_close(&bytes);
+}
+
+static enum wire_verdict sum_of(unsigned verdict, kv_slice payload)
+{
+    const struct machine_vote vote = {{2}, (enum wire_verdict)verdict, payload};
+    placement_tally_begin(&tally, &command);
+    placement_tally_add_payload(&tally, &vote, &decoded);
+    return placement_verdict(&tally);
+}
+
+static void a_vote_that_is_cut_or_lacks_a_range_is_a_no(void **state)
+{
+    (void)state;
+    struct kv_buffer bytes = {0};
+    begin_txn();
+    placement_vote_begin(&votes[0]);
+    votes[0].rows[votes[0].row_count++] = (struct placement_row){0};
+    assert_int_equal(decode_own(&bytes), STATUS_OK);
+    for (size_t size = 0; size <= bytes.size; size++) {
+        assert_int_equal(sum_of(WIRE_VERDICT_OK, kv_slice_of(bytes.data, size)),
+                         size == bytes.size ? WIRE_VERDICT_OK : WIRE_VERDICT_UNSUPPORTED);
+    }
+    assert_int_equal(sum_of(UINT8_MAX, kv_buffer_slice(&bytes)), WIRE_VERDICT_UNSUPPORTED);
+    command.ranges.count = votes[0].share_count = 2;
+    assert_int_equal(decode_own(&bytes), STATUS_OK);
+    votes[0].share_count = 1;
+    assert_int_equal(decode_own(&bytes), STATUS_CORRUPT);
     kv_buffer_close(&bytes);
 }
 
@@ -147,6 +180,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(votes_add_up_to_the_same_in_any_order),
         cmocka_unit_test(a_vote_speaks_of_steps_and_keys_that_the_command_has),
+        cmocka_unit_test(a_vote_that_is_cut_or_lacks_a_range_is_a_no),
         cmocka_unit_test(a_vote_says_only_what_may_be_said_of_a_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
