@@ -395,7 +395,7 @@ static const struct action {
     const char *name;
     void (*run)(void);
     uint32_t weight;
-    bool in_freeze; /* it may also run while keys are frozen */
+    bool in_freeze; /* the action may also run while keys are frozen */
 } actions[] = {
     {"freezes", freeze, 4, false},
     {"freezes and thaws all keys", freeze_and_thaw, 4, false},

@@ -372,7 +372,7 @@ static void want(uint32_t voters, uint32_t dead)
     }
 }
 
-/* Node 5 is a learner that never answers. Node `dead` is a voter that has failed, unless it is 5. */
+/* Node 5 is a learner that never answers. Node `dead` fails. */
 static void any_wanted_voters_are_reached_while_an_unwanted_one_is_dead(void **state)
 {
     const struct cluster_options options = {
