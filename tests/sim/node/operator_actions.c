@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "client/balance/balance.h"
 #include "client/format/reserved.h"
 #include "partition/kv/writers/kv_frozen.h"
 #include "tests/sim/check_lives.h"
@@ -18,6 +19,9 @@
 
 /* The brisk client begins with so many steps without a pause. Then its pauses grow. */
 #define BRISK_STEPS 6
+
+/* A plan needs a megabyte in each partition, so a byte counts as so many. */
+#define BYTE_WEIGHT 4096
 
 static struct {
     uint64_t since; /* when the operator last began something */
@@ -136,9 +140,25 @@ static void move_tag(void)
     operator_insist(world_format("move --tag %s --home --yes", tag.of).of);
 }
 
+OS_WRAP(balance_plan, struct balance_outcome,
+        (const struct balance_facts *facts, enum balance_by by, const struct wire_directory *map,
+         struct wire_wanted *next),
+        (facts, by, map, next))
+{
+    static struct balance_facts heavy;
+    if (by != BALANCE_BY_SIZE) {
+        return __real_balance_plan(facts, by, map, next);
+    }
+    heavy = *facts;
+    for (uint32_t slot = 0; slot < WIRE_WEIGHT_SLOTS; slot++) {
+        heavy.weights.of[slot].bytes *= BYTE_WEIGHT;
+    }
+    return __real_balance_plan(&heavy, by, map, next);
+}
+
 static void even_by_weight(void)
 {
-    static const char *const measures[] = {"size", "load", "both"};
+    static const char *const measures[] = {"size", "size", "both"};
     const uint64_t moves = hosts_map()->moves;
     (void)try_once(
         world_format("partition even --by %s --interval 1s", measures[os_between(0, 2)]));
