@@ -127,15 +127,26 @@ OS_WRAP(kv_directory_tags, kv_status, (kv_client * client), (client))
     return __real_kv_directory_tags(client);
 }
 
+/* Between distant zones, the tries before a hold take most of the usual timeout, and each
+ * repetition of the command begins with them. So the second one gets all the time. */
 static void enable_tags(void)
 {
-    operator_insist("tags enable --yes");
+    if (!try_once(world_format("tags enable --yes"))) {
+        operator_settle();
+        struct os_process *kvctl =
+            operator_kvctl("tags enable --yes --timeout %us", (unsigned)(HEAL_US / OS_SECOND));
+        if (!has_succeeded(kvctl)) {
+            os_fail("liveness", "all is repaired, but tags are not enabled: %s",
+                    (const char *)kvctl->output.data);
+        }
+    }
 }
 
 /* A tag that stayed placed would forbid a later task to retire its partition. */
 static void move_tag(void)
 {
     const struct world_text tag = any_tag();
+    enable_tags();
     operator_insist(world_format("move --tag %s %s --yes", tag.of, any_target().of).of);
     operator_insist(world_format("move --tag %s --home --yes", tag.of).of);
 }
