@@ -103,6 +103,8 @@ static json_t *group_row(struct view *view, uint32_t group)
     const double voters = survey_number(more, "voters");
     const bool heard = best.node != 0;
     const uint64_t lag = heard ? best.applied - applied_least : 0;
+    /* Only the leader counts the writes that it holds back. */
+    const uint64_t waiting = leader.waiting > best.waiting ? leader.waiting : best.waiting;
     view->lag = lag > view->lag ? lag : view->lag;
     view->lacks_majority = view->lacks_majority || (voters > 0 && 2 * voting <= voters);
     view->oracle_serves = view->oracle_serves || (group == 0 && leader.node != 0);
@@ -111,7 +113,7 @@ static json_t *group_row(struct view *view, uint32_t group)
         known(leader.node != 0, leader.node), "term", known(heard, best.term), "voting",
         voters > 0 ? json_sprintf("%u of %.0f", voting, voters) : json_sprintf("%u", voting), "lag",
         known(heard, lag), "keys", known(heard && group != 0, best.keys), "buckets",
-        group == 0 ? NULL : json_object_get(more, "buckets"), "waiting", known(heard, best.waiting),
+        group == 0 ? NULL : json_object_get(more, "buckets"), "waiting", known(heard, waiting),
         "since_checkpoint",
         known(heard, best.applied > best.checkpoint ? best.applied - best.checkpoint : 0));
 }
