@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "client/lib/kv_read.h"
 #include "client/request/request_receipt.h"
 
 enum fate { STANDS, WITHDRAWN, COMPLETED };
@@ -16,6 +17,7 @@ struct rig {
     kv_status read;                      /* the answer to a read of the receipt */
     kv_status together; /* the answer to a write with its receipt; KV_OK: the write has a lock */
     bool has_room, is_denied;
+    struct request_slots *slots; /* NULL: the request has an Idempotency-Key */
     uint32_t claims, writes_alone;
     enum fate sent, deferred;
 };
@@ -40,7 +42,7 @@ static kv_status execute(struct request_caller *caller, const kv_op *op, kv_resu
         rig->writes_alone++;
         return rig->written;
     }
-    if (op->steps[0].code == KV_STEP_PUT_IF_ABSENT) {
+    if (op->steps[0].code == KV_STEP_PUT_IF_ABSENT || op->steps[0].code == KV_STEP_ADVANCE) {
         rig->claims++;
         return rig->claimed;
     }
@@ -70,7 +72,11 @@ static void pay(void *context, struct request_outcome *ret)
 static kv_status run(struct rig *rig)
 {
     struct request_receipt receipt = {
-        .user = "", .now_ms = 1, .defer = defer, .defer_context = rig};
+        .user = "",
+        .now_ms = 1,
+        .defer = defer,
+        .defer_context = rig,
+        .slot = {rig->slots != NULL ? 1 : 0, kv_slice_of_text("k"), rig->slots}};
     struct request_outcome outcome;
     rig->caller =
         (struct request_caller){REQUEST_GATE_JSON, .timeout_ms = 1000, .execute = execute};
@@ -142,6 +148,19 @@ static void a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it(voi
     assert_int_equal(large.claims, 1);
 }
 
+/* Such a claim could be stored after the outage, and leave the request's repeats in doubt. */
+static void no_claim_is_sent_to_a_partition_that_does_not_answer(void **state)
+{
+    struct rig rig = {.read = KV_UNAVAILABLE, .slots = request_slots_new(1)};
+    (void)state;
+    assert_int_equal(run(&rig), KV_UNAVAILABLE);
+    assert_int_equal(rig.claims, 0);
+    rig.read = KV_OK;
+    assert_int_equal(run(&rig), KV_OK);
+    assert_int_equal(rig.claims, 1);
+    request_slots_destroy(&rig.slots);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -150,6 +169,7 @@ int main(void)
         cmocka_unit_test(no_refusal_is_given_whose_withdrawal_nobody_sees_through),
         cmocka_unit_test(a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read),
         cmocka_unit_test(a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it),
+        cmocka_unit_test(no_claim_is_sent_to_a_partition_that_does_not_answer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
