@@ -63,6 +63,22 @@ static void on_chunk(struct node *node, struct node_member *member,
     }
 }
 
+/* A message never fails a step: what is stale or wrong in it is ignored inside. */
+static void step_order(struct node *node, struct node_member *member,
+                       const struct wire_message *message)
+{
+    const struct wire_soft *soft = &message->as.soft;
+    const bool is_new = message->kind == WIRE_MESSAGE_SOFT && kv_message_id_is_own(soft->id) &&
+
+                        !order_has_undelivered(member->order, soft->id);
+    (void)node_step_raft(node, member,
+                         (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = message});
+    if (is_new && order_has_undelivered(member->order, soft->id)) {
+        const struct node_port port = node_port_of(node, member);
+        node_step_application(&port, (struct node_event){NODE_EVENT_PROPOSED, {.proposed = soft}});
+    }
+}
+
 /* Handle a message between replicas. Return false if no replica here should have got it. */
 static bool on_peer(struct node *node, const struct wire_message *message)
 {
@@ -98,9 +114,7 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         } else if (message->kind == WIRE_MESSAGE_FIX) { /* a busy leader sends no SOFT */
             node_admission_on_proposal(node, member, message->as.fix.id);
         }
-        /* A message never fails a step: what is stale or wrong in it is ignored inside. */
-        (void)node_step_raft(node, member,
-                             (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = message});
+        step_order(node, member, message);
         return true;
     case WIRE_MESSAGE_SNAPSHOT_CHUNK:
         on_chunk(node, member, message);

@@ -82,6 +82,15 @@ static void engine_lock_wake(struct engine *engine, struct engine_lock *lock)
         engine_emit_wake(engine, lock->run->timestamp);
     }
     lock->is_awaited = false;
+    lock->expects_end = false; /* A renewal may beat the REVOKE. */
+}
+
+void engine_lock_expect_end(struct engine *engine, kv_timestamp token)
+{
+    struct engine_lock *lock = engine_lock_find(engine, engine_lock_key_of(token));
+    if (lock != NULL) {
+        lock->expects_end = true;
+    }
 }
 
 kv_timestamp engine_lock_await(struct engine *engine)
@@ -95,7 +104,7 @@ kv_timestamp engine_lock_await(struct engine *engine)
     const struct engine_queue *queue = engine_queue_find(engine, footprint->variables[0].key);
     for (const struct engine_place *place = queue == NULL ? NULL : TAILQ_FIRST(&queue->locks);
          place != NULL; place = TAILQ_NEXT(place, in_locks)) {
-        if (place->write && engine_lock_lasts(place->run)) {
+        if (place->write && engine_lock_lasts(place->run) && !place->run->lock->expects_end) {
             place->run->lock->is_awaited = true;
             return place->run->timestamp;
         }

@@ -34,6 +34,7 @@ struct engine_lock {
     struct engine_run *run;
     bool advancing;                   /* so that turns do not nest */
     bool is_awaited;                  /* by engine_lock_await; this member's own */
+    bool expects_end;                 /* until a REVOKE is delivered; this member's own */
     struct engine_inside_list inside; /* in the order of delivery; the first one has its turn */
     UT_hash_handle hh;
 };
@@ -72,6 +73,9 @@ void engine_lock_reload_waiters(struct engine *engine, kv_timestamp serial);
 
 /* Whether the run is a lock, held or not, whose release has not been delivered. */
 bool engine_lock_lasts(const struct engine_run *run);
+
+/* Whatever is ordered from now on follows a REVOKE of this lock, and so need not wait for it. */
+void engine_lock_expect_end(struct engine *engine, kv_timestamp token);
 
 /* The lock that the run stands in ends. */
 void engine_lock_release(struct engine *engine, struct engine_run *run);

@@ -57,6 +57,7 @@ enum node_event_kind {
     NODE_EVENT_RESOLVED, /* A vetoed delivery has its final timestamp. */
     NODE_EVENT_REMOTE,   /* A REMOTE entry is committed. */
     NODE_EVENT_FORECAST, /* This entry is likely to be delivered next (order.h). */
+    NODE_EVENT_PROPOSED, /* This leader has proposed a message that is another group's own. */
     NODE_EVENT_MESSAGE,  /* The application of another group has sent a message. */
     NODE_EVENT_WORKED,   /* A job of node_port_work is done. Jobs end in any order. */
     NODE_EVENT_TICK      /* Time has passed, or the replica's role has changed. */
@@ -69,6 +70,7 @@ struct node_event {
         const struct order_resolution *resolution;
         struct wire_entry *remote;
         const struct order_forecast *forecast;
+        const struct wire_soft *proposed;
         const struct wire_message *message;
         const struct node_work *worked;
     } as;

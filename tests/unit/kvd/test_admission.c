@@ -94,7 +94,8 @@ static enum node_admission admit(uint64_t sequence, struct node_answer *ret)
     return oracle.ops->admit(oracle.state, &request, ret).admission;
 }
 
-static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
+static kv_timestamp deliver_to(const struct node_application *application, kv_message_id id,
+                               kv_group_set destinations, kv_slice bytes)
 {
     static uint64_t clock = 1;
     struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_PROPOSE, bytes);
@@ -104,9 +105,15 @@ static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
     static struct node node;
     const struct node_port port = {
         .node = &node, .slice = &(struct node_slice){0}, .answer_bytes_left = &(int64_t){0}};
-    oracle.ops->step(oracle.state, &port,
-                     (struct node_event){NODE_EVENT_DELIVER, {.delivery = &delivery}});
+    application->ops->step(application->state, &port,
+                           (struct node_event){NODE_EVENT_DELIVER, {.delivery = &delivery}});
     wire_entry_drop(&entry);
+    return delivery.timestamp;
+}
+
+static void deliver(kv_message_id id, kv_group_set destinations, kv_slice bytes)
+{
+    (void)deliver_to(&oracle, id, destinations, bytes);
 }
 
 static void raise_level(void)
@@ -228,6 +235,61 @@ static void a_move_weighs_its_value_if_the_node_has_a_replica_of_the_source(void
     assert_int_equal(moved_bytes(), KV_VALUE_BYTES_MAX);
 }
 
+static uint64_t resumed_lock;
+
+void __wrap_node_port_resume(const struct node_port *port, struct admit_wait wait);
+
+void __wrap_node_port_resume(const struct node_port *port, struct admit_wait wait)
+{
+    (void)port;
+    resumed_lock = wait.key;
+}
+
+static enum node_admission admit_put(const struct node_application *partition)
+{
+    struct node_answer answer;
+    wire_command_begin(&command, WIRE_OP_PUT);
+    command.keys[command.key_count++] = kv_slice_of_text("k");
+    command.values[command.value_count++] = kv_slice_of_text("v");
+    encode();
+    command.owners[command.owner_count++] = 1; /* Only request_of needs it. */
+    const struct wire_request request = request_of(2);
+    return partition->ops->admit(partition->state, &request, &answer).admission;
+}
+
+static void encode_about_lock(enum wire_op op, kv_timestamp token)
+{
+    wire_command_begin(&command, op);
+    command.ttl_ms = op == WIRE_OP_LOCK ? 1 : 0;
+    command.token = token;
+    command.keys[command.key_count++] = kv_slice_of_text("k");
+    command.owners[command.owner_count++] = 1;
+    encode();
+}
+
+/* LW6 */
+static void a_proposed_revoke_frees_writes_only_if_it_has_one_partition(void **state)
+{
+    const struct node_application partition = application_new((kv_group_id){1}, &context);
+    const kv_group_set all = kv_group_set_up_to(1);
+    (void)state;
+    raise_level();
+    (void)deliver_to(&partition, wire_level_id((kv_clock){1}), all, kv_buffer_slice(&body));
+    encode_about_lock(WIRE_OP_LOCK, (kv_timestamp){0});
+    const kv_timestamp token =
+        deliver_to(&partition, request_of(1).id, all, kv_buffer_slice(&body));
+    for (uint32_t partitions = 2; partitions >= 1; partitions--) {
+        encode_about_lock(WIRE_OP_REVOKE, token);
+        const struct wire_soft soft = {.destinations = kv_group_set_up_to(partitions),
+                                       .body = kv_buffer_slice(&body)};
+        partition.ops->step(partition.state, /* port */ NULL,
+                            (struct node_event){NODE_EVENT_PROPOSED, {.proposed = &soft}});
+        assert_int_equal(resumed_lock, partitions == 1 ? token.clock.value : 0);
+        assert_int_equal(admit_put(&partition), partitions == 1 ? NODE_ADMIT : NODE_HELD);
+    }
+    partition.ops->destroy(partition.state);
+}
+
 static void the_refusal_of_a_frozen_write_shows_any_prefix_on_one_line(void **state)
 {
     static struct wire_freezes list;
@@ -257,6 +319,7 @@ int main(void)
         TEST(the_end_of_every_admitted_lock_can_be_encoded),
         TEST(a_read_of_a_snapshot_without_room_for_its_user_is_forbidden),
         TEST(a_move_weighs_its_value_if_the_node_has_a_replica_of_the_source),
+        TEST(a_proposed_revoke_frees_writes_only_if_it_has_one_partition),
         TEST(the_refusal_of_a_frozen_write_shows_any_prefix_on_one_line),
 #undef TEST
     };
