@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The client of libkv_calls.sh: errors, cancellation, order and locks, against a healthy
  * cluster. */
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -353,6 +354,32 @@ static void operations_keep_their_order_beside_a_lock(void **state)
     assert_int_equal(listing.rows, 0);
 }
 
+/* This callback imitates a program that is slow to use each answer. */
+static void dawdle(void *context, kv_status status, kv_result *result)
+{
+    note(context, status, result);
+    (void)poll(NULL, 0, 100);
+}
+
+/* [KO4] Each read shares a key only with its neighbours. Together they outlast the timeout. */
+static void a_chain_that_makes_progress_does_not_time_out(void **state)
+{
+    (void)state;
+    static const char names[] = "abcdefghijklmnopqrstuvwxyz";
+    const kv_client_options options = {sizeof options, .timeout_ms = 2000};
+    struct outcome all[sizeof names - 2] = {0};
+    kv_client_close(&client);
+    OK(kv_client_open(endpoints, &options, &client));
+    OK(kv_client_keep_order(client, true));
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        const kv_bytes pair[] = {{&names[i], 1}, {&names[i + 1], 1}};
+        OK(kv_submit(client, &(kv_op){KV_OP_MGET, .keys = pair, .count = 2}, dawdle, &all[i]));
+    }
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        OK(await(&all[i]));
+    }
+}
+
 static void a_transaction_reads_what_was_submitted_before_it(void **state)
 {
     (void)state;
@@ -428,6 +455,7 @@ int main(int count, char **words)
         TEST(a_cancelled_request_for_a_lock_holds_nothing),
         TEST(cancelling_ends_one_operation_at_once_and_no_other),
         TEST(operations_keep_their_order_beside_a_lock),
+        TEST(a_chain_that_makes_progress_does_not_time_out),
         TEST(a_transaction_reads_what_was_submitted_before_it),
         TEST(a_holder_never_waits_for_what_waits_for_its_lock),
         TEST(nothing_that_waits_for_a_write_in_doubt_is_sent),

@@ -22,8 +22,7 @@ struct kv_ticket {
     uint64_t serial;
     uint64_t awaited; /* An earlier operation counts once for each key that it shares. */
     enum reach reach;
-    bool is_followed;  /* Nothing waits for a lock or an unlock, which change no value. */
-    uint64_t followed; /* the serial of the last operation that this one has waited for */
+    bool is_followed; /* Nothing waits for a lock or an unlock, which change no value. */
     kv_timestamp token;
     struct wire_range hull; /* covers its keys and ranges; the bytes follow the claims */
     uint32_t count;
@@ -160,16 +159,10 @@ struct ending {
     kv_status status;
 };
 
-static void mark_cb(struct kv_ticket *later, void *context)
+static bool is_later(const void *call, const void *context)
 {
-    const struct kv_ticket *own = context;
-    later->followed = must_follow(later, own) ? own->serial : 0;
-}
-
-static bool is_marked(const void *call, const void *context)
-{
-    const struct kv_ticket *later = ((const struct kv_call *)call)->ticket;
-    return later != NULL && later->followed == ((const struct kv_ticket *)context)->serial;
+    const struct kv_ticket *other = ((const struct kv_call *)call)->ticket;
+    return other != NULL && other->serial > ((const struct kv_ticket *)context)->serial;
 }
 
 static void release_cb(struct kv_ticket *later, void *context)
@@ -197,8 +190,7 @@ void kv_sequence_remove(kv_client *client, struct kv_call *call, kv_status statu
 {
     struct kv_ticket *own = call->ticket;
     if (!client->spent && status >= KV_OK) { /* [KO4] */
-        visit_met(client->sequence, own, mark_cb, own);
-        client_renew_kept(client->core, kv_now(), is_marked, own);
+        client_renew_kept(client->core, kv_now(), is_later, own);
     }
     if (!client->spent) {
         visit_met(client->sequence, own, release_cb, &(struct ending){client, own, status});

@@ -56,6 +56,16 @@ void kv_set_error(kv_client *client, const char *format, ...)
     error = format;
 }
 
+void kv_refuse_call(kv_client *client, const char *text)
+{
+    error = text;
+}
+
+bool kv_may_block(kv_client *client)
+{
+    return kv_require(client, !client->in_callback, "in a callback");
+}
+
 void *kv_try_alloc(kv_client *client, size_t size)
 {
     return row.lacks_memory ? NULL : kv_alloc_zero(1, size);
