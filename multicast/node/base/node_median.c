@@ -48,13 +48,11 @@ void node_median_set(struct node_median *median, const struct node_reading *read
 bool node_median_doubts(struct node_median *median, kv_clock own, kv_instant now)
 {
     const uint64_t used_us = node_median_bound(median, own, now).value;
-    if (own.value <= used_us) {
-        median->ahead_since = (kv_instant){0};
-        return false;
+    const uint64_t excess_us = own.value > used_us ? own.value - used_us : 0;
+    /* A smaller jump costs less than the wait. A lasting skew is no reason for doubt. */
+    if (excess_us > median->excess_us + DOUBT_US) {
+        median->doubts_until = kv_instant_add(now, DOUBT_US);
     }
-    if (median->ahead_since.us == 0) {
-        median->ahead_since = now;
-    }
-    /* A smaller error costs less than the wait, and a clock may stay near the bound for long. */
-    return own.value - used_us > DOUBT_US && now.us - median->ahead_since.us < DOUBT_US;
+    median->excess_us = excess_us;
+    return excess_us > DOUBT_US && now.us < median->doubts_until.us;
 }

@@ -21,8 +21,9 @@ struct node_reading {
 struct node_median {
     uint32_t count; /* the number of known clocks, including this node's */
     struct node_reading middle;
-    int64_t fastest_us;     /* No node uses a larger difference. */
-    kv_instant ahead_since; /* The own clock has been above the bound since then; 0: it is not. */
+    int64_t fastest_us; /* No node uses a larger difference. */
+    uint64_t excess_us; /* The own clock was so far above the bound in the last turn. */
+    kv_instant doubts_until;
 };
 
 /* [CK2] Take 1 to KV_NODES_MAX readings, including this node's. */

@@ -147,7 +147,7 @@ static void serve_lane(struct node *node, kv_group_id group)
         }
         serve(node, queued);
     }
-    if (member != NULL && node->serve->queued->waiting[group.value] > 0 &&
+    if (member != NULL && node->serve->queued->waiting[group.value] > 0 && !node->lacks_time &&
         node_checkpoint_slows_writes(node, member)) {
         serve_light_writes(node, member);
     }

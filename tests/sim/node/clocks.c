@@ -235,12 +235,18 @@ static void expect_compensated_skew(void)
 /* [CK6] The monotonic clocks stand still while a laptop sleeps. */
 static void wake_all_machines(void)
 {
+    const uint64_t fast = os_between(1, world.nodes);
+    const uint64_t skew_us = os_one_in(3) ? 0 : OS_SECOND;
+    world.machines[fast].wall_base_us += skew_us;
+    os_sleep(HEARD_US);
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
         world.machines[i].wall_base_us += 3600 * OS_SECOND;
     }
     put_dated("after waking", LONG_TTL_MS);
     os_sleep(HEARD_US);
     expect_key("after waking", KV_OK);
+    world.machines[fast].wall_base_us -= skew_us;
+    os_sleep(HEARD_US + 4 * OS_SECOND); /* The lead melts. */
 }
 
 void clocks_draw_world(void)

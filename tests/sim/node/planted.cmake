@@ -510,8 +510,8 @@ mutate(multicast/node/base/node_median.c
   "median->count = count;"
   "median->count = PLANTED(CK2_OWN_CLOCK_TRUSTED) ? 1 : count;")
 mutate(multicast/node/base/node_median.c
-  "own.value <= used_us"
-  "PLANTED(CK6_NO_DOUBT) || @OLD@")
+  "now.us < median->doubts_until.us"
+  "!PLANTED(CK6_NO_DOUBT) && @OLD@")
 mutate(multicast/order/order_clock.c
   "MIN(step_us, clock->offset_us)"
   "(PLANTED(CK4_STEP_ADDS_TO_OFFSET) ? 0 : @OLD@)")
