@@ -337,10 +337,33 @@ static struct admit_share *first_with_credit(struct admit_queue *queue, struct a
 
 /* Each pass pays a quantum of a debt, so the passes cost little beside the work that was
  * charged. */
+/* These waits collect whole backlogs, and promise no order among clients, as a lock's wait does. */
+static bool is_of_backlog(const struct admit_request *queued)
+{
+    const uint32_t others = queued->reasons & ~(UINT32_C(1) << ADMIT_SNAPSHOT);
+    return others == UINT32_C(1) << ADMIT_PAGES || queued->last_reason == ADMIT_SNAPSHOT;
+}
+
+/* [A6] An earlier write of the same client, perhaps of the same key, may have rejoined. */
+static bool follows_backlog(struct admit_queue *queue, const struct admit_request *queued)
+{
+    if (queued->last_reason != ADMIT_LOCK) {
+        return false;
+    }
+    struct admit_share *connection = connection_of(queue, &queued->arrival);
+    const struct admit_request *first = TAILQ_FIRST(&connection->requests);
+    maybe_end_share(queue, connection);
+    return first != NULL && is_of_backlog(first) && admit_queue_is_older(first, queued);
+}
+
 struct admit_request *admit_queue_next(struct admit_queue *queue, uint32_t lane)
 {
-    if (admit_queue_has_resumed(queue, lane)) {
-        return TAILQ_FIRST(&queue->resumed[lane].requests);
+    while (admit_queue_has_resumed(queue, lane)) {
+        struct admit_request *queued = TAILQ_FIRST(&queue->resumed[lane].requests);
+        if (!follows_backlog(queue, queued)) {
+            return queued;
+        }
+        (void)admit_queue_rejoin(queue, queued);
     }
     while (!TAILQ_EMPTY(&queue->lanes[lane].round)) {
         struct admit_share *user = first_with_credit(queue, &queue->lanes[lane]);
@@ -495,12 +518,6 @@ bool admit_queue_rejoin(struct admit_queue *queue, struct admit_request *queued)
         attach(queue, queued, connection_of(queue, &queued->arrival));
     }
     return was_resumed;
-}
-
-/* These waits collect whole backlogs, and promise no order among clients, as a lock's wait does. */
-static bool is_of_backlog(const struct admit_request *queued)
-{
-    return queued->reasons == UINT32_C(1) << ADMIT_PAGES || queued->last_reason == ADMIT_SNAPSHOT;
 }
 
 void admit_queue_rejoin_backlogs(struct admit_queue *queue, uint32_t lane)

@@ -257,13 +257,14 @@ static void the_window_follows_distance_but_not_load(void **state)
 }
 
 /* [A12, A25] The backlog changes between two sessions, and its end has not been held. */
-static void expect_turns_after(struct admit_wait wait, void **state)
+static void expect_turns_after(struct admit_wait before, struct admit_wait wait, void **state)
 {
     for (uint64_t i = 1; i <= 100; i++) {
         struct admit_arrival arrival = arrival_of(1, 0, i);
         arrival.request.id.session.registered.group.value = i / 7 % 2;
         struct admit_request *queued = admit_queue_add(*state, &arrival);
         if (i <= 80) {
+            admit_queue_hold(*state, queued, before);
             admit_queue_hold(*state, queued, wait);
         }
     }
@@ -278,13 +279,33 @@ static void expect_turns_after(struct admit_wait wait, void **state)
 
 static void a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order(void **state)
 {
-    expect_turns_after((struct admit_wait){.reason = ADMIT_PAGES}, state);
+    const struct admit_wait pages = {.reason = ADMIT_PAGES};
+    expect_turns_after(pages, pages, state);
 }
 
 /* [A6] */
 static void a_backlog_that_was_paused_takes_turns_again_in_its_order(void **state)
 {
-    expect_turns_after((struct admit_wait){.reason = ADMIT_SNAPSHOT}, state);
+    const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
+    expect_turns_after(pause, pause, state);
+}
+
+static void a_backlog_that_was_paused_and_cold_takes_turns_again_in_its_order(void **state)
+{
+    const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
+    expect_turns_after(pause, (struct admit_wait){.reason = ADMIT_PAGES}, state);
+}
+
+static void a_write_that_comes_from_a_lock_stays_behind_its_own_backlog(void **state)
+{
+    const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
+    admit_queue_hold(*state, add(*state, 1, 0, 1), pause);
+    admit_queue_hold(*state, add(*state, 1, 0, 2), lock_of(1));
+    admit_queue_resume(*state, LANE, pause);
+    admit_queue_rejoin_backlogs(*state, LANE);
+    admit_queue_resume(*state, LANE, lock_of(1));
+    assert_int_equal(serve(*state, 1024).request.id.sequence, 1);
+    assert_int_equal(serve(*state, 1024).request.id.sequence, 2);
 }
 
 /* [A6, LW6] Write 2 met a lock and then the pause, and write 3 met them in the other order. */
@@ -317,6 +338,8 @@ int main(void)
         TEST(a_resumed_request_can_rejoin_its_connection),
         TEST(a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order),
         TEST(a_backlog_that_was_paused_takes_turns_again_in_its_order),
+        TEST(a_backlog_that_was_paused_and_cold_takes_turns_again_in_its_order),
+        TEST(a_write_that_comes_from_a_lock_stays_behind_its_own_backlog),
         TEST(the_last_wait_decides_whether_a_write_stays_first),
         TEST(a_wait_resumes_its_own_requests_first_and_in_their_order),
         TEST(each_request_expires_within_a_tick_of_its_time),
