@@ -113,8 +113,12 @@ static kv_status try_while_held(struct enabling *enabling)
 static kv_status try_round(struct enabling *enabling)
 {
     const struct kvctl_elastic *elastic = enabling->elastic;
+    /* Between distant zones, these tries could otherwise leave no time for a hold. */
+    const uint64_t timeout_ms = elastic->options->timeout_ms;
+    const uint64_t until_us = timeout_ms == 0 ? UINT64_MAX : kv_now_us() + timeout_ms * 1000 / 4;
     kv_status status = try_once(enabling, 0);
-    for (uint32_t tries = 1; tries < ORDINARY_TRIES && is_in_the_way(status); tries++) {
+    for (uint32_t tries = 1;
+         tries < ORDINARY_TRIES && is_in_the_way(status) && kv_now_us() < until_us; tries++) {
         kvctl_pause(PAUSE_MS);
         status = try_once(enabling, 0);
     }

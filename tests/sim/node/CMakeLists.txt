@@ -44,6 +44,8 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim node_slices kvsim-node --slices --seeds 20 --first 1)
   kv_compute(sim log_alone ${CMAKE_CURRENT_SOURCE_DIR}/log_alone.sh)
   kv_compute(sim catch_up kvsim-node --catch-up --seeds 20 --first 1 --counts)
+  # In this scenario, the log outgrows --log-mib-max during each transfer over the slow link.
+  kv_compute(sim catch_up_overrun kvsim-node --catch-up --with-history --seed 910310019)
   kv_compute(sim node kvsim-node --seeds 100 --first 81 --counts)
   kv_compute(sim node_planted kvsim-node-planted --all-planted --first 1)
   kv_compute(sim transactions kvsim-node --transactions --seeds 60 --first 1)

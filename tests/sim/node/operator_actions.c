@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/balance/balance.h"
+#include "client/format/exit_code.h"
 #include "client/format/reserved.h"
 #include "partition/kv/writers/kv_frozen.h"
 #include "tests/sim/check_lives.h"
@@ -127,26 +128,15 @@ OS_WRAP(kv_directory_tags, kv_status, (kv_client * client), (client))
     return __real_kv_directory_tags(client);
 }
 
-/* Between distant zones, the tries before a hold take most of the usual timeout, and each
- * repetition of the command begins with them. So the second one gets all the time. */
 static void enable_tags(void)
 {
-    if (!try_once(world_format("tags enable --yes"))) {
-        operator_settle();
-        struct os_process *kvctl =
-            operator_kvctl("tags enable --yes --timeout %us", (unsigned)(HEAL_US / OS_SECOND));
-        if (!has_succeeded(kvctl)) {
-            os_fail("liveness", "all is repaired, but tags are not enabled: %s",
-                    (const char *)kvctl->output.data);
-        }
-    }
+    operator_insist("tags enable --yes");
 }
 
 /* A tag that stayed placed would forbid a later task to retire its partition. */
 static void move_tag(void)
 {
     const struct world_text tag = any_tag();
-    enable_tags();
     operator_insist(world_format("move --tag %s %s --yes", tag.of, any_target().of).of);
     operator_insist(world_format("move --tag %s --home --yes", tag.of).of);
 }
@@ -387,7 +377,7 @@ static void expect_write(uint32_t era, bool is_allowed)
     }
     const int status =
         operator_run_as_user(world_format("put %s %s --timeout 30s", key.of, text.of).of);
-    if ((status == 0) != is_allowed) {
+    if (status != (is_allowed ? KVCTL_EXIT_OK : KVCTL_EXIT_AUTH)) {
         os_fail("rights", "a user's write that is %s ends with %d",
                 is_allowed ? "allowed" : "forbidden", status);
     }
