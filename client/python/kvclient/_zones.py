@@ -49,6 +49,8 @@ def with_zone(text: str) -> str:
     if zone := after.strip(" 0123456789"):
         moments = [moment for moment in moments if moment.tzname() == zone]
         if not moments:
+            if zone not in ("UTC", "GMT"):
+                log.warning("kvclient: %s is not this machine's zone; give an offset instead", zone)
             return text
         text = re.sub(rf"(?i) ?{zone}\b", "", text)
     if moments[0] != moments[-1]:
