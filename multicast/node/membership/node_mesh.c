@@ -170,11 +170,14 @@ void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wir
     if (peer->echoed_us != 0 && !is_reached(peer)) {
         note_trouble(peer, NODE_LINK_UNSTABLE, now);
     }
+    /* The extra PINGs of a start wait behind its syncs, so they give no sample. */
+    const bool is_extra =
+        peer->echoed_us == 0 || ping->echo_us - peer->echoed_us < NODE_MESH_TICK_US * 3 / 4;
     peer->echoed_us = ping->echo_us;
     peer->unanswered = 0;
     const uint64_t passed_us = now.us - ping->echo_us;
     const uint64_t trip_us = passed_us > ping->held_us ? passed_us - ping->held_us : 1;
-    if (trip_us <= ROUND_TRIP_US_MAX) {
+    if (!is_extra && trip_us <= ROUND_TRIP_US_MAX) {
         peer->samples_us[peer->sample_count++ % NODE_MESH_SAMPLES] = (uint32_t)trip_us;
     }
 }
