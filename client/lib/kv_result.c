@@ -212,7 +212,7 @@ static void kv_explain_wait(kv_client *client, const struct client_completion *c
     if (completion->may_wait_for_lock && client->error[at] == '\0' && !kv_is_cut_short(client)) {
         (void)snprintf(
             client->error + at, sizeof client->error - at,
-            "; no connection has failed, so it may have waited for a lock: see 'kvctl locks'%s",
+            "; no connection has failed, so perhaps it waited for a lock: see 'kvctl locks'%s",
             kv_locks_any(client)
                 ? "; this client's own locks hold it up too, unless it has their token"
                 : "");
