@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TEXT(literal) kv_bytes_of(literal, sizeof literal - 1)
+#define TEXT(literal) kv_bytes_of(literal, sizeof(literal) - 1)
 
 enum phase { OPENING, CREATING, MOVING, LOCKING, WRITING, UNLOCKING, READING, SWAPPING, DONE };
 

@@ -112,7 +112,7 @@ static bool has_work_left(const struct node *node)
 bool node_turn(struct node *node)
 {
     node->now = node->outbox.now = node_clock();
-    node->lacks_time = node_median_doubts(&node->median, node_clock_physical(), node->now);
+    node->lacks_time = node_median_has_jumped(&node->median, node_clock_physical(), node->now);
     if (node_space_begin_turn(node)) {
         node->loop->stage_due[NODE_STAGE_DISK] = node->now;
     }

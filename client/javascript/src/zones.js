@@ -5,7 +5,7 @@ import { warn } from './waits.js';
 
 const MONTHS = 'JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC'.split(' ');
 const TEXT_LENGTH_MAX = 255;
-const DAY_MS = 86_400_000;
+const DAY_MS = 24 * 60 * 60 * 1000;
 const COMPACT = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)[.,\d]+/;
 // The groups are the date, the hour, the minute, AM or PM, and the year and zone that follow.
 const LOCAL_TIME = new RegExp(
@@ -36,7 +36,7 @@ function dayOf(words) {
 function momentsOf(shown) {
   const offsets = [-DAY_MS, DAY_MS].map((ms) => new Date(shown + ms).getTimezoneOffset());
   return [...new Set(offsets)].flatMap((west) => {
-    const moment = new Date(shown + 60_000 * west);
+    const moment = new Date(shown + 60 * 1000 * west);
     return moment.getTimezoneOffset() === west ? [moment] : [];
   });
 }

@@ -8,7 +8,7 @@
 #include "multicast/base/assert.h"
 
 /* Every peer sends a PING within this time. */
-#define DOUBT_US 1000000
+#define JUMP_WAIT_US 1000000
 
 static int compare(const void *a, const void *b)
 {
@@ -45,14 +45,14 @@ void node_median_set(struct node_median *median, const struct node_reading *read
     KV_ASSERT(median->middle.least_us <= median->middle.most_us); /* CK1 */
 }
 
-bool node_median_doubts(struct node_median *median, kv_clock own, kv_instant now)
+bool node_median_has_jumped(struct node_median *median, kv_clock own, kv_instant now)
 {
     const uint64_t used_us = node_median_bound(median, own, now).value;
     const uint64_t excess_us = own.value > used_us ? own.value - used_us : 0;
-    /* A smaller jump costs less than the wait. A lasting skew is no reason for doubt. */
-    if (excess_us > median->excess_us + DOUBT_US) {
-        median->doubts_until = kv_instant_add(now, DOUBT_US);
+    /* A smaller jump costs less than the wait. A lasting skew is no jump. */
+    if (excess_us > median->excess_us + JUMP_WAIT_US) {
+        median->waits_until = kv_instant_add(now, JUMP_WAIT_US);
     }
     median->excess_us = excess_us;
-    return excess_us > DOUBT_US && now.us < median->doubts_until.us;
+    return excess_us > JUMP_WAIT_US && now.us < median->waits_until.us;
 }

@@ -23,7 +23,7 @@ struct node_median {
     struct node_reading middle;
     int64_t fastest_us; /* No node uses a larger difference. */
     uint64_t excess_us; /* The own clock was so far above the bound in the last turn. */
-    kv_instant doubts_until;
+    kv_instant waits_until;
 };
 
 /* [CK2] Take 1 to KV_NODES_MAX readings, including this node's. */
@@ -47,6 +47,6 @@ static inline kv_clock node_median_bound(const struct node_median *median, kv_cl
 
 /* [CK6] Note both of this node's clocks. Returns true if the wall clock has so recently jumped
  * ahead that the peers' may have done the same. */
-bool node_median_doubts(struct node_median *median, kv_clock own, kv_instant now);
+bool node_median_has_jumped(struct node_median *median, kv_clock own, kv_instant now);
 
 #endif

@@ -6,12 +6,13 @@ set -euo pipefail
 here="$(dirname "$0")"
 
 # Memory, text, arithmetic, hashes, parsers; streams, which the simulator opens; objects that only
-# hold state; and what a forked reader does.
+# hold state; unwinding; and what a forked reader does.
 harmless='^(_GLOBAL_OFFSET_TABLE_|__(asan|ubsan|sanitizer|gcov|ctype|errno|isoc|popcount|stack_chk|tls_get).*|__.*_chk
 |(m|c|re)alloc|free|posix_memalign|mem.*|str.*|bcmp|explicit_bzero|qsort|basename|gmtime_r|_setjmp|__sigsetjmp|(sig)?longjmp
 |v?(f|s|sn)?printf|f?put[cs]|putchar|f(close|error|flush|gets|read|write)|std(in|out|err)|open_memstream
 |sem_(init|destroy)|getopt_long|opt(arg|ind)|XXH.*|yaml_.*|json_.*|sodium_.*|crypto_(pwhash|shorthash|generichash|aead).*
 |pthread_(mutex|cond)(attr)?_(init|destroy|set.*|consistent)|pthread_(once|self)|sig(add|empty|fill)set|dlerror
+|_Unwind_Resume|__gcc_personality_v0
 |stpcpy|alarm|pipe|waitpid|setrlimit|uname|gettid|__libc_current_sigrtmin)$'
 
 # Only on paths that a run does not take: btrfs, crash handlers, the writeback timer, LMDB's

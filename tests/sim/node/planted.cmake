@@ -510,7 +510,7 @@ mutate(multicast/node/base/node_median.c
   "median->count = count;"
   "median->count = PLANTED(CK2_OWN_CLOCK_TRUSTED) ? 1 : count;")
 mutate(multicast/node/base/node_median.c
-  "now.us < median->doubts_until.us"
+  "now.us < median->waits_until.us"
   "!PLANTED(CK6_NO_DOUBT) && @OLD@")
 mutate(multicast/order/order_clock.c
   "MIN(step_us, clock->offset_us)"

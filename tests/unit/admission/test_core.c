@@ -139,12 +139,13 @@ static void turn_group(kv_group_id id)
 {
     struct admit_group_facts group = {.id = id, .is_behind = one_in(5)};
     group.is_paced = one_in(5);
+    group.lacks_time = one_in(5);
     if (admit_awaited(admit, id).commit.value != 0 && below(6) == 0) {
         admit_note_committed(admit, id, logged, (struct admit_window_time){.now = now});
     }
     admit_resume(admit, id.value, (struct admit_wait){ADMIT_LOCK, below(KEYS)}, now);
     for (struct admit_request *queued; (queued = admit_next_write(admit, group, now)) != NULL;) {
-        assert_false(group.is_behind || group.is_paced);
+        assert_false(group.is_behind || group.is_paced || group.lacks_time);
         serve(queued);
     }
 }

@@ -30,7 +30,7 @@ static struct row {
 _Thread_local struct kv_thread kv_thread;
 static kv_client fake;
 static uint64_t now_us, revision;
-static const char *error;
+static const char *last_error;
 
 uint64_t kv_now_us(void)
 {
@@ -53,12 +53,12 @@ int kv_client_run(kv_client *client, int timeout_ms)
 
 void kv_set_error(kv_client *client, const char *format, ...)
 {
-    error = format;
+    last_error = format;
 }
 
-void kv_refuse_call(kv_client *client, const char *text)
+void kv_refuse_call(kv_client *client, const char *error)
 {
-    error = text;
+    last_error = error;
 }
 
 bool kv_may_block(kv_client *client)
@@ -119,7 +119,7 @@ static void begin(struct row next)
                        .flying = row.is_busy,
                        .sealed = row.is_sealed ? (void *)&row : NULL};
     now_us = revision = 0;
-    error = "";
+    last_error = "";
 }
 
 static void each_outcome_says_whether_the_setting_stands(void **state)
@@ -144,7 +144,7 @@ static void each_outcome_says_whether_the_setting_stands(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin(rows[i]);
         assert_int_equal(kv_freeze(&fake, kv_bytes_of("a", 1), KV_FROZEN), row.expected);
-        assert_non_null(strstr(error, row.text));
+        assert_non_null(strstr(last_error, row.text));
         assert_int_equal(revision > 0, row.expected == KV_OK || row.text == stands);
         assert_true(row.expected != KV_OK || now_us >= row.obeys_us);
     }
