@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
+/* A `silent_until` in the past means that the node has not been heard since a timeout. */
 bool client_is_silent(const struct client *client, kv_node_id node)
 {
     return client->nodes[node.value].silent_until.us > client->now.us;
@@ -218,8 +219,8 @@ static void client_learn_groups(struct client *client, const struct wire_welcome
             continue;
         }
         /* A node that is not the leader may be behind in what it believes: what we know better
-         * stays. But a leader that we have not heard lately may be gone: commands on several
-         * groups never mark it as silent. */
+         * stays. But a leader that we have not heard lately may be gone: the timeout of a command
+         * on several groups does not mark it as silent. */
         const kv_instant heard = client->nodes[group->leader.value].heard;
         if (kv_node_equal(group->leader, KV_NODE_NONE) || client_is_silent(client, group->leader) ||
             kv_instant_reached(kv_instant_add(heard, CLIENT_TIMEOUT_US), client->now)) {

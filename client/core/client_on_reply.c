@@ -30,6 +30,19 @@ static bool client_maybe_end_abandoned(struct client *client, struct client_oper
     return true;
 }
 
+/* Followers name a dead leader until their timeout. A greeting finds out whether it is back, because
+ * a request would wait there for a doubled timeout, past the election. */
+static void client_maybe_keep_silent(struct client *client, kv_node_id named)
+{
+    struct client_node *node = &client->nodes[named.value];
+    const kv_instant until = kv_instant_add(client->now, CLIENT_SILENT_US);
+    if (node->known && node->silent_until.us != 0 &&
+        node->silent_until.us + CLIENT_HELLO_US <= until.us) {
+        node->silent_until = until;
+        client_greet_node(client, named);
+    }
+}
+
 static void client_on_not_leader(struct client *client, struct client_operation *operation,
                                  struct client_leg *leg, const struct client_response *response)
 {
@@ -47,6 +60,7 @@ static void client_on_not_leader(struct client *client, struct client_operation 
     if (kv_node_equal(group->leader, from)) {
         group->leader = KV_NODE_NONE;
     }
+    client_maybe_keep_silent(client, group->named);
     if (hint.value >= 1 && hint.value <= KV_NODES_MAX && !kv_node_equal(hint, from) &&
         client->nodes[hint.value].known && !client_is_silent(client, hint)) {
         group->leader = hint;

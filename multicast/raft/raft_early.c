@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_early: an election before the timeout, when the leader's process has ended.
+/* raft_early: an election in turns, when the leader is silent or its process has ended.
  * [docs/internals/protocol/raft.md, "Early elections"]
  *
  * DEVIATION: the thesis detects a failure only by silence. No rule here uses a lease, so safety
@@ -51,7 +51,7 @@ void raft_on_gone(struct raft *raft, kv_node_id node)
     if (raft->role == RAFT_LEADER || !kv_node_equal(node, raft->leader)) {
         return;
     }
-    RAFT_TRACE(raft, TRACE_DECISION, "the process of leader %u has ended -> elect early",
+    RAFT_TRACE(raft, TRACE_DECISION, "leader %u is silent or has ended -> elect in turns",
                node.value);
     raft->leader = KV_NODE_NONE;
     raft->early_until =

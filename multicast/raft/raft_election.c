@@ -139,7 +139,7 @@ void raft_follow(struct raft *raft, kv_term term, kv_node_id leader)
     }
     raft->heard_at = raft->now;
     raft->early_until = (kv_instant){0};
-    raft->election_at = kv_instant_add(raft->now, raft->patience_us);
+    raft->election_at = kv_instant_add(raft->now, raft->settings.election_timeout_us);
 }
 
 bool raft_ignore_reply_term(struct raft *raft, kv_node_id from, kv_term term)
@@ -195,9 +195,8 @@ static void raft_begin_candidacy(struct raft *raft, bool pre)
 
 static void raft_become_pre_candidate(struct raft *raft)
 {
-    RAFT_TRACE(raft, TRACE_DECISION,
-               "nothing heard from leader %u -> ask whether term %llu can be won",
-               raft->leader.value, (unsigned long long)raft->term.value + 1);
+    RAFT_TRACE(raft, TRACE_DECISION, "no leader -> ask whether term %llu can be won",
+               (unsigned long long)raft->term.value + 1);
     raft_begin_candidacy(raft, true /* pre */);
     raft->candidacy_transfer = false;
     raft_send_vote_requests(raft, (kv_term){raft->term.value + 1});
@@ -301,6 +300,9 @@ void raft_on_tick(struct raft *raft)
         raft_draw_patience(raft);
     } else if (raft_is_sole_voter(raft)) {
         raft_become_candidate(raft, false /* transfer */);
+    } else if (raft->leader.value != 0) {
+        raft_draw_patience(raft);
+        raft_on_gone(raft, raft->leader);
     } else {
         raft_become_pre_candidate(raft);
     }
@@ -318,5 +320,6 @@ kv_instant raft_election_deadline(const struct raft *raft)
         return (kv_instant){0};
     }
     /* A replica that lags would stall its group, so it stands after all others. */
-    return kv_instant_add(raft->election_at, raft->lags ? raft->settings.election_timeout_us : 0);
+    const bool stands_last = raft->lags && raft->leader.value == 0;
+    return kv_instant_add(raft->election_at, stands_last ? raft->settings.election_timeout_us : 0);
 }

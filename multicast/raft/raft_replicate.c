@@ -300,7 +300,7 @@ void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link)
         peer->chunk_at = link.behind ? raft->now : peer->chunk_at;
     } else if (raft->role == RAFT_FOLLOWER && link.arriving && kv_node_equal(node, raft->leader) &&
                raft->now.us - raft->heard_at.us < RAFT_ARRIVING_US_MAX) {
-        raft->election_at = kv_instant_add(raft->now, raft->patience_us);
+        raft->election_at = kv_instant_add(raft->now, raft->settings.election_timeout_us);
     }
 }
 

@@ -55,7 +55,7 @@ static void an_election_asks_first_then_votes_durably_and_commits_a_noop(void **
     open_group(3, TRACE_DECISION);
     cluster_make_leader(&cluster, 1);
     assert_trace(
-        "[103262] 3/1 f0 raft_become_pre_candidate: nothing heard from leader 0 -> ask whether "
+        "[103262] 3/1 f0 raft_become_pre_candidate: no leader -> ask whether "
         "term 1 can be won\n"
         "[104262] 3/2 f0 raft_on_pre_vote_request: 1 asks before term 1, last (0, term 0) -> yes\n"
         "[104262] 3/3 f0 raft_on_pre_vote_request: 1 asks before term 1, last (0, term 0) -> yes\n"
@@ -82,6 +82,7 @@ static void a_member_that_was_cut_off_is_refused_a_pre_vote(void **state)
     open_group(3, TRACE_DECISION);
     cluster_make_leader(&cluster, 1);
     cluster_isolate(&cluster, 3, true);
+    cluster_run(&cluster, CLUSTER_ELECTION_US); /* It notices the silence, and awaits its turn. */
     cluster_run(&cluster, raft_deadline(cluster_raft(&cluster, 3)).us - cluster.now.us - 1);
     cluster_heal(&cluster);
     cluster_drop_all(&cluster);
@@ -90,14 +91,14 @@ static void a_member_that_was_cut_off_is_refused_a_pre_vote(void **state)
     cluster_settle(&cluster);
     cluster_tick(&cluster, 1); /* the next heartbeat takes it back */
     cluster_settle(&cluster);
-    assert_trace("[222318] 3/3 f1 raft_become_pre_candidate: nothing heard from leader 1 -> ask "
+    assert_trace("[225562] 3/3 f1 raft_become_pre_candidate: no leader -> ask "
                  "whether term 2 can be won\n"
-                 "[223318] 3/1 L1 raft_on_pre_vote_request: 3 asks before term 2, last (1, term "
+                 "[226562] 3/1 L1 raft_on_pre_vote_request: 3 asks before term 2, last (1, term "
                  "1), leader alive -> no\n"
-                 "[223318] 3/2 f1 raft_on_pre_vote_request: 3 asks before term 2, last (1, term "
+                 "[226562] 3/2 f1 raft_on_pre_vote_request: 3 asks before term 2, last (1, term "
                  "1), leader alive -> no\n"
-                 "[224318] 3/3 p1 raft_on_vote_reply: pre-vote of 1 is no -> count\n"
-                 "[224318] 3/3 p1 raft_on_vote_reply: pre-vote of 2 is no -> count\n"
+                 "[227562] 3/3 p1 raft_on_vote_reply: pre-vote of 1 is no -> count\n"
+                 "[227562] 3/3 p1 raft_on_vote_reply: pre-vote of 2 is no -> count\n"
                  "[230562] 3/3 f1 raft_become_follower: term 1, leader 1 -> follow\n"
                  "[231562] 3/1 L1 raft_advance_peer: 3 is equal up to 1 -> pipeline from 2\n");
     cluster_close(&cluster);
@@ -140,7 +141,7 @@ static void a_differing_log_is_repaired_from_the_hint(void **state)
     cluster.trace.level = TRACE_DECISION;
     cluster_make_leader(&cluster, 1);
     assert_trace(
-        "[164877] 3/1 f3 raft_become_pre_candidate: nothing heard from leader 0 -> ask whether "
+        "[164877] 3/1 f3 raft_become_pre_candidate: no leader -> ask whether "
         "term 4 can be won\n"
         "[165877] 3/2 f3 raft_on_pre_vote_request: 1 asks before term 4, last (4, term 3) -> yes\n"
         "[165877] 3/3 f3 raft_on_pre_vote_request: 1 asks before term 4, last (4, term 3) -> yes\n"

@@ -275,11 +275,16 @@ void bench_welcome_grown(struct bench *bench, uint32_t partitions)
     kv_buffer_close(&bytes);
 }
 
-void bench_welcome_from(struct bench *bench, uint16_t node)
+void bench_answer_hello(struct bench *bench, uint16_t node, uint32_t partitions, uint32_t window)
 {
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
-    bench_fill_welcome(&message, "bench", 1, KV_SESSION_OUTSTANDING_MAX);
+    bench_fill_welcome(&message, "bench", partitions, window);
     bench_message(bench, CLIENT_ENDPOINTS_MAX + node - 1U, node, &message);
+}
+
+void bench_welcome_from(struct bench *bench, uint16_t node)
+{
+    bench_answer_hello(bench, node, 1, KV_SESSION_OUTSTANDING_MAX);
 }
 
 void bench_welcome_named(struct bench *bench, uint32_t slot, const char *name)

@@ -114,6 +114,7 @@ void bench_give_room(struct bench *bench, kv_node_id node);
 void bench_message(struct bench *bench, uint32_t slot, uint16_t from, struct wire_message *message);
 void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window);
 void bench_welcome_grown(struct bench *bench, uint32_t partitions); /* with a cluster map */
+void bench_answer_hello(struct bench *bench, uint16_t node, uint32_t partitions, uint32_t window);
 void bench_welcome_from(struct bench *bench, uint16_t node); /* by its slot; of one partition */
 void bench_welcome_named(struct bench *bench, uint32_t slot, const char *name);
 

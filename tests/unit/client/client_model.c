@@ -475,6 +475,8 @@ void model_tick(struct model *model)
         const struct bench_send send = bench_expect_send(bench);
         if (send.kind == WIRE_MESSAGE_REQUEST) {
             put_under_way(model, (struct model_item){.kind = MODEL_REQUEST, .send = send});
+        } else if (send.kind == WIRE_MESSAGE_HELLO && send.to.value != 0) {
+            bench_answer_hello(bench, send.to.value, MODEL_PARTITIONS, 16);
         }
     }
     if (model->faults) {

@@ -282,6 +282,23 @@ static void a_leader_that_only_lets_a_command_wait_keeps_getting_the_others(void
     assert_int_equal(bench_next_request(bench, SECOND).to.value, first.to.value);
 }
 
+static void a_silent_leader_gets_no_request_until_it_answers_a_greeting(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send sends[PARTITIONS];
+    (void)bench_begin_session(bench, PARTITIONS);
+    submit(bench, 1, WIRE_OP_MPUT, 20 * SECOND, sends);
+    const uint64_t until_us = bench->now.us + 3 * SECOND;
+    while (bench->now.us < until_us) {
+        const struct bench_send send = bench_next_request(bench, SECOND / 3);
+        assert_int_not_equal(send.to.value, 1);
+        bench_refuse(bench, &send, WIRE_OUTCOME_NOT_LEADER, 1);
+    }
+    bench_skip(bench);
+    bench_welcome(bench, PARTITIONS, KV_SESSION_OUTSTANDING_MAX); /* from node 1 */
+    assert_int_equal(bench_next_request(bench, SECOND / 3).to.value, 1);
+}
+
 /* The group that answers has dropped the session, and with it the answer; the others do not tell. */
 static void a_session_that_one_group_has_forgotten_ends_in_doubt_and_not_never(void **state)
 {
@@ -604,6 +621,7 @@ int main(void)
         TEST(a_shared_write_ends_at_a_stuck_key_only_when_nothing_is_in_doubt),
         TEST(a_silent_leg_is_resent_to_the_next_member_until_there_is_an_answer),
         TEST(a_leader_that_only_lets_a_command_wait_keeps_getting_the_others),
+        TEST(a_silent_leader_gets_no_request_until_it_answers_a_greeting),
         TEST(a_session_that_one_group_has_forgotten_ends_in_doubt_and_not_never),
         TEST(silence_about_a_message_to_several_groups_blames_no_node),
         TEST(refusals_are_matched_to_their_leg_by_group),

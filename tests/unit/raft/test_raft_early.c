@@ -70,6 +70,23 @@ static void near_and_distant_voters_elect_early_and_in_one_term(void **state)
     }
 }
 
+static void silence_for_one_timeout_and_no_less_starts_the_turns(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        const uint64_t delay_us = 100 + seed % 10 * CLUSTER_MS;
+        open_led_by_1(seed < SEEDS / 2 ? 3 : 5, seed, delay_us);
+        const uint64_t term = term_of(1);
+        crash_leader();
+        cluster_run(&cluster, EARLY_US - 1);
+        assert_int_equal(raft_leader(cluster_raft(&cluster, 2)).value, 1);
+        cluster_run(&cluster, 3 * CLUSTER_HEARTBEAT_US + 4 * delay_us);
+        assert_int_not_equal(cluster_leader(&cluster), 0);
+        assert_int_equal(term_of(2), term + 1);
+        cluster_close(&cluster);
+    }
+}
+
 static void the_longest_log_wins_early_although_the_other_voter_notices_late(void **state)
 {
     (void)state;
@@ -194,6 +211,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(near_and_distant_voters_elect_early_and_in_one_term),
+        cmocka_unit_test(silence_for_one_timeout_and_no_less_starts_the_turns),
         cmocka_unit_test(the_longest_log_wins_early_although_the_other_voter_notices_late),
         cmocka_unit_test(a_split_vote_is_repeated_early),
         cmocka_unit_test(a_minority_with_wrong_reports_deposes_nobody),
