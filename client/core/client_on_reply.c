@@ -36,7 +36,10 @@ static void client_maybe_keep_silent(struct client *client, kv_node_id named)
 {
     struct client_node *node = &client->nodes[named.value];
     const kv_instant until = kv_instant_add(client->now, CLIENT_SILENT_US);
-    if (node->known && node->silent_until.us != 0 &&
+    /* A near follower may reply before a distant leader can answer the timeout's greeting. */
+    const bool is_overdue = client_is_silent(client, named) ||
+                            node->silent_until.us + 2 * client->round_trip_us <= client->now.us;
+    if (node->known && node->silent_until.us != 0 && is_overdue &&
         node->silent_until.us + CLIENT_HELLO_US <= until.us) {
         node->silent_until = until;
         client_greet_node(client, named);

@@ -70,7 +70,7 @@ uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id id)
 {
     const struct node_mesh_peer *peer = &mesh->of[id.value];
     if (!is_reached(peer) || peer->sample_count < 2) {
-        return 0; /* the first sample may include a start */
+        return 0; /* a single sample may include a stall */
     }
     uint32_t least_us = UINT32_MAX;
     for (uint32_t i = 0; i < NODE_MESH_SAMPLES && i < peer->sample_count; i++) {
