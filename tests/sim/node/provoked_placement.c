@@ -152,10 +152,10 @@ static uint8_t home_of_tag(void)
     return hosts_map()->homes.of[wire_bucket_of(kv_slice_of_text(TAG))];
 }
 
-static void send_tag_away(kv_client *client)
+static kv_status try_to_send_tag(kv_client *client)
 {
     static struct wire_directory next;
-    next = *hosts_map();
+    provoked_expect_ok(client, kv_directory_get(client, &next));
     next.wanted.version++;
     next.wanted.placed = (struct wire_placed_tags){.present = true, .count = 1};
     next.wanted.placed.of[0] =
@@ -163,7 +163,18 @@ static void send_tag_away(kv_client *client)
                                  .partition = (uint8_t)(3 - home_of_tag()),
                                  .size = sizeof TAG - 1,
                                  .bytes = TAG};
-    provoked_expect_ok(client, kv_directory_set(client, &next));
+    return kv_directory_set(client, &next);
+}
+
+/* A node's copy of the map may still lack the operator's last change. */
+static void send_tag_away(kv_client *client)
+{
+    const uint64_t until = os.now + 2 * OS_SECOND;
+    kv_status status;
+    do {
+        status = try_to_send_tag(client);
+    } while (status == KV_MISMATCH && os.now < until);
+    provoked_expect_ok(client, status);
 }
 
 static void read_tag(kv_client *client)
