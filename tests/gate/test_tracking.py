@@ -1,6 +1,10 @@
-"""CLIENT TRACKING in broadcast mode keeps a client's cache correct, and looks as it does in Redis."""
+"""CLIENT TRACKING keeps a client's cache correct, and looks as it does in Redis."""
 import json
+import os
+import random
 import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from rig import Case, Wire, client, kvctl, pack, until
 
@@ -65,10 +69,10 @@ class Tracking(Tracked):
         original = self.original_redis()
         self.assertEqual(list(heard(self.address, self.gate.redis)), list(heard(original, original)))
 
-    def test_other_modes_and_too_many_prefixes_are_refused(self):
+    def test_noloop_and_too_many_prefixes_are_refused(self):
         wire = Wire(self.address)
-        for words in ("", "optin", "optout", "bcast noloop", "prefix a"):
-            self.assertRegex(wire(*ON[:3], *words.split()), b"^-ERR .* only in broadcast mode")
+        for words in ("noloop", "bcast noloop"):
+            self.assertRegex(wire(*ON[:3], *words.split()), b"^-ERR .* omit NOLOOP")
         many = [word for i in range(257) for word in ("prefix", f"{i}:")]
         self.assertEqual(wire(*ON, *many[2:]), b"+OK")
         for words in (many, many[:2], ["prefix", "x" * 481]):
@@ -157,6 +161,160 @@ class Tracking(Tracked):
         wire = self.track("prefix", "gap")
         self.redis.mset({f"gap{i}": 1 for i in range(6000)})
         self.assertEqual(wire.read(), ALL)
+
+
+def exchange(wire, *commands):
+    """Send commands as a pipeline. Return their replies, and the keys that were invalidated meanwhile, with None for all."""
+    wire.send(b"".join(pack(*words) for words in commands))
+    replies, keys = [], []
+    while len(replies) < len(commands):
+        message = wire.read()
+        if message[:2] == ALL[:2]:
+            keys += [None] if message == ALL else [key[1:].decode() for key in message[2][1:]]
+        else:
+            replies.append(message)
+    return replies, keys
+
+
+def split(commands):
+    return [words.split() for words in commands.split(";")]
+
+
+class ReadKeys(Tracked):
+    """Without BCAST, a connection tracks the keys that it has read."""
+    cluster = ("--nodes", 1, "--partitions", 1)
+
+    def original(self):
+        return self.original_redis()
+
+    def connect(self, address, *mode, login=()):
+        wire = Wire(address)
+        wire("hello", 3, *login)
+        self.assertEqual(wire(*ON[:3], *mode), b"+OK")
+        return wire
+
+    def test_modes_get_the_answers_of_redis(self):
+        ours, original = Wire(self.address), Wire(self.original())
+        for words in split("caching yes; tracking on prefix a; tracking on; caching yes; caching no; tracking on bcast; tracking on optin optout;"
+                           "tracking on optin; caching no; caching maybe; caching YES; tracking on optout; tracking off; tracking on bcast optin;"
+                           "tracking on optout; caching yes; caching no; tracking on optin; tracking off; tracking on bcast; tracking on"):
+            for command in (["client", *words], ["client", "trackinginfo"], ["ping"], ["client", "trackinginfo"]):
+                self.assertEqual(ours(*command), original(*command), words)
+
+    def test_the_same_reads_count_as_in_redis(self):
+        """The writer changes `end` last. There is one partition, so the changes come in order."""
+        def heard(address, written_at, tag, mode, commands):
+            wire, writer, keys = self.connect(address, *mode.split()), Wire(written_at), []
+            exchange(wire, *split(commands.replace("@", tag)), *([["client", "caching", "yes"]] if mode == "optin" else []), ["get", tag + "end"])
+            for name in ("a", "b", "c", "a", "end"):
+                writer("set", tag + name, 1)
+            while tag + "end" not in keys:
+                keys += exchange(wire, ["ping"])[1]
+            return sorted(key[len(tag):] for key in keys)
+
+        original = self.original()
+        for number, (mode, commands) in enumerate([
+                ("", "get @a; exists @b"), ("", "mget @a @c; get @a"), ("", "hgetall @a; pttl @b; watch @c"), ("", "multi; get @a; zcard @b; exec"),
+                ("", "multi; get @a; discard; getex @b"), ("", "select 3; get @a"), ("", "eval return(redis.call('get','@b')) 1 @b"),
+                ("", "mget @a" + " @b" * 1100),
+                ("optin", "get @a; client caching yes; get @b; get @c"), ("optin", "client caching yes; multi; pttl @a; get @b; exec; get @c"),
+                ("optin", "multi; client caching yes; get @a; exec; get @b"), ("optin", "client caching yes; ping; get @a"),
+                ("optin", "client caching yes; eval return(redis.call('get','@b')) 1 @b; eval return(redis.call('get','@c')) 1 @c"),
+                ("optout", "get @a; client caching no; get @b; get @c"), ("optout", "client caching no; multi; get @a; exec; get @b")]):
+            with self.subTest(mode=mode, commands=commands[:80]):
+                tag = f"t{number}:"
+                self.assertEqual(heard(self.address, self.gate.redis, tag, mode, commands), heard(original, original, tag, mode, commands))
+
+    def test_an_own_write_is_invalidated_directly_after_its_reply(self):
+        """The PING in the same pipeline is answered before the feed can bring the write."""
+        writes = ("set @ 1", "del @", "hset @ f 1", "mset other 1 @ 1", "multi; incr @; exec", "eval redis.call('set','@',1) 0", "flushdb")
+        for mode in ((), ("bcast", "prefix", "own")):
+            for number, write in enumerate(writes * 5):
+                wire, key = self.connect(self.address, *mode), f"own{len(mode)}:{number}"
+                commands = split(write.replace("@", key))
+                exchange(wire, ["get", key])
+                wire.send(b"".join(pack(*words) for words in [*commands, ["ping"]]))
+                messages = list(iter(wire.read, b"+PONG"))
+                last = max(i for i, message in enumerate(messages) if message[:2] != ALL[:2])
+                self.assertEqual(messages[last + 1:last + 2], [ALL if write == "flushdb" else invalidation(key)], (mode, write))
+
+    def test_a_script_with_more_keys_than_are_noted_invalidates_everything(self):
+        wire = self.connect(self.address)
+        self.assertEqual(exchange(wire, ["eval", "for i = 1, 200 do redis.call('get', string.rep('k', 400) .. i) end", 0], ["ping"])[1], [None])
+
+    def test_a_refused_read_reveals_no_change(self):
+        add_user("own:")
+        wire = self.connect(self.address, login=("auth", "ann", "a long secret"))
+        witness = self.connect(self.address)
+        self.assertRegex(wire("get", "secret"), b"^-NOPERM")
+        wire("get", "own:1")
+        witness("get", "secret")
+        self.redis.set("secret", 1)
+        witness.read()
+        self.redis.set("own:1", 1)
+        self.assertEqual(wire.read(), invalidation("own:1"))
+
+
+class Cache:
+    """A client's cache, which handles messages in the order in which they arrive."""
+
+    def __init__(self, address, mode):
+        self.wire, self.mode, self.values = Wire(address), mode, {}
+        self.wire("hello", 3)
+        assert self.wire(*ON[:3], *mode) == b"+OK"
+
+    def reply(self):
+        while (message := self.wire.read())[:2] == ALL[:2]:
+            self.values = {} if message == ALL else {key: value for key, value in self.values.items() if b"$" + key not in message[2]}
+        return message
+
+    def run(self, steps):
+        """A step is a list of commands, and the key whose value the last one returns, or None."""
+        self.wire.send(b"".join(pack(*words) for commands, _ in steps for words in commands))
+        for commands, key in steps:
+            value = [self.reply() for _ in commands][-1]
+            if key and value[:1] != b"-":
+                self.values[key] = value[-1] if isinstance(value, list) else value
+
+    def read(self, draw, key):
+        commands = draw.choice([[["get", key]], [["mget", "other", key]], [["multi"], ["pttl", key], ["get", key], ["exec"]],
+                                [["eval", "return redis.call('get', ARGV[1])", 0, key]]])
+        return [["client", "caching", "yes"]] * (self.mode == ("optin",)) + commands, key
+
+
+class Seeded(Tracked):
+    def test_no_cache_keeps_an_old_value_once_writes_stop(self):
+        """Each round ends with all keys checked, because a later write would mend a lost invalidation."""
+        seed = int(os.environ.get("KV_SEED", 1))
+        keys, addresses = [b"seeded%d" % i for i in range(12)], (self.address, self.gate.redis)
+        caches = [Cache(address, mode) for address in addresses for mode in ((), ("optin",), ("optout",), ("bcast",))]
+        start, checked = threading.Barrier(len(caches)), 0
+
+        def write(draw, key):
+            value = draw.randrange(10**9)
+            return draw.choice([[["set", key, value]], [["del", key]], [["mset", key, value, draw.choice(keys), value]],
+                                [["multi"], ["get", key], ["append", key, 1], ["exec"]],
+                                [["eval", "redis.call('set', ARGV[1], ARGV[2])", 0, key, value]]]), None
+
+        def work(cache, draw):
+            start.wait()
+            cache.run([(write if draw.random() < 0.25 else cache.read)(draw, draw.choice(keys)) for _ in range(draw.randint(1, 8))])
+
+        def is_current(cache, truth):
+            cache.run([([["ping"]], None)])
+            return cache.values.items() <= truth.items()
+
+        with ThreadPoolExecutor(len(caches)) as pool:
+            for round in range(int(os.environ.get("KV_ROUNDS", 150))):
+                list(pool.map(work, caches, [random.Random(f"{seed} {round} {i}") for i in range(len(caches))]))
+                truth = dict(zip(keys, (b"_" if value is None else b"$" + value for value in self.redis.mget(keys))))
+                for cache in caches:
+                    try:
+                        until(lambda: is_current(cache, truth), pause_s=0.001)
+                    except TimeoutError:
+                        self.fail(f"seed {seed}, round {round}, mode {cache.mode}: {dict(cache.values.items() - truth.items())} stayed cached")
+                    checked += len(cache.values) * (cache.mode != ("bcast",))
+        self.assertGreater(checked, 100, "the caches kept nothing")
 
 
 class Faults(Tracked):

@@ -24,6 +24,7 @@ static struct facts {
     uint32_t changes; /* The feed has so many more. */
     bool is_stale, is_removed, is_silent, is_turned_away, lacks_memory, is_orphaned;
     bool has_ended, has_logged;
+    size_t table_bytes; /* the bound on read keys; 0: the usual one */
 } facts;
 
 static struct server fake;
@@ -48,6 +49,11 @@ bool gate_account_reads(struct gate_account *account, struct gate_reach reach)
 uint64_t gate_account_rights(const struct gate_account *account)
 {
     return 0;
+}
+
+size_t gate_scaled(const struct gate *gate, size_t full)
+{
+    return facts.table_bytes != 0 ? facts.table_bytes : full;
 }
 
 void gate_log_limit(_Atomic uint64_t *logged_us, const char *text)
@@ -246,6 +252,81 @@ static void a_wrong_command_starts_no_tracking(void **state)
     assert_null(own.tracker);
 }
 
+/* Take a command on one key as a request. */
+static struct gate_task *request(enum redis_way way, const char *key)
+{
+    static struct redis_command commands[REDIS_WAY_JOB];
+    struct gate_task *task = kv_alloc_zero(1, sizeof *task);
+    struct redis_call *call = kv_alloc_zero(1, sizeof *call + 2 * sizeof(kv_slice));
+    commands[way] = (struct redis_command){.keys = REDIS_KEYS_ONE, .way = way};
+    call->command = &commands[way];
+    call->words[call->count++] = kv_slice_of_text("command");
+    call->words[call->count++] = kv_slice_of_text(key);
+    call->keys = &call->words[1];
+    call->key_count = 1;
+    task->calls = call;
+    server_tracking_on_request(&own, task);
+    return task;
+}
+
+static void reply(struct gate_task *task)
+{
+    server_tracking_on_reply(&own, task);
+    redis_call_destroy(&task->calls);
+    kv_free(task->trace);
+    kv_free(task);
+}
+
+static void change(const char *expected)
+{
+    facts.changes = 1;
+    turn(false);
+    expect_output(expected);
+}
+
+static void a_change_that_overtakes_the_reply_to_a_read_is_not_lost(void **state)
+{
+    run("client tracking on", true, "+OK");
+    struct gate_task *read = request(REDIS_WAY_READ, "k");
+    change("");
+    reply(read);
+    turn(false);
+    expect_output(KEY);
+    reply(request(REDIS_WAY_READ, "k"));
+    turn(false);
+    expect_output("");
+    change(KEY);
+    change("");
+}
+
+static void an_own_write_does_not_wait_behind_the_invalidation_of_a_pipeline(void **state)
+{
+    run("client tracking on", true, "+OK");
+    reply(request(REDIS_WAY_READ, "k"));
+    own.task_count = 2;
+    change("");
+    reply(request(REDIS_WAY_PUT, "k"));
+    expect_output(KEY);
+}
+
+static void the_table_of_read_keys_invalidates_what_it_evicts(void **state)
+{
+    run("client tracking on", true, "+OK");
+    reply(request(REDIS_WAY_READ, "k"));
+    facts.table_bytes = 2 * fake.read_keys.bytes;
+    reply(request(REDIS_WAY_READ, "l"));
+    reply(request(REDIS_WAY_READ, "l"));
+    turn(false);
+    expect_output("");
+    reply(request(REDIS_WAY_READ, "m"));
+    turn(false);
+    expect_output(KEY);
+    assert_int_equal(fake.read_keys.bytes, facts.table_bytes);
+    assert_true(facts.has_logged);
+    server_tracking_stop(&own);
+    assert_int_equal(fake.read_keys.bytes, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -255,6 +336,12 @@ int main(void)
                                         reset, reset),
         cmocka_unit_test_setup_teardown(
             resp2_carries_invalidations_only_to_a_subscriber_that_was_named, reset, reset),
+        cmocka_unit_test_setup_teardown(a_change_that_overtakes_the_reply_to_a_read_is_not_lost,
+                                        reset, reset),
+        cmocka_unit_test_setup_teardown(
+            an_own_write_does_not_wait_behind_the_invalidation_of_a_pipeline, reset, reset),
+        cmocka_unit_test_setup_teardown(the_table_of_read_keys_invalidates_what_it_evicts, reset,
+                                        reset),
         cmocka_unit_test_setup_teardown(a_wrong_command_starts_no_tracking, reset, reset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

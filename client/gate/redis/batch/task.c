@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/gate/redis/batch/direct.h"
+#include "multicast/wire/packer.h"
 
 void gate_task_survey(struct gate_task *task)
 {
@@ -46,6 +47,10 @@ void gate_task_destroy(struct gate_task **task)
     gate_watched_destroy(&(*task)->watched);
     kv_buffer_close(&(*task)->instead.bytes);
     kv_buffer_close(&(*task)->messages);
+    if ((*task)->trace != NULL) {
+        kv_buffer_close(&(*task)->trace->script_keys);
+        kv_free((*task)->trace);
+    }
     kv_free(*task);
     *task = NULL;
 }
@@ -64,6 +69,18 @@ void gate_task_each_key(const struct gate_task *task, void (*visit)(void *contex
     }
 }
 
+void gate_task_trace(struct gate_task *task, const struct redis_call *call)
+{
+    if (task->trace == NULL || !(task->trace->remembers || redis_command_writes(call->command))) {
+        return;
+    }
+    struct kv_buffer *keys = &task->trace->script_keys;
+    for (uint32_t i = 0; i < redis_key_count(call) && keys->size <= GATE_TRACE_BYTES_MAX; i++) {
+        wire_pack_bool(keys, redis_command_writes(call->command));
+        wire_pack_bytes(keys, redis_key(call, i));
+    }
+}
+
 void gate_task_forget(struct gate_task *task)
 {
     kv_buffer_clear(&task->instead.bytes);
@@ -76,6 +93,9 @@ void gate_task_forget(struct gate_task *task)
 size_t gate_task_reply_bytes(const struct gate_task *task)
 {
     size_t bytes = task->instead.bytes.size + task->messages.size;
+    if (task->trace != NULL) {
+        bytes += task->trace->script_keys.size;
+    }
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
         bytes += call->reply.bytes.size;
     }

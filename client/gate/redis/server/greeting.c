@@ -239,8 +239,11 @@ static const char *flag_of(const struct server_connection *connection)
     if (connection->waiter != NULL) {
         return "b";
     }
-    if (connection->tracker != NULL) {
+    if (server_tracking_broadcasts(connection)) {
         return connection->subscription_count > 0 ? "PtB" : "tB";
+    }
+    if (connection->tracker != NULL) {
+        return connection->subscription_count > 0 ? "Pt" : "t";
     }
     return connection->subscription_count > 0 ? "P" : "N";
 }
@@ -358,6 +361,8 @@ static void run_client(struct redis_call *call)
         redis_integer(&call->reply, server_tracking_redirect(connection));
     } else if (call->count > 2 && redis_word_is(call, 1, "tracking")) {
         server_tracking_run(call);
+    } else if (is_subcommand(call, "caching", 3)) {
+        server_tracking_answer_caching(call);
     } else if (is_subcommand(call, "trackinginfo", 2)) {
         server_tracking_describe(call);
     } else if (is_subcommand(call, "setname", 3)) {

@@ -24,6 +24,7 @@
 #include "client/gate/redis/server/channels.h"
 #include "client/gate/redis/server/jobs.h"
 #include "client/gate/redis/server/pubsub.h"
+#include "client/gate/redis/server/read_keys.h"
 #include "client/gate/redis/server/relay.h"
 #include "client/gate/redis/server/sentinel.h"
 #include "client/gate/redis/server/server.h"
@@ -199,10 +200,11 @@ struct server {
     uint32_t departed_count;
 
     /* tracking.c */
-    LIST_HEAD(, server_tracker) trackers;
+    LIST_HEAD(, server_tracker) trackers, broadcasts; /* all of them, and those with BCAST */
+    struct read_keys read_keys;
     struct server_feed tracking_feed;
     uint64_t tracking_tick_us;
-    _Atomic uint64_t tracking_logged_us;
+    _Atomic uint64_t tracking_logged_us, eviction_logged_us;
     uint64_t tracking_silent; /* a bit for each partition that was silent at the last tick */
 };
 

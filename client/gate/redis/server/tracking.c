@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "client/gate/redis/server/server_internal.h"
+#include "client/gate/redis/server/tracker.h"
 
 /* Each new prefix is compared with all others of its connection. */
 #define PREFIXES_MAX 256
@@ -24,26 +25,6 @@
 /* A partition that is silent for this long may hide changes. One dead node causes up to 3 s. */
 #define SILENCE_MS_MAX 5000
 
-struct invalidation {
-    struct redis_reply keys;
-    size_t count;
-    bool of_all;
-};
-
-struct server_tracker {
-    LIST_ENTRY(server_tracker) in_server;
-    struct server_connection *connection;
-    struct server_connection *receiver; /* NULL: the connection of REDIRECT has gone */
-    int64_t redirect;
-    uint64_t rights;            /* gate_account_rights at the last tick */
-    struct kv_buffer *prefixes; /* sorted; only the empty one may overlap with others */
-    uint32_t prefix_count;
-    /* `next` waits until the connection has answered `awaited_count` tasks. Changes go to `later`
-     * meanwhile, so that an endless pipeline cannot hold it back. */
-    struct invalidation next, later;
-    uint64_t awaited_count;
-};
-
 static bool overlap(kv_slice a, kv_slice b)
 {
     const size_t size = MIN(a.size, b.size);
@@ -51,11 +32,6 @@ static bool overlap(kv_slice a, kv_slice b)
 }
 
 /* ---- Invalidations ---- */
-
-static bool is_empty(const struct invalidation *invalidation)
-{
-    return invalidation->count == 0 && !invalidation->of_all;
-}
 
 static void clear(struct invalidation *invalidation)
 {
@@ -71,7 +47,7 @@ static void invalidate_all(struct server_tracker *tracker)
 }
 
 /* A key is not named on permissions that may have changed unnoticed. */
-static void invalidate(struct server_tracker *tracker, kv_slice key)
+void tracker_invalidate(struct server_tracker *tracker, kv_slice key)
 {
     struct server_connection *connection = tracker->connection;
     if (tracker->later.of_all || !gate_account_is_fresh(connection->tenant->account)) {
@@ -112,7 +88,8 @@ static void write_invalidation(struct redis_reply *message, struct invalidation 
 }
 
 /* As in Redis, RESP2 carries an invalidation only to a subscriber that REDIRECT has named. */
-static void send_next(struct server_tracker *tracker, struct server_connection *receiver)
+static void send_now(struct server_tracker *tracker, struct server_connection *receiver,
+                     struct invalidation *invalidation)
 {
     struct redis_reply message = {.resp3 = receiver->resp3};
     if (is_broken(tracker)) {
@@ -122,12 +99,28 @@ static void send_next(struct server_tracker *tracker, struct server_connection *
             redis_integer(&message, tracker->redirect);
         }
     } else if (receiver->resp3 || (tracker->redirect != 0 && receiver->subscription_count > 0)) {
-        write_invalidation(&message, &tracker->next);
+        write_invalidation(&message, invalidation);
     }
     server_connection_send(receiver, &message);
     server_touch(receiver);
     kv_buffer_close(&message.bytes);
-    clear(&tracker->next);
+    clear(invalidation);
+}
+
+static bool has_room(const struct server_connection *receiver)
+{
+    return receiver->output.size - receiver->output_sent <= UNSENT_BYTES_MAX;
+}
+
+void tracker_send_own(struct server_tracker *tracker, struct invalidation *own)
+{
+    if (!is_broken(tracker) &&
+        (tracker->receiver == tracker->connection || has_room(tracker->receiver))) {
+        send_now(tracker, tracker->receiver, own);
+    } else {
+        invalidate_all(tracker);
+        clear(own);
+    }
 }
 
 void server_tracking_send(struct server_connection *connection)
@@ -136,20 +129,19 @@ void server_tracking_send(struct server_connection *connection)
     if (tracker == NULL || connection->stream.socket < 0) {
         return;
     }
-    while (!is_empty(&tracker->next) || !is_empty(&tracker->later)) {
+    while (!invalidation_is_empty(&tracker->next) || !invalidation_is_empty(&tracker->later)) {
         struct server_connection *receiver = is_broken(tracker) ? connection : tracker->receiver;
-        if (is_empty(&tracker->next)) {
+        if (invalidation_is_empty(&tracker->next)) {
             tracker->next = tracker->later;
             tracker->later = (struct invalidation){0};
             /* A blocking command may never end, and no cache keeps its reply. */
             tracker->awaited_count = connection->answered_count + connection->task_count -
                                      (connection->waiter != NULL ? 1 : 0);
         }
-        if (connection->answered_count < tracker->awaited_count ||
-            receiver->output.size - receiver->output_sent > UNSENT_BYTES_MAX) {
+        if (connection->answered_count < tracker->awaited_count || !has_room(receiver)) {
             return;
         }
-        send_next(tracker, receiver);
+        send_now(tracker, receiver, &tracker->next);
     }
 }
 
@@ -174,31 +166,59 @@ static uint32_t count_prefixes_up_to(const struct server_tracker *tracker, kv_sl
     return low;
 }
 
-static bool is_tracked(const struct server_tracker *tracker, kv_slice stored)
+bool tracker_has_prefix_of(const struct server_tracker *tracker, kv_slice key)
+{
+    const uint32_t count = has_empty_prefix(tracker) ? 1 : count_prefixes_up_to(tracker, key);
+    return count > 0 && overlap(kv_buffer_slice(&tracker->prefixes[count - 1]), key);
+}
+
+bool tracker_may_read(const struct server_tracker *tracker, kv_slice stored)
 {
     struct gate_account *account = tracker->connection->tenant->account;
-    const kv_slice key = redis_user_key(stored);
-    const uint32_t count = has_empty_prefix(tracker) ? 1 : count_prefixes_up_to(tracker, key);
-    return count > 0 && overlap(kv_buffer_slice(&tracker->prefixes[count - 1]), key) &&
-           !redis_is_own_key(key) && gate_account_is_valid(account) &&
+    return !redis_is_own_key(redis_user_key(stored)) && gate_account_is_valid(account) &&
            gate_account_reads(account, (struct gate_reach){.key = stored});
+}
+
+struct telling {
+    kv_slice stored;
+    uint32_t count; /* the trackers that were looked at */
+};
+
+static bool tell_of_change(struct read_keys_reader *reader, kv_slice key, void *context)
+{
+    struct telling *telling = context;
+    telling->count++;
+    if (!tracker_may_read(tracker_of(reader), telling->stored)) {
+        return false;
+    }
+    tracker_invalidate(tracker_of(reader), key);
+    return true;
 }
 
 /* Return the number of trackers that were searched. */
 static uint32_t on_change(struct server *server, const kv_change *change)
 {
     struct server_tracker *tracker;
-    uint32_t count = 0;
-    LIST_FOREACH(tracker, &server->trackers, in_server)
-    {
-        if (change->kind == KV_CHANGE_GAP) {
+    struct telling telling = {.stored = gate_slice(change->key)};
+    if (change->kind == KV_CHANGE_GAP) {
+        LIST_FOREACH(tracker, &server->trackers, in_server)
+        {
             invalidate_all(tracker);
-        } else if (is_tracked(tracker, gate_slice(change->key))) {
-            invalidate(tracker, redis_user_key(gate_slice(change->key)));
+            telling.count++;
         }
-        count++;
+        return telling.count;
     }
-    return count;
+    const kv_slice key = redis_user_key(telling.stored);
+    read_keys_note_change(&server->read_keys, key);
+    read_keys_tell(&server->read_keys, key, tell_of_change, &telling);
+    LIST_FOREACH(tracker, &server->broadcasts, in_broadcasts)
+    {
+        if (tracker_has_prefix_of(tracker, key) && tracker_may_read(tracker, telling.stored)) {
+            tracker_invalidate(tracker, key);
+        }
+        telling.count++;
+    }
+    return telling.count;
 }
 
 static uint64_t silent_partitions(const kv_watch *watch)
@@ -233,7 +253,7 @@ static void tick(struct server *server)
             server_session_end_input(connection);
         } else if (rights != tracker->rights || has_new_silence) {
             invalidate_all(tracker);
-        } else if (!is_empty(&tracker->next)) {
+        } else if (!invalidation_is_empty(&tracker->next)) {
             server_touch(connection); /* The receiver of REDIRECT may have room again. */
         }
         tracker->rights = rights;
@@ -276,6 +296,10 @@ void server_tracking_stop(struct server_connection *connection)
         return;
     }
     LIST_REMOVE(tracker, in_server);
+    if (tracker->mode == TRACKER_BROADCAST) {
+        LIST_REMOVE(tracker, in_broadcasts);
+    }
+    read_keys_leave(&connection->server->read_keys, &tracker->reader);
     for (uint32_t i = 0; i < tracker->prefix_count; i++) {
         kv_buffer_close(&tracker->prefixes[i]);
     }
@@ -303,6 +327,11 @@ int64_t server_tracking_redirect(const struct server_connection *connection)
     return connection->tracker == NULL ? -1 : connection->tracker->redirect;
 }
 
+bool server_tracking_broadcasts(const struct server_connection *connection)
+{
+    return connection->tracker != NULL && connection->tracker->mode == TRACKER_BROADCAST;
+}
+
 size_t server_tracking_bytes(const struct server_connection *connection)
 {
     const struct server_tracker *tracker = connection->tracker;
@@ -310,6 +339,27 @@ size_t server_tracking_bytes(const struct server_connection *connection)
                ? 0
                : (size_t)tracker->prefix_count * KV_KEY_BYTES_MAX +
                      tracker->next.keys.bytes.capacity + tracker->later.keys.bytes.capacity;
+}
+
+static void describe_flags(const struct server_tracker *tracker, struct redis_reply *reply)
+{
+    static const char *const names[] = {
+        [TRACKER_OPTIN] = "optin", [TRACKER_OPTOUT] = "optout", [TRACKER_BROADCAST] = "bcast"};
+    const char *flags[4] = {"on"};
+    size_t count = 1;
+    if (tracker->mode != TRACKER_DEFAULT) {
+        flags[count++] = names[tracker->mode];
+    }
+    if (tracker->has_exception) {
+        flags[count++] = tracker->mode == TRACKER_OPTIN ? "caching-yes" : "caching-no";
+    }
+    if (is_broken(tracker)) {
+        flags[count++] = "broken_redirect";
+    }
+    redis_unordered(reply, count);
+    for (size_t i = 0; i < count; i++) {
+        redis_text(reply, flags[i]);
+    }
 }
 
 void server_tracking_describe(struct redis_call *call)
@@ -324,12 +374,7 @@ void server_tracking_describe(struct redis_call *call)
         redis_unordered(reply, 1);
         redis_text(reply, "off");
     } else {
-        redis_unordered(reply, is_broken(tracker) ? 3 : 2);
-        redis_text(reply, "on");
-        redis_text(reply, "bcast");
-        if (is_broken(tracker)) {
-            redis_text(reply, "broken_redirect");
-        }
+        describe_flags(tracker, reply);
     }
     redis_text(reply, "redirect");
     redis_integer(reply, server_tracking_redirect(connection));
@@ -343,7 +388,7 @@ void server_tracking_describe(struct redis_call *call)
 /* ---- CLIENT TRACKING. A function that returns false has given the call its error. ---- */
 
 struct options {
-    bool broadcasts, has_other_mode, redirects;
+    bool broadcasts, opts_in, opts_out, has_noloop, redirects;
     int64_t redirect;
     uint32_t prefix_count;
     kv_slice prefixes[PREFIXES_MAX];
@@ -363,9 +408,12 @@ static bool read_options(struct redis_call *call, struct options *ret)
         const bool more = i + 1 < call->count;
         if (redis_word_is(call, i, "bcast")) {
             ret->broadcasts = true;
-        } else if (redis_word_is(call, i, "optin") || redis_word_is(call, i, "optout") ||
-                   redis_word_is(call, i, "noloop")) {
-            ret->has_other_mode = true;
+        } else if (redis_word_is(call, i, "optin")) {
+            ret->opts_in = true;
+        } else if (redis_word_is(call, i, "optout")) {
+            ret->opts_out = true;
+        } else if (redis_word_is(call, i, "noloop")) {
+            ret->has_noloop = true;
         } else if (more && redis_word_is(call, i, "redirect") && !ret->redirects) {
             ret->redirects = true;
             if (!redis_integer_at(call, ++i, &ret->redirect)) {
@@ -382,6 +430,44 @@ static bool read_options(struct redis_call *call, struct options *ret)
         }
     }
     return true;
+}
+
+static enum tracker_mode mode_of(const struct options *options)
+{
+    if (options->broadcasts) {
+        return TRACKER_BROADCAST;
+    }
+    if (options->opts_in) {
+        return TRACKER_OPTIN;
+    }
+    return options->opts_out ? TRACKER_OPTOUT : TRACKER_DEFAULT;
+}
+
+#define SWITCH_ADVICE                                                                              \
+    "before disabling tracking for this client, and then re-enabling it with a different mode."
+
+/* Except for the last one, the errors and their order are those of Redis. */
+static bool admit_mode(struct redis_call *call, const struct options *options)
+{
+    const struct server_tracker *tracker = ((struct server_connection *)call->context)->tracker;
+    const enum tracker_mode old = tracker == NULL ? mode_of(options) : tracker->mode;
+    if (!options->broadcasts && options->prefix_count > 0) {
+        redis_error(&call->reply, "ERR PREFIX option requires BCAST mode to be enabled");
+    } else if ((old == TRACKER_BROADCAST) != options->broadcasts) {
+        redis_error(&call->reply, "ERR You can't switch BCAST mode on/off " SWITCH_ADVICE);
+    } else if (options->broadcasts && (options->opts_in || options->opts_out)) {
+        redis_error(&call->reply, "ERR OPTIN and OPTOUT are not compatible with BCAST");
+    } else if (options->opts_in && options->opts_out) {
+        redis_error(&call->reply, "ERR You can't specify both OPTIN mode and OPTOUT mode");
+    } else if ((options->opts_in && old == TRACKER_OPTOUT) ||
+               (options->opts_out && old == TRACKER_OPTIN)) {
+        redis_error(&call->reply, "ERR You can't switch OPTIN/OPTOUT mode " SWITCH_ADVICE);
+    } else if (options->has_noloop) {
+        redis_error(&call->reply, "ERR the gateway cannot tell who has changed a key; omit NOLOOP");
+    } else {
+        return true;
+    }
+    return false;
 }
 
 static bool are_apart(struct redis_call *call, kv_slice prefix, kv_slice other, const char *which)
@@ -447,7 +533,8 @@ static void start_tracking(struct redis_call *call)
     struct server_connection *connection = call->context, *receiver = connection;
     struct server_tracker *tracker = connection->tracker;
     struct options options;
-    if (!read_options(call, &options) || !admit_prefixes(call, &options) ||
+    if (!read_options(call, &options) || !admit_mode(call, &options) ||
+        !admit_prefixes(call, &options) ||
         (options.redirects && !find_receiver(call, options.redirect, &receiver))) {
         return;
     }
@@ -457,13 +544,18 @@ static void start_tracking(struct redis_call *call)
             .connection = connection, .rights = gate_account_rights(connection->tenant->account)};
         connection->tracker = tracker;
         LIST_INSERT_HEAD(&connection->server->trackers, tracker, in_server);
+        if (options.broadcasts) {
+            LIST_INSERT_HEAD(&connection->server->broadcasts, tracker, in_broadcasts);
+        }
     }
+    tracker->has_exception = tracker->has_exception && tracker->mode == mode_of(&options);
+    tracker->mode = mode_of(&options);
     tracker->receiver = receiver;
     tracker->redirect = options.redirect;
     for (uint32_t i = 0; i < options.prefix_count; i++) {
         add_prefix(tracker, options.prefixes[i]);
     }
-    if (options.prefix_count == 0 && !has_empty_prefix(tracker)) {
+    if (options.broadcasts && options.prefix_count == 0 && !has_empty_prefix(tracker)) {
         add_prefix(tracker, (kv_slice){0});
     }
     redis_status(&call->reply, "OK");
@@ -484,11 +576,6 @@ static void run_on(struct redis_call *call)
     struct server_job *job = call->context;
     struct options options;
     if (!read_options(call, &options)) {
-        return;
-    }
-    if (!options.broadcasts || options.has_other_mode) {
-        redis_error(&call->reply, "ERR the gateway tracks only in broadcast mode; give BCAST, and "
-                                  "omit OPTIN, OPTOUT and NOLOOP");
         return;
     }
     job->finish = finish_on;

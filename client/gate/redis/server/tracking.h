@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tracking: CLIENT TRACKING in broadcast mode, which tells clients what to drop from their caches.
- * [gate.md, R75]
+/* tracking: CLIENT TRACKING, which tells clients what to drop from their caches.
+ * [gate.md, R75, R77]
  *
- * Model.      While any connection tracks, the gateway has one feed of all keys. On the loop's
+ * Model.      While any connection tracks, the gateway has one feed of all keys. A connection
+ *             tracks the keys with its prefixes (BCAST), or those that it has read. On the loop's
  *             thread.
  * Guarantees. Each later change of a tracked key that the user may read is followed by an
  *             invalidation of that key or of all keys, or by the end of the connection.
  *             An invalidation follows the replies that may still have the older value.
+ *             A connection's own write is also invalidated directly after its reply.
  * Ownership.  A connection owns its tracker. */
 #ifndef CLIENT_GATE_REDIS_SERVER_TRACKING_H
 #define CLIENT_GATE_REDIS_SERVER_TRACKING_H
@@ -19,9 +21,17 @@ struct server_connection;
 /* Make a job of a call that is CLIENT TRACKING ON, because it opens a feed. */
 void server_maybe_track(struct redis_call *call);
 
-/* Answer any other CLIENT TRACKING; answer CLIENT TRACKINGINFO. */
+/* Answer any other CLIENT TRACKING; answer CLIENT TRACKINGINFO; answer CLIENT CACHING. */
 void server_tracking_run(struct redis_call *call);
 void server_tracking_describe(struct redis_call *call);
+void server_tracking_answer_caching(struct redis_call *call);
+
+/* A connection that tracks has made a task of a request; has sent the replies of a task. */
+void server_tracking_on_request(struct server_connection *connection, struct gate_task *task);
+void server_tracking_on_reply(struct server_connection *connection, const struct gate_task *task);
+
+/* Return true if the connection tracks with BCAST. */
+bool server_tracking_broadcasts(const struct server_connection *connection);
 
 /* Return the id of REDIRECT, 0 if there is none, or -1 if the connection does not track. */
 int64_t server_tracking_redirect(const struct server_connection *connection);
