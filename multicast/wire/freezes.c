@@ -6,8 +6,20 @@
 
 #include "multicast/wire/codec_internal.h"
 
+static void check(const struct wire_freezes *all)
+{
+    KV_ASSERT(all->count <= WIRE_FREEZES_MAX && all->hold_ms <= WIRE_HOLD_MS_MAX);
+    for (const struct wire_freeze *freeze = all->of; freeze < all->of + all->count; freeze++) {
+        KV_ASSERT(freeze->kind != WIRE_FREEZE_NONE && freeze->kind <= WIRE_FREEZE_BUT_MIRROR);
+        KV_ASSERT(freeze->size <= WIRE_FREEZE_PREFIX_BYTES_MAX);
+        KV_ASSERT(freeze == all->of || kv_slice_compare(wire_freeze_prefix(freeze - 1),
+                                                        wire_freeze_prefix(freeze)) < 0); /* FR1 */
+    }
+}
+
 uint32_t wire_freezes_up_to(const struct wire_freezes *all, kv_slice key)
 {
+    KV_ASSERT(all->count <= WIRE_FREEZES_MAX);
     uint32_t low = 0;
     uint32_t high = all->count;
     while (low < high) {
@@ -45,12 +57,14 @@ const struct wire_freeze *wire_freezes_find(const struct wire_freezes *all, kv_s
 const struct wire_freeze *wire_freezes_around(const struct wire_freezes *all,
                                               const struct wire_freeze *inner)
 {
+    KV_ASSERT(inner >= all->of && inner < all->of + all->count);
     return inner->size == 0 ? NULL
                             : wire_freezes_find(all, kv_slice_of(inner->bytes, inner->size - 1U));
 }
 
 static void fill(struct wire_freeze *ret, kv_slice prefix, enum wire_freeze_kind kind)
 {
+    KV_ASSERT(prefix.size <= sizeof ret->bytes);
     *ret = (struct wire_freeze){.kind = (uint8_t)kind, .size = (uint8_t)prefix.size};
     if (prefix.size > 0) {
         memcpy(ret->bytes, prefix.data, prefix.size);
@@ -72,6 +86,7 @@ bool wire_freezes_set(struct wire_freezes *all, kv_slice prefix, enum wire_freez
     if (added > 0) {
         fill(&all->of[at], prefix, kind);
     }
+    check(all);
     return true;
 }
 
@@ -97,5 +112,8 @@ void wire_read_freezes(struct wire_reader *reader, struct wire_freezes *ret)
         fill(&ret->of[i], prefix, (enum wire_freeze_kind)kind);
         wire_reader_require(
             reader, i == 0 || kv_slice_compare(wire_freeze_prefix(&ret->of[i - 1]), prefix) < 0);
+    }
+    if (reader->status == STATUS_OK) {
+        check(ret);
     }
 }

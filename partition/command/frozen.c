@@ -22,6 +22,7 @@ struct check {
 
 static kv_slice after(kv_slice key, size_t size)
 {
+    KV_ASSERT(size <= key.size);
     return kv_slice_of(key.data + size, key.size - size);
 }
 
@@ -29,6 +30,7 @@ static kv_slice after(kv_slice key, size_t size)
 static bool changes_position(const struct wire_command *command, uint32_t i, kv_slice *ret)
 {
     const size_t size = sizeof WIRE_MIRROR_KEY_PREFIX - 1;
+    KV_ASSERT(i < command->key_count);
     const kv_slice key = command->keys[i];
     if (key.size < size || key.data[0] != 0 ||
         memcmp(key.data, WIRE_MIRROR_KEY_PREFIX, size) != 0) {
@@ -56,6 +58,7 @@ static bool is_mirror_of(struct check *check, const struct wire_freeze *freeze)
 {
     const struct wire_command *command = check->command;
     kv_slice prefix;
+    KV_ASSERT(freeze->kind == WIRE_FREEZE_BUT_MIRROR); /* [FZ4] */
     if (command->op != WIRE_OP_TXN || wire_command_is_bundle(command)) {
         return false;
     }
@@ -172,6 +175,7 @@ static const struct wire_freeze *find_for_names(struct check *check, struct wire
 
 static const struct wire_freeze *find_for_range(struct check *check, struct wire_range range)
 {
+    KV_ASSERT(!check->is_page); /* [FZ3] The exception for pages is only for single keys. */
     if (wire_range_is_empty(range)) {
         return NULL;
     }

@@ -51,6 +51,7 @@ static void plan_errand(struct kv_machine *machine, const struct wire_freezes *w
 {
     struct wire_command *command = &machine->dispatch;
     struct kv_buffer list = {0};
+    KV_ASSERT(wanted->revision > machine->frozen.list.revision); /* FR2 */
     wire_pack_freezes(&list, wanted);
     wire_command_begin(command, WIRE_OP_FREEZE);
     command->keys[command->key_count++] = kv_slice_of_text("frozen");
@@ -106,6 +107,7 @@ void kv_frozen_renew(struct kv_frozen *frozen)
 
 void kv_frozen_save(const struct kv_frozen *frozen, struct kv_buffer *ret)
 {
+    KV_ASSERT((frozen->digest != 0) == (frozen->list.revision > 0 || frozen->list.count > 0));
     if (frozen->digest != 0) {
         pack_without_hold(&frozen->list, ret);
     }
