@@ -23,6 +23,10 @@ def kvctl(*words: str) -> Any:
     return json.loads(subprocess.check_output(["kvctl", "-o", "json", *words]))
 
 
+def warn(text: str) -> None:
+    print(f"quota: {text}", file=sys.stderr)
+
+
 def freeze(name: str, option: str, word: str) -> bool:
     """One name that fails must not keep the others from their turn. kvctl prints the reason."""
     has_worked = subprocess.call(["kvctl", "freeze", "-o", "json", option, "--", name],
@@ -47,6 +51,15 @@ def measure(under: str) -> collections.Counter[str]:
     return sizes
 
 
+def descend(under: str, sizes: collections.Counter[str]) -> str:
+    """Below 'tenants', du lists 'tenants/' as one name, which has the keys of all tenants."""
+    for level in under + "/", under + ":":
+        if level in sizes and under and not under.endswith((":", "/")):
+            warn(f"--under {under} is taken as {level}")
+            return level
+    return under
+
+
 def save(file: pathlib.Path, names: set[str]) -> None:
     partial = file.with_name(file.name + ".partial")
     with partial.open("w") as stream:
@@ -63,8 +76,13 @@ def main() -> bool:
     parser.add_argument("limits", type=own_limit, nargs="*", metavar="NAME=MIB", help="other limits")
     parser.add_argument("--under", default="", metavar="PREFIX", help="what all names begin with")
     options = parser.parse_args()
-    limits = {options.under + name.removeprefix(options.under): mib for name, mib in options.limits}
     sizes = measure(options.under)
+    under = descend(options.under, sizes)
+    if under != options.under:
+        sizes = measure(under)
+    limits = {under + name.removeprefix(under): mib for name, mib in options.limits}
+    for name in sorted(limits.keys() - sizes.keys()):
+        warn(f"{json.dumps(name)} has a limit, but is no tenant that has keys; check its spelling")
     over = {name for name, size in sizes.items() if size > limits.get(name, options.mib) * MIB}
     states = {row["prefix"]: row["state"] for row in kvctl("freeze")["prefixes"]
               if isinstance(row["prefix"], str)}

@@ -116,6 +116,11 @@ expect 0 kvctl mput "t/$(printf %0140d 0)/1" "@$work/large" t/big/1 "@$work/larg
 expect 1 "$quota" "$work/frozen.json" 0.2 t/rich/=1 --under t/
 same "beside a name that is too long" 'frozen "t/big/"' "$(grep -v '^failed' <<<"$out")"
 expect 0 kvctl freeze t/big/ --off
+expect 0 kvctl delete "t/$(printf %0140d 0)/1"
+expect 0 "$quota" "$work/frozen.json" 0.2 rich/=1 rihc/=1 --under t
+same "without the slash" 'frozen "t/big/"' "$out"
+has "a mistyped name" '"t/rihc/" has a limit' "$err"
+expect 0 kvctl freeze t/big/ --off
 
 say "only an admin freezes, and a user sees only its own prefixes"
 rest_needs_tls
