@@ -159,6 +159,10 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
         kvctl_note(options, "keep-history: deleted values stay readable for that time; large Redis "
                             "collections cannot be brought back");
     }
+    if (status == KV_OK && flags == KV_HISTORY_FORGET) {
+        kvctl_note(options, "keep-history: a standby keeps its own history, so repeat this there; "
+                            "a mirror that is stopped or lags by over 5 s now needs --again");
+    }
     return status == KV_OK ? KVCTL_EXIT_OK
                            : kvctl_fail_status(options, client, status, "keep-history");
 }

@@ -27,13 +27,17 @@
 /* A saved machine has this bit in its form if it has ever had a setting. */
 #define HISTORY_SAVED_FORM 0x20
 
-#define HISTORY_ENDLESS    UINT64_MAX
+/* [H17] A track that a new one has replaced still serves mirrors for this long. */
+#define HISTORY_HANDOVER_US UINT64_C(5000000)
+
+#define HISTORY_ENDLESS     UINT64_MAX
 
 struct history_track {
     struct wire_history setting; /* With id 0, the slot is free. */
     uint64_t floor, end;         /* indexes; `end` is HISTORY_ENDLESS until the track is stopped */
     uint64_t since_us, bytes;
     uint64_t old_bytes, old_position; /* the last recorded command's share; not replicated */
+    uint64_t replaced_us;             /* [H17] when this replica stopped it, or 0; not replicated */
 };
 
 /* Zero is a partition without history. */
@@ -58,6 +62,10 @@ struct kv_bond;
 
 /* Return the track that records all keys of the range, or NULL. */
 const struct history_track *history_find(const struct kv_tracks *history, struct wire_range range);
+
+/* [H17] Return a track that has just been replaced, and has the range at this index, or NULL. */
+const struct history_track *history_find_replaced(const struct kv_machine *machine,
+                                                  struct wire_range range, uint64_t index);
 
 /* [H5, H6] Execute the open KEEP_HISTORY or TRIM_HISTORY, at its delivery. */
 void history_execute(struct kv_machine *machine);

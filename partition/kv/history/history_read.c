@@ -34,8 +34,10 @@ static void read_changes(const struct kv_machine *machine, const struct history_
                          struct kv_buffer *ret_bytes, struct machine_changes *ret)
 {
     const bool wants_previous = (watch->wants & WIRE_WATCH_PREVIOUS) != 0;
-    const uint64_t end = watch->recorded_end * WIRE_WATCH_WHOLE_PLACES;
-    *ret = (struct machine_changes){.first = track->floor, .next = MAX(end, watch->from)};
+    const uint64_t recorded = watch->recorded_end * WIRE_WATCH_WHOLE_PLACES;
+    const uint64_t end = MIN(recorded, track->end);
+    *ret = (struct machine_changes){
+        .first = track->floor, .next = MAX(end, watch->from), .more = end < recorded};
     if (watch->from >= end) {
         return;
     }
@@ -66,7 +68,9 @@ static void read_changes(const struct kv_machine *machine, const struct history_
         }
         mark = mark.index < record.index ? history_next_mark(machine, track, record.index) : mark;
         history_read_values(&walk, &record);
-        const bool in_order = kv_timestamp_compare(record.version, watch->finished) <= 0 &&
+        /* [H17] The next mark of a replaced track may be in its successor. */
+        const bool in_order = track->end == HISTORY_ENDLESS &&
+                              kv_timestamp_compare(record.version, watch->finished) <= 0 &&
                               kv_timestamp_compare(record.version, mark.timestamp) <= 0; /* [H3] */
         const struct wire_change change = {
             record.index,   (enum wire_change_kind)record.kind,
@@ -93,7 +97,12 @@ void history_changes(const void *state, const struct machine_watch *watch,
     uint8_t room[KV_KEY_BYTES_MAX];
     const struct wire_range range = wire_range_of_prefix(watch->prefix, room);
     const struct history_track *track = history_find(&machine->history, range);
-    if (track != NULL && watch->from >= track->floor) {
+    if (track == NULL || watch->from < track->floor) {
+        const unsigned wants = watch->wants & (WIRE_WATCH_EXPIRIES | WIRE_WATCH_PREVIOUS);
+        const bool is_mirror = wants == WIRE_WATCH_EXPIRIES;
+        track = is_mirror ? history_find_replaced(machine, range, watch->from) : NULL;
+    }
+    if (track != NULL) {
         read_changes(machine, track, watch, range, ret_bytes, ret);
     }
 }

@@ -32,6 +32,31 @@ const struct history_track *history_find(const struct kv_tracks *history, struct
     return NULL;
 }
 
+/* The difference wraps if the clock has gone back, which also ends the handover. So does a need
+ * for disk space or for the slot. */
+static bool is_in_handover(const struct kv_machine *machine, const struct history_track *track)
+{
+    return track->replaced_us != 0 && !machine->history.lacks_space &&
+           machine->history.count < HISTORY_TRACKS_MAX &&
+           kv_wall_us(machine) - track->replaced_us < HISTORY_HANDOVER_US;
+}
+
+const struct history_track *history_find_replaced(const struct kv_machine *machine,
+                                                  struct wire_range range, uint64_t index)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    for (uint32_t slot = 0; slot < machine->history.count; slot++) {
+        const struct history_track *track = &machine->history.tracks[slot];
+        const kv_slice prefix = wire_kept_slice(&track->setting.prefix);
+        if (index >= track->floor && index < track->end && is_in_handover(machine, track) &&
+            wire_range_is_within(range, wire_range_of_prefix(prefix, room))) {
+            KV_ASSERT(!is_recording(track));
+            return track;
+        }
+    }
+    return NULL;
+}
+
 /* Return the track that records for this setting, or else a free slot, or else NULL. */
 static struct history_track *slot_for(struct kv_tracks *history, const struct wire_history *setting)
 {
@@ -67,7 +92,12 @@ static void follow(struct kv_machine *machine, const struct wire_histories *want
     history->revision = wanted->revision;
     for (uint32_t slot = 0; slot < history->count; slot++) {
         struct history_track *track = &history->tracks[slot];
-        track->end = must_stop(track, wanted) ? next : track->end;
+        if (must_stop(track, wanted)) {
+            const kv_slice prefix = wire_kept_slice(&track->setting.prefix);
+            track->end = next;
+            track->replaced_us =
+                wire_history_find(wanted, prefix) != NULL ? kv_wall_us(machine) : 0;
+        }
     }
     for (uint32_t i = 0; i < wanted->count; i++) {
         struct history_track *track = slot_for(history, &wanted->of[i]);
@@ -220,7 +250,8 @@ static bool plan_errand(struct kv_machine *machine, const struct wire_directory 
     for (uint32_t i = 0; i < history->count && !is_planned; i++) {
         history->trimmed = (history->trimmed + 1) % history->count;
         const struct history_track *track = &history->tracks[history->trimmed];
-        is_planned = track->setting.id != 0 && plan_trim(machine, track);
+        is_planned =
+            track->setting.id != 0 && !is_in_handover(machine, track) && plan_trim(machine, track);
     }
     if (is_planned) {
         wire_command_begin(command, sets ? WIRE_OP_KEEP_HISTORY : WIRE_OP_TRIM_HISTORY);
