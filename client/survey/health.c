@@ -57,6 +57,21 @@ __attribute__((format(printf, 3, 4))) static json_t *find(struct health *health,
     return finding;
 }
 
+void health_add(struct health *health, enum problem kind, const char *text)
+{
+    find(health, kind, "%s", text);
+}
+
+static bool has_found(const struct health *health, enum problem kind)
+{
+    for (size_t i = 0; i < json_array_size(health->findings); i++) {
+        if (health_kind(json_array_get(health->findings, i)) == kind) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static long long number_noted(const kv_cluster_status *status, uint32_t place, const char *name)
 {
     return strtoll(kv_cluster_status_node_note(status, place, name), NULL, 10);
@@ -449,7 +464,9 @@ static void judge_reported(const kv_cluster_status *status, uint32_t place, stru
     }
     for (enum problem kind = 0; kind < PROBLEMS; kind++) {
         const char *text = kv_cluster_status_node_note(status, place, problem_table[kind].note);
-        if (text[0] != '\0' && applies(status, kind)) {
+        /* All nodes are told of a failed upload, and one finding is enough. */
+        const bool is_repeated = kind == PROBLEM_UPLOAD_FAILS && has_found(health, kind);
+        if (text[0] != '\0' && applies(status, kind) && !is_repeated) {
             json_object_set_new(find(health, kind, "node %u: %s", node.node, text), "node",
                                 json_integer(node.node));
         }

@@ -40,6 +40,9 @@ void health_of(const kv_cluster_status *status, const struct node_config *config
                struct health *health);
 void health_close(struct health *health);
 
+/* Add a finding that the caller has made by other means than the status. */
+void health_add(struct health *health, enum problem kind, const char *text);
+
 /* Add a finding if a certificate expires soon after now; `ends_s` is Unix time, 0 for none. */
 void health_judge_certificate(struct health *health, const char *whose, int64_t ends_s);
 

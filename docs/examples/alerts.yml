@@ -95,7 +95,7 @@ groups:
           summary: "{{ $labels.instance }}: the checkpoint of group {{ $labels.group }} in {{ $labels.directory }} is {{ $labels.cause }}"
           description: "Delete nothing: the other replicas may have the same trouble. kvctl status says what to do."
       - alert: KvProblem
-        expr: kv_problem{severity!="advice"} == 1
+        expr: kv_problem{severity!="advice"} == 1 or kv_problem{kind="users_full"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -122,6 +122,13 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.job }} finished over two days ago"
           description: "Read the log of the backup job. Set this rule's age to a few of its intervals."
+      - alert: KvUploadFails
+        expr: max by (job) (kv_problem{kind="upload_fails"}) == 1
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "The backups of {{ $labels.job }} are not being uploaded"
+          description: "Read the log of the backup job."
       - alert: KvClockLead
         expr: max by (job) (kv_group_clock_lead_left_seconds and kv_group_clock_lead_seconds > 2)
         for: 1m

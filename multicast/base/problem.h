@@ -82,7 +82,8 @@ enum problem_flag {
     X(PREFERENCE_UNMET, "preference_unmet", ADVICE, NODE, PLAIN,                                   \
       "a leader preference names no replica of a group")                                           \
     X(NODE_IDS_LOW, "node_ids_low", ADVICE, NODE, PLAIN, "most node ids are used up")              \
-    X(USERS_LOW, "users_low", ADVICE, NODE, PLAIN, "the table of users is almost full")            \
+    X(USERS_LOW, "users_low", ADVICE, NODE, NOTE, "the table of users is filling up")              \
+    X(USERS_FULL, "users_full", ADVICE, NODE, PLAIN, "the table of users is almost full")          \
     X(LARGE_BUCKETS, "large_buckets", ADVICE, NODE, NOTE,                                          \
       "a partition's buckets are large, and splits are not allowed")                               \
     X(BUFFER_FULL, "buffer_full", ADVICE, NODE, PLAIN,                                             \
@@ -101,6 +102,11 @@ enum problem_flag {
     X(FEW_REPLICAS, "few_replicas", ADVICE, STATUS, NOTE,                                          \
       "a group has too few replicas to survive a failure")                                         \
     X(BACKUP_OLD, "backup_old", ADVICE, STATUS, NOTE, "the last backup is over two days old")      \
+    X(UPLOAD_FAILS, "upload_fails", ADVICE, NODE, NOTE, "the last backup was not uploaded")        \
+    X(MIRROR_BEHIND, "mirror_behind", ADVICE, STATUS, NOTE,                                        \
+      "a standby does not follow its source")                                                      \
+    X(MIRROR_DIFFERS, "mirror_differs", ADVICE, STATUS, NOTE,                                      \
+      "a standby's users or settings differ from its source's")                                    \
     X(SLOW_SYNC, "slow_sync", ADVICE, DOCTOR, PLAIN, "syncs are slow")                             \
     X(IN_MEMORY, "in_memory", ADVICE, DOCTOR, PLAIN, "the data directory is on tmpfs")             \
     X(DISK_LOW, "disk_low", ADVICE, DOCTOR, PLAIN,                                                 \

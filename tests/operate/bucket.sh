@@ -50,6 +50,12 @@ manual upload
 expect 0 status_is ".last_backup_us > $recorded"
 same "the bucket" "$(ls backups)" "$(rclone lsf s3:bucket/kv)"
 
+say "so does it after an interrupted upload, which a directory as the store keeps as a short file"
+first="$(basename backups/000001*)"
+head -c 100 "backups/$first" | rclone rcat "s3:bucket/kv/$first"
+manual upload
+expect 0 cmp "backups/$first" <(rclone cat "s3:bucket/kv/$first")
+
 say "the bucket alone restores the cluster"
 expect 0 kvctl cluster destroy -q
 rm -r backups

@@ -58,6 +58,8 @@ class Alerts(Case):
 
         kvctl("backup", self.work / "backup.kvb")
         self.fires("KvBackupOld")
+        kvctl("backup", "--keep", 1, self.work / "series", "--upload", "false", code=1)
+        self.fires("KvUploadFails")
         kvctl("node", "even", "--replicas", 2)
         self.fires("KvFewReplicas")
         kvctl("node", "even", "--replicas", 3)

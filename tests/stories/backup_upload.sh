@@ -8,6 +8,8 @@ start --nodes 1 --partitions 1
 copy='echo copying && cp backups/*.kvb store/'
 last() { status_of .last_backup_us; }
 newest() { kvctl backup check "$1"/*.kvb -o json | strict_jq -r '[.result[].time_us] | max'; }
+upload_fails() { status_is "[.findings[] | select(.kind == \"upload_fails\")] | length == $1"; }
+has_metric() { curl -fsS "$(status_of '.nodes[0].monitor')/metrics" | grep "^kv_problem{kind=\"upload_fails\".* $1\$"; }
 has_ended() { [ ! -e "/proc/$1" ] || grep -q '^State:.Z' "/proc/$1/status"; }
 
 say "a failed upload keeps the file, and is not recorded"
@@ -15,6 +17,9 @@ expect 1 kvctl backup --keep 5 backups --upload "$copy"
 has "the error" "exit code 1, so backups/000001" "$err"
 expect 0 kvctl backup check backups/000001*
 expect 0 status_is '[.last_backup_us] == [null]'
+await 30 upload_fails 1
+await 30 has_metric 1
+same "doctor's verdict" note "$(kvctl doctor -o json --timeout 30s | jq -r '.result[] | select(.kind == "upload_fails") | .verdict')"
 
 say "the next upload catches up, and its output stays out of stdout"
 mkdir store
@@ -23,6 +28,8 @@ expect 0 kvctl backup --keep 5 backups --upload "$copy" -o json
 same "the recorded time" "$(strict_jq -r .created_us <<<"$out")" "$(last)"
 has "stderr" copying "$err"
 same "the store" "$(ls backups)" "$(ls store)"
+await 30 upload_fails 0
+await 30 has_metric 0
 
 say "the timer's variable names the command, and only a series runs it"
 KV_UPLOAD="$copy" expect 0 kvctl backup --keep 5 backups
@@ -38,6 +45,16 @@ kill "$series"
 expect 130 wait "$series"
 same "the first backup" "" "$(find outage -name '000001*')"
 same "the recorded time" "$recorded" "$(last)"
+has "the log" "--keep deletes outage/000001" "$(cat log)"
+
+say "a backup without an upload hides no failure, and only files that were never uploaded get a warning"
+expect 0 kvctl backup --keep 1 mixed --upload true
+expect 1 kvctl backup --keep 1 mixed --upload false
+same "warnings of an uploaded file" 0 "$(grep -c 'keep deletes' <<<"$err")"
+expect 0 kvctl backup --keep 1 mixed
+has "the warning" "--keep deletes mixed/000002" "$err"
+await 30 upload_fails 1
+recorded="$(last)"
 
 say "the command's processes end with kvctl, and hold the directory's lock until then"
 for signal in TERM KILL; do

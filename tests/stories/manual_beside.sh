@@ -51,4 +51,14 @@ printf KV_KEEP=48 >client.env
 manual timer
 manual timer
 same "the host's settings" "KV_KEEP=48 KV_IDENTITY=./keys/node-1.pem" "$(xargs <client.env)"
+
+# The machine may have neither rclone nor the user kv.
+ssh() { sh -c "systemctl() { :; }; $(sed 's,/etc/kv,.,g; s/ -o kv//' <<<"$2")"; }
+rclone() { printf 'Configuration file is stored at:\n%s\n' "$work/own.conf"; }
+echo '[s3]' >own.conf
+manual timer-upload
+same "the timer's settings of rclone" "[s3] 600" "$(cat rclone.conf) $(stat -c %a rclone.conf)"
+# shellcheck disable=SC2016 # That shell expands them.
+has "the host's settings" "48 /etc/kv/rclone.conf rclone copy /var/lib/kv-backup s3:bucket/kv --include '*.kvb'" \
+    "$(sh -c '. ./client.env && echo "$KV_KEEP $RCLONE_CONFIG $KV_UPLOAD"')"
 done_

@@ -50,6 +50,16 @@ const char *kvctl_upload_command(const struct kvctl_options *options);
 enum kvctl_exit kvctl_backup_upload(const struct kvctl_options *options, const char *command,
                                     const char *path);
 
+/* Tell the nodes whether a series with an upload command has failed. They show that as the problem
+ * upload_fails. This is best effort, and silent. */
+void kvctl_upload_tell(const struct kvctl_options *options, bool has_failed);
+
+/* A series notes the number of its newest file that was uploaded. Without such a note, the second
+ * function returns false. */
+void kvctl_upload_mark(const struct kvctl_options *options, const char *directory,
+                       unsigned long number);
+bool kvctl_upload_read_mark(const char *directory, unsigned long *ret);
+
 /* ---- backup_input.c ---- */
 
 /* --backup-key; *ret is NULL without it. */

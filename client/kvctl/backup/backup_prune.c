@@ -125,6 +125,26 @@ static void keep_unreadable(struct pruning *pruning, const struct backup_entry *
     }
 }
 
+/* A series that has never had an upload command needs no such warning. */
+static void warn_of_local_files(const struct pruning *pruning)
+{
+    const struct backup_catalog *catalog = &pruning->catalog;
+    unsigned long uploaded = 0;
+    if (!kvctl_upload_read_mark(catalog->directory, &uploaded) &&
+        kvctl_upload_command(pruning->options) == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct backup_entry *entry = &catalog->entries[i];
+        if (!pruning->kept[i] && strtoul(entry->name, NULL, 10) > uploaded) {
+            kvctl_warn(pruning->options,
+                       "backup: --keep deletes %s, and no upload has succeeded since it was "
+                       "written; raise --keep until the uploads work again",
+                       backup_catalog_path(catalog, entry).text);
+        }
+    }
+}
+
 /* Newest first, so that what an interruption leaves can be restored. */
 static enum kvctl_exit remove_others(const struct pruning *pruning)
 {
@@ -162,6 +182,7 @@ enum kvctl_exit kvctl_backup_prune(const struct kvctl_options *options,
     }
     if (lowest_kept > 0) {
         keep_other_ids(&pruning);
+        warn_of_local_files(&pruning);
         code = remove_others(&pruning);
     }
     kv_free(pruning.kept);

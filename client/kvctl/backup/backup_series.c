@@ -144,6 +144,9 @@ static enum kvctl_exit upload_and_record(const struct series *series, const char
     const enum kvctl_exit code =
         command == NULL ? KVCTL_EXIT_OK : kvctl_backup_upload(options, command, path);
     kv_client *client = NULL;
+    if (code == KVCTL_EXIT_OK && command != NULL) {
+        kvctl_upload_mark(options, series->directory, strtoul(basename(path), NULL, 10));
+    }
     if (code == KVCTL_EXIT_OK && kvctl_connect_any(options, &client) == KVCTL_EXIT_OK) {
         kvctl_backup_record(options, client, created_us);
     }
@@ -163,10 +166,15 @@ static enum kvctl_exit add(const struct series *series, enum kvctl_exit *ret_upl
     code = code == KVCTL_EXIT_OK ? remove_partial(series) : code;
     code = code == KVCTL_EXIT_OK ? add_to(series, &catalog, &added, &created_us) : code;
     backup_catalog_close(&catalog);
+    if (code == KVCTL_EXIT_OK) {
+        *ret_upload = upload_and_record(series, added.text, created_us);
+    }
+    if (kvctl_upload_command(options) != NULL && !kvctl_interrupted()) {
+        kvctl_upload_tell(options, code != KVCTL_EXIT_OK || *ret_upload != KVCTL_EXIT_OK);
+    }
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    *ret_upload = upload_and_record(series, added.text, created_us);
     if (options->keep == 0 || *ret_upload == KVCTL_EXIT_INTERRUPTED) {
         return KVCTL_EXIT_OK;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* backup_upload: runs the operator's upload command as a job (job.h), so that its processes end
- * when kvctl is interrupted or killed. */
+ * when kvctl is interrupted or killed. It also records the outcome. */
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -12,7 +12,13 @@
 
 #include "client/kvctl/backup/backup.h"
 #include "client/kvctl/cli/report.h"
+#include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/job.h"
+#include "client/survey/survey.h"
+
+/* The catalog of a series skips names that begin with a dot. */
+#define MARK_NAME  ".uploaded"
+#define MARK_BYTES sizeof "18446744073709551615\n"
 
 /* An upload tool has this long to abort its transfers before it is killed. */
 #define GRACE_US 5000000
@@ -97,4 +103,46 @@ enum kvctl_exit kvctl_backup_upload(const struct kvctl_options *options, const c
                       "machine, and status does not count it; the next backup uploads again",
                       has_exited ? "exit code" : "signal",
                       has_exited ? WEXITSTATUS(job.status) : WTERMSIG(job.status), path);
+}
+
+void kvctl_upload_tell(const struct kvctl_options *options, bool has_failed)
+{
+    kv_client *client = NULL;
+    struct survey survey = {0};
+    if (kvctl_connect_any(options, &client) == KVCTL_EXIT_OK &&
+        survey_open(&survey, client, /* default */ 0) == KV_OK) {
+        (void)survey_ask(&survey, client, /* all */ 0,
+                         json_pack("{ss sb}", "ask", "upload", "failed", has_failed));
+    }
+    survey_close(&survey);
+    kv_client_close(&client);
+}
+
+void kvctl_upload_mark(const struct kvctl_options *options, const char *directory,
+                       unsigned long number)
+{
+    struct file_path path;
+    struct file_error error;
+    char text[MARK_BYTES];
+    (void)snprintf(text, sizeof text, "%lu\n", number);
+    if (file_path_join(&path, directory, MARK_NAME, &error) != STATUS_OK ||
+        file_replace(NULL, path.text, kv_slice_of_text(text), &error) != STATUS_OK) {
+        kvctl_warn(options, "backup: the upload has worked, but cannot be noted: %s", error.text);
+    }
+}
+
+bool kvctl_upload_read_mark(const char *directory, unsigned long *ret)
+{
+    struct file_path path;
+    char text[MARK_BYTES];
+    if (file_path_join(&path, directory, MARK_NAME, NULL) != STATUS_OK) {
+        return false;
+    }
+    FILE *file = fopen(path.text, "re");
+    if (file == NULL) {
+        return false;
+    }
+    *ret = fgets(text, sizeof text, file) != NULL ? strtoul(text, NULL, 10) : 0;
+    (void)fclose(file);
+    return true;
 }

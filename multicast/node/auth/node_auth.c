@@ -335,7 +335,8 @@ void node_auth_facts(const struct node *node, struct node_facts *ret)
 }
 
 /* A full table takes no further name, not even an admin's. */
-#define USERS_WARNED_PERCENT 80
+#define USERS_LOW_PERCENT  80
+#define USERS_FULL_PERCENT 98
 
 void node_auth_notes(const struct node *node, struct kv_buffer *ret)
 {
@@ -346,11 +347,17 @@ void node_auth_notes(const struct node *node, struct kv_buffer *ret)
     if (auth->known) {
         node_note(ret, NOTE_USERS "=%" PRIu64, auth->users.version);
     }
-    if (auth->known && wire_users_percent_full(&auth->users) >= USERS_WARNED_PERCENT) {
+    const uint32_t percent = auth->known ? wire_users_percent_full(&auth->users) : 0;
+    if (percent >= USERS_LOW_PERCENT) {
         node_problem(ret, PROBLEM_USERS_LOW,
                      "the table of users is %u %% full; it holds %d names, including removed ones, "
                      "so add a spare admin now, and let tenants share users",
-                     wire_users_percent_full(&auth->users), WIRE_USERS_MAX);
+                     percent, WIRE_USERS_MAX);
+    }
+    if (percent >= USERS_FULL_PERCENT) {
+        node_problem(ret, PROBLEM_USERS_FULL,
+                     "the table of users will soon refuse new names; 'kvctl user add' can still "
+                     "reuse the name of a removed user");
     }
     if (auth->keys != NULL) {
         node_note(ret, NOTE_KEY_ENDS "=%" PRId64, keys_who(auth->keys)->ends_s);

@@ -20,6 +20,7 @@
  *   {"ask":"compact", "begin":true}                compact all replicas; without "begin", only tell
  *                                                  how far that is
  *   {"ask":"gateway", "host":NAME, ...}            list this gateway in reports for a while
+ *   {"ask":"upload", "failed":BOOL}                begin or end the problem upload_fails
  *   {"ask":"upgrade"}                              stop holding the feature level back
  *
  * Threads. Made and destroyed by the node's thread, with the signals blocked that other threads
