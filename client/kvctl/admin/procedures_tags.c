@@ -155,6 +155,28 @@ static enum kvctl_exit explain(const struct kvctl_elastic *elastic, kv_status st
     return kvctl_fail_status(options, elastic->client, status, name);
 }
 
+static bool is_retiring(const struct wire_directory *map)
+{
+    for (kv_group_set left = map->wanted.retired; left.bits != 0;) {
+        if (wire_homes_count(&map->homes, kv_group_set_take(&left)) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* No key may move to a retired partition, so a stray cannot join a tag whose bucket is still
+ * there. */
+static enum kvctl_exit await_retirement(struct kvctl_elastic *elastic)
+{
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    while (code == KVCTL_EXIT_OK && is_retiring(&elastic->directory)) {
+        code = kvctl_elastic_wait(elastic, "waiting for a retired partition to hand over its "
+                                           "buckets, before hash tags are enabled");
+    }
+    return code;
+}
+
 static enum kvctl_exit switch_on(struct enabling *enabling)
 {
     struct kvctl_elastic *elastic = enabling->elastic;
@@ -171,6 +193,11 @@ static enum kvctl_exit switch_on(struct enabling *enabling)
             code = offer(elastic, strays);
         } else if (status == KV_OK) {
             status = try_round(enabling);
+        }
+        if (status == KV_INVALID && kvctl_elastic_look(elastic) == KV_OK &&
+            elastic->directory.wanted.retired.bits != 0) {
+            status = KV_EXISTS;
+            code = await_retirement(elastic);
         }
     }
     return code != KVCTL_EXIT_OK ? code : explain(elastic, status);
