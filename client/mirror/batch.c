@@ -45,6 +45,7 @@ static kv_bytes keep(struct mirror_batch *batch, kv_bytes bytes)
 bool mirror_batch_add(struct mirror_batch *batch, struct mirror_write write)
 {
     const kv_bytes value = write.value != NULL ? *write.value : (kv_bytes){0};
+    KV_ASSERT(write.key.size > 0 && value.size <= KV_VALUE_BYTES_MAX);
     const uint32_t steps = write.value != NULL && write.expiry_ms != 0 ? WRITE_STEPS : 1;
     const size_t weight = steps * (write.key.size + STEP_BYTES) + value.size;
     if (batch->count + steps > STEPS_MAX || batch->weight + weight > BYTES_MAX) {
@@ -67,6 +68,7 @@ bool mirror_batch_add(struct mirror_batch *batch, struct mirror_write write)
 static kv_status try_if_frozen(struct mirror *mirror, const kv_op *op, kv_result **ret)
 {
     kv_client *target = mirror->options.target;
+    KV_ASSERT(op->code == KV_OP_TXN && op->guard_count == 1); /* MR2 */
     *ret = NULL;
     if (kv_now_us() - mirror->frozen_us >= MIRROR_TICK_US) {
         struct mirror_freeze freeze;
@@ -114,9 +116,13 @@ bool mirror_flush(struct mirror *mirror)
     const kv_bytes key = mirror_bytes(kv_buffer_slice(&mirror->key));
     const kv_step guard = kv_step_of(mirror->stored.size > 0 ? KV_GUARD_EQ : KV_GUARD_ABSENT, key,
                                      mirror_bytes(kv_buffer_slice(&mirror->stored)));
+    KV_ASSERT(!mirror_has_ended(mirror->position.facts.state));       /* MR3 */
+    KV_ASSERT(mirror->position.facts.source_id == mirror->source_id); /* MR1 */
+    KV_ASSERT(batch->count <= STEPS_MAX && batch->used <= batch->weight);
     allocate(batch);
     mirror->position.serial++;
     mirror_position_write(&mirror->position, &next);
+    KV_ASSERT(!kv_slice_equal(kv_buffer_slice(&next), kv_buffer_slice(&mirror->stored))); /* MR2 */
     batch->steps[batch->count] = kv_step_of(KV_STEP_PUT, key, mirror_bytes(kv_buffer_slice(&next)));
     kv_op op = {.code = KV_OP_TXN,
                 .guards = &guard,

@@ -3,6 +3,8 @@
  *
  * It scans in reverse, because those rows tell their expiry without a snapshot. */
 #include <inttypes.h>
+#include <string.h>
+#include <xxhash.h>
 
 #include "client/collections/names.h"
 #include "client/lib/kv_cursor.h"
@@ -13,6 +15,10 @@
 /* kv_result_ttl gives these for a key without a TTL, and for one with a lease. */
 #define TTL_NONE  (-1)
 #define TTL_LEASE (-2)
+
+/* A first copy names this many of the target's leased keys, and counts the others. */
+#define LEASED_NAMED_MAX 20
+#define SHOWN_KEY_BYTES  200
 
 /* A prefix has keys in each database, and among the records and the pages of collections. */
 enum { PART_RECORDS = REDIS_DATABASES, PART_PAGES, PARTS };
@@ -39,6 +45,7 @@ static void open_side(const struct mirror *mirror, kv_client *client, uint32_t p
                       struct side *ret)
 {
     struct redis_name room;
+    KV_ASSERT(part < parts_of(mirror));
     const kv_slice front = part == PART_RECORDS ? REDIS_OWN_KEY("G")
                            : part == PART_PAGES
                                ? REDIS_OWN_KEY("P")
@@ -74,6 +81,7 @@ static bool has_row(struct comparison *comparison, struct side *side)
 
 static kv_bytes key_of(const struct side *side)
 {
+    KV_ASSERT(side->row < kv_result_count(side->page));
     return kv_result_key(side->page, side->row);
 }
 
@@ -92,6 +100,7 @@ static void put(struct comparison *comparison, struct mirror_write write)
 {
     struct mirror *mirror = comparison->mirror;
     const size_t bytes = write.key.size + (write.value != NULL ? write.value->size : 0);
+    KV_ASSERT(mirror_covers(mirror->options.prefix, mirror_slice(write.key)));
     if (!comparison->writes ||
         (mirror_batch_is_full(&mirror->batch, 1, bytes) && !mirror_flush(mirror))) {
         return;
@@ -100,10 +109,55 @@ static void put(struct comparison *comparison, struct mirror_write write)
     KV_ASSERT(fits);
 }
 
+bool mirror_spares(const struct mirror *mirror, kv_slice key)
+{
+    KV_ASSERT(mirror->options.restores || mirror->spared.size == 0); /* MR1 */
+    const uint64_t hash = mirror->spared.size == 0 ? 0 : XXH3_64bits(key.data, key.size);
+    for (size_t at = 0; at < mirror->spared.size; at += sizeof hash) {
+        if (memcmp(mirror->spared.data + at, &hash, sizeof hash) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* [MI11] The lease's owner relies on its key. A standby must still end equal to its source. */
+static void note_leased(struct comparison *comparison, kv_bytes key)
+{
+    struct mirror *mirror = comparison->mirror;
+    const uint64_t hash = XXH3_64bits(key.data, key.size);
+    char shown[SHOWN_KEY_BYTES + 1] = "";
+    comparison->counts.leased++;
+    if (!comparison->writes) {
+        return;
+    }
+    if (mirror->options.restores) {
+        kv_buffer_append(&mirror->spared, &hash, sizeof hash);
+    }
+    if (comparison->counts.leased <= LEASED_NAMED_MAX) {
+        for (size_t i = 0; i < key.size && i < SHOWN_KEY_BYTES; i++) {
+            const uint8_t byte = mirror_slice(key).data[i];
+            shown[i] = (char)(byte == 0 ? '?' : byte);
+        }
+        kv_text_tame(shown);
+        mirror_say(mirror, MIRROR_WARNING, "%s '%s', which has a lease at the target",
+                   mirror->options.restores ? "skipping" : "replacing or deleting", shown);
+    }
+}
+
 /* `order` compares the source's key with the target's. The higher one is next. */
 static void take_row(struct comparison *comparison, int order)
 {
     struct side *source = &comparison->source, *target = &comparison->target;
+    if (order <= 0 && expiry_of(target) == TTL_LEASE) {
+        note_leased(comparison, key_of(target));
+        if (comparison->mirror->options.restores) {
+            comparison->counts.read += order == 0;
+            source->row += order == 0;
+            target->row++;
+            return;
+        }
+    }
     if (order < 0) {
         put(comparison, (struct mirror_write){.key = key_of(target)});
         comparison->counts.deleted++;
@@ -189,6 +243,13 @@ bool mirror_copy(struct mirror *mirror)
                "the first copy has read %" PRIu64 " keys, added %" PRIu64 ", replaced %" PRIu64
                " and deleted %" PRIu64 "; replaying the changes since it began",
                counts.read, counts.added, counts.replaced, counts.deleted);
+    if (counts.leased > 0) {
+        mirror_say(mirror, MIRROR_WARNING, "keys with a lease at the target: %" PRIu64 "; %s",
+                   counts.leased,
+                   mirror->options.restores
+                       ? "they stay as they are"
+                       : "their owners are not told, so stop them; --restore keeps such keys");
+    }
     return true;
 }
 

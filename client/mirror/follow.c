@@ -98,6 +98,32 @@ static bool freeze_target(struct mirror *mirror)
     return mirror->status == KV_OK;
 }
 
+/* [MI11] A restore that is repeated finds only the mirror's freeze, and its first run's note. */
+static bool begin_position(struct mirror *mirror)
+{
+    const struct mirror_facts last = mirror->position.facts;
+    struct mirror_freeze freeze = {0};
+    struct mirror_facts facts = {.state = MIRROR_COPYING,
+                                 .source_id = mirror->source_id,
+                                 .restores = mirror->options.restores};
+    if (!mirror_find_freeze(mirror, mirror->options.target, mirror->options.prefix, &freeze)) {
+        return false;
+    }
+    const kv_freeze_kind noted = mirror_has_ended(last.state) ? KV_THAWED : last.earlier_freeze;
+    const kv_freeze_kind earlier = freeze.is_mirrored ? noted : freeze.own;
+    /* [MI10] The record of the same source's passwords stays true. */
+    facts.has_settings = last.has_settings && last.source_id == facts.source_id && !facts.restores;
+    if (facts.restores) {
+        facts.earlier_freeze = earlier;
+    } else if (earlier != KV_THAWED) {
+        mirror_say(mirror, MIRROR_WARNING,
+                   "the target's prefix was frozen before, and 'kvctl promote' will end that "
+                   "freeze too");
+    }
+    mirror->position = (struct mirror_position){.facts = facts};
+    return true;
+}
+
 static bool take_over(struct mirror *mirror)
 {
     struct mirror_position *position = &mirror->position;
@@ -105,8 +131,9 @@ static bool take_over(struct mirror *mirror)
         return false;
     }
     if (mirror->is_new) {
-        *position = (struct mirror_position){
-            .facts = {.state = MIRROR_COPYING, .source_id = mirror->source_id}};
+        if (!begin_position(mirror)) {
+            return false;
+        }
     } else if (mirror->stored.size == 0) {
         return mirror_fail(mirror, KV_MISMATCH, "the position was deleted; run the command again");
     }
@@ -202,6 +229,8 @@ static bool apply(struct follower *follower, const kv_commit *commit)
     struct mirror_position *position = &mirror->position;
     const enum mirror_state state = position->facts.state;
     size_t bytes = 0;
+    KV_ASSERT(state == MIRROR_PARTIAL || state == MIRROR_WHOLE); /* MR1 */
+    KV_ASSERT(commit->count > 0 && !commit->gap);
     for (uint32_t i = 0; i < commit->count; i++) {
         if (!is_applicable(mirror, &commit->changes[i])) {
             return false;
@@ -214,6 +243,7 @@ static bool apply(struct follower *follower, const kv_commit *commit)
     for (uint32_t i = 0; i < commit->count; i++) {
         const struct mirror_write write = write_of(follower->watch, commit, i);
         while (mirror_covers(mirror->options.prefix, mirror_slice(write.key)) &&
+               !mirror_spares(mirror, mirror_slice(write.key)) &&
                !mirror_batch_add(&mirror->batch, write)) {
             position->facts.state = MIRROR_PARTIAL;
             if (!mirror_flush(mirror)) {
@@ -248,6 +278,10 @@ static bool reach_present(struct follower *follower)
             return false;
         }
     }
+    if (!mirror_maybe_compare(mirror)) {
+        return false;
+    }
+    KV_ASSERT(position->facts.state == MIRROR_PARTIAL || was_whole); /* MR1 */
     position->facts.state = MIRROR_WHOLE;
     position->facts.complete_us = follower->asked_unix_us;
     position->clock_us = MAX(position->clock_us, kv_ordered_cluster_clock(follower->watch));
@@ -328,6 +362,8 @@ kv_status mirror_run(struct mirror *mirror, struct mirror_facts *ret)
         (!mirror->options.once || await_calls(mirror))) {
         follow(mirror);
     }
+    KV_ASSERT(mirror->status != KV_OK ||
+              (mirror->options.once && mirror->position.facts.state == MIRROR_WHOLE));
     *ret = mirror->position.facts;
     return mirror->status;
 }

@@ -6,6 +6,7 @@
 
 #include "client/lib/kv_cursor.h"
 #include "client/mirror/mirror_internal.h"
+#include "multicast/base/assert.h"
 
 #define PAUSE_MS 50
 
@@ -17,6 +18,7 @@
 
 struct mirror *mirror_new(const struct mirror_options *options)
 {
+    KV_ASSERT(!options->restores || (options->once && options->again));
     struct mirror *mirror = kv_alloc_zero(1, sizeof *mirror);
     mirror->options = *options;
     kv_buffer_append(&mirror->key, KV_MIRROR_KEY_PREFIX, KEY_FRONT_BYTES);
@@ -31,6 +33,7 @@ void mirror_destroy(struct mirror **mirror)
     }
     kv_buffer_close(&(*mirror)->key);
     kv_buffer_close(&(*mirror)->stored);
+    kv_buffer_close(&(*mirror)->spared);
     kv_free((*mirror)->batch.steps);
     kv_free((*mirror)->batch.bytes);
     kv_free(*mirror);
@@ -46,6 +49,7 @@ const char *mirror_error(const struct mirror *mirror)
 
 bool mirror_fail(struct mirror *mirror, kv_status status, const char *format, ...)
 {
+    KV_ASSERT(status != KV_OK);
     if (mirror->status != KV_OK) {
         return false;
     }
@@ -172,6 +176,7 @@ static void note_freeze(void *context, kv_bytes prefix, kv_freeze_kind kind)
     struct mirror_freeze *found = search->found;
     const size_t size = search->prefix.size;
     if (mirror_prefixes_meet(mirror_slice(prefix), search->prefix)) {
+        found->own = prefix.size == size ? kind : found->own;
         found->is_mirrored |= kind == KV_MIRRORED && prefix.size == size;
         found->is_covered |= prefix.size <= size;
         found->has_shorter |= prefix.size < size;
@@ -224,7 +229,7 @@ static bool interpret(struct mirror *mirror, kv_client *client, kv_slice prefix,
                            "of kvctl that wrote it",
                            (int)prefix.size, (const char *)prefix.data);
     }
-    if (ret->facts.state == MIRROR_PROMOTED) {
+    if (mirror_has_ended(ret->facts.state)) {
         return true;
     }
     if (mirror_find_freeze(mirror, client, prefix, &freeze) && !freeze.is_mirrored) {

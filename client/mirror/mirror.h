@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mirror: copies a prefix from one cluster's history to another cluster, and promotes that copy.
- * The rules MI1 to MI9 are in docs/internals/protocol/mirror.md.
+ * The rules MI1 to MI11 are in docs/internals/protocol/mirror.md.
  *
  * The target's prefix is frozen for all other writers. A reserved key there, the *position*, says
  * how far the copy is. Each batch is one transaction that guards and replaces the position.
  *
  * Invariants.
  *   MR1  While the position says MIRROR_WHOLE, the copy is a state that a serial execution of the
- *        source's transactions reaches.
+ *        source's transactions reaches. A restore leaves out the target's leased keys.
  *   MR2  A batch takes effect at most once, and never after another mirror's batch or a promotion.
  *   MR3  Without `again`, a mirror never writes to a copy that was promoted or thawed.
  *
@@ -50,6 +50,11 @@ struct mirror_facts {
     /* The copy has every write that was acknowledged before this Unix time, by the clock of the
      * mirror's machine. It is 0 until the copy has been whole. */
     uint64_t complete_us;
+    uint64_t
+        covers_ms;     /* the outage that the source's history covers, as an estimate; 0: unknown */
+    bool has_settings; /* The target has a record of the source's users and settings. */
+    bool restores;     /* The copy is a restore. [MI11] */
+    kv_freeze_kind earlier_freeze; /* The promotion of a restore brings this back. */
 };
 
 /* These count the keys of a comparison so far. */
@@ -57,6 +62,7 @@ struct mirror_counts {
     uint64_t read;     /* at the source */
     uint64_t expected; /* an estimate of the final `read`; 0: unknown */
     uint64_t added, replaced, deleted;
+    uint64_t leased; /* keys of the target with a lease; a restore skips them */
 };
 
 enum mirror_tone { MIRROR_NOTE, MIRROR_WARNING };
@@ -66,8 +72,9 @@ struct mirror_options {
     kv_client *source, *target; /* admins' clients, without a watch */
     const char *source_name;    /* as the operator gave it */
     kv_slice prefix;
-    bool once;           /* Return when the copy has caught up. */
-    bool again;          /* Begin with a first copy, whatever the position says. */
+    bool once;     /* Return when the copy has caught up. */
+    bool again;    /* Begin with a first copy, whatever the position says. */
+    bool restores; /* Keep the target's leased keys and freeze. This needs `once` and `again`. */
     uint64_t timeout_ms; /* for one wait of mirror_run or mirror_promote; 0: without end */
     void (*say)(void *context, enum mirror_tone tone, const char *text);
     void (*progress)(void *context, const struct mirror_counts *counts); /* after each page */
@@ -104,8 +111,25 @@ kv_status mirror_check_promotion(struct mirror *mirror, struct mirror_facts *ret
 /* End the mirror, and let clients write. It needs no source, and may be repeated. */
 kv_status mirror_promote(struct mirror *mirror, struct mirror_facts *ret);
 
-/* [MR3] Call this after ending a mirror's freeze. After KV_OK, no batch that is on its way takes
- * effect. With another status, kv_client_error says why. */
-kv_status mirror_fence(kv_client *target, kv_slice prefix);
+/* [MR3] Call this before and after ending a mirror's freeze. After KV_OK, no batch that is on its
+ * way takes effect. On a disk without room for the mark, it deletes the position, and says so. */
+kv_status mirror_fence(struct mirror *mirror);
+
+/* ---- These need only the target's client, whose kv_client_error says why one has failed. ---- */
+
+/* The texts are printable, and last for the call. */
+struct mirror_difference {
+    const char *kind, *why;
+    const char *command; /* This mends it at the target. It is quoted for bash. */
+};
+typedef void mirror_difference_visitor(void *context, const struct mirror_difference *difference);
+
+/* Compare the target's present users and settings with those that the mirror last saw at the
+ * source. This needs an admin, and facts with `has_settings`. */
+kv_status mirror_differences(kv_client *target, kv_slice prefix, mirror_difference_visitor *each,
+                             void *context);
+
+/* Return the Unix time at which a mirror that has ended was marked so, or 0 after a failure. */
+uint64_t mirror_ended_us(kv_client *target, kv_slice prefix);
 
 #endif

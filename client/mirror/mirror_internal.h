@@ -31,7 +31,11 @@ struct mirror {
     struct kv_buffer stored;         /* the position's last known value; empty: there is none */
     struct mirror_position position; /* the next batch writes this */
     struct mirror_batch batch;
-    uint64_t frozen_us; /* when the target was last seen to be frozen */
+    uint64_t frozen_us;      /* when the target was last seen to be frozen */
+    struct kv_buffer spared; /* [MI11] a hash of each leased key that a restore has skipped */
+
+    uint64_t compare_at_us; /* [MI10] when the settings are compared next */
+    uint32_t differences;   /* at the last comparison */
 
     uint64_t source_id, target_id;
     bool is_new;    /* The run begins with a new position. */
@@ -78,6 +82,7 @@ bool mirror_next_page(struct mirror *mirror, kv_cursor *cursor, const kv_result 
 
 /* These describe the freezes of a cluster that share keys with one prefix. */
 struct mirror_freeze {
+    kv_freeze_kind own;
     bool is_mirrored; /* exactly this prefix */
     bool is_covered;  /* This prefix or a shorter one is frozen in any way. */
     bool has_shorter, has_longer;
@@ -128,5 +133,14 @@ bool mirror_flush(struct mirror *mirror);
 /* [MI4] Make the target's keys equal to the source's, as each page of those is read. */
 bool mirror_copy(struct mirror *mirror);
 bool mirror_target_has_keys(struct mirror *mirror, bool *ret);
+
+/* [MI11] Return whether the first copy has skipped this key for its lease. */
+bool mirror_spares(const struct mirror *mirror, kv_slice key);
+
+/* ---- drift.c ---- */
+
+/* [MI10] If that is due, compare the clusters' settings, and add the result to the batch. Call this
+ * only between two transactions. */
+bool mirror_maybe_compare(struct mirror *mirror);
 
 #endif

@@ -1,57 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* plan: the checks of both clusters before a mirror changes anything. [mirror.md, MI4, MI6, MI8] */
 #include <inttypes.h>
-#include <string.h>
-#include <xxhash.h>
 
 #include "client/collections/names.h"
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_cursor.h"
 #include "client/mirror/mirror_internal.h"
+#include "multicast/base/assert.h"
 
-/* ---- Users ---- */
+/* ---- Rights ---- */
 
-struct users {
-    kv_slice prefix;
-    uint64_t digest; /* covers the users who reach the prefix, in any order */
-};
-
-static void add_user(void *context, const kv_user *user)
+static void ignore_user(void *context, const kv_user *user)
 {
-    struct users *users = context;
-    const uint64_t seed = XXH3_64bits_withSeed(user->role, strlen(user->role),
-                                               XXH3_64bits(user->name, strlen(user->name)));
-    /* A user without prefixes belongs to its cluster, and not to one tenant. */
-    users->digest += users->prefix.size == 0 ? seed : 0;
-    for (uint32_t i = 0; i < user->prefix_count; i++) {
-        const kv_slice prefix = mirror_slice(user->prefixes[i]);
-        if (mirror_prefixes_meet(prefix, users->prefix)) {
-            users->digest += XXH3_64bits_withSeed(prefix.data, prefix.size, seed);
-        }
-    }
+    (void)context;
+    (void)user;
 }
 
 /* Only admins may list the users. Any other user might see only a part of the source, and the
  * mirror would delete the rest. */
-static bool check_users(struct mirror *mirror)
+static bool check_rights(struct mirror *mirror)
 {
     const struct mirror_options *options = &mirror->options;
-    struct users source = {options->prefix, 0}, target = {options->prefix, 0};
     if (!mirror_accepts(mirror, options->target,
-                        kv_user_list(options->target, add_user, &target))) {
+                        kv_user_list(options->target, ignore_user, NULL))) {
         return false;
     }
-    const kv_status status = kv_user_list(options->source, add_user, &source);
+    const kv_status status = kv_user_list(options->source, ignore_user, NULL);
     if (status == KV_REFUSED) {
         return mirror_fail(mirror, status,
                            "the source: %s; name an admin's identity file with --source-identity",
                            kv_client_error(options->source));
-    }
-    if (status == KV_OK && source.digest != target.digest) {
-        mirror_say(mirror, MIRROR_WARNING,
-                   "the two clusters have different users, and a mirror copies none; compare "
-                   "'kvctl user list' on both");
     }
     return mirror_accepts(mirror, options->source, status);
 }
@@ -66,6 +45,11 @@ bool mirror_check_position(struct mirror *mirror)
                            "the target's copy was %s, so it may have data of its own; only "
                            "--again replaces that with the source's",
                            mirror_state_name(facts->state));
+    }
+    if (facts->restores && !mirror->options.restores) {
+        return mirror_fail(mirror, KV_MISMATCH,
+                           "the target's copy is a restore, which has kept its leased keys; finish "
+                           "it with --restore and 'kvctl promote', or replace it with --again");
     }
     if (mirror->stored.size > 0 && facts->source_id != mirror->source_id) {
         return mirror_fail(mirror, KV_MISMATCH,
@@ -230,7 +214,7 @@ static bool check_clusters(struct mirror *mirror)
     if (options->prefix.size > 0 && mirror_prefixes_meet(options->prefix, REDIS_OWN_KEY(""))) {
         return mirror_fail(mirror, KV_INVALID, "the prefix names the gateway's reserved keys");
     }
-    if (!check_users(mirror)) {
+    if (!check_rights(mirror)) {
         return false;
     }
     mirror->source_id = kv_client_cluster_id(options->source);
@@ -246,6 +230,7 @@ static bool check_clusters(struct mirror *mirror)
 
 kv_status mirror_plan(struct mirror *mirror, struct mirror_plan *ret)
 {
+    KV_ASSERT(mirror->status == KV_OK && mirror->options.source != NULL);
     *ret = (struct mirror_plan){0};
     if (!check_clusters(mirror) || !mirror_load(mirror)) {
         return mirror->status;

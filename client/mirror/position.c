@@ -12,7 +12,11 @@
 #include "multicast/base/assert.h"
 
 /* The state and six numbers, with their spaces, fit into this size. */
-#define HEAD_BYTES 160
+#define HEAD_BYTES    160
+
+#define COVERS_LINE   "\ncovers "
+#define SETTINGS_LINE "\nsettings"
+#define RESTORES_LINE "\nrestores "
 
 static const char *const state_names[] = {
     [MIRROR_COPYING] = "copying",   [MIRROR_PARTIAL] = "partial", [MIRROR_WHOLE] = "whole",
@@ -21,7 +25,14 @@ static const char *const state_names[] = {
 
 const char *mirror_state_name(enum mirror_state state)
 {
+    KV_ASSERT(state <= MIRROR_THAWED);
     return state_names[state];
+}
+
+static void append_line(struct kv_buffer *ret, const char *name, uint64_t number)
+{
+    char line[HEAD_BYTES];
+    kv_buffer_append(ret, line, (size_t)snprintf(line, sizeof line, "%s%" PRIu64, name, number));
 }
 
 void mirror_position_write(const struct mirror_position *position, struct kv_buffer *ret)
@@ -33,11 +44,22 @@ void mirror_position_write(const struct mirror_position *position, struct kv_buf
         head, sizeof head, "%s %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %d ",
         state_names[facts->state], facts->source_id, facts->complete_us, position->clock_us,
         position->run, position->serial, position->is_running);
+    KV_ASSERT(size > 0 && (size_t)size < sizeof head);
     kv_buffer_append(ret, head, (size_t)size);
     token_append_positions(&position->token, (kv_slice){0}, ret);
     token_append_exceptions(&position->token, ret);
     kv_buffer_append(ret, " ", 1);
     kv_buffer_append(ret, facts->source, strlen(facts->source));
+    if (facts->covers_ms != 0) {
+        append_line(ret, COVERS_LINE, facts->covers_ms);
+    }
+    if (facts->has_settings) {
+        kv_buffer_append(ret, SETTINGS_LINE, sizeof SETTINGS_LINE - 1);
+    }
+    if (facts->restores) {
+        KV_ASSERT(facts->earlier_freeze < KV_MIRRORED);
+        append_line(ret, RESTORES_LINE, facts->earlier_freeze);
+    }
 }
 
 static bool take_number(char **rest, uint64_t *ret)
@@ -59,10 +81,27 @@ static bool take_state(char **rest, enum mirror_state *ret)
     return false;
 }
 
+static uint64_t number_of_line(const char *text, const char *name)
+{
+    const char *line = strstr(text, name);
+    return line == NULL ? 0 : strtoull(line + strlen(name), NULL, 10);
+}
+
+static void read_further_lines(const char *text, struct mirror_facts *ret)
+{
+    const uint64_t kind = number_of_line(text, RESTORES_LINE);
+    ret->covers_ms = number_of_line(text, COVERS_LINE);
+    ret->has_settings = strstr(text, SETTINGS_LINE) != NULL;
+    ret->restores = strstr(text, RESTORES_LINE) != NULL;
+    ret->earlier_freeze = kind < KV_MIRRORED ? (kv_freeze_kind)kind : KV_FROZEN;
+}
+
 static bool read_text(char *rest, struct mirror_position *ret)
 {
     uint64_t is_running = 0;
-    char *mark = strstr(rest, MIRROR_PROMOTED_LINE);
+    const bool is_promoted = strstr(rest, MIRROR_PROMOTED_LINE) != NULL;
+    const bool is_thawed = strstr(rest, MIRROR_THAWED_LINE) != NULL;
+    read_further_lines(rest, &ret->facts);
     rest[strcspn(rest, "\n")] = '\0';
     if (!take_state(&rest, &ret->facts.state) || !take_number(&rest, &ret->facts.source_id) ||
         !take_number(&rest, &ret->facts.complete_us) || !take_number(&rest, &ret->clock_us) ||
@@ -76,8 +115,10 @@ static bool read_text(char *rest, struct mirror_position *ret)
     }
     (void)snprintf(ret->facts.source, sizeof ret->facts.source, "%s", rest);
     kv_text_tame(ret->facts.source);
-    ret->is_running = is_running != 0 && mark == NULL;
-    ret->facts.state = mark != NULL ? MIRROR_PROMOTED : ret->facts.state;
+    if (is_promoted || is_thawed) {
+        ret->facts.state = is_promoted ? MIRROR_PROMOTED : MIRROR_THAWED;
+    }
+    ret->is_running = is_running != 0 && !mirror_has_ended(ret->facts.state);
     return true;
 }
 

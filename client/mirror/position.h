@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* position: a mirror's keys, and the key that says how far it is. [mirror.md, MI2, MI6]
  *
- * The value is one line, and a second one once the copy is promoted or thawed:
+ * The value is one line, and any of the further ones. A reader skips those that it does not know.
  *
  *   STATE SOURCE-ID COMPLETE-US CLOCK-US RUN SERIAL IS-RUNNING TOKEN SOURCE
+ *   covers MILLISECONDS
+ *   settings
+ *   restores FREEZE-KIND
  *   promoted | thawed
  *
  * It is stored data, so later versions must read this form. Pure. */
@@ -31,7 +34,7 @@ struct mirror_position {
 /* Append the value. The state must not be final. */
 void mirror_position_write(const struct mirror_position *position, struct kv_buffer *ret);
 
-/* Return false if the value is no position. The state is never MIRROR_THAWED. */
+/* Return false if the value is no position. */
 bool mirror_position_read(kv_slice value, struct mirror_position *ret);
 
 /* Return whether the mirror of this prefix copies the stored key. */

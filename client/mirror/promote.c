@@ -3,7 +3,10 @@
  * mirror of a prefix that was thawed without that. [mirror.md, MI8] */
 #include <stdio.h>
 
+#include "client/lib/history/kv_past.h"
 #include "client/mirror/mirror_internal.h"
+#include "multicast/base/assert.h"
+#include "partition/command/removal.h"
 
 /* The lease that reads the clock is closed at once. If that fails, it expires after this time. */
 #define LEASE_TTL_MS 1000
@@ -56,22 +59,30 @@ kv_status mirror_check_promotion(struct mirror *mirror, struct mirror_facts *ret
     return mirror->status;
 }
 
+/* A transaction that begins with this guard may use half of a full disk's reserve. */
+static kv_step full_disk_guard(kv_bytes key)
+{
+    return kv_step_of(KV_GUARD_NE, key,
+                      kv_bytes_of(WIRE_REMOVAL_MARK, sizeof WIRE_REMOVAL_MARK - 1));
+}
+
 /* A busy mirror replaces the position many times a second, so this guards only its state. */
 static bool mark(struct mirror *mirror)
 {
     kv_client *target = mirror->options.target;
     const kv_bytes key = mirror_bytes(kv_buffer_slice(&mirror->key));
     const kv_step guards[] = {
+        full_disk_guard(key),
         kv_step_of(KV_GUARD_GT, key, mirror_bytes(kv_slice_of_text(MIRROR_WHOLE_FROM))),
         kv_step_of(KV_GUARD_LT, key, mirror_bytes(kv_slice_of_text(MIRROR_WHOLE_TO)))};
     const kv_step step =
         kv_step_of(KV_STEP_APPEND, key, mirror_bytes(kv_slice_of_text(MIRROR_PROMOTED_LINE)));
     while (mirror_load(mirror) && check(mirror) && mirror->position.facts.state == MIRROR_WHOLE) {
-        const kv_status status = kv_txn(target, guards, 2, &step, 1, NULL, 0, NULL);
+        const kv_status status = kv_txn(target, guards, 3, &step, 1, NULL, 0, NULL);
         if (status == KV_NO_SPACE) {
             return mirror_fail(mirror, status,
                                "the target's disk is full, and the freeze refuses deletes; add "
-                               "space, or stop the mirror and run \"kvctl freeze '%.*s' --off\", "
+                               "space, or run \"kvctl freeze '%.*s' --off\", "
                                "which accepts this whole copy without waiting for the clocks",
                                (int)mirror->options.prefix.size,
                                (const char *)mirror->options.prefix.data);
@@ -90,6 +101,7 @@ static bool pass_source_clock(struct mirror *mirror)
     char reason[MIRROR_TEXT_BYTES];
     kv_client *target = mirror->options.target;
     kv_token lease = {0};
+    KV_ASSERT(mirror->position.facts.state == MIRROR_PROMOTED); /* MR2 */
     while (mirror_accepts(mirror, target, kv_session_open(target, LEASE_TTL_MS, &lease))) {
         (void)kv_session_close(target, lease);
         if (lease.clock > mirror->position.clock_us) {
@@ -115,7 +127,13 @@ kv_status mirror_promote(struct mirror *mirror, struct mirror_facts *ret)
     /* A repeated promotion must not end a freeze that an operator has set since. */
     if (mark(mirror) && mirror_find_freeze(mirror, target, prefix, &freeze) && freeze.is_mirrored &&
         pass_source_clock(mirror)) {
-        (void)mirror_accepts(mirror, target, kv_freeze(target, mirror_bytes(prefix), KV_THAWED));
+        const kv_freeze_kind kind = mirror->position.facts.earlier_freeze;
+        if (mirror_accepts(mirror, target, kv_freeze(target, mirror_bytes(prefix), kind)) &&
+            kind != KV_THAWED) {
+            mirror_say(mirror, MIRROR_WARNING,
+                       "the prefix is frozen as it was before the restore; 'kvctl freeze' with "
+                       "--off thaws it");
+        }
     }
     if (mirror->status == KV_OK &&
         (freeze.has_shorter || freeze.has_longer || (freeze.is_covered && !freeze.is_mirrored))) {
@@ -127,17 +145,59 @@ kv_status mirror_promote(struct mirror *mirror, struct mirror_facts *ret)
     return mirror->status;
 }
 
-/* A batch guards the whole value of the position. */
-kv_status mirror_fence(kv_client *target, kv_slice prefix)
+/* A batch guards the whole value of the position, and the first one guards its absence. */
+static kv_status mark_as_thawed(struct mirror *mirror)
+{
+    struct kv_buffer blank = {0};
+    const kv_bytes key = mirror_bytes(kv_buffer_slice(&mirror->key));
+    mirror_position_write(&(struct mirror_position){.token.count = 1}, &blank);
+    kv_buffer_append(&blank, MIRROR_THAWED_LINE, sizeof MIRROR_THAWED_LINE - 1);
+    const kv_step guards[] = {full_disk_guard(key),
+                              kv_step_of(KV_GUARD_EXISTS, key, (kv_bytes){0})};
+    const kv_step append =
+        kv_step_of(KV_STEP_APPEND, key, mirror_bytes(kv_slice_of_text(MIRROR_THAWED_LINE)));
+    const kv_step put = kv_step_of(KV_STEP_PUT, key, mirror_bytes(kv_buffer_slice(&blank)));
+    const kv_status status = kv_txn(mirror->options.target, guards, 2, &append, 1, &put, 1, NULL);
+    kv_buffer_close(&blank);
+    return status;
+}
+
+kv_status mirror_fence(struct mirror *mirror)
+{
+    kv_client *target = mirror->options.target;
+    const kv_step removal =
+        kv_step_of(KV_STEP_DELETE, mirror_bytes(kv_buffer_slice(&mirror->key)), (kv_bytes){0});
+    kv_status status = mark_as_thawed(mirror);
+    if (status == KV_NO_SPACE && mirror_load(mirror)) {
+        const uint64_t complete_us = mirror->position.facts.complete_us;
+        status = kv_txn(target, NULL, 0, &removal, 1, NULL, 0, NULL);
+        if (status == KV_OK && mirror->stored.size > 0) {
+            mirror_say(mirror, MIRROR_WARNING,
+                       "the disk has no room to mark the mirror as ended, so 'kvctl mirror' no "
+                       "longer lists it; its copy was %s, with all writes before %s",
+                       mirror_state_name(mirror->position.facts.state),
+                       kv_time_text(complete_us).text);
+        }
+    }
+    (void)mirror_accepts(mirror, target, status);
+    return mirror->status;
+}
+
+/* Nothing writes a position after its mark, so its version is the time of that. */
+uint64_t mirror_ended_us(kv_client *target, kv_slice prefix)
 {
     struct mirror *mirror = mirror_new(&(struct mirror_options){.prefix = prefix});
-    const kv_bytes key = mirror_bytes(kv_buffer_slice(&mirror->key));
-    const kv_step guard = kv_step_of(KV_GUARD_EXISTS, key, (kv_bytes){0});
-    const kv_step step =
-        kv_step_of(KV_STEP_APPEND, key, mirror_bytes(kv_slice_of_text(MIRROR_THAWED_LINE)));
+    const kv_step stat =
+        kv_step_of(KV_STEP_STAT, mirror_bytes(kv_buffer_slice(&mirror->key)), (kv_bytes){0});
     kv_result *result = NULL;
-    const kv_status status = kv_txn(target, &guard, 1, &step, 1, NULL, 0, &result);
+    uint64_t clock_us = 0;
+    if (kv_txn(target, NULL, 0, &stat, 1, NULL, 0, &result) == KV_OK) {
+        const kv_slice version = mirror_slice(kv_result_version(result, 0));
+        for (size_t i = 0; i < sizeof clock_us && i < version.size; i++) {
+            clock_us = clock_us << 8 | version.data[i];
+        }
+    }
     kv_result_free(result);
     mirror_destroy(&mirror);
-    return status;
+    return clock_us;
 }

@@ -22,7 +22,7 @@ static void take_stat(const kv_result *result, uint32_t row, struct request_key_
     }
 }
 
-static kv_status open_past(kv_client *client, const kv_op *op, uint64_t at_us, kv_snapshot **ret)
+struct wire_range request_key_span(const kv_op *op, uint8_t room[KV_KEY_BYTES_MAX])
 {
     kv_slice low = format_slice(op->code == KV_OP_GET ? op->key : op->keys[0]);
     kv_slice high = low;
@@ -31,9 +31,15 @@ static kv_status open_past(kv_client *client, const kv_op *op, uint64_t at_us, k
         low = kv_slice_compare(key, low) < 0 ? key : low;
         high = kv_slice_compare(key, high) > 0 ? key : high;
     }
-    uint8_t room[KV_KEY_BYTES_MAX];
     const kv_slice end = high.size <= KV_KEY_BYTES_MAX ? wire_key_after(high, room) : high;
-    return kv_snapshot_open_at(client, format_bytes(low), format_bytes(end), at_us, ret);
+    return (struct wire_range){low, end};
+}
+
+static kv_status open_past(kv_client *client, const kv_op *op, uint64_t at_us, kv_snapshot **ret)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const struct wire_range span = request_key_span(op, room);
+    return kv_snapshot_open_at(client, format_bytes(span.from), format_bytes(span.to), at_us, ret);
 }
 
 kv_status request_read_at(kv_client *client, const char *name, uint64_t at_us, const kv_op *op,

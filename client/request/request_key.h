@@ -6,6 +6,7 @@
 #define CLIENT_REQUEST_REQUEST_KEY_H
 
 #include "client/request/request_policy.h"
+#include "partition/command/range.h"
 
 /* A version of a key that does not exist has size 0. */
 struct request_version {
@@ -62,6 +63,9 @@ kv_status request_key_read(struct request_caller *caller, const struct request_k
 /* KV_OK, also if the condition does not hold. KV_BUSY: others kept changing the key. */
 kv_status request_key_write(struct request_caller *caller, const struct request_key *key,
                             struct request_key_state *ret);
+
+/* Return the least range that has all keys of a GET or MGET. It borrows from both arguments. */
+struct wire_range request_key_span(const kv_op *op, uint8_t room[KV_KEY_BYTES_MAX]);
 
 /* Run a GET or MGET as of this Unix time, or if that is 0, in the named snapshot. Blocks. */
 kv_status request_read_at(kv_client *client, const char *name, uint64_t at_us, const kv_op *op,

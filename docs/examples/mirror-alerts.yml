@@ -1,5 +1,5 @@
-# An alert rule for Prometheus, for a standby cluster. The metric comes from the node exporter's
-# textfile collector; see docs/operations/mirror.md. The alert also fires if that file is no longer
+# Alert rules for Prometheus, for a standby cluster. The metrics come from the node exporter's
+# textfile collector; see docs/operations/mirror.md. The first also fires if that file is no longer
 # written, if the standby does not answer, and if no mirror is left.
 groups:
   - name: kv-mirror
@@ -10,3 +10,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A standby has stopped following its source. Run kvctl mirror there, and journalctl -u kv-mirror."
+      - alert: KvMirrorDiffers
+        expr: kv_mirror_differences > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "A standby's users or settings differ from its source's. kvctl mirror there lists the commands that mend that."
+      - alert: KvMirrorHistoryShort
+        expr: kv_mirror_covered_seconds < 6 * 3600
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source's history covers an outage of the mirror of only {{ $value | humanizeDuration }}. Raise --max-mib of kvctl keep-history there."

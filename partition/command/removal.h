@@ -15,8 +15,8 @@
 
 struct wire_command;
 
-/* Return true for a read, a lock, a TXN that only reads, deletes and sets expiry times, and a
- * marked TXN. */
+/* Return true for a read, a lock, a new lease, a TXN that only reads, deletes and sets expiry
+ * times, and a marked TXN. */
 bool wire_command_helps_removal(const struct wire_command *command);
 
 #endif

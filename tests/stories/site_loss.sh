@@ -24,6 +24,8 @@ for step in switch again compare; do manual "site-$step"; done
 
 KV_CLUSTER=kv-west manual mirror-metric
 expect 0 grep -E '^kv_mirror_complete_timestamp_seconds\{prefix=""\} [0-9]{10}' kv-mirror.prom
+expect 0 grep -x 'kv_mirror_differences{prefix=""} 0' kv-mirror.prom
+expect 0 grep -E '^kv_mirror_covered_seconds\{prefix=""\} [1-9]' kv-mirror.prom
 if command -v promtool >/dev/null; then expect 0 promtool test rules "$tests/system/mirror/alerts_test.yml"; fi
 
 say "one tenant returns to a backup, twice, and the others stay"
@@ -31,8 +33,9 @@ expect 0 kvctl --cluster kv-east mput acme/a 1 acme/b 1 other 1
 expect 0 kvctl --cluster kv-east backup monday.kvb
 for round in 2 3; do
     expect 0 kvctl --cluster kv-east mput acme/a "$round" acme/c "$round" other "$round"
+    expect 0 kvctl --cluster kv-east put acme/leader "$round" --lease "$(kvctl --cluster kv-east session open --ttl 1h -q)"
     KV_CLUSTER=kv-east manual mirror-tenant
-    same "the keys" "acme/a 1 acme/b 1 $round" "$({ kvctl --cluster kv-east scan --prefix acme/ && kvctl --cluster kv-east get other; } | xargs)"
+    same "the keys" "acme/a 1 acme/b 1 acme/leader $round $round" "$({ kvctl --cluster kv-east scan --prefix acme/ && kvctl --cluster kv-east get other; } | xargs)"
 done
 manual site-end
 done_

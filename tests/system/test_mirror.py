@@ -20,6 +20,7 @@ from local_kvctl import PATIENCE_S, at_terminal, must, run
 
 NUMBERS = itertools.count()
 RESERVED = b"\0kvgate\0"
+HANDOVER_S = 5  # A forgotten history still serves mirrors for this long.
 
 
 def setUpModule() -> None:
@@ -270,6 +271,7 @@ class Refusals(Case):
         target(f"mirror {source} --once")
         source("put missed 1")
         source("keep-history '' --forget")
+        time.sleep(HANDOVER_S)
         self.exits(8, target, f"mirror {source}", "--again")
         source("keep-history '' --off")
         self.exits(8, target, f"mirror {source}", "keep-history ''")
@@ -385,6 +387,16 @@ class Switches(Case):
         self.assertNotEqual(target(get_position), before)
         self.assertEqual(target.state(), "thawed")
 
+    def test_a_thaw_fences_the_mirror_before_any_client_can_write(self) -> None:
+        source, target = self.pair()
+        target(f"mirror {source} --once")
+        token = target(f"lock --encoding hex {(RESERVED + b'M').hex()} --ttl 1h -q")
+        self.assertNotEqual(run("kvctl freeze '' --off --timeout 2s", KV_CLUSTER=target.dir).returncode, 0)
+        self.exits(7, target, "put key own", "frozen")
+        target(f"unlock {token}")
+        target("freeze ''")
+        self.assertTrue(bytes.fromhex(target(f"get --encoding hex {(RESERVED + b'M').hex()}")).endswith(b"thawed"))
+
     def test_a_promotion_tells_of_keys_that_stay_frozen(self) -> None:
         source, target = self.pair()
         target("freeze b/")
@@ -405,7 +417,19 @@ class Switches(Case):
         target.start(KVD_OPTIONS=f"--unsafe-no-sync --reserve-mib {3 * shutil.disk_usage('.').free >> 20}")
         until(lambda: json.loads(run("kvctl status -o json", KV_CLUSTER=target.dir).stdout)["nodes"][0].get("no_space"))
         self.exits(8, target, "promote", "kvctl freeze '' --off")
-        target("freeze '' --off")
+        self.exits(0, target, "freeze '' --off", "its copy was whole")
+        self.assertEqual(target.state(), "")
+        target("delete key")
+        self.exits(8, target, "put key 2")
+
+    def test_a_promotion_works_on_a_disk_that_has_just_filled_up(self) -> None:
+        source, target = self.pair()
+        source("put key 1")
+        target(f"mirror {source} --once")
+        target("cluster stop")
+        target.start(KVD_OPTIONS=f"--unsafe-no-sync --reserve-mib {int(1.4 * shutil.disk_usage('.').free) >> 20}")
+        until(lambda: json.loads(run("kvctl status -o json", KV_CLUSTER=target.dir).stdout)["nodes"][0].get("no_space"))
+        target("promote")
         target("delete key")
 
     def test_tokens_after_a_promotion_exceed_those_of_a_source_whose_clock_is_ahead(self) -> None:
@@ -433,3 +457,163 @@ class Switches(Case):
             self.exits(5, target, f"mirror {source} --once --timeout 1s", "procedure calls")
             self.assertEqual(call.wait(PATIENCE_S), 4)
         target(f"mirror {source} --once")
+
+
+class Surprises(Case):
+    def mends(self, target: Cluster) -> list[str]:
+        row = json.loads(run("kvctl mirror -o json", KV_CLUSTER=target.dir).stdout)["result"][0]
+        self.assertEqual(row["differences"], len(row["mend"]))
+        return [difference["command"] for difference in row["mend"]]
+
+    def findings(self, cluster: Cluster, **variables: str) -> dict[str, str]:
+        """Return the doctor's verdict on each finding of the status about a mirror."""
+        status = json.loads(must(f"kvctl status -o json --timeout {PATIENCE_S}s", KV_CLUSTER=cluster.dir, **variables))
+        doctor = json.loads(run(f"kvctl doctor -o json --timeout {PATIENCE_S}s", KV_CLUSTER=cluster.dir, **variables).stdout)["result"]
+        verdicts = {row.get("kind"): row["verdict"] for row in doctor}
+        return {row["kind"]: verdicts[row["kind"]] for row in status["findings"] if "mirror" in row["kind"]}
+
+    def test_changed_users_and_settings_are_shown_and_mended_after_the_loss_of_the_source(self) -> None:
+        source, target = self.pair()
+        for cluster in source, target:
+            must(f"install -D -t {cluster}/procedures $KV_BIN/procedures/examples.so")
+            for name in "ann", "bob", "eve":
+                cluster(f"user add {name} --role writer --password <<<old")
+            cluster("freeze thawed/")
+        with self.following(source, target):
+            until(lambda: target.state() == "whole")
+            self.assertEqual((self.mends(target), self.findings(target)), ([], {}))
+            source("user add ann --role writer --password <<<secret")
+            source("user rotate bob")
+            source("user remove eve")
+            source("user add new --role reader --prefix \"it's \\$(touch injected)\"")
+            source("procedures use examples --yes")
+            source("procedures mode '{a}' verify")
+            source("move --tag '{a}' --to 2")
+            source("freeze thawed/ --off")
+            source("freeze full/ --allow-deletes")
+            source("freeze ''")
+            until(lambda: any("full/" in command for command in self.mends(target)))
+            self.await_message("different users or settings")
+        source("cluster stop")
+        self.assertEqual(self.findings(target), {"mirror_differs": "note"})
+        commands = self.mends(target)
+        self.assertEqual([command.removeprefix("kvctl ") for command in commands], [
+            "user remove 'eve'", "user add 'new' --role reader --prefix $'it\\x27s $(touch injected)'", "user rotate 'bob'",
+            "user add 'ann' --role writer --password", "tags enable", "procedures use 'examples'", "procedures mode '{a}' verify",
+            "move --tag '{a}' --to 2", "freeze --allow-deletes -- 'full/'", "freeze --off -- 'thawed/'"])
+        self.exits(0, target, "mirror --lag 1h", *commands)
+        self.assertNotIn("argon", target("scan --all --encoding escape"))
+        self.assertNotIn("settings", target("export"))
+        self.exits(0, target, "promote", *commands)
+        for command in commands:
+            must(f"{command} <<<secret", KV_CLUSTER=target.dir)
+        self.assertNotIn("differ", self.exits(0, target, "promote"))
+        self.assertFalse(os.path.exists("injected"))
+
+    def test_a_password_differs_until_the_standby_has_changed_it_after_the_source(self) -> None:
+        source, target = self.pair()
+        steps = [(source, True), (target, False), (target, False), (source, True), (source, True), (target, False)]
+        for number, (cluster, differs) in enumerate(steps):
+            cluster(f"user add ann --role reader --password <<<p{number}")
+            target(f"mirror {source} --once")
+            self.assertEqual(any("--password" in command for command in self.mends(target)), differs, number)
+
+    def test_a_mirror_of_a_prefix_compares_only_what_concerns_it(self) -> None:
+        source, target = self.pair()
+        for line in "user add all --role reader", "user add b --role reader --prefix b/", "freeze b/", "freeze a/", "tags enable":
+            source(line)
+        source("user add a --role reader --prefix a/ --prefix c/")
+        target(f"mirror {source} --prefix a/ --once")
+        self.assertEqual(self.mends(target), ["kvctl user add 'a' --role reader --prefix 'a/'"])
+
+    def test_a_restore_keeps_leased_keys_and_a_freeze_but_a_standby_does_not(self) -> None:
+        source, target = self.pair()
+        source("mput a/leader old a/plain old")
+        source("user add revoked --role writer --prefix a/")
+        lease = target("session open --ttl 1h -q")
+        for key in "a/leader", "a/worker":
+            target(f"put {key} live --lease {lease}")
+        target("freeze a/ --allow-deletes")
+        for _ in range(2):
+            self.exits(0, target, f"mirror {source} --prefix a/ --restore --yes", "skipping 'a/leader'", "skipping 'a/worker'")
+        self.exits(4, target, f"mirror {source} --prefix a/ --once", "--restore")
+        self.assertNotIn("revoked", self.exits(0, target, "promote --prefix a/", "frozen as it was"))
+        self.assertEqual(target("scan").split(), ["a/leader", "live", "a/plain", "old", "a/worker", "live"])
+        self.assertEqual(target("freeze"), "a/\tallows-deletes")
+        self.exits(0, target, f"mirror {source} --prefix a/ --once --again --yes", "deleting 'a/worker'", "will end that freeze")
+        self.assertEqual(target("scan"), source("scan"))
+
+    def test_the_replay_of_a_restore_spares_a_leased_key_too(self) -> None:
+        source, target = self.pair()
+        source("mput leader old late old")
+        target("put leader live --lease $(kvctl session open --ttl 1h -q)")
+        token = target("lock late --ttl 1h -q")
+        with self.following(source, target, "--restore", "--yes") as process:
+            self.await_message("waiting for the target")
+            source("mput leader newer late newer")
+            target(f"unlock {token}")
+            self.assertEqual(process.wait(PATIENCE_S), 0)
+        self.assertEqual(target("scan").split(), ["late", "newer", "leader", "live"])
+
+    def test_a_running_mirror_outlasts_a_forgotten_history(self) -> None:
+        source, target = self.pair()
+        pathlib.Path("requests").write_text("".join(
+            json.dumps({"op": "txn", "ops": [["incr", f"a{i}", -1], ["incr", f"b{i % 49}", 1]]}) + "\n" for i in range(300)))
+        with self.following(source, target) as process:
+            until(lambda: target.state() == "whole")
+            source("put secret 1")
+            source("delete secret")
+            with subprocess.Popen(f"while [ ! -e stop ]; do kvctl --cluster {source} pipe <requests >/dev/null; done", shell=True):
+                try:
+                    for _ in range(3):
+                        self.exits(0, source, "keep-history '' --forget", "a standby keeps its own history")
+                finally:
+                    pathlib.Path("stop").touch()
+            self.assertEqual(source("history -q secret"), "")
+            source("put last 1")
+            until(lambda: process.poll() or target.has("last"))
+            self.assertIsNone(process.poll())
+        self.assertEqual(target("scan"), source("scan"))
+
+    def test_a_time_before_the_promotion_gets_a_warning(self) -> None:
+        source, target = self.pair()
+        target("keep-history '' --for 1h")
+        source("put a/key 1")
+        target("put b/key 1")
+        target(f"mirror {source} --prefix a/ --once")
+        lines = ["get {}key --at", "scan --prefix {} --at", "export --prefix {} --at", "history --prefix {} --since",
+                 "undo --prefix {} --dry-run --since"]
+        before = must("date -u +%FT%T.%6NZ")
+        self.exits(0, target, f"get a/key --at {before}", "a mirror writes these keys")
+        target("promote --prefix a/")
+        target("put a/later 1")
+        after = target("history a/later").split()[0]
+        for line in lines:
+            self.exits(0, target, f"{line.format('a/')} {before}", "until their promotion")
+            self.assertNotIn("mirror", self.exits(0, target, f"{line.format('a/')} {after}"))
+            self.assertNotIn("mirror", self.exits(0, target, f"{line.format('b/')} {before}"))
+
+    def test_status_and_the_doctor_note_a_dead_mirror(self) -> None:
+        shim = pathlib.Path(os.environ["KV_BIN"], "libclock_shim.so")
+        if not shim.exists():
+            self.skipTest("a build with a sanitizer cannot preload a library")
+        source, target = self.pair()
+        target(f"mirror {source} --once")
+        pathlib.Path("clock").write_bytes((600).to_bytes(8, "little"))
+        later = {"LD_PRELOAD": str(shim), "CLOCK_SHIM": os.path.abspath("clock")}
+        self.assertEqual(self.findings(target, **later), {"mirror_behind": "note"})
+        target("promote")
+        target("freeze other/")
+        self.assertEqual(self.findings(target, **later), {})
+
+    def test_the_covered_outage_follows_the_size_limit_of_the_history(self) -> None:
+        began = time.monotonic()
+        source, target = self.pair()
+        target(f"mirror {source} --once")
+        self.assertIn("covers an outage of about 60 minutes", target(f"status --timeout {PATIENCE_S}s"))
+        source("keep-history '' --max-mib 4 --yes")
+        source.pipe([{"op": "put", "key": "key", "value": "v" * 100000}] * 10)
+        target(f"mirror {source} --once")
+        # One partition holds nearly half of its limit, in new and old values.
+        covers_ms = json.loads(target("mirror -o json --lag 1h"))["result"][0]["covers_ms"]
+        self.assertTrue(0 < covers_ms < 3000 * (time.monotonic() - began), covers_ms)

@@ -97,6 +97,30 @@ static enum kvctl_exit confirm(const struct kvctl_options *options,
     return KVCTL_EXIT_OK;
 }
 
+static void say(void *context, enum mirror_tone tone, const char *text)
+{
+    const struct kvctl_options *const *options = context;
+    (void)tone;
+    kvctl_warn(*options, "freeze: %s", text);
+}
+
+/* [mirror.md, MI8] `outcome` says what a failure leaves. */
+static enum kvctl_exit fence(const struct kvctl_options *options, kv_client *client,
+                             kv_slice prefix, const char *outcome)
+{
+    struct mirror *mirror = mirror_new(&(struct mirror_options){
+        .target = client, .prefix = prefix, .say = say, .context = &options});
+    const kv_status status = mirror_fence(mirror);
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    if (status != KV_OK) {
+        code = kvctl_fail(options, format_exit_of(status, /* is_write */ false),
+                          "freeze: the mirror could not be stopped, %s: %s", outcome,
+                          mirror_error(mirror));
+    }
+    mirror_destroy(&mirror);
+    return code;
+}
+
 static enum kvctl_exit change(const struct kvctl_options *options, kv_client *client,
                               kv_slice prefix, kv_freeze_kind kind)
 {
@@ -111,7 +135,10 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
         kvctl_warn(options, "freeze: that word is taken as a prefix; 'kvctl freeze' lists the "
                             "prefixes, and 'kvctl freeze PREFIX --off' thaws one");
     }
-    const enum kvctl_exit code = confirm(options, &around, kind);
+    enum kvctl_exit code = confirm(options, &around, kind);
+    if (code == KVCTL_EXIT_OK && around.own == KV_MIRRORED) {
+        code = fence(options, client, prefix, "so the freeze stays; repeat this");
+    }
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
@@ -124,11 +151,8 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     } else if (status != KV_OK) {
         return kvctl_fail_status(options, client, status, "freeze");
     }
-    if (around.own == KV_MIRRORED && kind == KV_THAWED && mirror_fence(client, prefix) != KV_OK) {
-        kvctl_warn(options,
-                   "freeze: a running mirror could not be fenced, and may write one more batch; "
-                   "stop it before clients write: %s",
-                   kv_client_error(client));
+    if (around.own == KV_MIRRORED) { /* A mirror with --again may have begun since the first one. */
+        (void)fence(options, client, prefix, "if one has begun with --again just now");
     }
     if (kind != KV_FROZEN && around.others > 0) {
         kvctl_warn(options, "freeze: a shorter or longer prefix is frozen too, and still applies; "

@@ -6,6 +6,7 @@
 
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/cli/command.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/admin/kv_inspect.h"
@@ -41,11 +42,16 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
     }
     health_of(status, target->config, &health);
     health_judge_certificate(&health, "this user", kv_client_key_ends(client));
+    json_t *mirrors = kvctl_judge_mirrors(client, status, &health);
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, kvctl_health_json(status, &health));
     } else {
         kvctl_health_print(status, &health, stdout);
+        for (size_t i = 0; i < json_array_size(mirrors); i++) {
+            puts(json_string_value(json_array_get(mirrors, i)));
+        }
     }
+    json_decref(mirrors);
     const enum kvctl_exit code = kvctl_health_exit(&health);
     health_close(&health);
     kv_cluster_status_free(status);

@@ -225,7 +225,7 @@ static const struct kvctl_command commands[] = {
                  KVCTL_TIMEOUT_TEXT("15s, or 60s for a service"))},
     {"mirror", "[SOURCE]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(ONCE), KVCTL_WITH(AGAIN),
-               KVCTL_WITH(YES), KVCTL_WITH(SOURCE_IDENTITY), KVCTL_WITH(LAG)),
+               KVCTL_WITH(RESTORE), KVCTL_WITH(YES), KVCTL_WITH(SOURCE_IDENTITY), KVCTL_WITH(LAG)),
      0, kvctl_run_mirror, "keep this cluster a copy of another one, or list its mirrors",
      "The cluster that is selected as usual is the TARGET: its keys are replaced, and it refuses "
      "other writers until 'kvctl promote'. SOURCE is a cluster file, its directory or "
@@ -237,13 +237,15 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl --cluster west mirror east                         a standby\n"
      "  kvctl --cluster west mirror east --prefix acme/ --once   copy one tenant, and exit\n"
+     "  kvctl mirror kv-monday --prefix acme/ --restore          return a tenant to a backup\n"
      "  kvctl --cluster west mirror --lag 10s\n",
      .has_table = true,
      KVCTL_TEXTS({KVCTL_OPTION_PREFIX, NULL, "only this prefix, with its Redis databases"},
                  KVCTL_TIMEOUT_TEXT("5s, but --once waits 90s for a failed cluster"))},
     {"promote", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(YES)), 0,
      kvctl_run_promote, "end a mirror, and let clients write to its copy",
-     "Needs no source, and prints the time up to which the copy has all writes. Exit code 4 if "
+     "Needs no source, and prints the time up to which the copy has all writes, and the commands "
+     "that repeat the source's changes of users and settings. Exit code 4 if "
      "the copy is not whole. It does not stop the source's writes: 'kvctl freeze PREFIX' there "
      "does, where '' is all keys. See docs/operations/mirror.md.\n"
      "\n"

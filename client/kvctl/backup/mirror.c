@@ -4,20 +4,16 @@
 
 #include <inttypes.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include "client/format/reserved.h"
 #include "client/kvctl/backup/backup_commands.h"
 #include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/cli/progress.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/lib/history/kv_past.h"
-#include "multicast/base/clock.h"
-
-/* A mirror that lags by more than this has stopped following, unless --lag says otherwise. */
-#define LAG_MS_DEFAULT 60000
 
 /* --once and promote give up after this wait. It outlasts the longest wait of a procedure call. */
 #define WAIT_MS_DEFAULT 90000
@@ -105,7 +101,9 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
 {
     const struct kvctl_options *options = run->options;
     const char *prefix = options->prefix != NULL ? options->prefix : "";
-    const bool follows = source != NULL && !kvctl_given(options, KVCTL_OPTION_ONCE);
+    const bool restores = kvctl_given(options, KVCTL_OPTION_RESTORE);
+    const bool once = restores || kvctl_given(options, KVCTL_OPTION_ONCE);
+    const bool follows = source != NULL && !once;
     /* An unset variable in a script must not turn a tenant's restore into that of all keys. */
     if (options->prefix_count > 1 || (options->prefix != NULL && prefix[0] == '\0')) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -115,8 +113,9 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
     run->settings = (struct mirror_options){
         .source_name = source,
         .prefix = kv_slice_of_text(prefix),
-        .once = kvctl_given(options, KVCTL_OPTION_ONCE),
-        .again = kvctl_given(options, KVCTL_OPTION_AGAIN),
+        .once = once,
+        .again = restores || kvctl_given(options, KVCTL_OPTION_AGAIN),
+        .restores = restores,
         .timeout_ms = follows ? 0 : kvctl_timeout_ms(options, WAIT_MS_DEFAULT),
         .say = say,
         .progress = show_progress,
@@ -154,29 +153,55 @@ static enum kvctl_exit with_mirror(const struct kvctl_command *command,
 
 /* ---- Output ---- */
 
-static uint64_t lag_ms_of(const struct mirror_facts *facts)
+static json_t *number_if(bool is_known, uint64_t number)
 {
-    const uint64_t now_us = kv_unix_us();
-    return (now_us - MIN(facts->complete_us, now_us)) / 1000;
+    return is_known ? json_integer((json_int_t)number) : json_null();
 }
 
-static json_t *row_of(kv_slice prefix, const struct mirror_facts *facts)
+/* The table has only the number of the differences, which may be NULL. */
+static json_t *row_of(const struct run *run, kv_slice prefix, const struct mirror_facts *facts,
+                      json_t *differences)
 {
     const bool is_known = facts->complete_us != 0;
-    const bool lags = is_known && !mirror_has_ended(facts->state);
-    return json_pack("{so so so ss so? so?}", "prefix",
-                     format_bytes_json(KVCTL_ENCODING_UTF8, format_bytes(prefix)), "source",
-                     survey_text(facts->source, strlen(facts->source)), "source_id",
-                     format_text_json("%016" PRIx64, facts->source_id), "state",
-                     mirror_state_name(facts->state), "time_us",
-                     is_known ? json_integer((json_int_t)facts->complete_us) : json_null(),
-                     "lag_ms", lags ? json_integer((json_int_t)lag_ms_of(facts)) : json_null());
+    const bool lasts = !mirror_has_ended(facts->state);
+    json_t *row = json_pack(
+        "{so so so ss so so so so}", "prefix",
+        format_bytes_json(KVCTL_ENCODING_UTF8, format_bytes(prefix)), "source",
+        survey_text(facts->source, strlen(facts->source)), "source_id",
+        format_text_json("%016" PRIx64, facts->source_id), "state", mirror_state_name(facts->state),
+        "time_us", number_if(is_known, facts->complete_us), "lag_ms",
+        number_if(is_known && lasts, kvctl_mirror_lag_ms(facts)), "covers_ms",
+        number_if(lasts && facts->covers_ms != 0, facts->covers_ms), "differences",
+        number_if(differences != NULL, json_array_size(differences)));
+    if (run->options->output == KVCTL_OUTPUT_JSON) {
+        json_object_set(row, "mend", differences != NULL ? differences : json_null());
+    }
+    return row;
 }
 
-static void print_result(const struct run *run, const struct mirror_facts *facts)
+/* These go to stderr, because released scripts parse stdout. */
+static void print_differences(const struct run *run, kv_slice prefix, const json_t *differences)
+{
+    if (json_array_size(differences) == 0 || run->options->output == KVCTL_OUTPUT_JSON) {
+        return;
+    }
+    kvctl_warn(run->options,
+               "%s: users or settings differ from those last seen at the source; these commands "
+               "make them the same here%s",
+               run->command,
+               prefix.size == 0 ? ":" : ", but first check which users also have other prefixes:");
+    for (size_t i = 0; i < json_array_size(differences); i++) {
+        const json_t *difference = json_array_get(differences, i);
+        fprintf(stderr, "  %s  # %s\n", survey_word(difference, "command"),
+                survey_word(difference, "why"));
+    }
+}
+
+static void print_result(const struct run *run, const struct mirror_facts *facts,
+                         json_t *differences)
 {
     if (run->options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, row_of(run->settings.prefix, facts));
+        kvctl_print_json(stdout, row_of(run, run->settings.prefix, facts, differences));
     } else if (!kvctl_given(run->options, KVCTL_OPTION_QUIET)) {
         printf("%s: the copy has every write that the source acknowledged before %s\n",
                mirror_state_name(facts->state), kv_time_text(facts->complete_us).text);
@@ -195,10 +220,17 @@ static void add_row(void *context, kv_slice prefix, const struct mirror_facts *f
 {
     struct listing *listing = context;
     const struct kvctl_options *options = listing->run->options;
-    const uint64_t lag_ms_max = options->lag_ms != 0 ? options->lag_ms : LAG_MS_DEFAULT;
+    const uint64_t lag_ms_max = options->lag_ms != 0 ? options->lag_ms : KVCTL_MIRROR_LAG_MS;
     if (options->prefix == NULL || kv_slice_equal(prefix, listing->run->settings.prefix)) {
-        json_array_append_new(listing->rows, row_of(prefix, facts));
-        listing->late += !mirror_has_ended(facts->state) && lag_ms_of(facts) > lag_ms_max;
+        /* After a promotion, the two clusters have their own lives. */
+        json_t *differences =
+            mirror_has_ended(facts->state)
+                ? NULL
+                : kvctl_mirror_differences(listing->run->settings.target, prefix, facts);
+        json_array_append_new(listing->rows, row_of(listing->run, prefix, facts, differences));
+        print_differences(listing->run, prefix, differences);
+        json_decref(differences);
+        listing->late += !mirror_has_ended(facts->state) && kvctl_mirror_lag_ms(facts) > lag_ms_max;
     }
 }
 
@@ -276,7 +308,10 @@ static enum kvctl_exit copy(struct run *run)
     if (status != KV_OK) {
         return fail(run, status);
     }
-    print_result(run, &facts);
+    json_t *differences =
+        kvctl_mirror_differences(run->settings.target, run->settings.prefix, &facts);
+    print_result(run, &facts, differences);
+    json_decref(differences);
     return KVCTL_EXIT_OK;
 }
 
@@ -286,11 +321,13 @@ enum kvctl_exit kvctl_run_mirror(const struct kvctl_command *command,
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     const bool copies = kvctl_given(options, KVCTL_OPTION_ONCE) ||
                         kvctl_given(options, KVCTL_OPTION_AGAIN) ||
+                        kvctl_given(options, KVCTL_OPTION_RESTORE) ||
                         kvctl_given(options, KVCTL_OPTION_YES) || options->source_identity != NULL;
     if (arguments.count == 0 ? copies : options->lag_ms != 0) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "mirror: --once, --again, --yes and --source-identity need a SOURCE, and "
-                          "--lag is for the listing without one");
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "mirror: --once, --again, --restore, --yes and --source-identity need a SOURCE, and "
+            "--lag is for the listing without one");
     }
     if (arguments.count > 0 && arguments.words[0][0] == '\0') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -302,29 +339,47 @@ enum kvctl_exit kvctl_run_mirror(const struct kvctl_command *command,
 
 /* ---- Promoting ---- */
 
-static enum kvctl_exit promote(struct run *run)
+static enum kvctl_exit confirm_and_promote(struct run *run, struct mirror_facts facts,
+                                           json_t *differences)
 {
-    struct mirror_facts facts;
-    kv_status status = mirror_check_promotion(run->mirror, &facts);
-    if (status != KV_OK) {
-        return fail(run, status);
-    }
     if (facts.state == MIRROR_WHOLE && kvctl_is_typed(run->options) &&
         !kvctl_agrees(run->options, STDIN_FILENO,
                       "The copy of %s is complete until %s, %.1f s ago. Later writes there will "
                       "never arrive. Promote it?",
                       facts.source, kv_time_text(facts.complete_us).text,
-                      (double)lag_ms_of(&facts) / 1000)) {
+                      (double)kvctl_mirror_lag_ms(&facts) / 1000)) {
         return kvctl_fail(run->options, KVCTL_EXIT_CONDITION, "promote: nothing was changed");
     }
-    status = mirror_promote(run->mirror, &facts);
+    const kv_status status = mirror_promote(run->mirror, &facts);
     if (status != KV_OK) {
         return fail(run, status);
     }
-    print_result(run, &facts);
-    kvctl_note(run->options, "promote: if the source still runs or returns, it takes writes until "
-                             "you run 'kvctl freeze PREFIX' there; the prefix '' is all keys");
+    print_result(run, &facts, differences);
+    if (!facts.restores) {
+        kvctl_note(run->options,
+                   "promote: if the source still runs or returns, it takes writes until "
+                   "you run 'kvctl freeze PREFIX' there; the prefix '' is all keys");
+    }
     return KVCTL_EXIT_OK;
+}
+
+static enum kvctl_exit promote(struct run *run)
+{
+    struct mirror_facts facts;
+    const kv_status status = mirror_check_promotion(run->mirror, &facts);
+    if (status != KV_OK) {
+        return fail(run, status);
+    }
+    json_t *differences =
+        kvctl_mirror_differences(run->settings.target, run->settings.prefix, &facts);
+    if (differences == NULL && !facts.restores) {
+        kvctl_warn(run->options, "promote: users and settings could not be compared with the "
+                                 "source's; repeat their changes here, above all revocations");
+    }
+    print_differences(run, run->settings.prefix, differences);
+    const enum kvctl_exit code = confirm_and_promote(run, facts, differences);
+    json_decref(differences);
+    return code;
 }
 
 enum kvctl_exit kvctl_run_promote(const struct kvctl_command *command,

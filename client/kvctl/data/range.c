@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/format/operation.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
@@ -238,6 +239,11 @@ static enum kvctl_exit scan(struct range *range)
     if (request->at_us != 0) {
         status = kv_snapshot_open_at(range->client, request->op.from, request->op.to,
                                      request->at_us, &range->snapshot);
+        if (status == KV_OK) {
+            const struct wire_range keys = {format_slice(request->op.from),
+                                            format_slice(request->op.to)};
+            kvctl_warn_of_mirrored_time(request->options, range->client, keys, request->at_us);
+        }
     } else if (at != NULL) {
         status = kv_snapshot_attach(range->client, at, &range->snapshot);
     } else if (counts || kvctl_given(request->options, KVCTL_OPTION_SNAPSHOT)) {

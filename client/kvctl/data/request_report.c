@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/health/health.h"
 #include "client/format/operation.h"
 #include "client/kvctl/cli/target.h"
@@ -164,6 +165,11 @@ enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *reque
     kv_status status = at != NULL
                            ? request_read_at(client, at, request->at_us, &request->op, &result)
                            : kvctl_execute(client, &request->op, &result);
+    if (request->at_us != 0 && (status == KV_OK || status == KV_NOT_FOUND)) {
+        uint8_t room[KV_KEY_BYTES_MAX];
+        kvctl_warn_of_mirrored_time(request->options, client, request_key_span(&request->op, room),
+                                    request->at_us);
+    }
     if (status == KV_OK && request->op.code == KV_OP_GET &&
         (kv_result_count(result) == 0 || !kv_result_present(result, 0))) {
         status = KV_NOT_FOUND;

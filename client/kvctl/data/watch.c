@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/format/change.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/request/request_watch.h"
 #include "client/format/reserved.h"
 #include "client/kvctl/cli/command.h"
@@ -290,6 +291,12 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
         struct request_watch listing;
         request.prefix = kv_bytes_of(prefix.data, prefix.size);
         const kv_status status = request_watch_open(&listing, client, &request);
+        if (status == KV_OK && options->since != NULL) {
+            uint8_t room[KV_KEY_BYTES_MAX];
+            kvctl_warn_of_mirrored_time(options, client,
+                                        wire_range_of_prefix(kv_buffer_slice(&prefix), room),
+                                        request.since_us);
+        }
         if (status == KV_OK) {
             tell_positions(options, request_watch_positions(&listing), "begins");
             code = follow(options, &listing);

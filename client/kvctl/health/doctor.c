@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/lib/admin/kv_inspect.h"
@@ -408,16 +409,22 @@ static void check_answers(struct doctor *doctor)
     }
 }
 
-static void check_health(struct doctor *doctor, const struct node_config *config,
-                         int64_t key_ends_s)
+static void check_health(struct doctor *doctor, const struct node_config *config, kv_client *client)
 {
     static const char advice[] = "see 'kvctl status', and docs/reference/problems.md";
     struct health health;
     health_of(doctor->survey->status, config, &health);
-    health_judge_certificate(&health, "this user", key_ends_s);
+    health_judge_certificate(&health, "this user", kv_client_key_ends(client));
     if (kv_cluster_status_nodes(doctor->survey->status) == 1) {
         health_judge_replicas(doctor->survey->status, &health);
     }
+    json_t *mirrors = kvctl_judge_mirrors(client, doctor->survey->status, &health);
+    for (size_t i = 0; i < json_array_size(mirrors); i++) {
+        json_array_append_new(doctor->findings,
+                              json_pack("{ss ss sO}", "verdict", "ok", "check", "mirror", "finding",
+                                        json_array_get(mirrors, i)));
+    }
+    json_decref(mirrors);
     doctor->check = "health";
     for (size_t i = 0; i < json_array_size(health.findings); i++) {
         const json_t *finding = json_array_get(health.findings, i);
@@ -489,7 +496,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
         return code;
     }
     struct doctor doctor = {.survey = &inspect->survey, .findings = json_array()};
-    check_health(&doctor, inspect->target.config, kv_client_key_ends(inspect->client));
+    check_health(&doctor, inspect->target.config, inspect->client);
     check_answers(&doctor);
     check_nodes(&doctor);
     list_formats(&doctor);

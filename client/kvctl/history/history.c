@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* history: 'kvctl history', which is an ordered watch that ends at the present. */
 #include "client/format/reserved.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/history/history_commands.h"
@@ -97,6 +98,13 @@ enum kvctl_exit kvctl_run_history(const struct kvctl_command *command,
             .timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT)};
         struct request_watch listing;
         const kv_status status = request_watch_open(&listing, client, &query);
+        if (status == KV_OK && (options->since != NULL || options->until != NULL)) {
+            uint8_t room[KV_KEY_BYTES_MAX];
+            const kv_slice name = kv_buffer_slice(&selection.name);
+            kvctl_warn_of_mirrored_time(options, client, wire_range_of_prefix(name, room),
+                                        options->since != NULL ? query.since_us
+                                                               : selection.until.last_us);
+        }
         code = status == KV_OK ? list(options, &listing)
                                : kvctl_fail_status(options, client, status, "history");
         request_watch_close(&listing);

@@ -13,6 +13,7 @@
 #include "client/format/reserved.h"
 #include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/confirm.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
@@ -343,6 +344,9 @@ static kv_status warn_of_omissions(struct undo *undo)
     const struct kv_past *past = kv_snapshot_past(undo->snapshot);
     const struct wire_range others = {REDIS_OWN_KEY("D"), REDIS_OWN_KEY("E")};
     (void)fflush(stdout);
+    if (undo->options->since != NULL) {
+        kvctl_warn_of_mirrored_time(undo->options, undo->client, undo->range, past->at_us);
+    }
     if (undo->options->prefix != NULL && undo->range.from.size > 0) {
         (void)kv_history_visit(undo->client, others, past, note_database_cb, undo);
         kvctl_warn_of_databases(undo->options, undo->client, undo->range.from, undo->databases);

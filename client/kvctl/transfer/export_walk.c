@@ -11,6 +11,7 @@
 #include "client/format/reserved.h"
 #include "client/collections/record.h"
 #include "client/kvctl/cli/renewer.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/cli/target.h"
 #include "client/collections/paged.h"
 #include "client/kvctl/transfer/key_text.h"
@@ -358,6 +359,10 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
     format_prefix_end(prefix, &end);
     open_snapshot(&walk, (struct wire_range){walk.prefix, kv_buffer_slice(&end)});
     kvctl_snapshot_keep(options, walk.snapshot, &renewer);
+    if (walk.at.last_us != 0 && walk.snapshot != NULL) {
+        const struct wire_range range = {walk.prefix, kv_buffer_slice(&end)};
+        kvctl_warn_of_mirrored_time(options, client, range, walk.at.last_us);
+    }
     if (walk.reach == REACH_GATEWAY && !skips_databases(&walk) && names_user_keys(walk.prefix)) {
         for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
             struct redis_name room;

@@ -12,6 +12,7 @@
 
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/admin/kv_inspect.h"
+#include "client/lib/admin/kv_users.h"
 #include "client/lib/history/kv_past.h"
 #include "client/lib/watch/kv_ordered.h"
 
@@ -148,6 +149,9 @@ static void apply_batch(const kv_op *op)
     size_t bytes = 0;
     CHECK(sites.target.freeze == KV_MIRRORED); /* MR3 */
     for (const kv_step *step = op->steps; step < op->steps + op->step_count - 1; step++) {
+        if (mirror_slice(step->key).data[0] == 0) { /* the record of the source's settings */
+            continue;
+        }
         sites.copy[mirror_slice(step->key).data[KEY_BYTES - 1] - '0'] = step->value.size;
         bytes += step->value.size;
     }
@@ -195,6 +199,9 @@ kv_status kv_execute(kv_client *client, const kv_op *op, kv_result **ret)
 
 kv_status kv_get(kv_client *client, kv_bytes key, kv_result **ret)
 {
+    if (mirror_slice(key).data[sizeof KV_MIRROR_KEY_PREFIX - 2] != 'M') {
+        return answer(KV_NOT_FOUND, (kv_result){0}, ret);
+    }
     const kv_status status = call();
     return answer(status == KV_OK && sites.position.size == 0 ? KV_NOT_FOUND : status,
                   (kv_result){.value = mirror_bytes(kv_buffer_slice(&sites.position))}, ret);
@@ -205,7 +212,7 @@ kv_status kv_txn(kv_client *client, const kv_step *guards, uint32_t guard_count,
                  uint32_t otherwise_count, kv_result **ret)
 {
     const kv_status status = call();
-    if (takes_effect(status) && holds(&guards[0]) && holds(&guards[guard_count - 1])) {
+    if (takes_effect(status) && holds(&guards[1]) && holds(&guards[guard_count - 1])) {
         kv_buffer_append(&sites.position, steps->value.data, steps->value.size);
     }
     return status;
@@ -294,6 +301,13 @@ kv_status kv_history_describe(kv_client *client, kv_bytes prefix, kv_history_fac
 {
     ret->since_us = 1;
     return KV_OK;
+}
+
+/* A mirror without `once` outlasts any failure of a comparison, so this one is always passing. */
+kv_status kv_users_fetch(kv_client *client, struct wire_users *ret)
+{
+    CHECK(sites.mirror->status == KV_OK);
+    return draw(1u << FAULT_UNAVAILABLE) == FAULT_UNAVAILABLE ? KV_UNAVAILABLE : KV_OK;
 }
 
 static kv_status watch_after(uint32_t commits, kv_ordered **ret)
@@ -412,6 +426,11 @@ GIVES("", const char *kv_client_error(const kv_client *client))
 GIVES("", const char *kv_status_name(kv_status status))
 GIVES("", const char *kv_status_text(kv_status status))
 GIVES(status == KV_IN_DOUBT, bool kv_status_in_doubt(kv_status status))
+GIVES((kv_bytes){0}, kv_bytes kv_result_version(const kv_result *result, uint32_t row))
+GIVES((struct kv_time_text){""}, struct kv_time_text kv_time_text(uint64_t unix_us))
+GIVES(KV_INVALID,
+      kv_status kv_history_ask(kv_client *client, uint32_t partition, struct wire_range range,
+                               struct wire_past_question question, struct kv_past_answer *ret))
 GIVES(KV_OK, kv_status kv_session_close(kv_client *client, kv_token session))
 GIVES(KV_OK,
       kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_user *user),

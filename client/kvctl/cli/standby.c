@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* standby: see the header. */
+#include "client/kvctl/cli/standby.h"
+
+#include <sys/param.h>
+
+#include "client/kvctl/cli/report.h"
+#include "client/lib/admin/kv_directory.h"
+#include "client/lib/history/kv_past.h"
+#include "client/survey/survey.h"
+#include "multicast/base/clock.h"
+
+uint64_t kvctl_mirror_lag_ms(const struct mirror_facts *facts)
+{
+    const uint64_t now_us = kv_unix_us();
+    return (now_us - MIN(facts->complete_us, now_us)) / 1000;
+}
+
+static void add_difference(void *rows, const struct mirror_difference *difference)
+{
+    json_array_append_new(
+        rows, json_pack("{ss ss so}", "kind", difference->kind, "why", difference->why, "command",
+                        survey_text(difference->command, strlen(difference->command))));
+}
+
+json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
+                                 const struct mirror_facts *facts)
+{
+    json_t *rows = json_array();
+    if (facts->has_settings && mirror_differences(client, prefix, add_difference, rows) == KV_OK) {
+        return rows;
+    }
+    json_decref(rows);
+    return NULL;
+}
+
+static void visit(kv_client *client, mirror_visitor *each, void *context)
+{
+    struct mirror *mirror = mirror_new(&(struct mirror_options){.target = client});
+    (void)mirror_list(mirror, each, context);
+    mirror_destroy(&mirror);
+}
+
+/* ---- Status and the doctor ---- */
+
+struct judging {
+    kv_client *client;
+    struct health *health;
+    json_t *sentences;
+};
+
+struct duration_text {
+    char text[sizeof "18446744073709551615 minutes"];
+};
+
+static struct duration_text duration_of(uint64_t ms)
+{
+    static const struct {
+        const char *name;
+        uint64_t ms;
+    } units[] = {{"days", 86400000}, {"hours", 3600000}, {"minutes", 60000}, {"s", 1000}};
+    struct duration_text duration;
+    size_t unit = 0;
+    while (unit + 1 < sizeof units / sizeof units[0] && ms < 2 * units[unit].ms) {
+        unit++;
+    }
+    (void)snprintf(duration.text, sizeof duration.text, "%llu %s",
+                   (unsigned long long)(ms / units[unit].ms), units[unit].name);
+    return duration;
+}
+
+/* This takes the text. */
+static void add_finding(struct health *health, enum problem kind, json_t *text)
+{
+    health_add(health, kind, json_string_value(text));
+    json_decref(text);
+}
+
+static json_t *name_of(kv_slice prefix, const struct mirror_facts *facts)
+{
+    json_t *source = survey_text(facts->source, strlen(facts->source));
+    json_t *keys = survey_text(prefix.data, prefix.size);
+    json_t *name = prefix.size == 0
+                       ? json_sprintf("the mirror of %s", json_string_value(source))
+                       : json_sprintf("the mirror of '%s' from %s", json_string_value(keys),
+                                      json_string_value(source));
+    json_decref(source);
+    json_decref(keys);
+    return name;
+}
+
+static void judge_mirror(void *context, kv_slice prefix, const struct mirror_facts *facts)
+{
+    struct judging *judging = context;
+    if (mirror_has_ended(facts->state)) {
+        return;
+    }
+    json_t *named = name_of(prefix, facts);
+    json_t *differences = kvctl_mirror_differences(judging->client, prefix, facts);
+    const char *name = json_string_value(named);
+    const uint64_t lag_ms = kvctl_mirror_lag_ms(facts);
+    if (facts->complete_us == 0 || lag_ms > KVCTL_MIRROR_LAG_MS) {
+        add_finding(judging->health, PROBLEM_MIRROR_BEHIND,
+                    json_sprintf("%s %s%s; read the messages of its 'kvctl mirror SOURCE', or "
+                                 "start that",
+                                 name,
+                                 facts->complete_us == 0 ? "has not finished its first copy"
+                                                         : "is behind by ",
+                                 facts->complete_us == 0 ? "" : duration_of(lag_ms).text));
+    }
+    if (json_array_size(differences) > 0) {
+        add_finding(judging->health, PROBLEM_MIRROR_DIFFERS,
+                    json_sprintf("%s does not copy users and settings, and they differ; 'kvctl "
+                                 "mirror' lists the commands that mend that",
+                                 name));
+    }
+    if (facts->covers_ms != 0) {
+        json_array_append_new(judging->sentences,
+                              json_sprintf("%s: the source's history covers an outage of about %s",
+                                           name, duration_of(facts->covers_ms).text));
+    }
+    json_decref(differences);
+    json_decref(named);
+}
+
+static void note_mirrored(void *ret, kv_bytes prefix, kv_freeze_kind kind)
+{
+    (void)prefix;
+    *(bool *)ret |= kind == KV_MIRRORED;
+}
+
+json_t *kvctl_judge_mirrors(kv_client *client, const kv_cluster_status *status,
+                            struct health *health)
+{
+    struct judging judging = {client, health, json_array()};
+    bool is_standby = false;
+    if (health->healthy && health_frozen_prefixes(status) > 0) {
+        (void)kv_freeze_list(client, note_mirrored, &is_standby);
+    }
+    if (is_standby) {
+        visit(client, judge_mirror, &judging);
+    }
+    return judging.sentences;
+}
+
+/* ---- Times ---- */
+
+struct timing {
+    kv_client *client;
+    struct wire_range range;
+    uint64_t ended_us; /* the last end of a mirror of these keys; UINT64_MAX: one has not ended */
+};
+
+/* The times before a restore were this cluster's own. */
+static void note_end(void *context, kv_slice prefix, const struct mirror_facts *facts)
+{
+    struct timing *timing = context;
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const struct wire_range mirrored = wire_range_of_prefix(prefix, room);
+    const bool meets =
+        wire_range_has(mirrored, timing->range.from) || wire_range_has(timing->range, prefix);
+    if (meets && !facts->restores) {
+        const uint64_t ended_us =
+            mirror_has_ended(facts->state) ? mirror_ended_us(timing->client, prefix) : UINT64_MAX;
+        timing->ended_us = MAX(timing->ended_us, ended_us);
+    }
+}
+
+/* Most clusters have never frozen anything, and so need no search for positions. */
+static bool may_have_mirrored(kv_client *client)
+{
+    struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
+    const bool may = kv_directory_get(client, map) == KV_OK && map->wanted.freezes.revision > 0;
+    kv_free(map);
+    return may;
+}
+
+void kvctl_warn_of_mirrored_time(const struct kvctl_options *options, kv_client *client,
+                                 struct wire_range range, uint64_t at_us)
+{
+    static const char effect[] = "so the history has the times at which changes arrived here, "
+                                 "which may be much later than at the source; choose a time from "
+                                 "'kvctl history' here";
+    struct timing timing = {client, range, 0};
+    if (may_have_mirrored(client)) {
+        visit(client, note_end, &timing);
+    }
+    if (timing.ended_us == UINT64_MAX) {
+        kvctl_warn(options, "%s: a mirror writes these keys, %s", options->arguments[0], effect);
+    } else if (at_us < timing.ended_us) {
+        kvctl_warn(options, "%s: a mirror wrote these keys until their promotion at %s, %s",
+                   options->arguments[0], kv_time_text(timing.ended_us).text, effect);
+    }
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* standby: what other commands tell of a cluster's mirrors. All functions block. They say nothing
+ * if the user may not read the mirrors' positions. */
+#ifndef CLIENT_KVCTL_CLI_STANDBY_H
+#define CLIENT_KVCTL_CLI_STANDBY_H
+
+#include "client/kvctl/cli/options.h"
+#include "client/mirror/mirror.h"
+#include "client/survey/health.h"
+#include "partition/command/range.h"
+
+/* A mirror that lags by more than this has stopped following, unless --lag says otherwise. */
+#define KVCTL_MIRROR_LAG_MS 60000
+
+uint64_t kvctl_mirror_lag_ms(const struct mirror_facts *facts);
+
+/* Return a new array of {kind, why, command}, or NULL if the differences are unknown. */
+json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
+                                 const struct mirror_facts *facts);
+
+/* Add the findings on the mirrors that have not ended. Return a new array with a sentence on each
+ * of them. Only a healthy cluster is asked, so that its status never waits for a partition. */
+json_t *kvctl_judge_mirrors(kv_client *client, const kv_cluster_status *status,
+                            struct health *health);
+
+/* Warn if a mirror has written keys of the range after this Unix time, or still writes them. The
+ * history then has the times of their arrival, and not those of the source. */
+void kvctl_warn_of_mirrored_time(const struct kvctl_options *options, kv_client *client,
+                                 struct wire_range range, uint64_t at_us);
+
+#endif

@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* drift: records at the target what an operator must know of the source, also after its loss: its
+ * users and settings, and the outage that its history covers. [mirror.md, MI10] */
+#include <sys/param.h>
+
+#include "client/collections/names.h"
+#include "client/lib/admin/kv_directory.h"
+#include "client/lib/admin/kv_users.h"
+#include "client/lib/history/kv_past.h"
+#include "client/mirror/mirror_internal.h"
+#include "client/mirror/settings.h"
+#include "multicast/base/assert.h"
+
+#define COMPARE_US (5 * MIRROR_TICK_US)
+
+/* A comparison that fails has held the batches up for a timeout, so the next one comes later. */
+#define COMPARE_AGAIN_US (60 * MIRROR_TICK_US)
+
+/* The record begins with this line, so that it is never empty. */
+#define RECORD_HEAD "settings\n"
+
+static void name_record(kv_slice prefix, struct kv_buffer *ret)
+{
+    const kv_slice front = REDIS_OWN_KEY("N");
+    kv_buffer_append(ret, front.data, front.size);
+    kv_buffer_append(ret, prefix.data, prefix.size);
+}
+
+/* KV_NOT_FOUND: there is none. The caller frees *ret. */
+static kv_status get_record(kv_client *target, kv_slice prefix, kv_result **ret)
+{
+    struct kv_buffer key = {0};
+    name_record(prefix, &key);
+    const kv_status status = kv_get(target, mirror_bytes(kv_buffer_slice(&key)), ret);
+    kv_buffer_close(&key);
+    return status;
+}
+
+static kv_status fetch_settings(kv_client *client, kv_slice prefix, struct mirror_settings *ret)
+{
+    struct wire_users users = {0};
+    struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
+    kv_status status = kv_users_fetch(client, &users);
+    if (status == KV_OK) {
+        status = kv_directory_get(client, map);
+    }
+    if (status == KV_OK) {
+        mirror_settings_collect(ret, prefix, &users, map);
+    }
+    wire_users_close(&users);
+    kv_free(map);
+    return status;
+}
+
+/* Each partition has its own limit of bytes, so the busiest one decides. Its rate is the average
+ * over the changes that it holds. */
+static uint64_t covered_ms(const struct wire_history *limits, const struct wire_past_facts *facts)
+{
+    const double age_ms = (double)limits->age_ms;
+    const double held_ms = (double)(facts->wall_us - MIN(facts->since_us, facts->wall_us)) / 1000;
+    if (facts->since_us == UINT64_MAX) {
+        return 0;
+    }
+    if (facts->bytes == 0) {
+        return limits->age_ms;
+    }
+    const double filled_ms =
+        MIN(held_ms, age_ms) * (double)limits->bytes_max / (double)facts->bytes;
+    return (uint64_t)MIN(age_ms, filled_ms);
+}
+
+static kv_status measure_history(struct mirror *mirror)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    kv_client *source = mirror->options.source;
+    const struct wire_range range = wire_range_of_prefix(mirror->options.prefix, room);
+    struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
+    kv_status status = kv_directory_get(source, map);
+    const struct wire_history *limits = wire_history_find(&map->wanted.histories, range.from);
+    uint64_t least_ms = limits != NULL ? limits->age_ms : 0;
+    for (uint32_t i = 1; i <= map->partitions && limits != NULL && status == KV_OK; i++) {
+        struct kv_past_answer answer;
+        status = kv_history_ask(source, i, range, (struct wire_past_question){0}, &answer);
+        kv_result_free(answer.result);
+        least_ms = MIN(least_ms, covered_ms(limits, &answer.facts));
+    }
+    if (status == KV_OK) {
+        mirror->position.facts.covers_ms = MAX(least_ms, 1);
+    }
+    kv_free(map);
+    return status;
+}
+
+/* The record travels with the position, in the caller's next batch. */
+static void store(struct mirror *mirror, const struct mirror_settings *source, kv_slice stored)
+{
+    struct kv_buffer key = {0}, text = {0};
+    name_record(mirror->options.prefix, &key);
+    kv_buffer_append(&text, RECORD_HEAD, sizeof RECORD_HEAD - 1);
+    mirror_settings_write(source, &text);
+    const kv_bytes value = mirror_bytes(kv_buffer_slice(&text));
+    if (!kv_slice_equal(kv_buffer_slice(&text), stored) &&
+        (mirror->batch.count == 0 || mirror_flush(mirror))) {
+        const bool fits = mirror_batch_add(
+            &mirror->batch, (struct mirror_write){mirror_bytes(kv_buffer_slice(&key)), &value, 0});
+        KV_ASSERT(fits); /* MR5 */
+    }
+    kv_buffer_close(&key);
+    kv_buffer_close(&text);
+}
+
+static void tell(struct mirror *mirror, uint32_t differences)
+{
+    if (differences > mirror->differences) {
+        mirror_say(mirror, MIRROR_WARNING,
+                   "the two clusters have different users or settings, and a mirror copies none; "
+                   "'kvctl mirror' at the target lists the commands that mend that");
+    }
+    mirror->differences = differences;
+}
+
+/* *ret_client is the one that has failed. */
+static kv_status compare(struct mirror *mirror, kv_client **ret_client)
+{
+    const struct mirror_options *options = &mirror->options;
+    struct mirror_settings source = {0}, target = {0}, earlier = {0};
+    kv_result *record = NULL;
+    *ret_client = options->source;
+    kv_status status = measure_history(mirror);
+    if (status == KV_OK) {
+        status = fetch_settings(options->source, options->prefix, &source);
+    }
+    if (status == KV_OK) {
+        *ret_client = options->target;
+        status = fetch_settings(options->target, options->prefix, &target);
+    }
+    if (status == KV_OK) {
+        status = get_record(options->target, options->prefix, &record);
+    }
+    if (status == KV_OK || status == KV_NOT_FOUND) {
+        const kv_slice stored = mirror_slice(kv_result_value(record, 0));
+        status = KV_OK;
+        /* The record of an earlier copy may be that of another source. */
+        mirror_settings_read(&earlier,
+                             mirror->position.facts.has_settings ? stored : (kv_slice){0});
+        mirror_settings_follow(&source, &target, &earlier);
+        tell(mirror, mirror_settings_compare(&source, &target, options->prefix, NULL, NULL));
+        store(mirror, &source, stored);
+        mirror->position.facts.has_settings = true;
+    }
+    kv_result_free(record);
+    mirror_settings_close(&source);
+    mirror_settings_close(&target);
+    mirror_settings_close(&earlier);
+    return status;
+}
+
+bool mirror_maybe_compare(struct mirror *mirror)
+{
+    kv_client *client = NULL;
+    if (mirror->options.restores || kv_now_us() < mirror->compare_at_us) {
+        return true;
+    }
+    /* A switch relies on the last comparison, but a standby must not stop for one. */
+    kv_status status = compare(mirror, &client);
+    while (mirror->options.once && mirror_retries(mirror, client, status)) {
+        status = compare(mirror, &client);
+    }
+    if (status != KV_OK && mirror->status == KV_OK) {
+        mirror_say(mirror, MIRROR_WARNING,
+                   "cannot compare the two clusters' settings, and will try again in a minute: %s",
+                   kv_client_error(client));
+    }
+    mirror->compare_at_us = kv_now_us() + (status == KV_OK ? COMPARE_US : COMPARE_AGAIN_US);
+    return mirror->status == KV_OK;
+}
+
+kv_status mirror_differences(kv_client *target, kv_slice prefix, mirror_difference_visitor *each,
+                             void *context)
+{
+    struct mirror_settings source = {0}, own = {0};
+    kv_result *record = NULL;
+    kv_status status = get_record(target, prefix, &record);
+    if (status == KV_OK) {
+        status = fetch_settings(target, prefix, &own);
+    }
+    if (status == KV_OK) {
+        mirror_settings_read(&source, mirror_slice(kv_result_value(record, 0)));
+        (void)mirror_settings_compare(&source, &own, prefix, each, context);
+    }
+    kv_result_free(record);
+    mirror_settings_close(&source);
+    mirror_settings_close(&own);
+    return status;
+}

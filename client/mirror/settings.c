@@ -1,0 +1,411 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* settings: see the header. */
+#include "client/mirror/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "client/mirror/position.h"
+#include "multicast/base/assert.h"
+#include "multicast/turns/turns_choice.h"
+
+/* A quoted tag or frozen prefix fits into this size, even if each byte is escaped. */
+#define NAME_BYTES (4 * WIRE_TAG_BYTES_MAX + sizeof "$''")
+
+/* Longer rights are replaced by their hash, so that all users fit into one value (MR5). */
+#define STATE_BYTES 256
+
+#define LINE_BYTES  (NAME_BYTES + STATE_BYTES + 256)
+#define FIELDS      6
+
+/* Commands run in this order: a rotation removes the password, and a mode needs tags. */
+enum kind { USER, REVOCATION, PASSWORD, TAGS, PROCEDURES, MODE, PLACED_TAG, FREEZE, KINDS };
+
+static const char *const kind_names[KINDS] = {"user",       "revocation", "password",   "tags",
+                                              "procedures", "mode",       "placed-tag", "freeze"};
+
+struct row {
+    enum kind kind;
+    char name[NAME_BYTES];
+    char state[STATE_BYTES];
+    uint64_t number; /* REVOCATION: its time. PASSWORD: the generation. PLACED_TAG: the partition */
+    uint64_t seen;   /* PASSWORD: the target's generation at the last comparison */
+    uint64_t needed; /* PASSWORD: the target has an old password below this generation */
+    uint64_t secret; /* PASSWORD: tells equal hashes; never written (MR5) */
+};
+
+static size_t count_of(const struct mirror_settings *settings)
+{
+    return settings->rows.size / sizeof(struct row);
+}
+
+static struct row *row_at(const struct mirror_settings *settings, size_t i)
+{
+    KV_ASSERT(i < count_of(settings));
+    return (struct row *)(void *)settings->rows.data + i;
+}
+
+static int compare_rows(const void *left, const void *right)
+{
+    const struct row *a = left, *b = right;
+    return a->kind != b->kind ? (int)a->kind - (int)b->kind : strcmp(a->name, b->name);
+}
+
+static const struct row *find(const struct mirror_settings *settings, enum kind kind,
+                              const char *name)
+{
+    struct row key = {.kind = kind};
+    (void)snprintf(key.name, sizeof key.name, "%s", name);
+    return count_of(settings) == 0
+               ? NULL
+               : bsearch(&key, settings->rows.data, count_of(settings), sizeof key, compare_rows);
+}
+
+/* MR4: sort the rows, and drop repeated ones, which only malformed input has. */
+static void settle(struct mirror_settings *settings)
+{
+    size_t kept = 0;
+    if (count_of(settings) > 0) {
+        qsort(settings->rows.data, count_of(settings), sizeof(struct row), compare_rows);
+    }
+    for (size_t i = 0; i < count_of(settings); i++) {
+        if (kept == 0 || compare_rows(row_at(settings, kept - 1), row_at(settings, i)) != 0) {
+            memmove(row_at(settings, kept++), row_at(settings, i), sizeof(struct row));
+        }
+    }
+    settings->rows.size = kept * sizeof(struct row);
+}
+
+void mirror_settings_close(struct mirror_settings *settings)
+{
+    kv_buffer_close(&settings->rows);
+}
+
+/* ---- Collecting ---- */
+
+static void append_text(struct kv_buffer *ret, const char *text)
+{
+    kv_buffer_append(ret, text, strlen(text));
+}
+
+static bool is_quotable(uint8_t byte)
+{
+    return byte >= ' ' && byte <= '~' && byte != '\'' && byte != '\\';
+}
+
+/* Append the bytes as one word of bash, which cannot be taken for anything else. */
+static void append_word(struct kv_buffer *ret, kv_slice word)
+{
+    bool is_plain = true;
+    for (size_t i = 0; i < word.size; i++) {
+        is_plain = is_plain && is_quotable(word.data[i]);
+    }
+    append_text(ret, is_plain ? "'" : "$'");
+    for (size_t i = 0; i < word.size; i++) {
+        char code[sizeof "\\xff"];
+        (void)snprintf(code, sizeof code, is_quotable(word.data[i]) ? "%c" : "\\x%02x",
+                       word.data[i]);
+        append_text(ret, code);
+    }
+    append_text(ret, "'");
+}
+
+/* The result is valid until the next row is added. */
+static struct row *add(struct mirror_settings *settings, enum kind kind, kv_slice name,
+                       const char *state)
+{
+    struct row row = {.kind = kind};
+    struct kv_buffer word = {0};
+    append_word(&word, name);
+    KV_ASSERT(word.size < sizeof row.name && strlen(state) < sizeof row.state);
+    memcpy(row.name, word.data, word.size);
+    memcpy(row.state, state, strlen(state));
+    kv_buffer_close(&word);
+    kv_buffer_append(&settings->rows, &row, sizeof row);
+    return row_at(settings, count_of(settings) - 1);
+}
+
+static int compare_slices(const void *left, const void *right)
+{
+    return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
+}
+
+/* Give the options of `user add`. Return false if the user does not belong to the prefix. A user
+ * without prefixes belongs to its cluster, and not to one tenant. */
+static bool describe_rights(struct wire_user user, kv_slice prefix, char ret[STATE_BYTES])
+{
+    struct kv_buffer text = {0};
+    bool belongs = prefix.size == 0;
+    qsort(user.prefixes, user.prefix_count, sizeof *user.prefixes, compare_slices);
+    for (uint32_t i = 0; i < user.prefix_count; i++) {
+        if (mirror_prefixes_meet(user.prefixes[i], prefix)) {
+            append_text(&text, " --prefix ");
+            append_word(&text, user.prefixes[i]);
+            belongs = true;
+        }
+    }
+    kv_buffer_append(&text, "", 1);
+    const char *role = wire_user_role_name(user.role);
+    if (snprintf(ret, STATE_BYTES, "--role %s%s", role, (const char *)text.data) >= STATE_BYTES) {
+        (void)snprintf(ret, STATE_BYTES, "--role %s --prefix (too long to record; %016" PRIx64 ")",
+                       role, (uint64_t)XXH3_64bits(text.data, text.size));
+    }
+    kv_buffer_close(&text);
+    return belongs;
+}
+
+static void collect_users(struct mirror_settings *settings, kv_slice prefix,
+                          const struct wire_users *users)
+{
+    const struct wire_user *user = NULL;
+    for (uint32_t number = 1; (user = wire_users_at(users, number)) != NULL; number++) {
+        char rights[STATE_BYTES];
+        if (user->role == WIRE_USER_NONE || !describe_rights(*user, prefix, rights)) {
+            continue;
+        }
+        (void)add(settings, USER, user->name, rights);
+        if (user->since_us != 0) {
+            add(settings, REVOCATION, user->name, "")->number = user->since_us;
+        }
+        if (user->hash.size > 0) {
+            struct row *row = add(settings, PASSWORD, user->name, "");
+            row->number = user->generation;
+            row->secret = XXH3_64bits(user->hash.data, user->hash.size);
+        }
+    }
+}
+
+static void collect_tags(struct mirror_settings *settings, kv_slice prefix,
+                         const struct wire_directory *map)
+{
+    const struct wire_procedures *procedures = &map->wanted.procedures;
+    const struct wire_placed_tags *placed = &map->wanted.placed;
+    if (map->homes.tags) {
+        (void)add(settings, TAGS, kv_slice_of_text(""), "");
+    }
+    for (uint32_t i = 0; i < procedures->module_count; i++) {
+        char hash[sizeof "0123456789abcdef"];
+        (void)snprintf(hash, sizeof hash, "%016" PRIx64, procedures->modules[i].hash);
+        (void)add(settings, PROCEDURES, kv_slice_of_text(procedures->modules[i].name), hash);
+    }
+    for (uint32_t i = 0; i < procedures->mode_count; i++) {
+        const kv_slice tag = kv_slice_of_text(procedures->modes[i].tag);
+        if (mirror_prefixes_meet(tag, prefix)) {
+            (void)add(settings, MODE, tag, turns_mode_name(procedures->modes[i].mode));
+        }
+    }
+    /* The target may have other partitions, so only the placing itself is compared. */
+    for (uint32_t i = 0; i < placed->count; i++) {
+        const kv_slice tag = wire_placed_slice(&placed->of[i]);
+        if (mirror_prefixes_meet(tag, prefix)) {
+            add(settings, PLACED_TAG, tag, "")->number = placed->of[i].partition;
+        }
+    }
+}
+
+void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
+                             const struct wire_users *users, const struct wire_directory *map)
+{
+    KV_ASSERT(count_of(settings) == 0);
+    collect_users(settings, prefix, users);
+    if (mirror_prefixes_meet(prefix, kv_slice_of_text("{"))) {
+        collect_tags(settings, prefix, map);
+    }
+    /* A freeze of the whole prefix is a step of a switch, and must not be repeated. */
+    for (uint32_t i = 0; i < map->wanted.freezes.count; i++) {
+        const struct wire_freeze *freeze = &map->wanted.freezes.of[i];
+        if (freeze->size > prefix.size && freeze->kind != WIRE_FREEZE_BUT_MIRROR &&
+            mirror_prefixes_meet(wire_freeze_prefix(freeze), prefix)) {
+            (void)add(settings, FREEZE, wire_freeze_prefix(freeze),
+                      freeze->kind == WIRE_FREEZE_BUT_DELETES ? " --allow-deletes" : "");
+        }
+    }
+    settle(settings);
+}
+
+/* ---- Passwords ---- */
+
+static uint64_t rise(uint64_t from, uint64_t to)
+{
+    return to > from ? to - from : 0;
+}
+
+/* One change at the target makes up for all that it owed at the last comparison. A change that came
+ * before that comparison does not count for a later one of the source. */
+void mirror_settings_follow(struct mirror_settings *source, const struct mirror_settings *target,
+                            const struct mirror_settings *earlier)
+{
+    static const struct row first = {0};
+    for (size_t i = 0; i < count_of(source); i++) {
+        struct row *row = row_at(source, i);
+        const struct row *own = row->kind == PASSWORD ? find(target, PASSWORD, row->name) : NULL;
+        if (own == NULL) {
+            continue;
+        }
+        const struct row *last = find(earlier, PASSWORD, row->name);
+        last = last != NULL ? last : &first;
+        const uint64_t owed = (last->seen < last->needed) + rise(last->number, row->number);
+        const bool is_old = own->secret != row->secret && owed > rise(last->seen, own->number);
+        row->seen = own->number;
+        row->needed = is_old ? own->number + 1 : 0;
+    }
+}
+
+/* ---- The stored form ---- */
+
+void mirror_settings_write(const struct mirror_settings *settings, struct kv_buffer *ret)
+{
+    const size_t before = ret->size;
+    for (size_t i = 0; i < count_of(settings); i++) {
+        const struct row *row = row_at(settings, i);
+        char line[LINE_BYTES];
+        KV_ASSERT(i == 0 || compare_rows(row - 1, row) < 0); /* MR4 */
+        (void)snprintf(line, sizeof line, "%s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\n",
+                       kind_names[row->kind], row->name, row->state, row->number, row->seen,
+                       row->needed);
+        append_text(ret, line);
+    }
+    KV_ASSERT(ret->size - before < KV_VALUE_BYTES_MAX); /* MR5 */
+}
+
+static void read_line(struct mirror_settings *settings, char *line)
+{
+    const char *fields[FIELDS];
+    struct row row = {0};
+    for (uint32_t i = 0; i < FIELDS; i++) {
+        fields[i] = strsep(&line, "\t");
+    }
+    while (row.kind < KINDS && strcmp(fields[0], kind_names[row.kind]) != 0) {
+        row.kind++;
+    }
+    if (row.kind == KINDS || fields[FIELDS - 1] == NULL) {
+        return;
+    }
+    (void)snprintf(row.name, sizeof row.name, "%s", fields[1]);
+    (void)snprintf(row.state, sizeof row.state, "%s", fields[2]);
+    kv_text_tame(row.name);
+    kv_text_tame(row.state);
+    row.number = strtoull(fields[3], NULL, 10);
+    row.seen = strtoull(fields[4], NULL, 10);
+    row.needed = strtoull(fields[5], NULL, 10);
+    kv_buffer_append(&settings->rows, &row, sizeof row);
+}
+
+void mirror_settings_read(struct mirror_settings *settings, kv_slice text)
+{
+    struct kv_buffer copy = {0};
+    KV_ASSERT(count_of(settings) == 0);
+    kv_buffer_append(&copy, text.data, text.size);
+    kv_buffer_append(&copy, "", 1);
+    for (char *rest = (char *)copy.data; rest != NULL;) {
+        read_line(settings, strsep(&rest, "\n"));
+    }
+    kv_buffer_close(&copy);
+    settle(settings);
+}
+
+/* ---- Comparing ---- */
+
+struct comparison {
+    const struct mirror_settings *source;
+    bool is_partial; /* The mirror has one prefix, and the target may have other tenants. */
+    const char *why;
+    char command[LINE_BYTES];
+};
+
+#define MEND(comparison, reason, ...)                                                              \
+    ((void)snprintf((comparison)->command, LINE_BYTES, "kvctl " __VA_ARGS__),                      \
+     (void)((comparison)->why = (reason)))
+
+/* `own` is the target's row for the source's, or NULL. */
+static void judge_wanted(struct comparison *comparison, const struct row *row,
+                         const struct row *own)
+{
+    const bool differs = own == NULL || strcmp(row->state, own->state) != 0;
+    const struct row *user = find(comparison->source, USER, row->name);
+    if (row->kind == REVOCATION && (own == NULL || own->number < row->number)) {
+        MEND(comparison, "the source has revoked this user's certificates and password",
+             "user rotate %s", row->name);
+    } else if (row->kind == PASSWORD && user != NULL && (differs || own->number < row->needed)) {
+        MEND(comparison, "the source has a newer password", "user add %s %s --password", row->name,
+             user->state);
+    } else if (!differs) {
+        return;
+    } else if (row->kind == USER) {
+        MEND(comparison, own == NULL ? "only the source has this user" : "the rights differ",
+             "user add %s %s", row->name, row->state);
+    } else if (row->kind == TAGS) {
+        MEND(comparison, "the source has hash tags", "tags enable");
+    } else if (row->kind == PROCEDURES) {
+        MEND(comparison, "first copy the source's version of this file to each node",
+             "procedures use %s", row->name);
+    } else if (row->kind == MODE) {
+        MEND(comparison, "the source has this mode", "procedures mode %s %s", row->name,
+             row->state);
+    } else if (row->kind == PLACED_TAG) {
+        MEND(comparison, "the source has placed this tag", "move --tag %s --to %" PRIu64, row->name,
+             row->number);
+    } else if (row->kind == FREEZE) {
+        MEND(comparison, "the source has this freeze", "freeze%s -- %s", row->state, row->name);
+    }
+}
+
+/* Only the target has this row. Hash tags cannot be disabled, and a revocation grants nothing. */
+static void judge_surplus(struct comparison *comparison, const struct row *own)
+{
+    if (own->kind == USER) {
+        MEND(comparison, "the source has no such user", "user remove %s", own->name);
+    } else if (own->kind == PASSWORD && find(comparison->source, USER, own->name) != NULL) {
+        MEND(comparison, "this user has no password at the source", "user rotate %s", own->name);
+    } else if (own->kind == PROCEDURES && !comparison->is_partial) {
+        MEND(comparison, "the source does not use this file", "procedures drop %s", own->name);
+    } else if (own->kind == MODE) {
+        MEND(comparison, "the source has no mode for this tag", "procedures mode %s auto",
+             own->name);
+    } else if (own->kind == PLACED_TAG) {
+        MEND(comparison, "the source has not placed this tag", "move --tag %s --home", own->name);
+    } else if (own->kind == FREEZE) {
+        MEND(comparison, "the source has no such freeze", "freeze --off -- %s", own->name);
+    }
+}
+
+/* One rotation mends a revocation, and removes the password too. */
+static bool is_rotated_anyway(const struct mirror_settings *source,
+                              const struct mirror_settings *target, const struct row *row)
+{
+    const struct row *wanted = find(source, REVOCATION, row->name);
+    const struct row *own = find(target, REVOCATION, row->name);
+    return row->kind == PASSWORD && wanted != NULL && (own == NULL || own->number < wanted->number);
+}
+
+uint32_t mirror_settings_compare(const struct mirror_settings *source,
+                                 const struct mirror_settings *target, kv_slice prefix,
+                                 mirror_difference_visitor *each, void *context)
+{
+    uint32_t count = 0;
+    for (size_t s = 0, t = 0; s < count_of(source) || t < count_of(target);) {
+        struct comparison comparison = {.source = source, .is_partial = prefix.size > 0};
+        const int order = s == count_of(source) ? 1
+                          : t == count_of(target)
+                              ? -1
+                              : compare_rows(row_at(source, s), row_at(target, t));
+        const struct row *row = order <= 0 ? row_at(source, s) : row_at(target, t);
+        const bool is_rotated = is_rotated_anyway(source, target, row);
+        if (order <= 0) {
+            judge_wanted(&comparison, row, order == 0 && !is_rotated ? row_at(target, t) : NULL);
+        } else if (!is_rotated) {
+            judge_surplus(&comparison, row);
+        }
+        s += order <= 0;
+        t += order >= 0;
+        count += comparison.why != NULL;
+        if (comparison.why != NULL && each != NULL) {
+            each(context, &(struct mirror_difference){kind_names[row->kind], comparison.why,
+                                                      comparison.command});
+        }
+    }
+    return count;
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* settings: the users and settings of a cluster that a mirror does not copy, and how two clusters
+ * differ in them. [mirror.md, MI10]
+ *
+ * The target stores the source's settings, one line each, with tabs between these fields:
+ *
+ *   KIND NAME STATE NUMBER SEEN NEEDED
+ *
+ * Names and states are printable ASCII, and are quoted for a shell. This is stored data, so later
+ * versions must read this form, and a reader skips the kinds that it does not know.
+ *
+ * Invariants.
+ *   MR4  The rows ascend strictly by kind and name.
+ *   MR5  What is written has nothing that is derived from a password, and fits into one value.
+ *
+ * Pure. Zero is an empty table; a table owns its rows until it is closed. */
+#ifndef CLIENT_MIRROR_SETTINGS_H
+#define CLIENT_MIRROR_SETTINGS_H
+
+#include "client/mirror/mirror.h"
+#include "multicast/wire/directory.h"
+#include "multicast/wire/users.h"
+
+struct mirror_settings {
+    struct kv_buffer rows;
+};
+
+void mirror_settings_close(struct mirror_settings *settings);
+
+/* Add what concerns the keys of this prefix to an empty table. */
+void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
+                             const struct wire_users *users, const struct wire_directory *map);
+
+/* Note in `source` which passwords the target still has to change. Hashes have salts, so this goes
+ * by the changes at both clusters since `earlier`, which is the last result, or empty. */
+void mirror_settings_follow(struct mirror_settings *source, const struct mirror_settings *target,
+                            const struct mirror_settings *earlier);
+
+void mirror_settings_write(const struct mirror_settings *settings, struct kv_buffer *ret);
+
+/* Add the lines to an empty table. Malformed ones are skipped. */
+void mirror_settings_read(struct mirror_settings *settings, kv_slice text);
+
+/* Call `each`, unless it is NULL, in the order in which the commands must run. Return the number of
+ * differences. */
+uint32_t mirror_settings_compare(const struct mirror_settings *source,
+                                 const struct mirror_settings *target, kv_slice prefix,
+                                 mirror_difference_visitor *each, void *context);
+
+#endif
