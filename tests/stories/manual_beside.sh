@@ -53,7 +53,10 @@ manual timer
 same "the host's settings" "KV_KEEP=48 KV_IDENTITY=./keys/node-1.pem" "$(xargs <client.env)"
 
 # The machine may have neither rclone nor the user kv.
-ssh() { sh -c "systemctl() { :; }; $(sed 's,/etc/kv,.,g; s/ -o kv//' <<<"$2")"; }
+ssh() {
+    local line="${2/ -o kv/}"
+    sh -c "systemctl() { :; }; ${line//\/etc\/kv/.}"
+}
 rclone() { printf 'Configuration file is stored at:\n%s\n' "$work/own.conf"; }
 echo '[s3]' >own.conf
 manual timer-upload
