@@ -151,6 +151,36 @@ class Tasks(Console):
         page.shows("#key dl", "1 byte\n")
         page.shows("#key dl", "with its lease")
 
+    def test_it_asks_before_it_replaces_json_with_something_else(self):
+        self.begin()
+        kvctl("put", "flags", '{"on":false}')
+        page = self.open("flags")
+        for typed, answer in ('{"on":tru', None), ('{"on":true}', "Save"), ("plain", "Save anyway"), ("{still plain", "Save"):
+            before = kvctl("get", "flags").stdout
+            if not page.text("#key").count("Cancel"):
+                page.click("Edit")
+            page.fill("textarea", typed)
+            self.assertNotIn("Save anyway", page.text("#key"))
+            if answer != "Save":
+                page.click("Save")
+                page.shows("#key", "is JSON, but yours is not")
+                self.assertEqual(kvctl("get", "flags").stdout, before)
+            if answer:
+                page.click(answer)
+                self.holds("flags", typed.encode())
+                page.shows("#key dl", f"{len(typed)} bytes")
+                until(lambda: "Cancel" not in page.text("#key"))
+
+    def test_the_list_is_read_again_when_the_window_gets_the_focus(self):
+        self.begin()
+        page = self.open()
+        page.shows("#names", "no keys yet")
+        page.fill("#search", "half typed")
+        kvctl("put", "greeting", "hello")
+        page.value("window.dispatchEvent(new Event('focus'))")
+        page.shows("#names", "greeting")
+        self.assertEqual(page.value("document.getElementById('search').value"), "half typed")
+
     def test_an_edit_keeps_the_endings_of_its_other_lines(self):
         self.begin()
         page = self.open()

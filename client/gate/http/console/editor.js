@@ -1,10 +1,10 @@
 // Edits or creates a key. A save is a compare-and-set on the version that the edit began with.
 import {read, replace} from './api.js';
 import {
-  collectionOf, compare, encode, fromHex, hexLines, nameOf, parseName, textOf, toHex,
+  collectionOf, compare, encode, formatJson, fromHex, hexLines, nameOf, parseName, textOf, toHex,
 } from './bytes.js';
 import {keepEndings} from './diff.js';
-import {button, element, errorLine, holding, notice, row, stack} from './dom.js';
+import {button, element, errorLine, holding, notice, row, stack, textOfError} from './dom.js';
 import {viewOf} from './value.js';
 
 /** @typedef {import('./api.js').Entry} Entry */
@@ -47,6 +47,22 @@ export async function save(key, base, value) {
   return isSaved ? null : {stored};
 }
 
+/**
+ * Return why a value that replaces a JSON object or array is not JSON, or null.
+ * @param {Entry | null} base @param {Uint8Array} value
+ */
+function jsonFaultOf(base, value) {
+  const [before, after] = [base && textOf(base.value), textOf(value)];
+  if (before === null || formatJson(before) === null) return null;
+  if (after === null) return 'it is not text';
+  try {
+    JSON.parse(after);
+    return null;
+  } catch (error) {
+    return textOfError(error);
+  }
+}
+
 /** @param {Entry | null} stored @param {boolean} isNew @param {HTMLElement} overwrite */
 function conflictOf(stored, isNew, overwrite) {
   if (!stored) {
@@ -84,11 +100,12 @@ export function editorOf(key, entry, close, prefix = new Uint8Array()) {
     {base: entry, name: nameOf(prefix), ...formOf(entry ? entry.value : new Uint8Array(), false)};
   const name = element('input', {class: 'name', autocapitalize: 'none', value: draft.name});
   const area = element('textarea', {'aria-label': 'Value', spellcheck: 'false'});
-  const [errors, conflict] = [errorLine(), stack()];
+  const [errors, question, conflict] = [errorLine(), stack(), stack()];
   area.value = draft.typed;
   const node = stack();
   name.oninput = area.oninput = () => {
     if (name.value !== draft.name) conflict.replaceChildren(); // It is about another key.
+    question.replaceChildren();
     Object.assign(draft, {typed: area.value, name: name.value});
     drafts.set(id, draft);
   };
@@ -99,10 +116,17 @@ export function editorOf(key, entry, close, prefix = new Uint8Array()) {
   }
   const targetOf = () => (key.length > 0 ? key : parseName(name.value));
   /** @param {Uint8Array} target @param {Entry | null} base */
-  async function submit(target, base) {
+  async function submit(target, base, isConfirmed = false) {
     if (target.length === 0) throw new Error('Give the key a name.');
+    const fault = isConfirmed ? null : jsonFaultOf(base, valueOf(draft));
+    if (fault !== null) {
+      return question.replaceChildren(
+        notice(`Nothing was saved yet. The stored value is JSON, but yours is not: ${fault}`),
+        row(button('Save anyway', () => submit(target, base, /* isConfirmed */ true), {errors})));
+    }
     const obstacle = await holding(node, () => save(target, base, valueOf(draft)));
     if (!obstacle) return end(target);
+    question.replaceChildren();
     const label = obstacle.stored ? 'Replace it with mine' : 'Create it again';
     const overwrite = button(label, () => submit(target, obstacle.stored), {errors});
     conflict.replaceChildren(...conflictOf(obstacle.stored, !base, overwrite));
@@ -113,6 +137,6 @@ export function editorOf(key, entry, close, prefix = new Uint8Array()) {
   };
   const buttons = row(saver, button('Cancel', () => end(null)), hexSwitch(draft, area, errors));
   const naming = key.length > 0 ? [] : [element('label', {}, 'Key', name)];
-  node.append(...naming, area, buttons, errors, conflict);
+  node.append(...naming, area, buttons, errors, question, conflict);
   return {node, field: key.length > 0 ? area : name};
 }

@@ -25,7 +25,6 @@ async function list() {
   listed = linkTo({key: null});
   const isListed = await showNames(byId('names'), currentPlace(), signal, list);
   if (signal.aborted) return;
-  markKey(byId('names'), currentPlace().key);
   if (!isListed) listed = '';
 }
 

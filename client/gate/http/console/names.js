@@ -2,7 +2,7 @@
 import {json, request} from './api.js';
 import {compare, fromJson, nameOf, parseName, toHex} from './bytes.js';
 import {button, element, errorLine, faint, row, stack, textOfError} from './dom.js';
-import {DELIMITERS, foldersOf, linkTo} from './place.js';
+import {DELIMITERS, currentPlace, foldersOf, linkTo} from './place.js';
 
 const PAGE_NAMES = 100;
 
@@ -68,34 +68,52 @@ export function markKey(pane, key) {
   });
 }
 
+/** @param {Place} place @param {any} page */
+function pageLinks(place, page) {
+  const links = [];
+  if (place.cursor) links.push(element('a', {href: linkToFolder(place.prefix)}, 'First page'));
+  if (page.more) {
+    links.push(element('a', {href: linkTo({cursor: page.cursor, key: null})}, 'Next page'));
+  }
+  return links;
+}
+
 /**
- * Return whether the names could be read.
+ * Return whether the names could be read. They are read again whenever the window gets the focus.
  * @param {HTMLElement} pane @param {Place} place @param {AbortSignal} signal
  * @param {() => void} reload
  */
 export async function showNames(pane, place, signal, reload) {
   const body = stack(faint('Loading…'));
-  const actions = row();
+  const pages = element('span', {class: 'row end'});
+  const actions = row(pages);
   const focused = pane.contains(document.activeElement) ? document.activeElement : null;
   pane.replaceChildren(crumbs(place), search(place, reload), body, actions);
   const control = focused && document.getElementById(focused.id);
   if (control) control.focus();
-  try {
+  let shown = '';
+  // Equal names stay in place, so that the click that has brought the focus still hits its link.
+  async function load() {
     const page = await request('keys', {
       prefix: place.prefix, delimiter: place.delimiter || undefined, keys_only: 'true',
       limit: `${PAGE_NAMES}`, cursor: place.cursor || undefined,
     }, {signal}, json);
+    const found = JSON.stringify([page.prefixes, page.result, page.more]);
+    if (found === shown) return;
+    shown = found;
     body.replaceChildren(list(place, page));
-    const pages = element('span', {class: 'row end'});
-    if (place.cursor) pages.append(element('a', {href: linkToFolder(place.prefix)}, 'First page'));
-    if (page.more) {
-      pages.append(element('a', {href: linkTo({cursor: page.cursor, key: null})}, 'Next page'));
-    }
-    actions.append(pages);
+    pages.replaceChildren(...pageLinks(place, page));
+    markKey(pane, currentPlace().key);
+  }
+  // After a failure the last names stay. The page's head tells of a lost connection.
+  window.addEventListener('focus', () => load().catch(() => {}), {signal});
+  try {
+    await load();
     const first = body.querySelector('a');
     if (first && focused && document.activeElement === document.body) first.focus();
     return true;
   } catch (error) {
+    shown = '';
     body.replaceChildren(errorLine(textOfError(error)), row(button('Try again', reload)));
     return false;
   } finally {
