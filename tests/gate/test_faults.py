@@ -103,6 +103,21 @@ class Faults(Case):
         self.assertIn(self.started["redis"], said.stdout)
         self.assertTrue(client(self.started["redis"]).ping())
 
+    def test_a_local_status_page_keeps_its_port_unless_that_is_taken(self):
+        def page():
+            return json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["nodes"][0]["monitor"]
+
+        first = page()
+        kvctl("cluster", "restart", 1, "--timeout=60s")
+        self.assertEqual(page(), first)
+        kvctl("cluster", "kill", 1)
+        with socket.create_server(place(first)):
+            kvctl("cluster", "restart", 1, "--timeout=60s")
+            second = page()
+        kvctl("cluster", "restart", 1, "--timeout=60s")
+        self.assertEqual(page(), second)
+        self.assertNotEqual(second, first)
+
     def test_without_an_answer_a_write_is_in_doubt_and_a_read_not_executed(self):
         gate = self.another_gate("--timeout=700ms")
         wire, web = Wire(gate.redis), http.client.HTTPConnection(*place(gate.http))

@@ -40,7 +40,8 @@ struct monitor;
 
 /* The texts must outlive the monitor. */
 struct monitor_settings {
-    const char *address; /* HOST:PORT, or "off"; NULL: a free port of loopback, if there is one */
+    const char *address;   /* HOST:PORT, or "off"; NULL: a free port of loopback, if there is one */
+    const char *port_path; /* the file that keeps that free port across restarts; may be NULL */
     const char *version, *cluster;
     const char *key_path; /* with which the page asks the nodes of a closed cluster */
     uint64_t slow_ms;     /* 0: the default */
