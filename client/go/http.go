@@ -197,6 +197,9 @@ func (c *Client) attempt(ctx context.Context, gateway int32, r request) (*answer
 	}
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("no answer in time")
+	} else if err != nil && a.copies.Load() > 0 && !c.heard.Load() &&
+		!strings.HasPrefix(strings.ToLower(c.config.Gateways[gateway]), "https:") {
+		err = fmt.Errorf("%w; if the gateway requires TLS, use https://", err)
 	}
 	return a, err
 }

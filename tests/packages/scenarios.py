@@ -759,6 +759,9 @@ def only_a_trusted_gateway_gets_the_password_and_only_the_right_one_works(stage)
     add_user(user, "writer", "--prefix", stage.prefix)
     gates = [stage.gateway("--tls-cert", certificate, "--tls-key", secret) for _ in range(2)]
     fails(stage.client(*gates, user=user, password="secret").put(key=key, value="0"), "Unavailable", "CERTIFICATE")
+    plain = stage.client(types.SimpleNamespace(http=gates[0].http.replace("https", "http")))
+    fails(plain.get(key=key, timeout=3), "Unavailable")
+    assert "requires TLS, use https://" in (text := plain.next("text")), text
     fails(stage.client(*gates, user=user, password="wrong", ca=certificate).put(key=key, value="0"), "Denied")
     large = stage.client(*gates, user=user, password="wrong", ca=certificate).put(key=key, value="x" * 2**20)
     same(large["code"], "NO_LOGIN")

@@ -223,9 +223,11 @@ export class Gateways {
       return { status, headers, body: Buffer.concat(parts), sent, gateway, streams, chunks, close };
     } catch (error) {
       const untrusted = exchange.socket && exchange.socket.authorizationError && !connected;
+      const mayNeedTls = connected && !secure && this.named === undefined;
+      const advice = mayNeedTls ? '; if the gateway requires TLS, use https://' : '';
       const { code, text } = call.failure(silenceOf(url, connected)) || {
         code: untrusted ? 'CERTIFICATE' : 'NETWORK',
-        text: `${url.origin}: ${silent ? 'no answer in time' : error}`,
+        text: `${url.origin}: ${silent ? 'no answer in time' : error + advice}`,
       };
       throw new (connected ? InDoubt : Unavailable)(code, text);
     } finally {

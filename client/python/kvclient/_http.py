@@ -194,7 +194,11 @@ class Gateways:
                 raise kind(error.code, error.text) from None
             if isinstance(error, OSError):
                 untrusted = isinstance(error, ssl.SSLCertVerificationError)
-                raise kind("CERTIFICATE" if untrusted else "NETWORK", f"{url.geturl()}: {error}")
+                text = f"{url.geturl()}: {error}"
+                is_unheard = phase == "asks" and self.named is None and not exchange.status
+                if is_unheard and url.scheme == "http" and isinstance(error, ConnectionError):
+                    text += "; if the gateway requires TLS, use https://"
+                raise kind("CERTIFICATE" if untrusted else "NETWORK", text)
             raise
         owner.granting.discard(exchange)
         idle = owner.idle[gateway]
