@@ -199,7 +199,7 @@ redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvg
 	@cmake/install-dependencies.sh --redis-apps
 	@tests/gate/fetch_apps.sh $(BUILD)/redis-apps
 	@cd tests/gate && KV_GEMS="$(abspath $(BUILD))/redis-apps/gems" KV_BIN="$(abspath $(BUILD))/bin" NODE_PATH="$(abspath $(BUILD))/redis-apps/node_modules" KV_JOBS=100000 \
-		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_large_apps test_balancer test_failover test_job_costs
+		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_large_apps test_balancer test_failover test_job_costs test_libraries
 
 kubernetes: ## test the image and the Helm chart against a real control plane (root); or only SCENARIOS="..."
 	@tests/operate/kubernetes/run.sh $(BUILD) $(SCENARIOS) || test $$? = 77

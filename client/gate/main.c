@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kvgate: reads its options, opens its listeners, and runs the loop until it is told to end. */
+#include <ctype.h>
 #include <getopt.h>
 #include <jansson.h>
 #include <malloc.h>
@@ -69,6 +70,9 @@
     X(ORDER, "pipeline-order", "ORDER", "strict (default), or key: only per key, but faster")      \
     X(EVENTS, "notify-keyspace-events", "CLASSES", "as in redis.conf, such as KEA")                \
     X(SENTINEL, "sentinel-address", "HOST:PORT", "the address that SENTINEL gives to clients")     \
+    X(MASTER, "master-name", "NAME", "a name for Sentinel clients beside kv, such as mymaster")    \
+    X(IDLE, "idle-timeout", "TIME",                                                                \
+      "close Redis connections that are idle so long; default: 0, off")                            \
     X(ADDRESSES, "addresses", "FILE", "write the addresses to this file; exit when it is removed")
 
 enum option_name {
@@ -92,6 +96,9 @@ static const struct option names[] = {
     {"allow-", required_argument, NULL, OPTION_ORIGIN},
     /* This one is older than --console. */
     {"c", required_argument, NULL, OPTION_CLUSTER},
+    /* These are older than --idle-timeout. */
+    {"i", required_argument, NULL, OPTION_IDENTITY},
+    {"id", required_argument, NULL, OPTION_IDENTITY},
     {"help", no_argument, NULL, 'h'},
     {"version", no_argument, NULL, 'V'},
     {0},
@@ -236,6 +243,36 @@ static void check_sentinel_address(const struct program *program)
     }
 }
 
+/* Sentinel's events separate their fields by spaces. */
+static bool is_master_name(const char *name)
+{
+    size_t size = 0;
+    while (isgraph((unsigned char)name[size])) {
+        size++;
+    }
+    return size > 0 && size <= GATE_MASTER_NAME_BYTES_MAX && name[size] == '\0';
+}
+
+static void read_redis_options(struct program *program)
+{
+    const char *name = program->options[OPTION_MASTER], *idle = program->options[OPTION_IDLE];
+    if (name != NULL && !is_master_name(name)) {
+        fail(EXIT_USAGE, "--master-name",
+             "must have 1 to 128 ASCII characters without a space, such as mymaster");
+    }
+    if (idle != NULL && strcmp(idle, "0") != 0 &&
+        !format_time_parse(idle, &program->gate.idle_timeout_ms)) {
+        fail(EXIT_USAGE, "--idle-timeout", "must be 0, or a duration with a unit, such as 5m");
+    }
+    if ((name != NULL || idle != NULL) && program->options[OPTION_REDIS] == NULL) {
+        fail(EXIT_USAGE, name != NULL ? "--master-name" : "--idle-timeout",
+             "it needs a Redis listener; add --redis");
+    }
+    check_sentinel_address(program);
+    program->gate.sentinel_address = program->options[OPTION_SENTINEL];
+    program->gate.master_name = name;
+}
+
 static void make_gate(struct program *program)
 {
     const char **options = program->options;
@@ -262,8 +299,7 @@ static void make_gate(struct program *program)
         fail(EXIT_USAGE, "--console", "it needs an HTTP listener; add --http");
     }
     check_origins(gate);
-    check_sentinel_address(program);
-    gate->sentinel_address = options[OPTION_SENTINEL];
+    read_redis_options(program);
     if (kv_endpoints_find(&where, &program->endpoints, &error) != STATUS_OK) {
         fail(EXIT_USAGE, "no cluster", error.text);
     }

@@ -8,9 +8,10 @@ import socket
 import subprocess
 import sys
 import textwrap
+import time
 from unittest import mock
 
-from rig import PATIENCE_S, Case, Gate, Wire, client, kvctl, pack, place, program, until
+from rig import PATIENCE_S, TIMED, Case, Gate, Wire, client, kvctl, pack, place, program, until
 
 MANUAL = pathlib.Path(__file__).parents[2] / "docs/operations/proxies.md"
 ASK = ("sentinel", "get-master-addr-by-name", "kv")
@@ -72,6 +73,16 @@ class Answers(Case):
         for words in ("", "master", "masters kv", "failover kv"):
             self.assertRegex(wire("sentinel", *words.split()), b"^-ERR")
 
+    def test_an_option_gives_the_master_a_second_name(self):
+        gate = self.another_gate("--timeout=30s", "--master-name=mymaster")
+        self.assertEqual(list(client(gate.redis).sentinel_masters()), ["mymaster", "kv"])
+        for name in ("mymaster", "kv"):
+            self.assertEqual(client(gate.redis).sentinel_master(name)["name"], name)
+            for ask in ("get-master-addr-by-name", "get-primary-addr-by-name"):
+                self.assertEqual(Wire(gate.redis)("sentinel", ask, name), address(*place(gate.redis)))
+        for given in ("", "my master", "m" * 129):
+            self.assertEqual(subprocess.run([program("kvgate"), "--check-options", "--master-name", given], capture_output=True).returncode, 2)
+
     def test_an_announced_address_replaces_the_local_one(self):
         for given, host in (("db1:7", "db1"), ("[2001:db8::1]:7", "2001:db8::1")):
             self.assertEqual(Wire(self.another_gate("--timeout=30s", "--sentinel-address", given).redis)(*ASK), address(host, 7))
@@ -94,6 +105,8 @@ class Answers(Case):
         wire = Wire(self.gate.redis)
         wire("auth", "ann", "a long secret")
         self.assertEqual(wire("subscribe", "+switch-master")[-1], b":1")
+        for channel in ("+sentinel", "+slave", "+sdown", "-sdown", "+reboot"):  # rueidis subscribes to these too.
+            self.assertEqual(wire("subscribe", channel)[1], b"$subscribe")
         self.assertEqual(client(self.gate.redis).publish("+switch-master", "private"), 0)
 
     def test_a_gateway_that_is_cut_off_sends_its_clients_away_until_the_cluster_answers(self):
@@ -123,6 +136,80 @@ class Answers(Case):
         self.assertEqual(wire.read(), b"+OK")
         self.assertRegex(wire.read(), b"^-TRYAGAIN.*stopping")
         self.assertEqual(gate.process.wait(PATIENCE_S), 0)
+
+
+def switch(old, new, name="kv"):
+    return [b"*", b"$message", b"$+switch-master", ("$%s %s %d %s %d" % (name, *place(old.redis), *place(new.redis))).encode()]
+
+
+class Listening(Case):
+    """As Jedis does, a test subscribes at every gateway. Records outlive their gateways, so a class has one test."""
+    cluster = ("--nodes", 1, "--partitions", 2)
+    listeners = ("redis",)
+
+    def listen(self, *options):
+        gate = Gate("--timeout=30s", *options, listeners=self.listeners)
+        self.addCleanup(gate.process.kill)
+        gate.events = Wire(gate.redis)
+        gate.events("subscribe", "+switch-master")
+        until(lambda: self.record(gate)[:1] == b"L")
+        return gate
+
+    def record(self, gate):
+        key = b"\0kvgate\0sentinel" + ("%s %d" % place(gate.redis)).encode()
+        return bytes.fromhex(kvctl("get", "--encoding=hex", key.hex(), "--timeout=30s", check=False, stderr=subprocess.DEVNULL))
+
+    def await_rounds(self, gate, count):
+        seen = set()
+        until(lambda: seen.add(self.record(gate)) or len(seen) > count, pause_s=0.2)
+
+    def assert_silent(self, gate):
+        self.assertEqual(gate.events("ping"), [b"*", b"$pong", b"$"])
+
+
+class Switches(Listening):
+    def test_each_gateway_that_goes_is_announced_once_by_its_address(self):
+        survivor, stopped, killed, frozen = self.listen("--master-name=mymaster"), self.listen(), self.listen(), self.listen()
+        bystander = Wire(survivor.redis)
+        bystander("psubscribe", "*")
+        self.await_rounds(survivor, 1)
+        began = time.monotonic()
+        stopped.process.terminate()
+        self.assertEqual([survivor.events.read() for _ in range(2)], [switch(stopped, survivor, "mymaster"), switch(stopped, survivor)])
+        self.assertLess(time.monotonic() - began, 2 if TIMED else PATIENCE_S)
+        began = time.monotonic()
+        killed.process.kill()
+        frozen.process.send_signal(signal.SIGSTOP)
+        self.assertCountEqual([survivor.events.read() for _ in range(4)],
+                              [switch(old, survivor, name) for old in (killed, frozen) for name in ("kv", "mymaster")])
+        self.assertLess(time.monotonic() - began, 6 if TIMED else PATIENCE_S)
+        frozen.process.send_signal(signal.SIGCONT)
+        self.await_rounds(survivor, 3)
+        self.assert_silent(survivor)
+        self.assertEqual(bystander("ping")[1], b"$pong")
+        frozen.process.terminate()
+        self.assertEqual(survivor.events.read(), switch(frozen, survivor, "mymaster"))
+
+
+class Calm(Listening):
+    def test_a_gateway_that_serves_is_not_announced(self):
+        """Neither the end of its subscribers, nor an outage of the cluster, nor a stall of the observer makes it look dead."""
+        observer, other, deserted = self.listen(), self.listen(), self.listen()
+        self.await_rounds(observer, 1)
+        deserted.events("quit")
+        until(lambda: self.record(deserted)[:1] == b"I")
+        kvctl("cluster", "pause", 1)
+        time.sleep(6)
+        kvctl("cluster", "resume", 1)
+        self.await_rounds(observer, 10)
+        self.assert_silent(other)
+        observer.process.send_signal(signal.SIGSTOP)
+        self.assertEqual(other.events.read(), switch(observer, other))
+        observer.process.send_signal(signal.SIGCONT)
+        last = self.record(deserted)
+        self.await_rounds(observer, 3)
+        self.assert_silent(observer)
+        self.assertIn(self.record(deserted), (last, b""), "a gateway without subscribers still writes")
 
 
 class Outage(Case):

@@ -27,6 +27,9 @@ enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
 /* The size of notify-keyspace-events: Redis has 15 letters. */
 #define GATE_EVENTS_BYTES 16
 
+/* The longest value of --master-name. */
+#define GATE_MASTER_NAME_BYTES_MAX 128
+
 /* Set before the first listener opens; any thread reads it. */
 struct gate {
     const char *endpoints;
@@ -42,6 +45,8 @@ struct gate {
     kv_slice messages_key; /* through which PUBLISH travels */
     char events[GATE_EVENTS_BYTES]; /* the main thread's alone: CONFIG SET changes it */
     const char *sentinel_address;   /* NULL: SENTINEL names the address that was reached */
+    const char *master_name;        /* a second name for SENTINEL; NULL: none */
+    uint64_t idle_timeout_ms;       /* for Redis clients; 0: none. The main thread's alone. */
     enum gate_paging paging;
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;

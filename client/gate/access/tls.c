@@ -11,6 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client/gate/access/address.h"
+#include "client/gate/access/budget.h"
 #include "multicast/file/file_stamp.h"
 #include "multicast/net/keys.h"
 
@@ -22,6 +24,9 @@
 
 /* GnuTLS verifies no longer chain. */
 #define CHAIN_CERTIFICATES_MAX 16
+
+/* A TLS client's first byte. */
+#define HANDSHAKE_RECORD 22
 
 /* PEM, each with a NUL. */
 struct pair {
@@ -176,6 +181,26 @@ void gate_tls_close(struct gate_tls *tls)
     *tls = (struct gate_tls){0};
 }
 
+/* GnuTLS gives up after the five bytes of a record's head, so the rest is still in the socket. If
+ * it has not even begun, a TLS client's first byte is there. */
+void gate_tls_note_end(gnutls_session_t session, int socket)
+{
+    static _Atomic uint64_t logged_us;
+    uint8_t unread;
+    if ((int)gnutls_handshake_get_last_in(session) > 0 ||
+        recv(socket, &unread, 1, MSG_PEEK | MSG_DONTWAIT) != 1 || unread == HANDSHAKE_RECORD) {
+        return;
+    }
+    char peer[GATE_ADDRESS_BYTES], local[GATE_ADDRESS_BYTES], text[4 * GATE_ADDRESS_BYTES];
+    gate_address_of(socket, /* peer */ true, peer);
+    gate_address_of(socket, /* peer */ false, local);
+    (void)snprintf(text, sizeof text,
+                   "a client does not use TLS, which %s requires; give it an https:// or "
+                   "rediss:// address, or its option for TLS (its address: %s)",
+                   local, peer);
+    gate_log_warning(&logged_us, text);
+}
+
 bool gate_stream_open(struct gate_stream *stream, int socket, const struct gate_tls *tls)
 {
     *stream = (struct gate_stream){.socket = socket, .shaking = tls != NULL};
@@ -196,6 +221,8 @@ void gate_stream_close(struct gate_stream *stream)
 {
     if (stream->session != NULL && !stream->shaking) {
         (void)gnutls_bye(stream->session, GNUTLS_SHUT_WR);
+    } else if (stream->session != NULL) {
+        gate_tls_note_end(stream->session, stream->socket);
     }
     gnutls_deinit(stream->session);
     close(stream->socket);

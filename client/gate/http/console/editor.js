@@ -115,7 +115,7 @@ export function editorOf(key, entry, close, prefix = new Uint8Array()) {
     close(saved);
   }
   const targetOf = () => (key.length > 0 ? key : parseName(name.value));
-  /** @param {Uint8Array} target @param {Entry | null} base */
+  /** @param {Uint8Array} target @param {Entry | null} base @returns {Promise<void>} */
   async function submit(target, base, isConfirmed = false) {
     if (target.length === 0) throw new Error('Give the key a name.');
     const fault = isConfirmed ? null : jsonFaultOf(base, valueOf(draft));

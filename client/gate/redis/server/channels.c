@@ -295,6 +295,29 @@ static void tell(struct server_connection *connection,
     }
 }
 
+static const struct server_subscription *find_by_name(const struct server_connection *connection,
+                                                      kv_slice channel)
+{
+    const struct server_subscription *at = connection->subscriptions;
+    while (at != NULL && (at->by != SERVER_BY_NAME || !kv_slice_equal(name_of(at), channel))) {
+        at = at->next;
+    }
+    return is_listening(connection) ? at : NULL;
+}
+
+bool server_channels_has(const struct server_connection *connection, kv_slice channel)
+{
+    return find_by_name(connection, channel) != NULL;
+}
+
+void server_channels_tell(struct server_connection *connection, kv_slice channel, kv_slice text)
+{
+    const struct server_subscription *subscription = find_by_name(connection, channel);
+    if (subscription != NULL) {
+        tell(connection, subscription, channel, text);
+    }
+}
+
 static void deliver(struct server_tenant *tenant, struct origin origin,
                     struct redis_message message)
 {
@@ -594,6 +617,9 @@ static void subscribe(struct server_connection *connection, struct redis_call *c
             note_since(feeds[kind].watch, &(*place)->since[kind]);
         }
         server_pubsub_note(connection->server->pubsub);
+        if (kv_slice_equal(name, kv_slice_of_text(SERVER_SWITCH_CHANNEL))) {
+            server_switches_note(connection->server->switches);
+        }
         connection->subscription_counts[by_of(call)]++;
         if (connection->subscription_count++ == 0) {
             LIST_INSERT_HEAD(&connection->tenant->subscribers, connection, in_subscribers);

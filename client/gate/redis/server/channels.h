@@ -32,6 +32,10 @@ void server_channels_await(struct server *server, struct gate_task *task);
 /* Finish those tasks, as far as their messages have reached this gateway's subscribers. */
 void server_channels_settle(struct server *server);
 
+/* Test whether a client listens to a channel by its name; send it a message there. */
+bool server_channels_has(const struct server_connection *connection, kv_slice channel);
+void server_channels_tell(struct server_connection *connection, kv_slice channel, kv_slice text);
+
 /* Count this gateway's subscriptions that a PUBLISH would reach; visit all of its subscriptions. */
 int64_t server_channels_count(void *server, const struct redis_call *publish);
 void server_channels_each(const struct server *server,

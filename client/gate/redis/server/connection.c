@@ -206,7 +206,8 @@ void server_connection_open(struct server *server, int socket)
                                    .stream = stream,
                                    .id = ++server->accepted,
                                    .opened_at = ev_now(server->loop),
-                                   .asked_at = ev_now(server->loop)};
+                                   .asked_at = ev_now(server->loop),
+                                   .active_at = ev_now(server->loop)};
     STAILQ_INIT(&connection->tasks);
     LIST_INSERT_HEAD(&server->connections, connection, in_server);
     server->connection_count++;
@@ -377,6 +378,7 @@ void server_connection_turn(struct server_connection *connection)
         !gate_account_is_valid(account)) {
         server_session_end_input(connection);
     }
+    connection->active_at = ev_now(connection->server->loop);
     server_waiters_check(connection);
     server_session_advance(connection);
     server_tracking_send(connection);

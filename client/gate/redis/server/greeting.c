@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/gate/access/address.h"
+#include "client/gate/redis/server/closing.h"
 #include "client/gate/redis/server/server_internal.h"
 
 /* The names of a connection and of its library have to fit into a line of CLIENT LIST. */
@@ -229,6 +230,29 @@ void server_maybe_greet_at_once(struct redis_call *call)
     }
 }
 
+const char *server_user_of(const struct server_connection *connection)
+{
+    const struct gate_account *account = connection->tenant->account;
+    const char *user = account == NULL ? "" : gate_account_name(account);
+    return user[0] == '\0' ? "default" : user;
+}
+
+bool server_admit_admin(struct redis_call *call, const char *command)
+{
+    const struct gate_account *account =
+        ((struct server_connection *)call->context)->tenant->account;
+    if (!gate_account_is_admin(account)) {
+        redis_error(&call->reply, "NOPERM %s requires the admin role", command);
+        return false;
+    }
+    if (!gate_account_is_fresh(account)) {
+        redis_error(&call->reply, "TRYAGAIN not executed: the cluster has not confirmed that this "
+                                  "user is still an admin");
+        return false;
+    }
+    return true;
+}
+
 /* ---- CLIENT ---- */
 
 static const char *flag_of(const struct server_connection *connection)
@@ -269,8 +293,6 @@ static void describe(const struct server_connection *connection, struct kv_buffe
     const ev_tstamp now = ev_now(connection->server->loop);
     const uint32_t *counts = connection->subscription_counts;
     const struct kv_buffer *input = &connection->input, *output = &connection->output;
-    const struct gate_account *account = connection->tenant->account;
-    const char *user = account == NULL ? "" : gate_account_name(account);
     gate_address_of(connection->stream.socket, /* peer */ true, peer);
     gate_address_of(connection->stream.socket, /* peer */ false, local);
     const int size = snprintf(
@@ -288,8 +310,8 @@ static void describe(const struct server_connection *connection, struct kv_buffe
         output->size - connection->output_sent, sizeof *connection + connection->memory,
         (connection->io.events & EV_WRITE) != 0 ? "rw" : "r",
         connection->last_command == NULL ? "NULL" : connection->last_command->name,
-        user[0] == '\0' ? "default" : user, server_tracking_redirect(connection),
-        connection->resp3 ? 3 : 2, (int)connection->library.size, text_of(&connection->library),
+        server_user_of(connection), server_tracking_redirect(connection), connection->resp3 ? 3 : 2,
+        (int)connection->library.size, text_of(&connection->library),
         (int)connection->library_version.size, text_of(&connection->library_version));
     kv_buffer_append(text, line, (size_t)size);
 }
@@ -315,8 +337,10 @@ static bool is_list(const struct redis_call *call)
 static bool is_listed(const struct redis_call *call, const struct server_connection *other)
 {
     const struct server_connection *own = call->context;
+    const struct gate_account *account = own->tenant->account;
+    const bool sees_all = gate_account_is_admin(account) && gate_account_is_fresh(account);
     int64_t id;
-    if (redis_word_is(call, 1, "info") || other->tenant != own->tenant ||
+    if (redis_word_is(call, 1, "info") || (other->tenant != own->tenant && !sees_all) ||
         other->stream.socket < 0) {
         return other->id == own->id;
     }
@@ -361,6 +385,8 @@ static void run_client(struct redis_call *call)
         redis_integer(&call->reply, server_tracking_redirect(connection));
     } else if (call->count > 2 && redis_word_is(call, 1, "tracking")) {
         server_tracking_run(call);
+    } else if (call->count > 2 && redis_word_is(call, 1, "kill")) {
+        server_closing_kill(call);
     } else if (is_subcommand(call, "caching", 3)) {
         server_tracking_answer_caching(call);
     } else if (is_subcommand(call, "trackinginfo", 2)) {

@@ -153,7 +153,6 @@ static const char *const fixed[][2] = {
     {"appendfsync", "always"},
     {"save", ""},
     {"databases", "16"},
-    {"timeout", "0"},
     {"cluster-enabled", "no"},
     {"maxmemory-policy", "noeviction"},
     {"proto-max-bulk-len", "1048576"},
@@ -192,6 +191,8 @@ static void get_parameters(const struct server *server, struct redis_call *call)
     char number[NUMBER_BYTES_MAX];
     snprintf(number, sizeof number, "%" PRId64, server->maxmemory);
     size_t count = add_parameter(call, &found, "maxmemory", number);
+    snprintf(number, sizeof number, "%" PRIu64, (server->gate->idle_timeout_ms + 999) / 1000);
+    count += add_parameter(call, &found, "timeout", number);
     count += add_parameter(call, &found, "notify-keyspace-events", server->gate->events);
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
         count += add_parameter(call, &found, fixed[i][0], fixed[i][1]);
@@ -229,6 +230,14 @@ static bool set_parameter(struct server *server, const struct redis_call *call)
         return (redis_word_is(call, 3, "0") || redis_word_is(call, 3, "1")) &&
                redis_integer_parse(value, &server->maxmemory);
     }
+    if (redis_word_is(call, 2, "timeout")) {
+        int64_t seconds;
+        if (!redis_integer_parse(value, &seconds) || seconds < 0 || seconds > INT32_MAX) {
+            return false;
+        }
+        server->gate->idle_timeout_ms = 1000 * (uint64_t)seconds;
+        return true;
+    }
     if (redis_word_is(call, 2, "notify-keyspace-events")) {
         return server_parse_events(value, server->gate->events);
     }
@@ -253,11 +262,8 @@ static void run_config(struct redis_call *call)
         get_parameters(server, call);
     } else if (!redis_word_is(call, 1, "set") || call->count != 4) {
         redis_unknown_subcommand(call);
-    } else if (!gate_account_is_admin(connection->tenant->account)) {
-        redis_error(&call->reply, "NOPERM CONFIG SET requires the admin role");
-    } else if (!gate_account_is_fresh(connection->tenant->account)) {
-        redis_error(&call->reply, "TRYAGAIN not executed: the cluster has not confirmed that this "
-                                  "user is still an admin");
+    } else if (!server_admit_admin(call, "CONFIG SET")) {
+        return;
     } else if (set_parameter(server, call)) {
         redis_status(&call->reply, "OK");
     } else {

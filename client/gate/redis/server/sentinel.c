@@ -4,6 +4,7 @@
 #include "client/gate/redis/server/sentinel.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/gate/access/address.h"
@@ -20,9 +21,17 @@
 
 bool server_is_sentinel_channel(kv_slice name)
 {
-    static const char *const channels[] = {"+switch-master",     "switch-master",
-                                           "+sentinel",          "+slave",
-                                           "+slave-reconf-done", "+replica-reconf-done"};
+    static const char *const channels[] = {SERVER_SWITCH_CHANNEL,
+                                           "switch-master",
+                                           "+sentinel",
+                                           "+slave",
+                                           "+slave-reconf-done",
+                                           "+replica-reconf-done",
+                                           "+sdown",
+                                           "-sdown",
+                                           "+odown",
+                                           "-odown",
+                                           "+reboot"};
     for (size_t i = 0; i < sizeof channels / sizeof *channels; i++) {
         if (kv_slice_equal(name, kv_slice_of_text(channels[i]))) {
             return true;
@@ -126,9 +135,10 @@ void server_sentinel_turn(struct server *server)
 
 /* ---- SENTINEL ---- */
 
-static void describe_master(struct redis_reply *reply, const char *host, const char *port)
+static void describe_master(struct redis_reply *reply, const char *name, const char *host,
+                            const char *port)
 {
-    const char *const fields[][2] = {{"name", MASTER_NAME},
+    const char *const fields[][2] = {{"name", name},
                                      {"ip", host},
                                      {"port", port},
                                      {"flags", "master"},
@@ -144,14 +154,40 @@ static void describe_master(struct redis_reply *reply, const char *host, const c
     }
 }
 
+/* Valkey's clients say "primary" where those of Redis say "master". */
 static bool asks_for_address(const struct redis_call *call)
 {
-    return redis_word_is(call, 1, "get-master-addr-by-name");
+    return redis_word_is(call, 1, "get-master-addr-by-name") ||
+           redis_word_is(call, 1, "get-primary-addr-by-name");
 }
 
-static void name_itself(struct redis_call *call)
+static bool asks_for_list(const struct redis_call *call)
 {
-    const struct server_connection *connection = call->context;
+    return redis_word_is(call, 1, "masters") || redis_word_is(call, 1, "primaries");
+}
+
+uint32_t server_sentinel_names(const struct server *server,
+                               const char *ret[SERVER_MASTER_NAMES_MAX])
+{
+    const char *given = server->gate->master_name;
+    uint32_t count = 0;
+    if (given != NULL && strcmp(given, MASTER_NAME) != 0) {
+        ret[count++] = given;
+    }
+    ret[count++] = MASTER_NAME;
+    return count;
+}
+
+static bool is_master_name(const struct server *server, kv_slice name)
+{
+    const char *given = server->gate->master_name;
+    return kv_slice_equal(name, kv_slice_of_text(MASTER_NAME)) ||
+           (given != NULL && kv_slice_equal(name, kv_slice_of_text(given)));
+}
+
+void server_sentinel_address(const struct server_connection *connection,
+                             char ret[SERVER_SENTINEL_ADDRESS_BYTES])
+{
     const char *announced = connection->server->gate->sentinel_address;
     char local[GATE_ADDRESS_BYTES], room[GATE_ADDRESS_BYTES];
     gate_address_of(connection->stream.socket, /* peer */ false, local);
@@ -159,13 +195,30 @@ static void name_itself(struct redis_call *call)
     const bool is_mapped =
         strncmp(room, MAPPED_FRONT, strlen(MAPPED_FRONT)) == 0 && strchr(room, '.') != NULL;
     const char *host = is_mapped ? room + strlen(MAPPED_FRONT) : room;
+    (void)snprintf(ret, SERVER_SENTINEL_ADDRESS_BYTES, "%s %hu", host,
+                   (uint16_t)strtoul(port, NULL, 10));
+}
+
+static void name_itself(struct redis_call *call)
+{
+    const struct server_connection *connection = call->context;
+    const char *names[SERVER_MASTER_NAMES_MAX];
+    const uint32_t count = server_sentinel_names(connection->server, names);
+    char address[SERVER_SENTINEL_ADDRESS_BYTES], *port = address;
+    server_sentinel_address(connection, address);
+    const char *host = strsep(&port, " ");
     connection->server->sentinel.has_named_itself = true;
     if (asks_for_address(call)) {
         redis_array(&call->reply, 2);
         redis_text(&call->reply, host);
         redis_text(&call->reply, port);
+    } else if (asks_for_list(call)) {
+        redis_array(&call->reply, count);
+        for (uint32_t i = 0; i < count; i++) {
+            describe_master(&call->reply, names[i], host, port);
+        }
     } else {
-        describe_master(&call->reply, host, port);
+        describe_master(&call->reply, redis_word(call, 2), host, port);
     }
 }
 
@@ -176,13 +229,11 @@ static void finish_sentinel(struct server_job *job)
     struct redis_call *call = job->task->calls;
     const struct server *server = ((struct server_connection *)call->context)->server;
     const bool serves = !job->gate->draining && server->sentinel.contact == SERVER_CONTACT_GOOD;
-    const bool lists = redis_word_is(call, 1, "masters");
-    if (lists) {
-        redis_array(&call->reply, serves ? 1 : 0);
-    }
     if (serves) {
         name_itself(call);
-    } else if (!lists) {
+    } else if (asks_for_list(call)) {
+        redis_array(&call->reply, 0);
+    } else {
         redis_error(&call->reply, "TRYAGAIN this gateway %s; ask another one",
                     job->gate->draining ? "is stopping" : "gets no answer from the cluster");
     }
@@ -192,15 +243,17 @@ static void run_sentinel(struct redis_call *call)
 {
     struct server_job *job = call->context;
     struct server *server = ((struct server_connection *)job->task->owner)->server;
-    const bool lists = redis_word_is(call, 1, "masters");
+    const bool lists = asks_for_list(call);
+    const bool describes = redis_word_is(call, 1, "master") || redis_word_is(call, 1, "primary");
     const bool asks_for_others = redis_word_is(call, 1, "sentinels") ||
                                  redis_word_is(call, 1, "replicas") ||
                                  redis_word_is(call, 1, "slaves");
     if (call->count != (lists ? 2 : 3) ||
-        !(lists || asks_for_others || asks_for_address(call) || redis_word_is(call, 1, "master"))) {
+        !(lists || asks_for_others || asks_for_address(call) || describes)) {
         redis_unknown_subcommand(call);
-    } else if (!lists && !kv_slice_equal(call->words[2], kv_slice_of_text(MASTER_NAME))) {
-        redis_error(&call->reply, "ERR No such master with that name; use '" MASTER_NAME "'");
+    } else if (!lists && !is_master_name(server, call->words[2])) {
+        redis_error(&call->reply, "ERR No such master with that name; use '" MASTER_NAME
+                                  "', or start kvgate with --master-name");
     } else if (asks_for_others) {
         redis_array(&call->reply, 0);
     } else {

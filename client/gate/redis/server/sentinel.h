@@ -4,9 +4,17 @@
 #ifndef CLIENT_GATE_REDIS_SERVER_SENTINEL_H
 #define CLIENT_GATE_REDIS_SERVER_SENTINEL_H
 
+#include "client/gate/access/address.h"
 #include "client/gate/redis/batch/task.h"
 
+/* The master is called "kv", and also by the name of --master-name. */
+#define SERVER_MASTER_NAMES_MAX 2
+
+/* The size of "HOST PORT", as Sentinel's events write an address. */
+#define SERVER_SENTINEL_ADDRESS_BYTES (GATE_ADDRESS_BYTES + sizeof " 65535")
+
 struct server;
+struct server_connection;
 
 enum server_contact { SERVER_CONTACT_UNKNOWN, SERVER_CONTACT_GOOD, SERVER_CONTACT_LOST };
 
@@ -22,6 +30,14 @@ extern const struct redis_command server_sentinel_commands[];
 
 /* Probe the cluster if that is due. */
 void server_sentinel_turn(struct server *server);
+
+/* Set the master's names, and return their number. */
+uint32_t server_sentinel_names(const struct server *server,
+                               const char *ret[SERVER_MASTER_NAMES_MAX]);
+
+/* Set the address that this gateway gives to an open connection. */
+void server_sentinel_address(const struct server_connection *connection,
+                             char ret[SERVER_SENTINEL_ADDRESS_BYTES]);
 
 /* Return whether libraries subscribe to this channel at a sentinel. Any thread. */
 bool server_is_sentinel_channel(kv_slice name);

@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "client/gate/redis/server/closing.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "client/lib/kv_shared.h"
 #include "multicast/base/assert.h"
@@ -346,6 +347,8 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     server_paging_turn(server);
     server_scripts_turn(server);
     server_sentinel_turn(server);
+    server_switches_turn(server->switches);
+    server_closing_turn(server);
     server_tracking_turn(server);
     LIST_FOREACH(tenant, &server->tenants, in_server)
     {
@@ -446,6 +449,7 @@ struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
     server->jobs = server_jobs_new(server);
     server->waiters = server_waiters_new(server);
     server->pubsub = server_pubsub_new(server);
+    server->switches = server_switches_new(server);
     server->sweeper = server_sweeper_new(gate);
     server->pages = redis_cache_new(PAGE_CACHE_BYTES);
     server->scripts = redis_cache_new(SCRIPT_CACHE_BYTES);
@@ -486,7 +490,7 @@ bool server_drain(struct server *server)
     ev_timer_stop(server->loop, &server->listener_pause);
     (void)shutdown(server->listener.fd, SHUT_RDWR);
     server_end_connections(server);
-    return server->connection_count == 0;
+    return server->connection_count == 0 && server_switches_have_ended(server->switches);
 }
 
 void server_destroy(struct server **server)
@@ -522,6 +526,7 @@ void server_destroy(struct server **server)
     server_feed_close(closed, &closed->tracking_feed);
     server_waiters_destroy(&closed->waiters);
     server_pubsub_destroy(&closed->pubsub);
+    server_switches_destroy(&closed->switches);
     server_sweeper_destroy(&closed->sweeper);
     redis_cache_destroy(&closed->pages);
     redis_cache_destroy(&closed->scripts);

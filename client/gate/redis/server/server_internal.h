@@ -22,6 +22,7 @@
 #include "client/gate/redis/batch/queue.h"
 #include "client/gate/redis/server/backlog.h"
 #include "client/gate/redis/server/channels.h"
+#include "client/gate/redis/server/greeting.h"
 #include "client/gate/redis/server/jobs.h"
 #include "client/gate/redis/server/pubsub.h"
 #include "client/gate/redis/server/read_keys.h"
@@ -31,6 +32,7 @@
 #include "client/gate/redis/server/session.h"
 #include "client/gate/redis/server/paging.h"
 #include "client/gate/redis/server/sweeper.h"
+#include "client/gate/redis/server/switches.h"
 #include "client/gate/redis/server/tracking.h"
 #include "client/gate/redis/server/waiters.h"
 #include "client/gate/access/tls.h"
@@ -146,7 +148,7 @@ struct server_connection {
     struct server_waiter *waiter;       /* the last task's waiter */
 
     int64_t id;
-    ev_tstamp opened_at, asked_at;
+    ev_tstamp opened_at, asked_at, active_at; /* active: its last turn */
     const struct redis_command *last_command; /* NULL: none, or an unknown one */
     bool resp3, has_logged_in;
     struct kv_buffer name, library, library_version;
@@ -178,6 +180,7 @@ struct server {
     struct server_sweeper *sweeper;
     struct server_paging paging;
     struct server_sentinel sentinel;
+    struct server_switches *switches;
     struct redis_cache *pages, *scripts;
     struct kv_buffer unstored; /* scripts.c: SHA-1s that SCRIPT LOAD has yet to store */
     uint64_t store_at_us;      /* when it tries the first of them */
@@ -189,7 +192,7 @@ struct server {
     _Atomic uint64_t logged_us, lost_logged_us, keys_logged_us; /* state for gate_log_limit */
     _Atomic uint64_t lease_logged_us;                           /* state for gate_log_warning */
     int64_t accepted, processed;
-    ev_tstamp opened_at;
+    ev_tstamp opened_at, idle_search_at;
     int64_t maxmemory; /* CONFIG SET */
     int64_t tunings[SERVER_TUNINGS];
 
@@ -253,12 +256,6 @@ void server_connection_drop(struct server_connection *connection);
 
 /* Append a reply to the connection's output. */
 void server_connection_send(struct server_connection *connection, const struct redis_reply *reply);
-
-/* ---- greeting.c ---- */
-
-/* Test for AUTH or HELLO. Let a HELLO without AUTH run on the loop's thread. */
-bool server_is_login(const struct redis_call *call);
-void server_maybe_greet_at_once(struct redis_call *call);
 
 /* ---- keyspace.c ---- */
 
