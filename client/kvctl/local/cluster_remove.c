@@ -21,7 +21,7 @@
 /* Below node-N and gate. */
 static const char *const ours[] = {
     "",
-    "/@(log|links|pid|monitor-port|addresses?(.old)|password|paging)?(.new)",
+    "/@(log|links|pid|addresses?(.old)|password|paging)?(.new)",
     DATA,
     DATA "/@(DIRECTORY|IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|AUDIT)?(.new)",
     DATA "/@(wal|state|procedures)",

@@ -275,7 +275,8 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
     char procedures[PATH_MAX];
     snprintf(procedures, sizeof(procedures), "%s/procedures", local->directory);
     (void)setenv("KVD_PROCEDURES", procedures, 0); /* no option: an older kvd would refuse it */
-    (void)setenv("KVD_MONITOR_PORT_FILE", kvctl_node_path(local, node, "monitor-port"), 1);
+    /* An older kvctl also removes a file of this name when it destroys the cluster. */
+    (void)setenv("KVD_MONITOR_PORT_FILE", kvctl_node_path(local, node, "addresses"), 1);
     char *words[] = {kvd, "--config", config, "--node", number, "--dir", data, NULL};
     const char *links = kvctl_node_path(local, node, KVCTL_LINKS_NAME);
     const bool delayed = getenv("KV_LINK_FAULTS") == NULL && access(links, F_OK) == 0;
