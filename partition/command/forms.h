@@ -1,11 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* forms: the variants of an operation. On the wire a form takes the place of the command's
- * `number`, so an operation has either forms or a number. Only the codec knows that encoding. */
+/* forms: the variants of an operation, such as a GET that also returns the key's TTL. On the wire,
+ * a form is encoded in the command's field `number`. An operation that has forms therefore cannot
+ * use that field for anything else. Only the codec knows the encoding.
+ *
+ * The pages that are cited here are in docs/internals/protocol. */
 #ifndef KV_COMMAND_FORMS_H
 #define KV_COMMAND_FORMS_H
 
-/* X(NAME, OP, number on the wire, LEVEL that a node demands, "meaning")
- * The forms of GET and MGET are never ordered. The bundles come last (bundle.h). */
+/* X(NAME, OP, number on the wire, lowest feature LEVEL that accepts it, "meaning")
+ *
+ * A "stat" is a row's metadata, such as its version. A "stamp" is a hash of the keys' versions, by
+ * which a client sees that they have not changed between two reads. R8 and R11 are rules of
+ * placement.md, and SN14 is one of snapshots.md.
+ *
+ * The forms of GET and MGET never enter the log. The bundles must come last (bundle.h). */
 #define WIRE_FORM_MAP(X)                                                                           \
     X(GET_TTL, GET, 1, FIRST, "the answer's number says how long the key lives")                   \
     X(GET_STAT, GET, 2, FIRST, "the row has a stat")                                               \
@@ -35,31 +43,41 @@ enum wire_form {
 #undef X
 };
 
-/* The answer to a WIRE_GET_TTL has milliseconds, or one of these. */
+/* The `number` in the answer to a WIRE_GET_TTL is the remaining time in milliseconds, or one of
+ * these: the key does not expire, or it expires with a lease. */
 enum { WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
-/* The places in the answer to a WIRE_MGET_DATED. */
+/* The answer to a WIRE_MGET_DATED carries two timestamps in its array `places`, at these indexes
+ * [placement.md, R8 and R9]. */
 enum { WIRE_DATE_CHANGED, WIRE_DATE_FINISHED, WIRE_DATES };
 
-/* ---- Options that combine, which are bits or counts in `number` ---- */
+/* ---- Operations without forms, whose `number` holds flags or a count ---- */
 
-/* From level 21, a positive `number` of a LOCKS is how many rows to skip. A negative one asks only
- * for the locks whose token has the clock -number. From level 29, a LOCKS with keys asks only for
- * one holder and the first waiters of each of them. */
+/* LOCKS lists locks. From feature level 21, a positive `number` is the count of rows to skip, and a
+ * negative one selects the locks whose fencing token has the clock -number. From level 29, a LOCKS
+ * that names keys returns only one holder and the first waiters of each key. */
 
-/* `number` of a SCAN whose rows have no values; the answer's is how many keys the partition has. */
+/* A SCAN with this `number` returns keys without values. The `number` of its answer is the count of
+ * all keys in the partition. */
 enum { WIRE_SCAN_KEYS = 1 };
 
-/* Further bits of it. With VERSIONS, rows have a `stat` and the answer has no number; the other two
- * and a view need it. COUNT answers with one row, whose value is a digest. */
+/* Further flags of a SCAN. With VERSIONS, each row has a `stat`, and the answer has no `number`.
+ * REVERSE, COUNT and a scan of a view all require VERSIONS. With COUNT, the answer has a single
+ * row, whose value is a digest of the range. */
 enum { WIRE_SCAN_VERSIONS = 2, WIRE_SCAN_REVERSE = 4, WIRE_SCAN_COUNT = 8 };
 
-/* Bits of the `number` of a VIEW. CLOSE and RESUME go to one replica, as stale reads. Any other
- * VIEW is answered with the view's id as `number`, the partitions that it needs as `hint`, and one
- * row: the u64 position that it shows. Without a row, `number` says in how many us to ask for the
- * pause again. `more` says that the view is new only because a key has expired by date; with
- * KEEP_DATE that is no reason for a new view. POSITION makes no view (watches.md, OW2). With ALONE,
- * `hint` is as that of a SCAN, and only that partition makes a view. */
+/* Flags of a VIEW, which manages one partition's part of a snapshot (snapshots.md).
+ *
+ * CLOSE and RESUME are sent to one replica, like stale reads. The answer to any other VIEW has the
+ * view's id in `number`, the partitions that the range needs in `hint`, and one row with the u64
+ * position that the view shows. An answer without a row refuses a PAUSE; its `number` is then the
+ * time in microseconds after which to ask again.
+ *
+ * `more` is set if the replica made a new view only because a key has passed its expiry date. With
+ * KEEP_DATE it keeps the old view in that case.
+ *
+ * POSITION returns the position without making a view [watches.md, OW2]. With ALONE, `hint` names
+ * the partition that holds the whole range, and only that partition makes a view [tags.md, TG4]. */
 enum {
     WIRE_VIEW_PAUSE = 1,
     WIRE_VIEW_FOR_WATCH = 2,
@@ -68,9 +86,9 @@ enum {
     WIRE_VIEW_KEEP_DATE = 16,
     WIRE_VIEW_POSITION = 32,
     WIRE_VIEW_ALONE = 64,
-    WIRE_VIEW_UNDATED = 128 /* The view also shows keys that are past their date. */
+    WIRE_VIEW_UNDATED = 128 /* The view also shows keys past their expiry date. */
 };
-/* After a pause a leader grants no other for this many times its length. */
+/* After a pause of writers, a leader grants no other for this multiple of the pause's duration. */
 #define WIRE_VIEW_PAUSE_COST 10
 
 #endif

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* store_lmdb_roots: what a new view learns of its generation: where the file is mapped, which pages
- * are free, and where each tree begins. It verifies LMDB's own two tables on the way, because every
- * write changes them (Z12). */
+/* store_lmdb_roots: prepares a new read view of a checkpoint. The store searches LMDB's trees by
+ * itself, so it needs the address of the memory map, the set of free pages, and each table's root
+ * page. This file also verifies LMDB's two internal tables, the list of free pages and the list of
+ * tables, because every write reads and changes them [store_lmdb.h, Z12]. */
 #include <sys/param.h>
 #include <sys/stat.h>
 
 #include "partition/store/store_lmdb_page.h"
 
-/* LMDB takes the page size and the size of its map from the newer meta page, and refuses a version
- * in either. A page that the file lacks is listed as free in it, which bounds their number. */
+/* Check the fields that LMDB trusts when it opens the file. It takes the page size and the size of
+ * its map from the newer meta page, and fails if either page has a wrong version. The last page may
+ * lie beyond the end of the file, but only if the missing pages are free. Each free page takes one
+ * size_t in the file's list, so the file's size bounds `last_page`. */
 bool store_lmdb_metas_agree(const struct store_lmdb_meta metas[STORE_LMDB_META_PAGES],
                             uint64_t file_bytes)
 {
@@ -37,8 +40,10 @@ static bool find_tree(const struct store_lmdb_view *view, const char *name,
     return true;
 }
 
-/* LMDB does not tell where its map is. But the head is the only record of its table, so it ends
- * where that table's root does. The root's header has to confirm it. */
+/* Compute the address of the memory map, which LMDB does not expose. The table `head` has a single
+ * record, and LMDB stores it at the very end of the table's root page. That gives the page's
+ * address, and its page number gives the start of the map. Return false if the header at that
+ * address has another page number. */
 static bool find_map(struct store_lmdb_view *view, size_t head_root)
 {
     MDB_val record;
@@ -50,7 +55,9 @@ static bool find_map(struct store_lmdb_view *view, size_t head_root)
     return store_lmdb_page_header(page).number == head_root;
 }
 
-/* Without a head, the list of tables serves. Its page is aligned in memory, and has its number. */
+/* Compute the address of the map without the table `head`. Take a record from LMDB's list of
+ * tables, round its address down to a page boundary, and read the page number from the header
+ * there. */
 static bool guess_map(struct store_lmdb_view *view)
 {
     MDB_val record;
@@ -81,7 +88,8 @@ static enum status measure(struct store_lmdb_view *view)
     return STATUS_OK;
 }
 
-/* Returns false if the tree's numbers contradict each other. */
+/* Initialize `table` from LMDB's description of a tree. Return false if the tree is too deep, or if
+ * its depth, row count and root disagree on whether it is empty. */
 static bool plant(struct store_lmdb_view *view, const struct store_lmdb_tree *tree,
                   struct store_lmdb_table *table)
 {
@@ -98,8 +106,10 @@ static uint64_t pages_of(const struct store_lmdb_tree *tree)
     return (uint64_t)tree->branch_pages + tree->leaf_pages + tree->overflow_pages;
 }
 
-/* A record is a count and so many page numbers, in descending order. Free pages at the end of the
- * file may never have been written. */
+/* Mark the pages of one record of the free list in view->free, and add their count to *pages. A
+ * record holds a count and then that many page numbers, in descending order. Return false if it is
+ * malformed, or names a page that is already free. A number may lie beyond the end of the file,
+ * because LMDB need not write a page that it has freed again. */
 static bool mark_free(struct store_lmdb_view *view, kv_slice record, size_t last_page,
                       uint64_t *pages)
 {
@@ -126,7 +136,8 @@ static bool mark_free(struct store_lmdb_view *view, kv_slice record, size_t last
     return true;
 }
 
-/* Mark the free pages, and add them to *pages. Each record's key is a transaction. */
+/* Mark all free pages, and add their count to *pages. The key of each record is the id of the
+ * transaction that freed its pages. Return false if the list is damaged. */
 static bool read_free_pages(struct store_lmdb_view *view, const struct store_lmdb_meta *meta,
                             uint64_t *pages)
 {
@@ -170,7 +181,8 @@ static bool is_sound_leaf(struct store_lmdb_view *view, const struct store_lmdb_
     return sound;
 }
 
-/* Set the trees of the stores and blobs, and add their pages to *pages. */
+/* Initialize the view's table for each store and for the blobs, and add their page counts to
+ * *pages. Return false if any is damaged, but still initialize the others for a lenient view. */
 static bool plant_tables(struct store_lmdb_view *view, uint64_t *pages)
 {
     bool sound = true;

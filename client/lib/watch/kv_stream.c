@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_stream: see the header. */
+/* kv_stream: merges the partitions' answers to a watch. kv_stream.h explains barriers and gaps, and
+ * states the rules W1 to W4. */
 #include "client/lib/watch/kv_stream.h"
 
 #include "multicast/base/assert.h"
@@ -41,7 +42,8 @@ static bool partners_have_reached(const struct kv_stream *streams, uint32_t coun
                                   const struct wire_barrier *barrier, enum stage stage, bool past)
 {
     for (uint64_t left = barrier->partners.bits; left != 0; left &= left - 1) {
-        const uint32_t i = (uint32_t)__builtin_ctzll(left) - 1; /* the oracle is never one */
+        /* Group 0 is the oracle, which is never a partner, so partition g has stream g - 1. */
+        const uint32_t i = (uint32_t)__builtin_ctzll(left) - 1;
         if (i >= count ||
             !(has_reached(&streams[i], barrier->timestamp, stage) || (past && streams[i].silent))) {
             return false;
@@ -50,18 +52,25 @@ static bool partners_have_reached(const struct kv_stream *streams, uint32_t coun
     return true;
 }
 
-/* When the changes are used up, the answer may have nothing more to wait for. */
+/* Finish the current answer if all its changes have been returned and the stream is not waiting to
+ * pass a barrier. The stream is then empty, so the caller requests the next answer. */
 static void maybe_finish(struct kv_stream *stream)
 {
     struct wire_barrier barrier;
     if (stream->changes.size == 0 && stage_of(stream, &barrier) != STAGE_AFTER) {
-        stream->barriers.size = 0; /* one that the answer ends in comes again with the next */
+        /* If the answer ended among a barrier's changes, the next answer repeats that barrier. */
+        stream->barriers.size = 0;
         stream->position = stream->next > stream->position ? stream->next : stream->position;
     }
 }
 
-/* The first answer after a gap begins with the barriers that lie before it. One without partners
- * stands for those that the replica has forgotten, unless it is the cursor after the changes. */
+/* Find the latest barrier that the gap has skipped, and store its timestamp in `hidden`. The first
+ * answer after a gap begins with the barriers that lie before the stream's new position.
+ *
+ * A replica sends a barrier without partners for two reasons (kv_barriers_read). At the start of an
+ * answer, it replaces all older barriers that the replica no longer stores, so it counts as
+ * skipped. After the changes, it only reports how far the replica has delivered, and does not
+ * count. */
 static void close_gap(struct kv_stream *stream)
 {
     kv_slice changes = stream->changes;
@@ -116,8 +125,9 @@ void kv_streams_skip(struct kv_stream *streams, uint32_t count, uint32_t i, uint
     stream->position = first;
 }
 
-/* [W4] Return true if another group has given a gap that hides this barrier, and a change has
- * followed. */
+/* [kv_stream.h, W4] Return true if this stream reaches the barrier too late: a partner has already
+ * reported a gap that skipped the barrier, and the watcher has received a change since then. That
+ * change may have overwritten a newer value that the watcher read after the gap. */
 static bool is_late_at(const struct kv_stream *streams, uint32_t count,
                        const struct wire_barrier *barrier)
 {
@@ -133,7 +143,8 @@ static bool is_late_at(const struct kv_stream *streams, uint32_t count,
     return is_hidden && has_given;
 }
 
-/* [W2] */
+/* [kv_stream.h, W2] Move the stream past its next barrier, once it and all its partners have
+ * returned the changes of the barrier's command. Return true if it has moved. */
 static bool maybe_pass(struct kv_stream *streams, uint32_t count, struct kv_stream *stream)
 {
     struct wire_barrier barrier;
@@ -169,7 +180,7 @@ bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i, stru
     struct kv_stream *stream = &streams[i];
     struct wire_barrier barrier;
     const enum stage stage = stage_of(stream, &barrier);
-    const bool may_go = /* [W1] */
+    const bool may_go = /* [kv_stream.h, W1] */
         stage == STAGE_FREE ||
         (stage == STAGE_WITHIN &&
          partners_have_reached(streams, count, &barrier, STAGE_WITHIN, /* past */ false));
@@ -182,7 +193,9 @@ bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i, stru
     return true;
 }
 
-/* [W3] An idle partition never reaches another one's timestamp, so having nothing new counts. */
+/* [kv_stream.h, W3] Return true if the stream has returned all its changes up to the timestamp
+ * `hidden`. An idle partition may never reach that timestamp, so an answer without new changes also
+ * counts. */
 static bool has_given_all_before(const struct kv_stream *stream, kv_timestamp hidden)
 {
     return has_reached(stream, hidden, STAGE_AFTER) ||
