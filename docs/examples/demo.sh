@@ -16,6 +16,15 @@ trap finish EXIT
 
 step() { printf '\n\033[1m== %s\033[0m\n' "$*"; }
 run() { printf '$ %s\n' "$(printf '%q ' "$@")"; "$@"; }
+# brief PATTERN COMMAND...: shows only the lines that match, or all of them if the command fails.
+brief() {
+    local pattern="$1" status=0
+    shift
+    run "$@" >"$work/output.$BASHPID" 2>&1 || { status=$? pattern=""; }
+    grep -E -e '^\$ ' -e "$pattern" "$work/output.$BASHPID"
+    return "$status"
+}
+figures='^\[(OVERALL\], (Throughput|Failed)|(READ|UPDATE)\], (50|99)thPercentile)'
 
 step "A cluster of three nodes: an oracle and four partitions, three replicas each"
 run kvctl cluster start --dir "$KV_CLUSTER" --nodes 3 --partitions 4
@@ -66,20 +75,20 @@ run kvctl incr visits 1
 run kvctl cluster restart "$leader"
 
 step "YCSB workload A: half reads, half updates, zipfian, 16 clients, everything synced to disk"
-run kvbench run --workload a --records 2000 --seconds 5 --clients 16
+brief "$figures" kvbench run --workload a --records 2000 --seconds 5 --clients 16
 
 step "Under the same load, node 1 is replaced and a partition is added"
-kvbench run --workload a --records 2000 --seconds 15 --clients 4 >"$work/load" &
+brief "$figures" kvbench run --workload a --records 2000 --seconds 15 --clients 4 >"$work/load" &
 load=$!
 run kvctl cluster add-node
 run kvctl node remove 1
-run kvctl partition add --yes
+run kvctl partition add --yes 2>&1 | sed '/note: programs that use libkv 0\.1/d'
 wait "$load"
-run cat "$work/load"
+cat "$work/load"
 run kvctl node list
 
-step "All replicas agree: same digest in each group"
-run kvctl status
+step "The cluster is healthy; status would fail if the replicas of a group disagreed"
+brief '^cluster ' kvctl status
 
 step "Done. This cluster is removed now; next, start your own"
 printed="the address of the status page; this build has no gateway"
