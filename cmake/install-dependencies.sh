@@ -51,6 +51,19 @@ if [ "${2:-}" = --list ]; then
     echo "$wanted"
     exit 0
 fi
+
+# An old CMake does not understand the presets, so it never reaches the checks of CMakeLists.txt.
+refuse_old_cmake() {
+    [[ "$(cmake --version 2>/dev/null)" =~ version\ ([0-9]+)\.([0-9]+) ]] || return 0
+    local major="${BASH_REMATCH[1]}" minor="${BASH_REMATCH[2]}"
+    [ "$((major * 100 + minor))" -lt 322 ] || return 0
+    echo "kv needs CMake 3.22 or later, and this system has $major.$minor. Put a newer one on the PATH." >&2
+    echo "If the system also has a glibc before 2.34, build the container with Docker or Podman:" >&2
+    echo "  docker build -t kv -f cmake/packaging/container/Containerfile ." >&2
+    exit 1
+}
+[ "${1:-}" = --clients ] || refuse_old_cmake
+
 if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
     case "${1:-}" in --programs | --demo | --packages) scope=--programs ;; *) scope=--tests ;; esac
     exec "$(dirname "$0")/check-dependencies.sh" "$scope"
@@ -89,6 +102,7 @@ if [ -n "$left" ]; then
     [ -z "$(missing_of "$needed")" ] || exit 1
     echo "continuing, because only some $users use them" >&2
 fi
+[ "${1:-}" = --clients ] || refuse_old_cmake
 
 # The tests start their own servers.
 for package in $missing; do

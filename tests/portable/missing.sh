@@ -43,6 +43,14 @@ rm modules/lmdb.pc
 expect 1 check --demo
 same "the command" "  pacman -S --needed lmdb libseccomp" "${err##*$'\n'}"
 
+say "an old CMake is named, with the README's command for the container"
+mkdir old
+printf '#!/bin/sh\necho cmake version 3.18.4\n' >old/cmake
+chmod +x old/cmake
+PATH="$work/old:$PATH" expect 2 make -C "$project"
+has "the error" "needs CMake 3.22 or later, and this system has 3.18." "$err"
+has "the advice" "$(grep -o '^docker build.* [.]' "$project/README.md" || echo none)" "$err"
+
 say "another operating system gets the README's command"
 OSTYPE=darwin23 expect 1 check --demo
 has "the advice" "$(grep -o '^docker build.* [.]' "$project/README.md" || echo none)" "$err"
