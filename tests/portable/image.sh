@@ -19,6 +19,7 @@ tour() { sed -n '/^```console$/,/^```$/p' README.md | sed '/^```/d'; }
 
 diff <(echo 7400 7400 /var/lib/kv) <(inside 'id -u; id -g; pwd; command -v cc make || find / -maxdepth 1 -name src' | xargs)
 inside "cd /tmp; kvctl cluster start --timeout 60s >&2; $(tour | sed -n 's/^[$>] //p')" >"$work/said"
-diff <(tour | sed '/^[$>] /d; s/pid [0-9]*//') <(sed 's/pid [0-9]*//' "$work/said")
+varying='s/pid [0-9]*//; s,ops/sec). [1-9][0-9.]*,,'
+diff <(tour | sed "/^[\$>] /d; $varying") <(sed "$varying" "$work/said")
 inside "$command >/dev/null & until kvctl ready 2>/dev/null; do sleep 0.1; done; kvctl put greeting hello"
 echo "image: ok"

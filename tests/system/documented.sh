@@ -30,6 +30,7 @@ POSITIONS='(t[0-9a-f]{4}-)?[0-9]+:[0-9]+(,[0-9]+:[0-9]+)+'
 # Without what differs between runs. kvctl's notes go last, because stdout may be buffered.
 plain() {
     sed -E "s/ +# .*\$//; s/$POSITIONS/POSITIONS/; s/^[0-9]+:[0-9]+\t/POSITION\t/
+        s/(Throughput.ops.sec.,) [1-9][0-9.]*/\1 RATE/
         s/[0-9-]{10}T[0-9:.]{15}Z/TIME/g
         s/[0-9a-f]{16}/NUMBER/g; s/(pid |\"version_group\":)[0-9]+/\1N/; /^\$/d" |
         awk '/^kvctl: / { notes = notes $0 "\n"; next } { print } END { printf "%s", notes }'
