@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kvlocks ENDPOINTS: measures waiting for locks (docs/bench/locks.md). Prints one line for each
+/* kvlocks ENDPOINTS: measures waiting for locks (docs/bench/procedures.md). Prints a line for each
  * measure: its name, a tab, and a number. The cluster needs two partitions. */
 #include <poll.h>
 #include <pthread.h>

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a lock, a fenced write and an unlock cost, beside etcd (docs/bench/locks.md).
+"""What a lock, a fenced write and an unlock cost, beside etcd (docs/bench/procedures.md).
 
 usage: lock_costs.py ROUNDS BIN LIBKV.so
 

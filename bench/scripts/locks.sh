@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Waiting for locks (docs/bench/locks.md): prints the median and range of each measure. With the kvd
+# Waiting for locks (docs/bench/procedures.md): prints the median and range of each measure. With the kvd
 # of another version, its rounds are interleaved, and it gets a column too.
 # usage: locks.sh BIN [ROUNDS [OTHER_KVD]]
 set -euo pipefail

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What a failed partition costs a package's other reads, and the CPU and threads of Python's
-clients. Prints the figures of docs/bench/packages.md.
+clients. Prints the figures of docs/bench/gateway.md.
 
 A reader gets its job as JSON, reads a pair of keys at a fixed rate, and prints the milliseconds of
 each read that succeeds. It exits 3 s after the last pair."""

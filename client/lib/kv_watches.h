@@ -45,7 +45,7 @@ kv_change_details kv_watch_details(const kv_watch *watch);
  * is below 26. */
 kv_status kv_watch_ask_previous(kv_watch *watch);
 
-/* ---- Ordered watches (docs/use/ordered-watches.md) ----
+/* ---- Ordered watches (docs/use/watches.md#ordered-watches) ----
  * An ordered watch gives whole transactions. After each one, a copy of its keys is in a state that
  * a serial execution of the committed transactions reaches. It is the client's one watch. */
 typedef struct kv_ordered kv_ordered;
