@@ -2,7 +2,7 @@
 /* fetch: one round of requests for the pages of a mapped file that some work will read.
  *
  * A page that is in memory names the next ones, so it takes a few rounds until none is missing.
- * Fetching is advice: no result depends on it (docs/internals/cache.md). */
+ * Fetching is advice: no result depends on it (docs/internals/storage.md). */
 #ifndef KV_BASE_FETCH_H
 #define KV_BASE_FETCH_H
 

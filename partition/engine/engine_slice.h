@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_slice: bounds the effect of one step. [docs/internals/slices.md]
+/* engine_slice: bounds the effect of one step. [docs/internals/execution.md]
  *
  * A command that could execute after the step's allowance is used up keeps its places, and waits in
  * jobs.wanting for a later step. To everyone else it is like a command whose last vote comes late.

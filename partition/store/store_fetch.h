@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* store_fetch: has a base's pages read before their rows are needed (docs/internals/cache.md).
+/* store_fetch: has a base's pages read before their rows are needed (docs/internals/storage.md).
  *
  * No function here changes what a store holds. Threads are as in store.h. */
 #ifndef PARTITION_STORE_STORE_FETCH_H

@@ -1,7 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """In each lane, the first `width` requests run, and the others wait in their order.
 
-In an elastic lane, a stalled request frees its place and keeps its connection.
+In an elastic lane, a stalled request frees its place and keeps its connection. So a burst in which
+nothing is answered delays later calls by STALL_S for every `width` requests.
+
+Users can set only `connections`. These are the widths of the lanes:
+
+* Ordinary requests have `connections`, and those for one key or set of keys a quarter of that.
+* The reruns of `transact` after a second conflict have a quarter.
+* The repeats after an attempt of SLOW_S (_send.py) have another `connections`.
+* The waiters for locks have another `connections` in all, and a quarter of that for each lock.
+  A waiter beyond the total polls every LOCK_POLL_S.
 """
 
 import asyncio

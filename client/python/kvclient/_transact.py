@@ -3,6 +3,14 @@
 
 Each read is guarded by the versions of the earlier ones, so the function never sees half of another
 transaction. Where that does not work, it goes on in a snapshot that agrees with those reads.
+That happens when it meets a locked key, or reaches CHECKED_READS_MAX or OUTDATED_MAX. It runs again
+only if its earlier reads differ in the snapshot. If no snapshot opens within SNAPSHOT_ATTEMPT_S,
+the reads go on without one, and another is tried after SNAPSHOT_PAUSE_S.
+
+The gateway names a lock only when a read has timed out. So a read's first attempt has the timeout
+LOCK_NOTICE_MS, except during that pause and after a snapshot was denied. Its repeats have the
+gateway's own timeout, because a short attempt cannot succeed on a distant cluster. If the first
+attempt fails for another reason, the read notices a lock only after that longer timeout.
 """
 
 import math

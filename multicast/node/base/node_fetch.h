@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_fetch: has the disk read a command's pages before the command runs. Only speed depends on
- * it (docs/internals/cache.md).
+ * it (docs/internals/storage.md).
  *
  * A request waits in the leader's queue until they have come (node_admission.h). Every replica must
  * execute a write, so its pages are also requested when it is logged, and its slice begins only

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_slice: the state of execution in slices. serve/node_slices.c maintains it, and applications
- * and other layers read it. [docs/internals/slices.md] */
+ * and other layers read it. [docs/internals/execution.md] */
 #ifndef KV_NODE_NODE_SLICE_H
 #define KV_NODE_NODE_SLICE_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_slices: decides how much of the committed log each replica executes in a turn.
- * [docs/internals/slices.md]
+ * [docs/internals/execution.md]
  *
  * 1. The order is shown committed entries one slice at a time, and only when their pages are in
  *    memory. Usually one slice takes all that a flush finds.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* fetcher: finds which keys and ranges a command's body will read at this replica, so that its
- * machine can have their pages fetched (docs/internals/cache.md). It changes nothing that is
+ * machine can have their pages fetched (docs/internals/storage.md). It changes nothing that is
  * replicated, and any bytes are safe as a body. Threads are as for the machine. */
 #ifndef ORACLE_KVD_REPLICA_FETCHER_H
 #define ORACLE_KVD_REPLICA_FETCHER_H

@@ -1,1 +1,1 @@
-"""A seeded application that uses all packages at once, and checks what they promise; see docs/internals/testing-live.md."""
+"""A seeded application that uses all packages at once, and checks what they promise; see docs/internals/testing.md."""

@@ -8,7 +8,15 @@
  *      [rules 4, 8];
  *   3. its counter is not behind any attestation that it has released [rules 15, 16];
  *   4. it has the certificate that led it into its epoch [rule 19];
- *   5. no replica raises an alarm, and no program exits without a reason. */
+ *   5. no replica raises an alarm, and no program exits without a reason.
+ *
+ * There are 3 to 5 hosts, with a cheap stand-in for Ed25519. Clients also use TTLs, leases and
+ * procedures. Besides the usual faults, the counter is killed, and its file is rolled back by
+ * one or two changes. The operator (bft_operator.c) changes the settings, begins epochs,
+ * replaces replicas, and lets one rebuild a damaged checkpoint.
+ *
+ * `make soak` removes rules 4, 12, 15 and 19 from the real driver, and the sync from the
+ * counter, and requires a violation for each. */
 #ifndef KV_SIM_NODE_BFT_H
 #define KV_SIM_NODE_BFT_H
 

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* operator_return: a node comes back after an absence, over a link that is slow and breaks. As in
- * the manual's upgrade, the operator goes on to the next node as soon as status allows it. */
+ * the manual's upgrade, the operator goes on to the next node as soon as status allows it.
+ *
+ * With --catch-up, every task does this to one of three nodes, by the kept log or by a snapshot.
+ * A transfer loses chunks, or its receiver is killed, fills its disk, or loses power while it
+ * installs the snapshot. If a leader warns twice that a small log limit has made a transfer
+ * start over, the operator speeds up the link. */
 #include <string.h>
 
 #include "tests/support/node_layers.h"

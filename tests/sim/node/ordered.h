@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* ordered: the profile of that name. Writers (ordered.c) leave traces of their order in the keys,
- * and followers (ordered_copy.c) judge their copy after every event of an ordered watch. */
+ * and followers (ordered_copy.c) judge their copy after every event of an ordered watch.
+ *
+ * Three clients write transfers, numbered steps, calls, expiring keys and a large range, under
+ * all policies and while keys move. In half of the seeds the follower resumes after every event.
+ * After each event the accounts must balance, no effect may precede its cause, and versions and
+ * previous values must follow the copy. Each writer's steps must be in order, unless the seed's
+ * clocks are far apart. Another client keeps opening watches at "now". */
 #ifndef TESTS_SIM_NODE_ORDERED_H
 #define TESTS_SIM_NODE_ORDERED_H
 

@@ -1,7 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* provoked: the profile of that name. Every seed sets up situations that random faults hardly ever
  * reach, and judges only what clients see. Each group has five voters, and partition 2 has nodes of
- * its own. The counts of the profile show that the situations still arise. */
+ * its own. The counts of the profile show that the situations still arise.
+ *
+ * Almost every seed finds each planted bug. These are the checks, with their bugs in
+ * parentheses:
+ *
+ * - dated: Two keys in different partitions grow together and keep their expiry date, while
+ *   parts of reads are delayed. The reads that gateways use must find them equal
+ *   (stamp_of_date).
+ * - feed: Commands pass each other while two ordered watchers share a gateway's feed. A watch
+ *   that resumes at any event's id repeats and misses nothing (feed_without_exceptions).
+ * - bundles: A bundle is ordered and sent again, and the leader refuses the copy because a key
+ *   has become busy. A watch sees each put once (bundle_split_in_doubt).
+ * - order: Bundles are refused for a locked and a moved key. Later writes of the other keys keep
+ *   their order (bundle_overtaken).
+ * - members: MPUTs and transfers meet a locked, moved or stuck key, or a step fails. The answers
+ *   are the same with and without bundles, and only that key's commands wait (member_*).
+ * - locks: A holder deletes a placed key and creates it again. Other writers wait for the lock.
+ * - tags: A tag moves in parts. Scans and snapshots have all its keys (divided_tag_read_alone,
+ *   former_home_read_alone).
+ * - confirmers: The leader and one confirmer are suspended with their clocks, and return after
+ *   the others have elected a leader. A read gives the last acknowledged write
+ *   (one_confirmer_awaited). */
 #ifndef TESTS_SIM_NODE_PROVOKED_H
 #define TESTS_SIM_NODE_PROVOKED_H
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* slices: in some worlds nodes execute in tiny slices (docs/internals/slices.md). Some of those
+/* slices: in some worlds nodes execute in tiny slices (docs/internals/execution.md). Some of those
  * nodes are also slow, so that they lag, and their write buffers hold only a few rows. No checker
- * may notice. */
+ * may notice.
+ *
+ * This applies to a quarter of the seeds. With --slices, every slice of every seed is one entry. */
 #include "tests/sim/node/world.h"
 #include "tests/support/node_layers.h"
 

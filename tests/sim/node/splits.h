@@ -5,7 +5,19 @@
  *
  * The option --with-splits brings splits to any profile. It replaces the hash of keys, so that more
  * than half of all keys and tags crowd into two buckets, which then move in parts of up to four
- * keys. Without the profile or the option these functions do nothing, and draw nothing. */
+ * keys. Without the profile or the option these functions do nothing, and draw nothing.
+ *
+ * The option does not apply to --bft and --provoked. In the default and catch-up profiles,
+ * buckets move when a partition is added or retired, and for some seconds after the operator's
+ * last task. In the others they move while the clients work.
+ *
+ * A command that is not executed fits every history. So a run with the option ends with two more
+ * checks, in a healthy cluster:
+ *
+ * - commands: Every kind of command succeeds at its first call. It does so again while a lock
+ *   halts a split, with keys on both sides of the edge. This leaves out MARK, CLIENT_END and
+ *   what may wait for a split (docs/internals/protocol/splits.md).
+ * - scan: While that split goes on, scans with delayed requests miss no key. */
 #ifndef KV_SIM_NODE_SPLITS_H
 #define KV_SIM_NODE_SPLITS_H
 

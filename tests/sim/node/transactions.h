@@ -2,7 +2,16 @@
 /* transactions: the profile of that name. A few clients use MGETs, scans, snapshots,
  * list-then-watch, interactive transactions and ranges on six keys, with hardly a pause, beside
  * locks, moves, a new partition and faults. serial.h judges what they saw, and a watch from the
- * beginning judges their watches. */
+ * beginning judges their watches.
+ *
+ * Nodes are killed and leaders change. The check searches for a serial order of all reads and
+ * writes, including the reads of attempts that failed. Each partition's part of a scan counts as
+ * one transaction.
+ *
+ * In the default profile, the same clients work in one or two bursts, among all faults and
+ * operator tasks. Some of their frames are delayed, so that a whole write fits between the parts
+ * of a read. In the middle of a burst a fault begins, or a leader at which a read waits is
+ * paused until it is replaced. */
 #ifndef KV_SIM_NODE_TRANSACTIONS_H
 #define KV_SIM_NODE_TRANSACTIONS_H
 
