@@ -1,28 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_large: see the header. The weight in flight is counted when it is needed, so that small
- * commands cost nothing here. */
+/* client_large: limits how fast a client sends and resends large commands. The weight of an attempt
+ * is the size of its body times the number of its groups. The total weight in flight is computed
+ * only when it is needed, so small commands cost nothing here. */
 #include "client/core/client_large.h"
 
 #include <sys/param.h>
 
 #define LARGE_BYTES (UINT64_C(256) * 1024)
 
-/* Large attempts on several groups start while those in flight weigh less than this, which the
- * queue of any node can hold. */
+/* A large attempt on several groups starts only while those in flight weigh less than this. The
+ * queue of any node can hold that much. */
 #define FLIGHT_BYTES (UINT64_C(16) * 1024 * 1024)
 
-/* An attempt that takes longer may wait for a lock or a failed group, and holds back no other. */
+/* An attempt no longer counts as in flight after this time. It may be waiting for a lock or a
+ * failed group, and must not hold back the others. */
 #define FLIGHT_US 2000000
 #define LOOK_US   2000
 
-/* A busy cluster is expected to execute this much of a client's weight. A resend is still due well
- * before a node takes the caller for gone [locks.md, L12], and twice within the caller's time. */
+/* A resend of a large command waits until a busy cluster should have executed its weight at this
+ * rate. The wait has two limits. It ends well before a node assumes that the caller has gone
+ * [locks.md, L12], and it takes at most a third of the timeout, which leaves room for two
+ * resends. */
 #define EXECUTED_BYTES_PER_US 4
 #define PATIENCE_US_MAX       4000000
 #define PATIENCE_PARTS        3
 
-/* An attempt is expected to take at most so many times as long as the last one, or the time
- * for its weight at this rate. */
+/* The time that an attempt needs is estimated as the larger of two: this multiple of the last large
+ * attempt's duration, and the time for its weight at this rate. */
 #define NEEDED_ANSWERS      2
 #define NEEDED_BYTES_PER_US 20
 
@@ -125,7 +129,8 @@ void client_large_on_answer(struct client *client, const struct client_operation
     }
 }
 
-/* The last answer may have met a lock, so an attempt may always use the first half of its time. */
+/* Return the time that a large attempt is expected to need. The estimate is capped at half of the
+ * timeout, because the last attempt may have been slow only because it waited for a lock. */
 uint64_t client_large_needs_us(const struct client *client,
                                const struct client_operation *operation)
 {

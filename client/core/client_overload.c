@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_overload: see the header.
+/* client_overload: once requests have expired in a group's queue, the client sends that group
+ * little more than it answers [admission.md, A18].
  *
- * A refusal costs a node about an eighth of a small write. Callers who repeat what has failed can
- * offer ten times a node's capacity, which would then go into refusals. A pipeline that is merely
- * deep has no request expire, and neither does a stuck key: those are not slowed. */
+ * Refusing a request costs a node about an eighth of a small write. Callers that retry their
+ * failures can offer ten times a node's capacity, and the node would spend all of it on refusals. A
+ * deep pipeline or a stuck key makes no request expire in the queue, so neither is slowed. */
 #include "client/core/client_overload.h"
 
-/* A credit is counted in halves: for two answers, three requests may be sent. */
+/* Each answer earns credit, and each request spends some. Two answers pay for three requests. */
 #define SENDING_CREDIT 2
 #define ANSWER_CREDIT  3
 #define CREDIT_MAX     (SENDING_CREDIT * CLIENT_OUTSTANDING_MAX)
@@ -16,7 +17,9 @@ static bool client_is_overloaded(const struct client *client, const struct clien
     return !kv_instant_reached(group->overloaded_until, client->now);
 }
 
-/* [A4] The oracle's other requests keep leases alive, free something, or only ask. */
+/* [admission.md, A4] Return whether the request counts as load. At the oracle only locks, new
+ * leases, creates and moves do. Its other requests renew leases, release something, or only
+ * read. */
 static bool client_is_load(const struct client_operation *operation, const struct client_leg *leg)
 {
     return !kv_group_equal(leg->group, KV_GROUP_ORACLE) || operation->op == WIRE_OP_LOCK ||
@@ -24,12 +27,15 @@ static bool client_is_load(const struct client_operation *operation, const struc
            operation->op == WIRE_OP_MOVE;
 }
 
-/* A node lets a request wait for at least half of its time, and gives other refusals at once. */
+/* Mark the group as overloaded if this BUSY means that the request expired in its queue. The time
+ * tells: a node queues a request for at least half of its timeout, but gives other refusals at
+ * once. */
 void client_overload_on_busy(struct client *client, const struct client_operation *operation,
                              struct client_leg *leg)
 {
     const uint64_t waited_us = client->now.us - operation->launched.us;
-    /* A call has waited for its own tag or procedure, which says nothing about the group. */
+    /* A procedure call waits for its own tag or procedure, so its refusal says nothing about the
+     * group's load. */
     if (operation->op == WIRE_OP_CALL || leg->busy > 0 || operation->stuck != NULL ||
         operation->leaves_early || !client_is_load(operation, leg) ||
         waited_us < CLIENT_TIMEOUT_US ||
@@ -51,7 +57,8 @@ void client_overload_on_answer(struct client *client, const struct client_operat
         group->credit < CREDIT_MAX && client_is_load(operation, leg) ? ANSWER_CREDIT : 0;
 }
 
-/* A command on several groups is not held: one that has it would wait for the others. */
+/* Return whether the request may be held back. A command on several groups never is, because a
+ * group that has already received it would have to wait for the others. */
 static bool client_is_new_work(const struct client_operation *operation)
 {
     return (operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_PART) &&
@@ -66,8 +73,9 @@ bool client_overload_holds(struct client *client, const struct client_operation 
         !client_is_load(operation, leg)) {
         return false;
     }
-    /* The credit is for those that have time to wait for their turn. So are probes, but a first
-     * sending may always be one, which keeps the response time up to date. */
+    /* Spend credit only on a request that can still be answered before its deadline. The same goes
+     * for a probe, which needs no credit. But a request that was never refused may always be the
+     * probe, so that the estimate of the response time stays current. */
     const kv_instant answered = kv_instant_add(client->now, client_response_us(client, operation));
     if (kv_instant_reached(group->probe_at, client->now) &&
         (leg->busy == 0 || answered.us < operation->deadline.us)) {

@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* decide: whether a request begins, waits or is refused, and until when it may wait. Nothing here
- * changes the state. */
+/* decide: decides whether a request begins, waits or is refused, and how long it may wait. Nothing
+ * here changes any state. A request's budget is the time that its client will wait for the
+ * answer. */
 #include <sys/param.h>
 
 #include "multicast/admission/admission_internal.h"
 
-/* A request is refused while some of its budget is left, besides the time until a delivery: a
- * tenth, and at least the last part, in which no client resends. But it may always wait for
- * half. */
+/* A waiting request is refused shortly before its budget ends, so that the refusal arrives in time.
+ * The margin is a tenth of the budget, and at least the final 200 ms, in which no client resends.
+ * The group's current delay until a delivery is added to it. The margin never exceeds half of the
+ * budget. */
 #define MARGIN_PART 10
 #define MARGIN_US   200000
 
-/* A command on several groups waits for votes after its delivery. */
+/* A command on several groups also waits for votes, so the group's delay counts twice for it. */
 #define SHARED_LAGS 2
 
-/* An answer may take this long on a connection that is backed up. */
+/* The margin grows by this time if the connection has a backlog of unsent answers. */
 #define BACKED_UP_US 1000000
 
 static uint64_t lag_of(const struct admit *admit, const struct admit_facts *facts)
@@ -22,8 +24,9 @@ static uint64_t lag_of(const struct admit *admit, const struct admit_facts *fact
     return (facts->is_shared ? SHARED_LAGS : 1) * admit_window_of(admit, facts->group.id)->lag_us;
 }
 
-/* [A30] Return the time that a write must have left. While requests are given up, one that is too
- * late would take the place of one that is not. An idle group takes any, and so measures again. */
+/* [admission.md, A30] Return the time that a write must have left to be accepted. This is zero
+ * unless the group is shedding load. Then a write that would finish too late only displaces one
+ * that could succeed. An idle group accepts every write, which lets it measure its delay again. */
 static inline uint64_t needs_of(const struct admit *admit, const struct admit_facts *facts)
 {
     const struct admit_window *window = admit_window_of(admit, facts->group.id);
@@ -31,9 +34,9 @@ static inline uint64_t needs_of(const struct admit *admit, const struct admit_fa
     return sheds && facts->is_write && facts->budget_ms != 0 ? lag_of(admit, facts) : 0;
 }
 
-/* [A13] A request is refused as late as its client still learns of that in time. Any earlier
- * refusal would let later requests overtake it, and a deep pipeline that is merely slow would
- * fail. */
+/* [admission.md, A13] Return when a waiting request is refused: as late as possible, such that its
+ * client still learns of it in time. An earlier refusal would let later requests overtake it, and
+ * would fail a deep pipeline that is only slow. */
 kv_instant admit_expiry_of(const struct admit *admit, const struct admit_arrival *arrival,
                            const struct admit_facts *facts)
 {
@@ -47,11 +50,12 @@ kv_instant admit_expiry_of(const struct admit *admit, const struct admit_arrival
         MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(admit, facts) + answer_us;
     const uint64_t needs_us = MIN(needs_of(admit, facts), budget_us);
     const uint64_t kept_us = MAX(MIN(margin_us, budget_us / 2), needs_us);
-    KV_ASSERT(kept_us <= budget_us); /* AD2 */
+    KV_ASSERT(kept_us <= budget_us); /* [admission.h, AD2] */
     return kv_instant_add(arrival->arrived, budget_us - kept_us);
 }
 
-/* [AD2] A write that waits for a lock expires only after its deadline. */
+/* [admission.h, AD2] Return whether a queued request must be given up. The deadline is checked as
+ * well as `expires`, because a write that waits for a lock expires only after its deadline. */
 static bool is_over(const struct admit_facts *facts)
 {
     const struct admit_arrival *arrival = &facts->queued->arrival;
@@ -59,7 +63,7 @@ static bool is_over(const struct admit_facts *facts)
            kv_instant_reached(admit_deadline_of(arrival), facts->now);
 }
 
-/* [A1, A7] Return why a new request cannot have its turn at once. */
+/* [admission.md, A1, A7] Return the reason why a new request must wait, or ADMIT_NO_REASON. */
 static enum admit_reason reason_of_lane(const struct admit *admit, const struct admit_facts *facts)
 {
     const struct admit_counts *counts = admit->counts;
@@ -77,8 +81,10 @@ static enum admit_reason reason_of_lane(const struct admit *admit, const struct 
     return admit_obstacle_of(admit, facts->group);
 }
 
-/* [A19] While the disk is busy, the connection pauses, so that connections take turns at the disk
- * too. A write that has been held is held again, because later writes look for it there (A25). */
+/* [admission.md, A19] Return how a request waits for pages that are not in memory. Normally it is
+ * held by itself (ADMIT_PAGES). If too many pages are being read, its whole connection pauses
+ * (ADMIT_DISK), so that connections share the disk fairly. A write that was held before is always
+ * held again, because later writes of its client look for it among the held ones (A25). */
 static enum admit_reason reason_of_disk(const struct admit *admit, const struct admit_facts *facts)
 {
     KV_ASSERT(facts->missing_pages > 0);
@@ -87,7 +93,9 @@ static enum admit_reason reason_of_disk(const struct admit *admit, const struct 
     return admit->disk_pages < ADMIT_DISK_PAGES_MAX || was_held ? ADMIT_PAGES : ADMIT_DISK;
 }
 
-/* [A25] An earlier write of the same client may have the same key, whose page has just arrived. */
+/* [admission.md, A25] Return whether this write must wait behind an earlier one that is held for
+ * its pages. Both may have the same key, so the later one must not overtake when the page
+ * arrives. */
 static bool follows_cold_write(const struct admit *admit, const struct admit_request *queued)
 {
     KV_ASSERT(admit_is_write(queued));
@@ -110,10 +118,11 @@ static bool follows_cold_write(const struct admit *admit, const struct admit_req
 static enum admit_reason reason_of(const struct admit *admit, const struct admit_facts *facts)
 {
     if (facts->is_exempt) {
-        return ADMIT_NO_REASON; /* AD3 */
+        return ADMIT_NO_REASON; /* [admission.h, AD3] */
     }
     if (facts->is_backed_up || facts->is_lost) {
-        return ADMIT_CONNECTION; /* [A9] The answer would only take memory. */
+        /* [admission.md, A9] An answer that cannot be sent would only use memory. */
+        return ADMIT_CONNECTION;
     }
     if (facts->missing_pages > 0) {
         return reason_of_disk(admit, facts);
@@ -128,7 +137,7 @@ static enum admit_reason reason_of(const struct admit *admit, const struct admit
                                                                        : ADMIT_NO_REASON;
 }
 
-/* [A32] */
+/* [admission.md, A32] Return whether this read's large reply would overload the node's link. */
 static bool exceeds_uplink(const struct admit *admit, const struct admit_facts *facts)
 {
     return !facts->is_write && facts->cost->reply_bytes >= ADMIT_LARGE_REPLY_BYTES &&

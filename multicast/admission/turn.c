@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* turn: which waiting requests a turn of the event loop takes, and when the next turn is due. */
+/* turn: chooses the waiting requests that one iteration of the event loop (a turn) takes, and
+ * computes when the next turn is due. */
 #include "multicast/admission/admission_internal.h"
 
 /* A paused connection is checked again after this time. */
 #define PAUSE_US 1000
 
-/* A connection is light if its backlog fits this many times into what is left of the allowance. So
- * the heavier ones stop early, and leave the rest to the lighter. */
+/* While a checkpoint holds back writes, only light connections may use the small allowance that
+ * remains. A connection is light if its backlog fits this many times into what is left of it.
+ * Heavier connections therefore stop early, and leave the rest to lighter ones. */
 #define LIGHT_TIMES 8
 
-/* One turn passes over at most this many other connections in a lane. */
+/* In its search for a light connection, one turn skips at most this many others in a lane. */
 #define PASSED_MAX 4
 
-/* [A19] After a second's polls without progress, a request goes on and takes its page faults. */
+/* [admission.md, A19] Return whether the request should keep waiting for its pages. After a second
+ * of polls without progress, it runs anyway and takes the page faults. */
 bool admit_awaits_pages(const struct admit_request *queued)
 {
     return queued->fetched.rounds < ADMIT_SECOND_US / ADMIT_DISK_POLL_US;
@@ -83,8 +86,9 @@ struct admit_request *admit_next_misdirected(struct admit *admit, kv_group_id gr
     return next_in(admit, group.value);
 }
 
-/* Without any allowance the connections keep their order, so that the one that has waited longest
- * goes first when the next checkpoint begins. */
+/* Return the next write of a light connection, or NULL. If the allowance is used up, skip no
+ * connection: they then keep their order, and the one that has waited longest goes first when the
+ * next checkpoint begins. */
 struct admit_request *admit_next_light_write(struct admit *admit, kv_group_id group,
                                              uint64_t allowance, uint32_t *passed)
 {
@@ -96,7 +100,9 @@ struct admit_request *admit_next_light_write(struct admit *admit, kv_group_id gr
     struct admit_request *queued;
     while (*passed < PASSED_MAX && (queued = next_in(admit, group.value)) != NULL) {
         if (admit_queue_rejoin(admit->queue, queued)) {
-            continue; /* The backlog of its own connection decides. */
+            /* The request is back in its own connection's backlog, and is judged by the size of
+             * that. */
+            continue;
         }
         if (admit_queue_backlog_bytes(queued) <= light_bytes) {
             return queued;
@@ -147,7 +153,7 @@ struct admit_request *admit_next_excess(struct admit *admit)
 
 void admit_end_turn(struct admit *admit)
 {
-    KV_ASSERT(admit->counts->bytes <= admit->bytes_max); /* A14 */
+    KV_ASSERT(admit->counts->bytes <= admit->bytes_max); /* [admission.md, A14] */
     admit->reads_left = admit->read_work >= admit->read_work_max;
     admit->read_work = 0;
 }

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* writes: follows the writes that this node's leaders have ordered, and the commands that other
- * groups have begun. */
+/* writes: tracks the writes that this node's leaders have ordered, which fill each group's window,
+ * and remembers the spanning commands that other groups have already proposed. */
 #include "multicast/admission/admission_internal.h"
 
-/* A write costs this work for each of its other groups. */
+/* A spanning write counts this much extra work for each further group. */
 #define OTHER_GROUP_WORK 3072
 
-/* From this size on, the links limit a command sooner than the CPU does. */
+/* A command of at least this size is limited by the network rather than by the CPU. */
 #define BULKY_BYTES 16384
 
-/* This many commands of other groups are remembered, which is a tenth of a second at full speed.
- * One that is forgotten waits like any other, until its group sends it again with its body. */
+/* The table of other groups' proposals has this many slots, enough for a tenth of a second at full
+ * speed. A command whose slot is overwritten waits like any other, until the proposing group sends
+ * it again with its body. */
 #define PROPOSED_MAX 8192
 
 static uint64_t hash_of(kv_group_id group, kv_message_id id)
@@ -19,7 +20,9 @@ static uint64_t hash_of(kv_group_id group, kv_message_id id)
     return XXH3_64bits_withSeed(&key, sizeof key, group.value);
 }
 
-/* The command is begun whether or not its caller waits, unless its user has changed. */
+/* Record that another group has proposed this command. Return its request if that is queued here:
+ * it must now begin even if its caller has gone, because the other group waits for it. Return NULL
+ * if it is not queued, or if its user has changed since it arrived. */
 struct admit_request *admit_note_proposal(struct admit *admit, kv_group_id group, kv_message_id id)
 {
     const uint64_t hash = hash_of(group, id);
@@ -52,7 +55,9 @@ uint64_t admit_note_ordered(struct admit *admit, struct admit_group_facts group,
     if (request->destinations.bits != kv_group_set_of(group.id).bits) {
         KV_ASSERT(request->destinations.bits != 0);
         work += (uint64_t)(kv_group_set_count(request->destinations) - 1) * OTHER_GROUP_WORK;
-        /* [A5] Light writers need the room, unless the links are the limit. */
+        /* [admission.md, A5] A command that another group has proposed does not count against the
+         * window, which leaves that room to light writers. It does count if it is large enough for
+         * the network to be the limit, unless a checkpoint is pacing the writes. */
         counts = !admit_is_proposed(admit, group.id, request) ||
                  (request->body.size >= BULKY_BYTES && !group.is_paced);
     }

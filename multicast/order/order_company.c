@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* order_company: no client waits for a RESOLVE or a REMOTE, so they travel and are synced with the
- * next command. [rules 39, 41] */
+/* order_company: delays RESOLVE and REMOTE entries, so that they are replicated and synced together
+ * with the next command. No client waits for them. [multicast.md, rules 39, 41] */
 #include <string.h>
 
 #include "multicast/order/order_internal.h"
 
-/* A larger vote fills a block of the log by itself. */
+/* A larger vote is appended at once: it fills a block of the log, so a delay would save nothing. */
 #define BODY_BYTES_MAX 4096
 
-/* [rule 41] A vote takes the place of its message's RESOLVE, if that still waits. */
+/* [multicast.md, rule 41] If the RESOLVE of the vote's message is still delayed here, replace both
+ * with one RESOLVING entry, and return true. */
 static bool merge(struct order_company *company, struct wire_entry *remote)
 {
     for (uint32_t i = company->count; i > 0; i--) {
@@ -27,8 +28,9 @@ static bool merge(struct order_company *company, struct wire_entry *remote)
 enum status order_append_in_company(struct order *order, struct wire_entry *entry)
 {
     struct order_company *company = &order->company;
-    const bool awaited =
-        entry->reach.value > order_tail_reach(order).value; /* F has to get there */
+    /* An entry that raises the log's reach is never delayed, because the message's delivery waits
+     * for that reach [multicast.md, rule 39]. */
+    const bool awaited = entry->reach.value > order_tail_reach(order).value;
     if (awaited || order->settings.company_us == 0 || entry->body_size > BODY_BYTES_MAX ||
         company->count == ORDER_COMPANY_MAX) {
         return order_append(order, entry);
@@ -44,7 +46,8 @@ enum status order_append_in_company(struct order *order, struct wire_entry *entr
     return STATUS_OK;
 }
 
-/* False: the log refuses it for now. */
+/* Append a delayed entry and release it. Return false, and keep it, if the log refuses it for
+ * now. */
 static bool append(struct order *order, struct wire_entry **entry)
 {
     (*entry)->reach = order_tail_reach(order);

@@ -1,18 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* order_offer: see the header. */
+/* order_offer: the leader's side of offers (docs/internals/protocol/isolation.md). An offer is a
+ * proposal for a spanning message that the leader can still veto. A fact is another group's
+ * committed proposal. With the facts of all groups, the leader places the message. If a group stays
+ * silent for longer than the patience, the leader vetoes it instead. */
 #include "multicast/order/order_internal.h"
 
-/* Doublings of the patience over a client's attempts. */
+/* The patience doubles with each attempt of a client's command, at most this many times. */
 #define DOUBLINGS_MAX 3
 
-/* A fact that takes longer tells of an outage, not of a distance. */
+/* A longer wait for a fact indicates an outage, so it is no measure of the group's distance. */
 #define FACT_US_MAX 2000000
 
-/* The longest recent wait for a fact counts half after this time, so an outage is soon
- * forgotten. */
+/* The longest recent wait for a fact is halved after each such period, so that an outage soon stops
+ * affecting the patience. */
 #define PEAK_HALF_LIFE_US 500000
 
-/* Unanswered retries after which status calls a group silent: about 0.75 s on a local network. */
+/* The status reports a group as silent after this many unanswered retries, which take about 0.75 s
+ * on a local network. */
 #define SILENT_RETRIES 4
 
 void order_set_offers(struct order *order, bool offers)
@@ -37,7 +41,8 @@ void order_set_unreached(struct order *order, kv_group_set groups)
     }
 }
 
-/* [I2, I17] Nobody votes on a LEVEL, so a veto could not stop it. */
+/* [isolation.md, I2, I17] Choose between OFFER and PROPOSE. A LEVEL is never offered: no group
+ * votes on it, so a veto here could not stop it in the other groups. */
 enum wire_entry_kind order_proposal_kind(const struct order *order, kv_message_id id)
 {
     const bool offers =
@@ -45,7 +50,7 @@ enum wire_entry_kind order_proposal_kind(const struct order *order, kv_message_i
     return offers ? WIRE_ENTRY_OFFER : WIRE_ENTRY_PROPOSE;
 }
 
-/* The largest proposal that is known; returns the groups whose facts are missing. */
+/* Store the largest known proposal in *ret, and return the groups whose facts are missing. */
 static kv_group_set largest_fact(const struct order_message *message, kv_timestamp *ret)
 {
     kv_group_set missing = {0};
@@ -61,7 +66,8 @@ static kv_group_set largest_fact(const struct order_message *message, kv_timesta
     return missing;
 }
 
-/* If the log refuses the entry, the message's timer tries again, or its RESOLVE places it. */
+/* Append a PLACE or VETO for the message. A refusal by the log needs no handling: the message's
+ * timer tries again, or its RESOLVE places it. */
 static void append(struct order *order, const struct order_message *message,
                    enum wire_entry_kind kind, kv_timestamp timestamp)
 {
@@ -73,8 +79,9 @@ static void append(struct order *order, const struct order_message *message,
     (void)order_append(order, entry);
 }
 
-/* The last wait stands for the distance of a group. The peak stands for its jitter: without it, a
- * message that has no attempts, such as the end of a lease, could be vetoed again and again. */
+/* Return how long a group's fact is expected to take. The last wait estimates the group's distance,
+ * and the decaying peak its jitter. Without the peak, a message whose patience never doubles, such
+ * as the end of a lease, could be vetoed again and again. */
 static uint64_t expected_us(const struct order_pace *pace, kv_instant now)
 {
     const uint64_t halvings = (now.us - pace->peak_at.us) / PEAK_HALF_LIFE_US;
@@ -94,9 +101,10 @@ static void note_wait(struct order_pace *pace, uint64_t us, kv_instant now)
     pace->heard_at = now;
 }
 
-/* [I7] When the offer gives up on a group. A group that is only slow keeps sending facts on other
- * offers. The oracle tells the others only after its own commit, and a leader that cannot commit
- * has no reason to blame them, so the time runs from that commit. */
+/* [isolation.md, I7] Return the time at which the offer stops waiting for `group`. The wait
+ * restarts whenever that group sends a fact on any offer, which shows that it is only slow. It
+ * begins when our own offer is committed, for two reasons: the oracle informs the other groups only
+ * after its commit, and a leader that cannot commit should not blame them. */
 static kv_instant patience_ends(const struct order *order, const struct order_message *message,
                                 kv_group_id group)
 {
@@ -146,7 +154,7 @@ void order_offer_advance(struct order *order, struct order_message *message)
 {
     if (message->offer.phase != ORDER_OFFER_OPEN || message->offer.placing.value != 0 ||
         message->has_final || !order_leads(order)) {
-        return; /* with a final timestamp, its RESOLVE is on the way */
+        return; /* A message with a final timestamp will be placed by its RESOLVE. */
     }
     kv_timestamp largest;
     const kv_group_set missing = largest_fact(message, &largest);
@@ -155,9 +163,9 @@ void order_offer_advance(struct order *order, struct order_message *message)
         message->offer.unwanted =
             settings->vetoes != NULL && settings->vetoes(settings->vetoes_context, message->entry);
         append(order, message, message->offer.unwanted ? WIRE_ENTRY_VETO : WIRE_ENTRY_PLACE,
-               largest); /* I3 */
+               largest); /* [isolation.md, I3] */
     } else if (order->settings.patience_us != 0) {
-        maybe_veto(order, message, missing, largest); /* I6 */
+        maybe_veto(order, message, missing, largest); /* [isolation.md, I6] */
     }
 }
 
@@ -173,7 +181,7 @@ void order_offer_heard(struct order *order, struct order_message *message, kv_gr
 {
     const kv_instant since = message->offer.since;
     if (since.us == 0) {
-        return; /* also while its entry is being appended or loaded */
+        return; /* The wait has not begun, as while the entry is being appended or loaded. */
     }
     const uint64_t took_us = order->now.us > since.us ? order->now.us - since.us : 0;
     note_wait(&order->offers.paces[group.value], took_us, order->now);
@@ -184,7 +192,8 @@ void order_offer_heard(struct order *order, struct order_message *message, kv_gr
 void order_offer_place(struct order *order, struct order_message *message,
                        enum order_offer_phase phase, kv_timestamp timestamp)
 {
-    KV_ASSERT(message->is_candidate && message->offer.phase == ORDER_OFFER_OPEN); /* O9 */
+    KV_ASSERT(message->is_candidate &&
+              message->offer.phase == ORDER_OFFER_OPEN); /* [order.h, O9] */
     message->offer.phase = phase;
     message->offer.placing = (kv_index){0};
     order_pass_rekey(order, message, timestamp);
@@ -195,7 +204,8 @@ kv_group_set order_silent_groups(const struct order *order)
     return order->offers.silent;
 }
 
-/* The groups that owe the leader a fact on the message or, once it is resolved, a DONE. */
+/* Return the groups from which the leader still awaits a fact for this message or, once the message
+ * is resolved, a DONE. */
 static kv_group_set unanswered(const struct order_message *message)
 {
     kv_group_set groups = {0};

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* order_pass: see the header. */
+/* order_pass: delivers messages ahead of an open offer with which they share no key [isolation.md,
+ * I12]. A candidate is a message that awaits delivery. order_pass.h explains the lines, and when a
+ * candidate is free. */
 #include <string.h>
 
 #include "multicast/base/hash_table.h"
@@ -10,7 +12,7 @@
 #pragma GCC diagnostic ignored "-Wunused-function"
 #include <bsd/sys/tree.h>
 
-/* A candidate's place in one line. */
+/* A candidate's entry in the line of one of its keys. */
 struct order_claim {
     uint64_t key;
     struct order_line *line; /* NULL: the message names the key twice */
@@ -27,10 +29,10 @@ struct order_line {
 struct order_claims {
     struct order_message *message;
     enum order_passing passing;
-    uint32_t blocked; /* lines in which it is not first */
-    bool is_free;     /* the message is in the tree */
+    uint32_t blocked; /* the number of lines in which another candidate is ahead */
+    bool is_free;     /* the message is in the tree of free candidates */
     RB_ENTRY(order_claims) link;
-    struct order_claim blocker; /* the message's place among the blockers, if it is one */
+    struct order_claim blocker; /* links it into pass->blockers, if nothing may pass it */
     uint32_t count;
     struct order_claim of[];
 };
@@ -68,8 +70,8 @@ static void review(struct order_pass *pass, struct order_claims *claims)
                  order_message_is_ready(claims->message));
 }
 
-/* The last claim of a list that does not come after `claims`; NULL: none. New ones are usually the
- * largest, so the search starts at the end. */
+/* Return the last claim in the list that does not sort after `claims`, or NULL. A new candidate
+ * usually sorts last, so the search starts at the end. */
 static struct order_claim *find_before(struct order_line_list *list,
                                        const struct order_claims *claims)
 {
@@ -90,7 +92,7 @@ static void insert_after(struct order_line_list *list, struct order_claim *befor
     }
 }
 
-/* The key is a hash already. */
+/* `key` is already a hash, so the table uses it without hashing it again. */
 static struct order_line *find_line(const struct order_pass *pass, uint64_t key)
 {
     struct order_line *line = NULL;
@@ -194,7 +196,8 @@ static void enter(struct order *order, struct order_message *message)
     join_lines(&order->pass, claims);
 }
 
-/* The candidates without claims are the last ones of the log. */
+/* Enter the new candidates into the lines of their keys. They have no claims yet, and are always
+ * the last ones in log order. */
 static void enter_new(struct order *order)
 {
     struct order_message *message = NULL;
@@ -225,8 +228,10 @@ void order_pass(struct order *order)
     }
 }
 
-/* [rule 4] At a settled position no candidate's sort key exceeds the reach, so the walk would come
- * to this message last. It would deliver nothing else first unless a candidate is free. */
+/* Return whether a new command can be delivered at once, ahead of all candidates. At a settled
+ * position of the log, no candidate's sort key exceeds the reach [multicast.md, rule 4], so
+ * order_pass() would consider this command last. It would deliver it first only if no candidate is
+ * free, blocks others, or shares a key with it. */
 bool order_passes_all(struct order *order, const struct order_message *command)
 {
     struct order_pass *pass = &order->pass;

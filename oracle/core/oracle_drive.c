@@ -1,23 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_drive: the MOVEs that the oracle's leader sends of its own accord: keys of retired
- * partitions go home, and keys that are used together go where the planner says. They are MOVEs
- * like any other, judged at their turn. [docs/internals/protocol/elastic.md, B6, B11, W1-W5] */
+/* oracle_drive: the MOVEs that the oracle's leader starts by itself. They send the placed keys of
+ * retired partitions back to their homes, and keys that are used together to the partition that the
+ * planner has chosen. Each is an ordinary MOVE, which is validated when it executes.
+ * [docs/internals/protocol/elastic.md, B6, B11, W1-W5] */
 #include <stdlib.h>
 
 #include "multicast/wire/reader.h"
 #include "oracle/core/oracle_internal.h"
 
-/* Keys of one MOVE: 2 to this power. They all wait while it is under way. */
+/* One MOVE has at most 2^MOVE_KEYS_LOG keys, because commands on all of them wait while it runs. */
 #define MOVE_KEYS_LOG 8u
 
-/* Entries that are looked at for one MOVE: a fraction of a millisecond. And the pauses behind that,
- * and behind the last of them. */
+/* The search for keys on retired partitions examines at most LOOKS_MAX placed keys at a time, which
+ * takes a fraction of a millisecond. It pauses for LOOK_PAUSE_US after each batch, and for
+ * ROUND_PAUSE_US at the end of the table. */
 #define LOOKS_MAX      1024
 #define LOOK_PAUSE_US  1000
 #define ROUND_PAUSE_US 100000
 
-/* [W4] Keys away from home beyond which the planner sends no more away: each has an entry here and
- * a stub. */
+/* [elastic.md, W4] Once this many keys are away from their homes, the planner moves no further key
+ * from its home. Each costs a row at the oracle and a forwarding entry at its home. */
 #define PLACED_MAX 1000000
 
 void oracle_drive_clear(struct oracle_drive *drive)
@@ -35,7 +37,8 @@ static bool is_full(const struct oracle_machine *machine)
     return machine->dispatch.key_count >= 1u << (MOVE_KEYS_LOG - machine->drive.halvings);
 }
 
-/* False: it goes another way than those before it. */
+/* Add a key to the MOVE. Return false if its owner or target differs from that of the earlier
+ * keys. */
 static bool add_key(struct oracle_machine *machine, kv_slice key, kv_group_id owner,
                     kv_group_id target)
 {
@@ -70,7 +73,8 @@ static kv_instant send_move(struct oracle_machine *machine, struct machine_erran
     return placement_pace_begin(&drive->pace, ret->number, drive->now);
 }
 
-/* The oracle is a destination of its own MOVEs, so it needs no receipt to see their end. */
+/* Only a request for a pause (`rest`) matters here. The oracle takes part in its own MOVEs, so it
+ * sees them finish without a receipt. */
 void oracle_drive_receipt(void *state, uint64_t number, kv_instant rest)
 {
     if (rest.us != 0) {
@@ -84,7 +88,7 @@ void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer
     const struct wire_command *move = &machine->command;
     if (answer->verdict == WIRE_VERDICT_LOCKED) {
         drive->halvings += drive->halvings < MOVE_KEYS_LOG;
-        return; /* and it waits as for one that is lost: locks last */
+        return; /* Locks last a while, so the next MOVE waits as long as after a lost one. */
     }
     placement_pace_end(&drive->pace, machine->context.id.sequence);
     drive->halvings -= drive->halvings > 0;
@@ -197,7 +201,8 @@ static kv_group_set serving_partitions(const struct oracle_machine *machine)
     return kv_group_set_without(serving, KV_GROUP_ORACLE);
 }
 
-/* Returns whether the plan should be carried out. */
+/* Finish the trial of a plan, and record its figures. Return whether the plan should be carried
+ * out. */
 static bool end_trial(struct oracle_drive *drive)
 {
     const struct oracle_trial *trial = &drive->planner.trial;
@@ -231,8 +236,8 @@ static void begin_plan(struct oracle_machine *machine)
     continue_plan(drive);
 }
 
-/* Puts the next MOVE of the plan into machine->dispatch, or else begins the next plan. [W4] A plan
- * is dropped if a partition was added or retired since it began. */
+/* Put the plan's next MOVE into machine->dispatch, or begin a new plan if there is none. A plan is
+ * dropped if a partition was added or retired since it began [elastic.md, W4]. */
 static void continue_moves(struct oracle_machine *machine)
 {
     if (machine->directory.wanted.rebalance == WIRE_REBALANCE_ON &&
@@ -269,7 +274,8 @@ static void rebalance(struct oracle_machine *machine)
     KV_UNREACHABLE();
 }
 
-/* The leader may go on emptying retired partitions, but a plan must not outlive `rebalance off`. */
+/* Discard the plan after `rebalance off`. The rest of the state stays, because the leader may still
+ * be emptying retired partitions. */
 static void stop_planning(struct oracle_drive *drive)
 {
     oracle_planner_clear(&drive->planner);

@@ -1,21 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_line_turns: which waiters a leader dispatches. Nothing here is replicated.
+/* oracle_line_turns: decides which requests in the oracle's line for locks (the waiters) its leader
+ * dispatches next (docs/internals/protocol/lock-waits.md). Nothing here is replicated.
  *
- * A waiter is looked at when something that may have held it back has gone, and once more just
- * before it is dispatched. */
+ * A waiter is checked whenever a possible obstacle has gone, and once more just before its
+ * dispatch. */
 #include "oracle/core/oracle_internal.h"
 #include "partition/command/frozen.h"
 
-/* A client that waits resends its request every 2.5 s at most, to one replica after the other. */
+/* A caller counts as gone after this time without a resend. A waiting client resends at least every
+ * 2.5 s, but to one replica after another, so the leader does not see each resend. */
 #define SILENT_US UINT64_C(10000000)
 
-/* The next TICK also counts time from before the request came. */
+/* This is added to a deadline, because the next TICK also counts time from before the request
+ * came. */
 #define TICK_US 100000
 
-/* An election or a restart takes less, and must not change the order of the line. */
+/* A group counts as lost once it has been down for this time. An election or a restart takes less,
+ * and must not change the order of the line. */
 #define LOST_US UINT64_C(5000000)
 
-/* [LW7] A move is small, but its values may take megabytes, and a dispatch passes no admission. */
+/* [lock-waits.md, LW7] At most this many MOVEs are dispatched at a time. The command is small, but
+ * the values that it moves may take megabytes, and a dispatch bypasses admission control. */
 #define MOVES_SENT_MAX 4
 
 #define NEVER          UINT64_MAX
@@ -27,7 +32,8 @@ static bool needs_any(const struct oracle_waiter *waiter, kv_group_set groups)
     return (waiter->destinations.bits & groups.bits) != 0;
 }
 
-/* [LW4] One that needs a group that has long been down holds nobody back. */
+/* [lock-waits.md, LW4] Return whether a waiter with an earlier ticket has a conflicting claim on
+ * this key. Waiters that need a lost group are ignored. */
 static bool is_behind(const struct oracle_line *line, const struct oracle_claim *claim)
 {
     const unsigned conflicts = oracle_conflicts_of(claim->kind);
@@ -52,7 +58,8 @@ static bool is_held_back(const struct oracle_line *line, const struct oracle_cla
            ((claim->kind & ORACLE_CLAIM_LOCKS) != 0 && is_behind(line, claim));
 }
 
-/* [LN3] */
+/* [oracle_line.h, LN3] Return whether the waiter can be sent now: to be executed if its caller
+ * still waits and nothing holds it back, or to be dismissed if its caller has gone. */
 static bool has_turn(const struct oracle_line *line, const struct oracle_waiter *waiter)
 {
     if (waiter->caller != ORACLE_CALLER_WAITS) {
@@ -73,8 +80,9 @@ void oracle_line_look(struct oracle_line *line, struct oracle_waiter *waiter)
     }
 }
 
-/* By ascending kind, so that writes go before the next holder. What holds back one claim here holds
- * back all later ones of its kind. */
+/* Check the waiters of one key. The kinds of claim are taken in ascending order, so that waiting
+ * writes go before the lock's next holder. Each scan stops at the first claim that is held back,
+ * because the same obstacle holds back all later claims of that kind. */
 void oracle_line_look_at(struct oracle_line *line, const struct oracle_key *key, unsigned kinds)
 {
     for (unsigned kind = 0; kind < ORACLE_CLAIMS; kind++) {
@@ -105,8 +113,8 @@ void oracle_line_set_back(struct oracle_line *line, struct oracle_waiter *waiter
 
 /* ---- Callers ---- */
 
-/* A dispatch that is under way has the same id as the dismissal, so the log has only one of
- * them. */
+/* Dismiss a waiter, even if it has already been dispatched. The dispatch and the dismissal have the
+ * same message id, so only one of them can enter the log. */
 void oracle_line_dismiss(struct oracle_line *line, struct oracle_waiter *waiter)
 {
     waiter->caller = ORACLE_CALLER_GONE;
@@ -125,8 +133,8 @@ void oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client)
     }
 }
 
-/* The earliest deadline counts, because older clients resend with a new budget after their caller
- * has gone. */
+/* Record that the waiter's request has arrived again. Keep the earliest deadline, because older
+ * clients resend with a new timeout after their caller has gone. */
 static void note_caller(struct oracle_machine *machine, struct oracle_waiter *waiter,
                         uint64_t deadline)
 {
@@ -143,7 +151,8 @@ static void note_caller(struct oracle_machine *machine, struct oracle_waiter *wa
     oracle_line_look(&machine->line, waiter);
 }
 
-/* A group's number leaves room for the attempt. */
+/* Return a table key for one attempt of a command. The attempt number goes into the upper half of
+ * `group`, which a group's number does not use. */
 static struct oracle_id attempt_of(kv_message_id id)
 {
     struct oracle_id attempt = oracle_id_of(id);
@@ -271,7 +280,8 @@ static bool has_room_for_move(const struct oracle_line *line)
     return count < MOVES_SENT_MAX;
 }
 
-/* [freeze.md, FZ2] The client sends a dismissed request again, and is then told why it fails. */
+/* [freeze.md, FZ2] Return whether the waiter would write under a frozen prefix. It is then
+ * dismissed; its client sends the request again, and gets the real error. */
 static bool is_frozen(struct oracle_machine *machine, const struct oracle_waiter *waiter)
 {
     const struct wire_freezes *freezes = &machine->directory.wanted.freezes;
@@ -282,7 +292,8 @@ static bool is_frozen(struct oracle_machine *machine, const struct oracle_waiter
     return wire_command_find_freeze(&machine->dispatch, freezes) != NULL;
 }
 
-/* [LW5] A dismissal is the EXEC itself, and goes to the oracle alone. */
+/* [lock-waits.md, LW5] Prepare the waiter's message. If its caller has gone, that is a dismissal:
+ * the original EXEC, addressed to the oracle alone. */
 static void send(struct oracle_machine *machine, struct oracle_waiter *waiter)
 {
     struct oracle_line *line = &machine->line;
@@ -293,7 +304,7 @@ static void send(struct oracle_machine *machine, struct oracle_waiter *waiter)
         waiter->destinations = kv_group_set_of(KV_GROUP_ORACLE);
         kv_buffer_append(&waiter->body, waiter->asked.data, waiter->asked.size);
     } else {
-        KV_ASSERT(waiter->caller == ORACLE_CALLER_WAITS); /* LN3 */
+        KV_ASSERT(waiter->caller == ORACLE_CALLER_WAITS); /* [oracle_line.h, LN3] */
         address(machine, waiter);
         wire_command_encode(&machine->dispatch, &waiter->body);
     }

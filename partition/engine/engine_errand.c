@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_errand: what a leader's machine wants to have ordered, here or by another group.
- * [docs/internals/protocol/elastic.md, B12]
+/* engine_errand: sends and orders errands, the maintenance commands that a leader's state machine
+ * starts by itself, such as a COPY or a HANDOVER. [docs/internals/protocol/elastic.md, B12]
  *
- * The leader that orders an errand names it, by its own cursor. Once it is delivered the cursor is
- * another one, so no id is ever ordered twice, and no group needs to know another one's clock. An
- * errand that comes twice is two messages, which each of them must bear. */
+ * The leader that orders an errand derives its message id from its own delivery cursor. Delivering
+ * the errand advances that cursor, so no id is ordered twice, and no group needs to know another
+ * group's clock. An errand that arrives twice may become two messages, so every errand must be safe
+ * to repeat. */
 #include <sys/param.h>
 
 #include "partition/engine/engine_internal.h"
 
-/* [W6] A rest is short at first, since most checkpoints end soon, and doubles while more are asked
- * for. */
+/* [elastic.md, W6] A partition that is short of memory asks the sender of errands for a pause, a
+ * rest. The first is short, because most checkpoints end soon. It doubles while the requests go
+ * on. */
 #define REST_US_MIN 100000
 #define REST_US_MAX 1000000
 
-/* Returns the end of the rest after this errand. Several groups may ask for the same one. */
+/* Return when the rest after errand `number` ends. Several groups may ask for a rest after the same
+ * errand; only the first request lengthens it. */
 static kv_instant lengthen_rest(struct engine *engine, uint64_t number)
 {
     struct engine_rest *rest = &engine->errands.rest;
@@ -46,7 +49,9 @@ void engine_on_errand(struct engine *engine, const struct machine_errand *errand
     }
 }
 
-/* A large one goes to the believed leader alone, unless the one before has had no receipt. */
+/* Send an errand to another group. An errand with a single destination may be large, so it goes
+ * only to the presumed leader, unless the previous one got no receipt. Others go to all
+ * replicas. */
 static void send_errand(struct engine *engine, kv_group_id to, const struct machine_errand *errand)
 {
     const bool large = kv_group_set_count(errand->destinations) == 1;
@@ -73,7 +78,8 @@ void engine_set_strained(struct engine *engine, bool strained)
     engine->errands.strained = strained;
 }
 
-/* The request is an errand with that number, and with neither destinations nor a body. */
+/* If this delivered errand moves rows, ask the group that sent it for a rest. The request is itself
+ * an errand, with the same number and with neither destinations nor a body. */
 void engine_errand_ask_rest(struct engine *engine, const struct wire_entry *entry)
 {
     const struct machine_elastic *elastic = &engine->footprint.elastic;

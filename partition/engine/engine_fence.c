@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_fence: see the header. */
+/* engine_fence: a fence is a command that needs a whole bucket or key range to itself, such as a
+ * bucket's HANDOVER. It waits for the earlier commands on those keys, which are "in front" of it,
+ * and for its leader's decision to run or reject it. engine_fence.h has the details. [elastic.md,
+ * B3, B4; snapshots.md, SN15] */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,15 +11,17 @@
 /* A fence waits this long for running batches of calls: twice the default limit of one batch. */
 #define BATCH_PATIENCE_US 120000000
 
-/* A decision that is not committed after this time was refused by the log. */
+/* If a decision is not committed within this time, the leader assumes that the log refused it, and
+ * appends it again. */
 #define AGAIN_US 200000
 
 struct engine_fence {
     struct engine_run *run;
     uint32_t bucket;
-    struct wire_ranges ranges; /* count 0: it takes the bucket; they borrow from the run's body */
+    /* The ranges point into the command's body. With a count of 0, the fence covers the bucket. */
+    struct wire_ranges ranges;
     bool impatient;
-    bool agreed;   /* the decision is there, and a yes */
+    bool agreed;   /* the decision is committed, and is OK */
     bool met_lock; /* a lock was in front of the fence */
     kv_instant since, quiet_until;
     uint32_t blocked;         /* run->blocked at the leader's last check */
@@ -31,9 +36,9 @@ static bool ranges_cover(const struct wire_ranges *ranges, kv_slice key, bool wr
     if (key.size == MACHINE_TAG_VARIABLE_BYTES) {
         return wire_ranges_conflict(ranges, wire_range_of_prefix(wire_tag_of(key), room), true);
     }
-    return key.size <= KV_KEY_BYTES_MAX
-               ? wire_ranges_conflict_key(ranges, key, write)
-               : write && key.size == MACHINE_ELASTIC_VARIABLE_BYTES; /* a bucket has any keys */
+    /* a bucket can hold keys of any range */
+    return key.size <= KV_KEY_BYTES_MAX ? wire_ranges_conflict_key(ranges, key, write)
+                                        : write && key.size == MACHINE_ELASTIC_VARIABLE_BYTES;
 }
 
 static bool covers(const struct engine_fence *fence, kv_slice key, bool write)
@@ -48,7 +53,7 @@ static bool covers(const struct engine_fence *fence, kv_slice key, bool write)
     return has_bucket && wire_may_be_in(fence->bucket, key);
 }
 
-/* The first variable of the run that the fence covers; empty: none. */
+/* Return the first key of the command that the fence covers, or an empty slice if there is none. */
 static kv_slice first_covered(const struct engine_fence *fence, const struct engine_run *run)
 {
     for (uint32_t i = 0; i < run->place_count; i++) {
@@ -163,13 +168,13 @@ void engine_fence_enter(struct engine *engine, struct engine_run *run)
     *fence = (struct engine_fence){
         .run = run, .bucket = engine->footprint.elastic.bucket, .since = engine->now};
     if (engine->footprint.elastic.ranges != NULL) {
-        fence->bucket = KV_BUCKETS; /* no migration is to be blamed on it */
+        fence->bucket = KV_BUCKETS; /* a range is no obstacle of a bucket's migration */
         fence->ranges = *engine->footprint.elastic.ranges;
         fence->impatient = engine->footprint.elastic.impatient;
     }
     LIST_INSERT_HEAD(&engine->fences.all, fence, link);
     run->fenced.fence = fence;
-    run->blocked++; /* for its decision */
+    run->blocked++; /* The fence also waits for its decision. */
     wait_for_all(fence, &engine->held);
     wait_for_all(fence, &engine->waiting);
     wait_for_all(fence, &engine->reads);
@@ -237,8 +242,9 @@ static bool waits_for_running_batch(const struct engine_run *run)
     return false;
 }
 
-/* Nobody joins those in front of a fence, so it gets its turn if it waits while they make progress.
- * A fixed time would never be enough for a tag whose calls take longer. */
+/* Return when the leader stops waiting for the commands in front of a fence. The time restarts
+ * whenever they make progress. No command can join them, so the fence gets its turn in the end. A
+ * fixed time would always be too short for a tag whose procedure calls take longer. */
 static kv_instant patient_until(const struct engine *engine, struct engine_fence *fence,
                                 bool batch_held)
 {
@@ -252,7 +258,8 @@ static kv_instant patient_until(const struct engine *engine, struct engine_fence
                           kv_round_trip_retry_us(engine->round_trip, engine_exchanges_us(engine)));
 }
 
-/* Blame a lock if there is one in front, else whoever has been there longest. */
+/* Record what blocks the migration, for the operator: a lock if there is one in front of the fence,
+ * and otherwise the command that has waited there longest. */
 static void blame_front(struct engine *engine, const struct engine_fence *fence)
 {
     const struct engine_run *front = NULL;
@@ -267,7 +274,8 @@ static void blame_front(struct engine *engine, const struct engine_fence *fence)
     }
 }
 
-/* The machine's NO names a key in its payload (machine.h, `decide`). */
+/* Record the obstacle behind a rejection, or clear it after an OK. When the state machine rejects a
+ * fence, its payload names the key that is the cause (machine.h, `decide`). */
 static void note_decision(struct engine *engine, const struct engine_fence *fence,
                           enum wire_verdict verdict)
 {
@@ -285,7 +293,8 @@ static void note_decision(struct engine *engine, const struct engine_fence *fenc
     }
 }
 
-/* Returns when it is to be looked at again. */
+/* Append the leader's decision on a fence once nothing is in front of it, it has met a lock, or it
+ * has waited too long. Return when to call this again. */
 static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence, bool batch_held)
 {
     struct engine_run *run = fence->run;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_forecast: see the header. */
+/* engine_forecast: sends a group's vote on a spanning command before the command is delivered. Such
+ * a forecast counts as the vote only if the command is then delivered with the timestamp that it
+ * names [multicast.md, rule 42]. */
 #include "partition/engine/engine_forecast.h"
 
 #include "multicast/base/assert.h"
@@ -11,7 +13,8 @@ static bool is_for(const struct engine_forecast *forecast, const struct engine_r
            kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0;
 }
 
-/* Return whether the command would open and run on delivery, as a plain exchange of votes. */
+/* Return whether the command would have its turn as soon as it is delivered, and needs only a plain
+ * exchange of votes. Only then can its vote be computed in advance. */
 static bool opens_free(struct engine *engine, const struct engine_event *event)
 {
     const struct wire_entry *entry = event->entry;
@@ -41,7 +44,8 @@ static bool opens_free(struct engine *engine, const struct engine_event *event)
 void engine_forecast_say(struct engine *engine, const struct engine_event *event)
 {
     const struct machine *machine = &engine->machine;
-    /* A NO has hints, which may be others at the turn. */
+    /* Forecast only an OK. A rejection carries location hints, which may differ by the time of the
+     * command's turn. */
     if (!opens_free(engine, event) || machine->ops->vote(machine->state) != WIRE_VERDICT_OK) {
         return;
     }
@@ -73,7 +77,9 @@ bool engine_forecast_was_said(const struct engine *engine, const struct engine_r
     if (!is_for(said, run)) {
         return false;
     }
-    /* A snapshot may have raised the level since, and with it a plain OK loses its payload. */
+    /* The real vote must equal the forecast, except that its payload may be empty: a snapshot may
+     * have raised the feature level meanwhile, and at the higher level a plain OK has no
+     * payload. */
     const bool same = owed->payload.size == 0 || kv_slice_equal(kv_buffer_slice(&said->payload),
                                                                 kv_buffer_slice(&owed->payload));
     KV_ASSERT((owed->verdict == WIRE_VERDICT_OK && same) || engine_status(engine) != STATUS_OK);
@@ -97,8 +103,9 @@ void engine_forecast_hear(struct engine *engine, const struct wire_forecast *hea
     struct engine_forecast *kept = &engine->forecasts.heard[heard->speaker.group.value];
     struct engine_run *run = engine_run_find(engine, heard->id);
     if (kv_timestamp_compare(kept->timestamp, engine->cursor) > 0) {
-        /* This group lags: the one before makes room, and is asked for as a vote, so that nobody
-         * waits for a retry. */
+        /* Only one forecast from each group is kept, and this group lags, so it has not used the
+         * previous one yet. Ask for that one again as an ordinary vote, so that its command need
+         * not wait for a retry. */
         engine_send_request(engine, kept->id, heard->speaker.group);
     }
     kept->id = heard->id;

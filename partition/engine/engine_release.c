@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_release: see the header. */
+/* engine_release: orders and executes RELEASE commands, which free recorded results and stop waits
+ * for locks. engine_release.h explains them [execution.md, X13, X14; locks.md, L11, L12]. */
 #include "partition/engine/engine_release.h"
 
 #include "multicast/base/little_endian.h"
 #include "partition/engine/engine_internal.h"
 
-/* A trim that is not delivered after this time was lost. */
+/* A trim drops the bodies of old results. If one is not delivered within this time, the leader
+ * assumes that it was lost, and orders another. */
 #define AGAIN_US 200000
 
-/* A trim keeps so much of one size, for the sessions that were active last. The shares leave an
- * eighth of the budget over, so each trim frees more than a MiB. */
+/* A trim keeps this many bytes of one size class of results, for the most recently active sessions.
+ * The three shares add up to seven eighths of the budget, so each trim frees over a MiB. */
 #define LARGE_SHARE_BYTES  (KV_GROUP_RECORD_BYTES_MAX / 2)
 #define MEDIUM_SHARE_BYTES (KV_GROUP_RECORD_BYTES_MAX / 4)
 #define SMALL_SHARE_BYTES  (KV_GROUP_RECORD_BYTES_MAX / 8)
@@ -24,7 +26,7 @@ enum release_kind {
     RELEASE_CLOSE = 1,       /* the session that the timestamp names has ended */
     RELEASE_TRIM = 2,        /* messages up to the timestamp lose their large answers */
     RELEASE_WAITERS = 3,     /* commands stop waiting for locks; the timestamp is zero */
-    RELEASE_WITHDRAW = 4,    /* so do the commands with these timestamps, LOCKs included */
+    RELEASE_WITHDRAW = 4,    /* the named commands stop waiting, even LOCKs */
     RELEASE_TRIM_MEDIUM = 5, /* these two trim the other sizes, from WIRE_LEVEL_BOUNDS on */
     RELEASE_TRIM_SMALL = 6
 };
@@ -47,7 +49,7 @@ static kv_slice encode(enum release_kind kind, kv_timestamp timestamp, struct kv
     return kv_buffer_slice(room);
 }
 
-/* Returns the kind; 0: the body is no RELEASE. */
+/* Return the kind of RELEASE, or 0 if the body is not a kind and one timestamp. */
 static uint8_t decode(kv_slice body, kv_timestamp *ret)
 {
     struct kv_le_reader reader = {body, false};
@@ -72,7 +74,8 @@ static void order(struct engine *engine, kv_slice body)
         .body = body};
 }
 
-/* One message to each partition: a multicast would stop all groups while one of them is down. */
+/* Ask each partition in `groups` to order this RELEASE. Each gets a message of its own, because a
+ * multicast would stall all of them while one is down. */
 static void tell_partitions(struct engine *engine, kv_group_set groups, kv_slice body)
 {
     for (groups = kv_group_set_without(groups, KV_GROUP_ORACLE); groups.bits != 0;) {
@@ -136,8 +139,9 @@ static bool is_withdrawal(kv_slice body)
     return body.size > 0 && body.data[0] == RELEASE_WITHDRAW;
 }
 
-/* A client that only wrote is not worth an entry in the log, unless it has left many records: an
- * overloaded one leaves a session with a whole window of them every second. */
+/* Return whether ending this session frees enough to justify a log entry. It does if a record is
+ * still running or holds rows, or if there are many records. An overloaded client may abandon a
+ * session with a full window of records every second. */
 static bool is_worth_closing(struct engine *engine, const struct engine_session *session)
 {
     if (session->records.count > RECORDS_LEFT_MAX) {
@@ -175,7 +179,8 @@ void engine_release_hear(struct engine *engine, kv_slice body)
     }
 }
 
-/* Returns the trim of the size that exceeds its share most, or NULL if the level allows none. */
+/* Return the trim for the size class that exceeds its share most. Below WIRE_LEVEL_BOUNDS only
+ * large results can be trimmed, so return NULL if those are within the budget. */
 static const struct trim *choose_trim(const struct engine *engine)
 {
     const uint64_t *bytes_of = engine->sessions.bytes_of;

@@ -1,34 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_drive: what the leader of a partition does so that the directory comes true.
+/* kv_drive: a partition's leader moves its buckets to the homes that the cluster map asks for.
  * [docs/internals/protocol/elastic.md, B7, B8, F2, F4, W1]
  *
- * All of it is in memory, and the next leader begins anew. One errand at a time, the first of these
- * that there is:
+ * This state is only in memory, so a new leader starts over. The leader sends one errand (a
+ * maintenance command) at a time, and takes the first of these that applies:
  *
- * 1. BIRTH, if the group is the next to be born.
- * 2. A COPY without rows, to itself, for copies of a bucket that is not wanted here any more.
- * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays
- *    has its turn in the next round. One that moves in parts goes on until its list is used up. */
+ * 1. BIRTH, if this group is the next partition to be created.
+ * 2. A COPY without rows, to itself. It deletes the copies of a bucket that is no longer coming.
+ * 3. For the next listed bucket, COPYs while there are enough rows to fill one, and then HANDOVER.
+ *    A bucket that fails to move is tried again in the next round. One that moves in parts
+ *    continues until its list is used up. */
 #include <sys/param.h>
 
 #include "multicast/wire/fields.h"
 #include "partition/command/bundle.h"
 #include "partition/kv/kv_internal.h"
 
-/* Between two stretches of a walk, while clients are served. */
+/* A walk scans the partition's rows to list the keys of the buckets that must leave. It pauses for
+ * this time between two steps while the partition serves clients. */
 #define WALK_PAUSE_US 1000
 
-/* After a round in which no bucket could go. If it needs another walk, the pause is also so many
- * times as long as the last walk took: a bucket that is too large must not keep the disk busy. */
+/* The leader pauses for ROUND_PAUSE_US after a round in which no bucket could move. If the next
+ * round needs a new walk, the pause is at least WALK_REST_TIMES the duration of the last walk, so
+ * that a bucket that is too large to move does not keep the disk busy. */
 #define ROUND_PAUSE_US  500000
 #define WALK_REST_TIMES 10
 
-/* A hint is sent so often, of so many commands and bytes at most. */
+/* A hint is a sample of the keys that commands use together, for the oracle's planner. These are
+ * its interval, and the most commands and bytes that it holds. */
 #define HINT_US          200000
 #define HINT_SAMPLES_MAX 100
 #define HINT_BYTES_MAX   50000
 
-/* A timestamp as msgpack, at most. */
+/* The largest size of a timestamp in MessagePack. */
 #define VERSION_BYTES_MAX 10
 
 void kv_drive_clear(struct kv_drive *drive)
@@ -49,7 +53,9 @@ void kv_drive_receipt(void *state, uint64_t number, kv_instant rest)
     }
 }
 
-/* [SP9] The calls of a divided tag wait, so the next walk is for that tag, and begins now. */
+/* [splits.md, SP9] Continue after one part of a split bucket has moved. If the edge now divides a
+ * tag, that tag's procedure calls wait. So end the round, and let the next walk begin with that
+ * tag. */
 static void on_part_moved(struct kv_machine *machine, uint32_t bucket, kv_slice edge)
 {
     struct kv_drive *drive = &machine->drive;
@@ -69,7 +75,9 @@ bool kv_drive_shrink(struct kv_machine *machine)
         return false;
     }
     kv_lists_part(drive->lists, bucket);
-    drive->bucket = bucket; /* the next round might begin with new lists, which would not know */
+    /* Retry this bucket now. The next round might make new lists, which would not know that it
+     * needs parts. */
+    drive->bucket = bucket;
     return true;
 }
 
@@ -84,7 +92,8 @@ void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_s
         drive->moved = true;
         kv_lists_drop(drive->lists, bucket);
     } else if (drive->lists != NULL && drive->lists->of[bucket].overflows) {
-        kv_lists_drop(drive->lists, bucket); /* the next round counts again: keys may have gone */
+        /* The next round counts the keys again, because some may have been deleted. */
+        kv_lists_drop(drive->lists, bucket);
     } else if (drive->lists != NULL && verdict == WIRE_VERDICT_NOT_FOUND) {
         for (struct kv_listed *listed = drive->lists->of[bucket].keys; listed != NULL;
              listed = listed->hh.next) {
@@ -93,7 +102,7 @@ void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_s
     }
 }
 
-/* machine->dispatch is the next errand. */
+/* Encode the command in machine->dispatch as the next errand. */
 static void begin_errand(struct kv_machine *machine, kv_instant now, struct machine_errand *ret)
 {
     struct kv_drive *drive = &machine->drive;
@@ -104,8 +113,8 @@ static void begin_errand(struct kv_machine *machine, kv_instant now, struct mach
     (void)placement_pace_begin(&drive->pace, ret->number, now);
 }
 
-/* Rows that have not gone ahead, into the COPY in machine->dispatch. False: they are too few for
- * one. */
+/* Fill the COPY in machine->dispatch with rows whose current version has not been sent ahead.
+ * Return false if too few are left to fill one; the HANDOVER then carries them. */
 static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct kv_buffer *versions)
 {
     struct wire_command *copy = &machine->dispatch;
@@ -114,8 +123,8 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
     size_t bytes = 0;
     size_t new_bytes = 0;
     size_t number = 0;
-    kv_buffer_reserve(versions,
-                      (size_t)WIRE_COPY_ROWS_MAX * VERSION_BYTES_MAX); /* so it does not move */
+    /* slices will point into it */
+    kv_buffer_reserve(versions, (size_t)WIRE_COPY_ROWS_MAX * VERSION_BYTES_MAX);
     for (struct kv_listed *listed = list->behind == NULL ? list->keys : list->behind->hh.next;
          listed != NULL; listed = listed->hh.next) {
         struct kv_map_row row;
@@ -146,7 +155,8 @@ static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct k
     return false;
 }
 
-/* [SP5] A split goes on whatever the directory wants. */
+/* [splits.md, SP5] Return the partition to which the bucket must go. A split that has begun keeps
+ * its target, even if the cluster map now names another. */
 static kv_group_id target_of(const struct kv_machine *machine,
                              const struct wire_directory *directory, uint32_t bucket)
 {
@@ -161,7 +171,7 @@ static bool is_to_leave(const struct kv_machine *machine, const struct wire_dire
            !kv_group_equal(target_of(machine, directory, bucket), machine->group);
 }
 
-/* [SP7, SP9] */
+/* [splits.md, SP7, SP9] Split buckets move before whole ones, and a divided tag first of all. */
 enum urgency { URGENCY_WHOLE, URGENCY_SPLIT, URGENCY_DIVIDED_TAG };
 
 static enum urgency urgency_of(const struct kv_machine *machine, uint32_t bucket)
@@ -174,8 +184,9 @@ static enum urgency urgency_of(const struct kv_machine *machine, uint32_t bucket
                                                                         : URGENCY_SPLIT;
 }
 
-/* The walk is for the most urgent buckets, unless `all`. It favours those from `first` on, for
- * which the one before had no room. So buckets that cannot go do not hold back the others. */
+/* Begin a walk for the most urgent buckets, or with `all` for every bucket that must leave. The
+ * lists have limited room, so prefer the buckets from `first` on, which did not fit in the previous
+ * walk. Buckets that cannot move therefore do not hold back the others. */
 static void begin_walk(struct kv_machine *machine, const struct wire_directory *directory,
                        uint32_t first, bool all)
 {
@@ -203,7 +214,8 @@ static void begin_walk(struct kv_machine *machine, const struct wire_directory *
     drive->walked_us = 0;
 }
 
-/* Lists are made anew if a bucket lacks one. Returns whether they are. */
+/* Begin a round over all buckets. If one that must leave has no list of its keys, discard all
+ * lists, begin a walk, and return true. */
 static bool begin_round(struct kv_machine *machine, const struct wire_directory *directory)
 {
     struct kv_drive *drive = &machine->drive;
@@ -269,7 +281,8 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
         }
         if (drive->lists->may_split && !list->parted &&
             list->copied_value_bytes > KV_WHOLE_VALUE_BYTES) {
-            kv_lists_part(drive->lists, passage.bucket); /* [SP6] the bucket grew after the walk */
+            /* [splits.md, SP6] The bucket has grown since the walk. */
+            kv_lists_part(drive->lists, passage.bucket);
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
         if (list->overflows ||
@@ -317,7 +330,7 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
         walk(machine, now);
     } else {
         send_next(machine, directory, now, ret);
-        drive->rests = false; /* not before copies have been looked for */
+        drive->rests = false; /* Stay active until stray copies have been looked for. */
     }
     drive->in_use = false;
 }

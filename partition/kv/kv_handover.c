@@ -1,15 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_handover: a bucket changes its home, from P to Q; and a partition is born.
+/* kv_handover: executes the commands that move a bucket from its home P to a new home Q (COPY and
+ * HANDOVER), and the one that creates a partition (BIRTH).
  * [docs/internals/protocol/elastic.md, B5, B8, F1-F7]
  *
- *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond,
- *                    value or nil
- *   Q's report       to the oracle: the keys that were away from home at Q
- *                    both begin with the new edge, if a part is to follow [splits.md, SP3]
- *   oracle's vote    on a BIRTH: nil, if tags count; the sessions that are alive
+ * The payloads are sequences of MessagePack values:
  *
- * all as msgpack, one behind the other. Copies are rows of the store `ends`: 'C', bucket, XXH3-128
- * of the key -> value. */
+ *   P's decision   For each key of the bucket: the key and its owner. If the owner is P, also the
+ *                  version, the expiry binding, and the value, or nil if a COPY has sent it ahead.
+ *   Q's report     For the oracle: the keys that were placed at Q, and are now at their home.
+ *   oracle's vote  On a BIRTH: nil if hash tags are enabled, and then the live leases.
+ *
+ * If only a part of the bucket moves, the decision and the report begin with the new edge
+ * [splits.md, SP3].
+ *
+ * Q keeps the rows of a COPY in its store `ends`. The name of such a copy is 'C', the bucket, and
+ * the XXH3-128 of the key. */
 #include <string.h>
 #include <xxhash.h>
 
@@ -17,8 +22,8 @@
 #include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
 
-/* The values in a decision are at most a remainder that did not fill a COPY, and one row that has
- * changed since it was copied. */
+/* A decision carries the values that no COPY has sent ahead. The limit allows for a remainder that
+ * did not fill a COPY, plus one row that has changed since it was copied. */
 #define DECISION_VALUE_BYTES_MAX (KV_COPY_BYTES_MAX + (size_t)KV_VALUE_BYTES_MAX)
 
 enum { PREFIX_BYTES = KV_COPY_NAME_BYTES - sizeof(XXH128_canonical_t) };
@@ -59,7 +64,8 @@ static kv_slice name_of(uint32_t bucket, kv_slice key, uint8_t name[KV_COPY_NAME
     return kv_slice_of(name, key.size == 0 ? PREFIX_BYTES : KV_COPY_NAME_BYTES);
 }
 
-/* The bucket of the first copy from this name on, and its name. */
+/* Find the first copy whose name is at or after `from`. Store its name in `ret` and return its
+ * bucket, or return KV_BUCKETS if there is none. */
 static uint32_t next_copy(const struct kv_machine *machine, kv_slice from,
                           uint8_t ret[KV_COPY_NAME_BYTES])
 {
@@ -104,8 +110,9 @@ static void keep_copies(struct kv_machine *machine, uint32_t bucket)
     }
 }
 
-/* [F6] A version is the timestamp of the one command that wrote the row: a copy of the same version
- * is the row, however late it came. */
+/* [elastic.md, F6] If the item's value was sent ahead, take it from the stored copy. Return false
+ * if there is no copy of the item's version. A version is the timestamp of the one command that
+ * wrote the row, so a copy with that version is correct however late it arrived. */
 static bool find_value(const struct kv_machine *machine, uint32_t bucket, struct item *item)
 {
     uint8_t name[KV_COPY_NAME_BYTES];
@@ -122,7 +129,8 @@ static bool find_value(const struct kv_machine *machine, uint32_t bucket, struct
 
 /* ---- The decision ---- */
 
-/* Returns the bytes of its value that were packed. */
+/* Append one key to the decision, unless it no longer exists. Return the size of the value that was
+ * included, which is 0 if the value was sent ahead or the key is placed elsewhere. */
 static size_t pack_item(const struct kv_machine *machine, const struct kv_listed *listed,
                         struct kv_buffer *ret)
 {
@@ -150,7 +158,7 @@ static size_t pack_item(const struct kv_machine *machine, const struct kv_listed
     return state.value.size;
 }
 
-/* False: the list is over, or none. */
+/* Read the next key of a decision. Return false at the end, or if the bytes are invalid. */
 static bool read_item(struct wire_reader *reader, struct wire_passage passage, struct item *ret)
 {
     if (wire_reader_rest(reader) == 0) {
@@ -210,7 +218,8 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
 
 /* ---- Execution ---- */
 
-/* read_item for a loop that writes the keys. `number` counts its items from 0. */
+/* Read the next item for a loop that writes the keys, and fetch the pages of the following keys in
+ * batches. `number` is the item's position, from 0. */
 static bool await_item(struct kv_machine *machine, struct wire_reader *reader,
                        struct wire_passage passage, size_t number, struct item *ret)
 {
@@ -269,7 +278,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
     kv_note_removal(machine);
     kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);
     calls_table_drop_bucket(&machine->calls.table, passage.bucket, edge);
-    kv_moved_clear(&machine->moved); /* old hints would hide the new home */
+    kv_moved_clear(&machine->moved); /* Old location hints would hide the new home. */
 }
 
 static enum wire_verdict hand_over(struct kv_machine *machine, const struct machine_vote *votes,
@@ -295,7 +304,7 @@ static enum wire_verdict hand_over(struct kv_machine *machine, const struct mach
     if (!gives && !has_all_rows(machine, passage, items)) {
         return WIRE_VERDICT_NOT_FOUND;
     }
-    /* First, so that the rows which leave are outside the bucket's list. */
+    /* Change the home first, so that removing the rows no longer updates the bucket's list. */
     placement_splits_set(&machine->moves.splits, passage, edge);
     kv_set_home(machine, passage.bucket, edge.size > 0 ? passage.from : passage.to);
     if (gives) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_bundle: see the header. Each member has a call of its own from the start, so a client that
- * runs out of memory completes it like any other. */
+/* kv_bundle: combines small operations, the members, into one command, a bundle. kv_bundle.h has
+ * the interface, and docs/internals/protocol/bundles.md the rules. Each member has its own kv_call
+ * from the start, so a client that runs out of memory can complete it like any other operation. */
 #include "client/lib/calls/kv_bundle.h"
 
 #include <sys/param.h>
@@ -9,21 +10,24 @@
 #include "client/lib/kv_internal.h"
 #include "partition/command/removal.h"
 
-/* With fewer gets in a bundle, the node works on one while the program makes the next. */
+/* Bundles of gets are small, so that the node can serve one while the program fills the next. */
 #define GETS_MAX 32
 
-/* [BU1] */
+/* [bundles.md, BU1] A put with a larger value is sent alone. */
 #define VALUE_BYTES_MAX 1024
 
-/* [BU9] The items of a member are its keys, or its guards and steps. */
+/* [bundles.md, BU9] These limit one MPUT or TXN in a bundle. Its count of items is the larger of
+ * its number of keys and its number of guards and steps. */
 #define MEMBER_ITEMS_MAX 32
 #define MEMBER_BYTES_MAX 4096
 
-/* [BU2] A member loses at most this much of its time, and at most this part of it. */
+/* [bundles.md, BU2] A bundle has the earliest deadline of its members. That may shorten a member's
+ * timeout by at most this time, and by at most this fraction of it. */
 #define DEADLINE_SLACK_US    10000
 #define DEADLINE_SLACK_PARTS 64
 
-/* [BU5] */
+/* [bundles.md, BU5] Once refused bundles of a kind outnumber the others by more than REFUSALS_MAX,
+ * the client makes none of that kind for REST_US. */
 #define REST_US      1000000
 #define REFUSALS_MAX 16
 
@@ -32,7 +36,7 @@ static const struct {
     bool writes;
     uint32_t count_max, items_max;
     uint32_t full_bytes;
-    uint32_t gather_us; /* [BU8] */
+    uint32_t gather_us; /* [bundles.md, BU8] */
 } kinds[KV_BUNDLE_KINDS] = {
     [KV_BUNDLE_PUTS] = {WIRE_BUNDLE_PUTS, true, WIRE_BUNDLE_MEMBERS_MAX, WIRE_BUNDLE_MEMBERS_MAX,
                         UINT32_MAX, 1000},
@@ -44,25 +48,26 @@ static const struct {
     [KV_BUNDLE_STATS] = {WIRE_BUNDLE_STATS, false, GETS_MAX, GETS_MAX, UINT32_MAX, 1000},
 };
 
-/* A line has the bundles of one kind for one set of partitions. It exists while it has any. */
+/* A line tracks the bundles of one kind that go to one set of partitions: at most one that is still
+ * open for members, and the count of those in flight. It is freed when it has neither. */
 struct kv_bundle_line {
     LIST_ENTRY(kv_bundle_line) in_chain;
     enum kv_bundle_kind kind;
     kv_group_set groups;
     struct kv_bundle *open; /* may be NULL */
     uint32_t flying;
-    bool overflowed; /* The last bundle has left because it had no more room. */
+    bool overflowed; /* The last bundle was sent because it was full. */
 };
 
 struct kv_bundle {
-    struct kv_call call; /* first: the core's context */
+    struct kv_call call; /* must be first: the core's context points here */
     LIST_ENTRY(kv_bundle) in_all, in_open;
     struct kv_bundle_line *line;
     kv_instant gathers_until;
-    kv_instant deadline, deadline_min; /* [BU2] */
+    kv_instant deadline, deadline_min; /* [bundles.md, BU2] */
     struct kv_members members;
-    struct kv_pending pending;    /* Only writes have this and the claims. */
-    struct kv_key_claim claims[]; /* The members' keys follow. */
+    struct kv_pending pending;    /* Only bundles of writes use this and `claims`. */
+    struct kv_key_claim claims[]; /* The members' keys follow in the same allocation. */
 };
 
 /* ---- Lines ---- */
@@ -108,7 +113,7 @@ static void submit(kv_client *client, struct client_submit wanted)
     const struct client_event event = {
         .kind = CLIENT_EVENT_SUBMIT, .now = kv_now(), .submit = wanted};
     const enum status status = client_step(client->core, &event, &client->effects);
-    KV_ASSERT(status == STATUS_OK); /* a client that closes has no bundles left to submit */
+    KV_ASSERT(status == STATUS_OK); /* A closing client has no bundles left. */
 }
 
 static void submit_singly(kv_client *client, struct kv_bundle *bundle, enum kv_bundle_kind kind)
@@ -128,7 +133,7 @@ static void submit_singly(kv_client *client, struct kv_bundle *bundle, enum kv_b
     destroy(bundle);
 }
 
-/* The line stays, even if it has no bundle any more. */
+/* Send the line's open bundle. This never frees the line; the caller does that if it is empty. */
 static void launch(kv_client *client, struct kv_bundle_line *line, bool overflows)
 {
     struct kv_bundle *bundle = line->open;
@@ -152,7 +157,8 @@ static void launch(kv_client *client, struct kv_bundle_line *line, bool overflow
                                           .context = &bundle->call});
 }
 
-/* [BU8] */
+/* [bundles.md, BU8] Return when an open bundle must be sent. It gathers more members only while an
+ * earlier bundle of its line is in flight, and that one was not full. */
 static kv_instant due_of(const struct kv_bundle *bundle)
 {
     const bool gathers = bundle->line->flying > 0 && !bundle->line->overflowed;
@@ -192,7 +198,9 @@ kv_instant kv_bundles_due(const struct kv_bundles *bundles)
     return due;
 }
 
-/* The core counts only what it has been given, so it gets everything before it must refuse. */
+/* Send the open bundles of writes before an operation that cannot be bundled. If the client is at
+ * its limit of operations, send those of reads too: the core enforces that limit, and counts only
+ * the operations that it has been given. */
 void kv_bundles_make_way(kv_client *client)
 {
     const bool is_full = client->flying >= client->outstanding_max;
@@ -217,8 +225,9 @@ static uint32_t items_of(const struct wire_command *command)
     return MAX(command->key_count, wire_command_step_count(command));
 }
 
-/* [BU9] Other steps are meant to fail at times, or may need the oracle. A full disk admits a
- * command that only helps to remove data, but not its bundle. */
+/* [bundles.md, BU9] Return whether an MPUT or TXN is small and simple enough for a bundle. The
+ * excluded steps are expected to fail at times, or may need the oracle. A command that helps to
+ * remove data is excluded because a node with a full disk accepts it alone, but not in a bundle. */
 static bool is_simple(const struct wire_command *command)
 {
     if (items_of(command) > MEMBER_ITEMS_MAX || command->ranges.count > 0 ||
@@ -240,7 +249,8 @@ static bool is_simple(const struct wire_command *command)
     return bytes <= MEMBER_BYTES_MAX;
 }
 
-/* [BU1] KV_BUNDLE_KINDS: the operation leaves by itself. */
+/* [bundles.md, BU1] Return the kind of bundle that the operation may join, or KV_BUNDLE_KINDS if it
+ * must be sent alone. */
 static enum kv_bundle_kind kind_of(const kv_client *client, const struct client_submit *wanted)
 {
     const struct wire_command *command = wanted->command;
@@ -270,7 +280,7 @@ struct candidate {
     enum kv_bundle_kind kind;
     kv_group_set groups;
     kv_instant now;
-    bool must_wait; /* [BU4] */
+    bool must_wait; /* [bundles.md, BU4] */
     uint64_t hashes[MEMBER_ITEMS_MAX];
 };
 
@@ -329,7 +339,7 @@ static bool has_room(const struct kv_bundle *bundle, const struct client_submit 
 {
     const uint32_t items = MAX(bundle->members.key_count, bundle->members.step_count);
     return items + items_of(wanted->command) <= kinds[bundle->line->kind].items_max &&
-           wanted->deadline.us >= bundle->deadline_min.us && /* [BU2] */
+           wanted->deadline.us >= bundle->deadline_min.us && /* [bundles.md, BU2] */
            wanted->deadline.us - slack_us <= bundle->deadline.us;
 }
 
@@ -339,7 +349,7 @@ static void join(kv_client *client, const struct candidate *candidate)
     const enum kv_bundle_kind kind = candidate->kind;
     const uint64_t slack_us =
         MIN(DEADLINE_SLACK_US, (wanted->deadline.us - candidate->now.us) / DEADLINE_SLACK_PARTS);
-    KV_ASSERT(!candidate->must_wait); /* BU4 */
+    KV_ASSERT(!candidate->must_wait); /* [bundles.md, BU4] */
     struct kv_bundle_line *line = line_of(&client->bundles, kind, candidate->groups);
     if (line->open != NULL && !has_room(line->open, wanted, slack_us)) {
         launch(client, line, /* overflows */ true);
@@ -372,7 +382,7 @@ bool kv_bundles_take(kv_client *client, const struct client_event *event)
     if (candidate.must_wait) {
         ((struct kv_call *)event->submit.context)->may_join = true;
         const enum status status = kv_order_submit(client, event);
-        KV_ASSERT(status == STATUS_OK); /* The write is small, and there is room. */
+        KV_ASSERT(status == STATUS_OK); /* The write is small, and the client has room. */
     } else {
         join(client, &candidate);
     }
@@ -381,7 +391,8 @@ bool kv_bundles_take(kv_client *client, const struct client_event *event)
 
 /* ---- Completing ---- */
 
-/* [BU4] The core still keeps this write back, but it has nothing to wait for any more. */
+/* [bundles.md, BU4] The core has held this write back behind a bundle that has now ended. Move the
+ * write into a new bundle if possible, and otherwise let the core send it. */
 static void join_late(kv_client *client, struct kv_call *call)
 {
     struct kv_bundles *bundles = &client->bundles;
@@ -412,7 +423,7 @@ static void let_followers_go(kv_client *client, struct kv_bundle *bundle)
     }
 }
 
-/* [BU5] */
+/* [bundles.md, BU5] */
 static void count_refusal(struct kv_bundles *bundles, enum kv_bundle_kind kind, bool is_refused)
 {
     uint32_t *refusals = &bundles->of[kind].refusals;

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_order: see the header.
+/* kv_order: keeps a write from overtaking an earlier, bundled write of the same key [bundles.md,
+ * BU4]. Such a write is "kept back" until the bundles ahead of it have ended.
  *
- * 1. A write that is kept back claims its own keys, with all that it waits for. So a later write of
- *    one of them waits at least as long, if it names all of that write's partitions.
- * 2. Writes are let go in the order of their submission. Only one that no other write follows may
- *    join a bundle then. So none waits for a bundle that was begun after it. */
+ * A kept write claims its own keys, and each claim records the bundles that the write waits for. A
+ * later write of one of those keys therefore waits at least as long, provided that it names all of
+ * the first write's partitions.
+ *
+ * Kept writes are released in the order of their submission. A released write may join a new bundle
+ * only if no other write waits behind it. So no write ever waits for a bundle that was opened after
+ * it was submitted. */
 #include "client/lib/calls/kv_order.h"
 
 #include <sys/param.h>
@@ -18,7 +22,8 @@ struct kv_kept {
     TAILQ_ENTRY(kv_kept) link;
     struct kv_call *call;
     struct kv_ahead ahead;
-    /* A wide command does not name its keys. It may write any of `range` in its partitions. */
+    /* A wide command is a procedure call or has ranges, so it does not name all its keys. It may
+     * write any key of `range` in its partitions. */
     bool is_wide;
     struct wire_range range; /* The range's bytes follow the claims. */
     uint32_t count;
@@ -58,8 +63,9 @@ static bool is_within(kv_group_set part, kv_group_set whole)
     return (part.bits & ~whole.bits) == 0;
 }
 
-/* A write that spans partitions promises no order, and must not make a later one depend on a
- * partition that this one does not name. */
+/* Return what a new write of `key`, which goes to `groups`, must wait for. It does not wait for an
+ * earlier write that spans other partitions as well: such a write promises no order, and waiting
+ * for it would let an outage of those partitions delay the new one. */
 static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, uint64_t hash,
                                     kv_group_set groups)
 {
@@ -69,7 +75,7 @@ static struct kv_ahead ahead_of_key(const struct kv_order *order, kv_slice key, 
          claim = LIST_NEXT(claim, link)) {
         const struct kv_ahead *other = claim->ahead;
         if (claim->hash == hash &&
-            (kv_group_set_count(other->named) == 1 || /* The key may have moved since. */
+            (kv_group_set_count(other->named) == 1 || /* The key may have moved. */
              is_within(other->named, groups) || is_within(other->groups, groups))) {
             widen(&ahead, *other);
             has_all = other->named.bits == groups.bits;
@@ -105,7 +111,9 @@ static struct kv_ahead ahead_of_groups(const struct kv_order *order, kv_group_se
     return ahead;
 }
 
-/* A local write does not wait for a spanning bundle, but could get its own bundle refused. */
+/* Return whether a write of `key` may join a bundle now. A write to one partition need not wait for
+ * a bundle that spans several. But it may not join a bundle while that one claims its key, because
+ * the node could then refuse its whole bundle. */
 bool kv_order_is_free(const struct kv_order *order, kv_slice key, uint64_t hash,
                       kv_group_set groups)
 {
@@ -196,7 +204,7 @@ void kv_order_end(kv_client *client, struct kv_pending *pending, struct kv_key_c
             KV_ASSERT(status == STATUS_OK);
         }
     }
-    KV_ASSERT(!TAILQ_EMPTY(&order->pending) || TAILQ_EMPTY(&order->kept)); /* BU4 */
+    KV_ASSERT(!TAILQ_EMPTY(&order->pending) || TAILQ_EMPTY(&order->kept)); /* [bundles.md, BU4] */
 }
 
 /* ---- Writes that are kept back ---- */
@@ -257,7 +265,8 @@ static void keep(struct kv_order *order, const struct client_submit *submit, str
     kept->call->kept = kept;
 }
 
-/* A bundled put of a locked key waits for the lock, so its holder must not wait for that put. */
+/* Return whether the command may have to be kept back. A command with a fencing token never is: a
+ * bundled put of the locked key waits for the lock, so the holder would deadlock with that put. */
 static bool may_wait(const struct kv_order *order, const struct wire_command *command)
 {
     return order != NULL && !TAILQ_EMPTY(&order->pending) && !wire_op_is_read_only(command->op) &&

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_stuck: see the header. */
+/* engine_stuck: finds the commands and keys that cannot make progress while another group has
+ * failed (docs/internals/protocol/waiting.md). engine_stuck.h has the interface. */
 #include "partition/engine/waits/engine_stuck.h"
 
 #include "partition/engine/engine_internal.h"
 
-/* A running group may take this long to vote, beyond a few exchanges. After that the command counts
- * as stuck there. */
+/* A group that is up may take this long to vote, plus a few round trips. After that, the command is
+ * assumed to be stuck in that group. */
 #define PATIENCE_US 250000
 
-/* Between two reviews. A long review is repeated less often, so it takes a small part of a core. */
+/* The pause between two reviews of all waiting commands. It grows with the number of items that the
+ * last review examined, so that reviews use only a small share of a core. */
 #define REVIEW_US          25000
 #define REVIEW_US_PER_ITEM 2
 
@@ -53,14 +55,14 @@ static bool waits_for_stuck(const struct engine_run *run)
     return false;
 }
 
-/* [SK2] */
+/* [waiting.md, SK2] Return whether the command or held lock is stuck. */
 static bool is_stuck(const struct engine *engine, const struct engine_run *run)
 {
-    if (run->state == ENGINE_RUN_HELD) { /* a REVOKE needs all of the lock's groups */
+    if (run->state == ENGINE_RUN_HELD) { /* Ending a lock needs all of its groups. */
         return (run->destinations.bits & engine->stuck.failed.bits) != 0 ||
                is_overdue_inside(engine, run->lock);
     }
-    if (run->state == ENGINE_RUN_QUEUED) { /* a fence gives up by itself */
+    if (run->state == ENGINE_RUN_QUEUED) { /* A fence has its own timeout. */
         return run->fenced.fence == NULL && waits_for_stuck(run);
     }
     return is_overdue(engine, run);
@@ -89,7 +91,7 @@ void engine_stuck_judge(struct engine *engine, struct engine_run *run)
     }
 }
 
-/* Returns how many runs and places it has looked at. */
+/* Mark the stuck commands of a list. Return the number of commands and queue entries examined. */
 static uint64_t judge_all(struct engine *engine, const struct engine_run_list *list)
 {
     struct engine_run *run;
@@ -129,7 +131,8 @@ bool engine_is_stuck(const struct engine *engine, struct machine_variable variab
             engine_fence_is_stuck(engine, variable) || engine_tag_stops(engine, variable.key));
 }
 
-/* [locks.md, L7] Return whether the opened command gets LOCKED without a wait. */
+/* [locks.md, L7] Return whether the command that was just decoded would get LOCKED at once, instead
+ * of waiting. */
 static bool is_locked_out(const struct engine *engine)
 {
     const struct machine_footprint *footprint = &engine->footprint;

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_withdraw: see the header. */
+/* engine_withdraw: makes a command stop waiting for locks once its caller has gone, so that its
+ * other keys become free [locks.md, L12]. engine_withdraw.h has the interface. */
 #include "partition/engine/waits/engine_withdraw.h"
 
 #include "multicast/base/little_endian.h"
 #include "partition/engine/engine_internal.h"
 
-/* Between two looks at the waiting commands, and between two withdrawals of one. */
+/* The leader checks the waiting commands every LOOK_US, and repeats a command's withdrawal after
+ * AGAIN_US if it still waits. */
 #define LOOK_US  100000
 #define AGAIN_US 1000000
 
-/* Commands that one RELEASE names. Replicas ignore any further ones. */
+/* One RELEASE names at most this many commands. Replicas ignore any further ones. */
 #define NAMED_MAX 256
 
 struct named {
@@ -45,14 +47,15 @@ void engine_caller_waits(struct engine *engine, kv_message_id id, uint32_t budge
 {
     engine_caller_asks(engine, id, budget_ms);
     kv_message_id dispatched = id;
-    dispatched.attempt |= UINT32_C(1) << KV_ATTEMPT_DISPATCH_SHIFT; /* if it is an EXEC */
+    /* the id that an EXEC's command has */
+    dispatched.attempt |= UINT32_C(1) << KV_ATTEMPT_DISPATCH_SHIFT;
     struct engine_run *run = engine_run_find(engine, id);
     run = run != NULL ? run : engine_run_find(engine, dispatched);
     if (run == NULL || !engine->leads) {
         return;
     }
-    /* The engine's time may be one look old. The earliest deadline counts, because older clients
-     * resend with a new budget after their caller has gone. */
+    /* Add LOOK_US, because engine->now may be that old. Keep the earliest deadline, because older
+     * clients resend with a new timeout after their caller has gone. */
     const kv_instant deadline = kv_instant_add(engine->now, LOOK_US + UINT64_C(1000) * budget_ms);
     run->wait.heard_at = engine->now;
     if (budget_ms != 0 && (run->wait.deadline.us == 0 || deadline.us < run->wait.deadline.us)) {
@@ -90,7 +93,8 @@ static bool has_gone(const struct engine *engine, struct engine_run *run)
            (gets_resends && engine->now.us - wait->heard_at.us >= ENGINE_CALLER_SILENT_US);
 }
 
-/* The partitions in which the run may wait for a lock while it holds something else. */
+/* Return the partitions in which the command may be waiting for a lock while it occupies other keys
+ * or groups. Only there does a withdrawal free anything. */
 static kv_group_set waits_in(const struct engine *engine, const struct engine_run *run)
 {
     if (kv_group_equal(engine->group, KV_GROUP_ORACLE)) {
