@@ -102,11 +102,13 @@ enum {
     WIRE_LEVEL_WEIGHTS = WIRE_LEVEL_FROZEN,
     /* Recorded changes can tell their expiry. */
     WIRE_LEVEL_EXPIRIES = WIRE_LEVEL_FROZEN,
+    /* TAGS may leave outdated forwarding entries, which PRUNE removes in steps. */
+    WIRE_LEVEL_PRUNE = 35,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_FROZEN
+#define WIRE_VERSION     WIRE_LEVEL_PRUNE
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -143,7 +143,7 @@ static void look_up(const struct oracle_machine *machine, struct oracle_planned 
 {
     struct kv_map_row row;
     const kv_slice key = oracle_planned_key(planned);
-    const bool placed = store_get(machine->places.placed, key, &row);
+    const bool placed = oracle_find_placed(machine, key, &row);
     planned->owner = (uint8_t)(placed ? oracle_owner_in(&row) : oracle_home_of(machine, key)).value;
     planned->fixed = placed ? (row.value.data[0] & ORACLE_PLACED_OWN) == 0
                             : store_count(machine->places.placed) >= PLACED_MAX ||
@@ -289,6 +289,13 @@ kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_insta
 {
     struct oracle_machine *machine = state;
     struct oracle_drive *drive = &machine->drive;
+    /* [tags.md, TG7] The search for strays would find outdated rows. */
+    struct oracle_places *places = &machine->places;
+    struct kv_map_row outdated;
+    if (copy != NULL && placement_prune_find(&places->prune, &machine->directory.homes,
+                                             places->placed, &outdated)) {
+        return placement_prune_drive(&places->prune, KV_GROUP_ORACLE, now, &machine->dispatch, ret);
+    }
     const bool plans = machine->directory.wanted.rebalance != WIRE_REBALANCE_OFF;
     const bool strays = has_strays(machine);
     if (copy == NULL || (!plans && !strays)) {

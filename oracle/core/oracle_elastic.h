@@ -57,6 +57,8 @@ void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer
 /* oracle_tags.c: the vote on TAGS; and tags count from now on. */
 enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine);
 void oracle_tags_begin(struct oracle_machine *machine);
+/* Remove at most this many outdated rows of `placed`. */
+void oracle_tags_prune(struct oracle_machine *machine, uint64_t rows_max);
 /* Return whether the command would separate key i from its tag. */
 bool oracle_tags_forbid(const struct oracle_machine *machine, const struct wire_command *command,
                         uint32_t i);

@@ -20,6 +20,7 @@
 #include "oracle/core/oracle_machine.h"
 #include "partition/store/store.h"
 #include "partition/placement/placement.h"
+#include "partition/placement/placement_prune.h"
 #include "partition/command/rights.h"
 
 /* XXH3-64, for the digest. */
@@ -77,6 +78,7 @@ struct oracle_places {
     uint64_t counts[KV_GROUPS_MAX];
     struct oracle_change *history; /* a ring, ascending version: those with the largest */
     uint32_t history_first, history_count;
+    struct placement_prune prune;
 };
 
 /* ---- Pins ---- */
@@ -192,6 +194,8 @@ void oracle_places_close(struct oracle_places *places);
 /* Where a key is if it exists: placed, else home. *ret_version: of the change that brought it there, {0,0} at home. */
 kv_group_id oracle_place_of(const struct oracle_machine *machine, kv_slice key,
                             kv_timestamp *ret_version);
+/* Find the key's row in `placed`, unless it is outdated [tags.md, TG5]. */
+bool oracle_find_placed(const struct oracle_machine *machine, kv_slice key, struct kv_map_row *ret);
 bool oracle_is_placed(const struct oracle_machine *machine, kv_slice key);
 
 /* The key is at `group` now, which may be its home; or nowhere (0). */

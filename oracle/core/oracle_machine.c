@@ -108,6 +108,8 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     }
     if (wire_op_is_passage(command->op)) {
         placement_passage(command, context, machine->bucket_variable, ret);
+    } else if (command->op == WIRE_OP_PRUNE) {
+        placement_prune_footprint(ret);
     } else if (command->op == WIRE_OP_DIRECTORY) {
         machine_footprint_clear(ret);
         ret->answers = true;
@@ -164,6 +166,13 @@ static void record_backup(struct oracle_machine *machine)
     machine->backup_us = said_us < now_us ? said_us : now_us;
 }
 
+static void prune(struct oracle_machine *machine)
+{
+    struct placement_prune *state = &machine->places.prune;
+    oracle_tags_prune(machine, placement_prune_rows(state, &machine->command));
+    placement_pace_end(&state->pace, machine->context.id.sequence);
+}
+
 static enum machine_outcome oracle_machine_execute(void *state, const struct machine_vote *votes,
                                                    uint32_t count, struct wire_answer *ret)
 {
@@ -176,6 +185,7 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         ret->verdict = placement_first_no(votes, count);
         if (ret->verdict == WIRE_VERDICT_OK) {
             oracle_tags_begin(machine);
+            prune(machine);
         }
         return MACHINE_DONE;
     }
@@ -214,6 +224,8 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         oracle_users_execute(machine, ret);
     } else if (machine->command.op == WIRE_OP_BACKED_UP) {
         record_backup(machine);
+    } else if (machine->command.op == WIRE_OP_PRUNE) {
+        prune(machine);
     } else {
         oracle_read(machine, ret);
     }
@@ -388,6 +400,12 @@ uint32_t oracle_machine_pending(const struct machine *machine)
 uint32_t oracle_machine_waiters(const struct machine *machine)
 {
     return HASH_COUNT(((const struct oracle_machine *)machine->state)->line.by_id);
+}
+
+void oracle_machine_set_prune_rows(const struct machine *machine, uint32_t rows)
+{
+    KV_ASSERT(machine->ops == &oracle_machine_ops);
+    ((struct oracle_machine *)machine->state)->places.prune.rows = rows;
 }
 
 uint32_t oracle_machine_sessions(const struct machine *machine)

@@ -44,6 +44,9 @@ uint32_t oracle_machine_waiters(const struct machine *machine);
 /* Waiters of these users, by number, are not dispatched before their requests have come again. */
 void oracle_machine_recall(const struct machine *machine, const bool *changed);
 
+/* A PRUNE removes this many entries. For tests, which have few. */
+void oracle_machine_set_prune_rows(const struct machine *machine, uint32_t rows);
+
 /* Open sessions. */
 uint32_t oracle_machine_sessions(const struct machine *machine);
 

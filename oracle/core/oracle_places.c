@@ -18,25 +18,33 @@ void oracle_places_clear(struct oracle_places *places)
     store_clear(places->placed, /* base */ NULL);
     memset(places->counts, 0, sizeof(places->counts));
     places->history_count = 0;
+    placement_prune_clear(&places->prune);
 }
 
 void oracle_places_close(struct oracle_places *places)
 {
     store_destroy(&places->placed);
     kv_free(places->history);
+    placement_prune_clear(&places->prune);
+}
+
+bool oracle_find_placed(const struct oracle_machine *machine, kv_slice key, struct kv_map_row *ret)
+{
+    return !placement_is_outdated(&machine->directory.homes, key) &&
+           store_get(machine->places.placed, key, ret);
 }
 
 bool oracle_is_placed(const struct oracle_machine *machine, kv_slice key)
 {
     struct kv_map_row row;
-    return store_get(machine->places.placed, key, &row);
+    return oracle_find_placed(machine, key, &row);
 }
 
 kv_group_id oracle_place_of(const struct oracle_machine *machine, kv_slice key,
                             kv_timestamp *ret_version)
 {
     struct kv_map_row row;
-    if (store_get(machine->places.placed, key, &row)) {
+    if (oracle_find_placed(machine, key, &row)) {
         *ret_version = row.version;
         return oracle_owner_in(&row);
     }
@@ -72,15 +80,17 @@ void oracle_place(struct oracle_machine *machine, kv_slice key, kv_group_id grou
         .version = machine->context.timestamp, .to = group, .key_size = (uint16_t)key.size};
     struct kv_map_row row;
     memcpy(change.key, key.data, key.size);
-    if (store_get(places->placed, key, &row)) {
+    const bool was_placed = oracle_find_placed(machine, key, &row);
+    if (was_placed) {
         change.from = oracle_owner_in(&row);
         places->counts[change.from.value]--;
     } else if (machine->command.op != WIRE_OP_CREATE) {
         change.from = home;
     }
-    if (group.value == 0 || kv_group_equal(group, home)) {
+    const bool is_away = group.value != 0 && !kv_group_equal(group, home);
+    if (was_placed && !is_away) {
         (void)store_remove(places->placed, key);
-    } else {
+    } else if (is_away) {
         const uint8_t value =
             (uint8_t)(group.value |
                       (wire_command_is_own(&machine->command) ? ORACLE_PLACED_OWN : 0));

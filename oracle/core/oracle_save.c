@@ -201,7 +201,11 @@ static bool oracle_load_placed(struct oracle_machine *machine, struct kv_le_read
         const uint8_t entry = kv_le_read_u8(reader);
         const uint8_t group = (uint8_t)(entry & ~ORACLE_PLACED_OWN);
         if (reader->failed || kv_slice_compare(before, key) >= 0 ||
-            !oracle_is_partition(machine, group) || oracle_home_of(machine, key).value == group) {
+            !oracle_is_partition(machine, group)) {
+            return false;
+        }
+        if (oracle_home_of(machine, key).value == group &&
+            !placement_is_outdated(&machine->directory.homes, key)) {
             return false; /* P1: the map is of keys away from home */
         }
         store_put(machine->places.placed, key, kv_slice_of(&entry, sizeof(entry)), version);

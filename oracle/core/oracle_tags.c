@@ -26,14 +26,20 @@ enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine)
 
 void oracle_tags_begin(struct oracle_machine *machine)
 {
-    struct kv_buffer key = {0};
-    struct kv_map_row row;
-    while (placement_tagged_behind(machine->places.placed, &key, &row)) {
-        machine->places.counts[oracle_owner_in(&row).value]--;
-        (void)store_remove(machine->places.placed, kv_buffer_slice(&key));
-    }
     machine->directory.homes.tags = true;
     machine->directory.moves++;
+}
+
+void oracle_tags_prune(struct oracle_machine *machine, uint64_t rows_max)
+{
+    struct oracle_places *places = &machine->places;
+    const struct wire_homes *homes = &machine->directory.homes;
+    struct kv_map_row row;
+    for (uint64_t i = 0;
+         i < rows_max && placement_prune_find(&places->prune, homes, places->placed, &row); i++) {
+        places->counts[oracle_owner_in(&row).value]--;
+        (void)store_remove(places->placed, row.key);
+    }
 }
 
 bool oracle_tags_forbid(const struct oracle_machine *machine, const struct wire_command *command,

@@ -135,7 +135,9 @@ static void place_accessed(struct oracle_machine *machine)
 
 static void unplace(void *machine, kv_slice key)
 {
-    oracle_place(machine, key, (kv_group_id){0});
+    if (oracle_is_placed(machine, key)) {
+        oracle_place(machine, key, (kv_group_id){0});
+    }
 }
 
 /* Who asked the oracle learns where the keys are: so it will not have to ask again. A key that does not concern the oracle is not

@@ -220,7 +220,7 @@ static bool is_partition(const struct wire_command *command, kv_group_id group, 
 static bool fits_oracle(const struct wire_command *command, bool on_keys, kv_group_set destinations,
                         bool execution)
 {
-    if (command->op == WIRE_OP_TICK) {
+    if (command->op == WIRE_OP_TICK || command->op == WIRE_OP_PRUNE) {
         return execution && kv_group_set_count(destinations) == 1;
     }
     if (wire_op_is_setting(command->op)) {

@@ -112,6 +112,8 @@
       TOKEN | COUNTS, "what has come of the batch of `token`")                                     \
     X(TAGS, tags, 63, 0, 0, 0, OTHER, NONE, NONE, ADMIN, CALLS, NO, NONE,                          \
       TO_ALL, "to all groups: keys with a tag have the home of their tag from now on")             \
+    X(PRUNE, prune, 64, 0, 0, 0, OTHER, NONE, NONE, NODE, PRUNE, NO, NEVER,                        \
+      OWN, "by a group to itself: remove some of the entries that TAGS has made outdated")         \
     X(VIEW, view, 70, 2, 2, 0, OTHER, NONE, READ, READER, FIRST, NO, ANY,                          \
       READS | UNORDERED | WHOLE | COUNTS,                                                          \
       "keys as for SCAN: make or confirm a view of this range; or close it, or end a pause")       \

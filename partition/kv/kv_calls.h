@@ -27,5 +27,7 @@ enum machine_outcome kv_calls_execute(struct kv_machine *machine, const struct m
 /* kv_tags.c: the vote on TAGS; and tags count from now on. */
 enum wire_verdict kv_tags_vote(const struct kv_machine *machine);
 void kv_tags_begin(struct kv_machine *machine);
+/* Remove at most this many outdated forwarding entries. */
+void kv_tags_prune(struct kv_machine *machine, uint64_t rows_max);
 
 #endif

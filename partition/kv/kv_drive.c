@@ -393,6 +393,12 @@ kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_inst
         kv_drive_clear(drive);
         return KV_INSTANT_NEVER;
     }
+    /* [tags.md, TG7] The lists of a bucket would include outdated entries. */
+    struct kv_map_row outdated;
+    if (placement_prune_find(&machine->prune, &machine->homes, machine->stubs, &outdated)) {
+        KV_ASSERT(drive->lists == NULL);
+        return placement_prune_drive(&machine->prune, machine->group, now, &machine->dispatch, ret);
+    }
     const uint64_t version = directory->wanted.version + directory->partitions;
     drive->rests = drive->rests && drive->version == version;
     if (drive->spares_disk && drive->version != version) {

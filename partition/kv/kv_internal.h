@@ -26,6 +26,7 @@
 #include "partition/kv/kv_views.h"
 #include "partition/kv/writers/kv_frozen.h"
 #include "partition/placement/placement.h"
+#include "partition/placement/placement_prune.h"
 
 /* What an answer's encoding takes at most beside the keys and values of its rows: for all of it,
  * and for each row. */
@@ -82,6 +83,7 @@ struct kv_machine {
     struct kv_drive drive;
     struct kv_moves moves;
     struct kv_calls calls;
+    struct placement_prune prune;
     uint32_t copy_rows;  /* that make a COPY full */
     uint64_t read_bytes; /* of values, after which a page or a count ends */
     /* [R6] No row, stub or bucket has been removed by a command with a later timestamp. Not part of

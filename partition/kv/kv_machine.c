@@ -97,6 +97,10 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         placement_tags(context, ret);
         return true;
     }
+    if (command->op == WIRE_OP_PRUNE) {
+        placement_prune_footprint(ret);
+        return true;
+    }
     if (wire_op_is_setting(command->op)) {
         machine_footprint_clear(ret);
         ret->elastic.at_once = true;
@@ -171,6 +175,12 @@ static void note_move(struct kv_machine *machine)
     }
 }
 
+static void prune(struct kv_machine *machine)
+{
+    kv_tags_prune(machine, placement_prune_rows(&machine->prune, &machine->command));
+    placement_pace_end(&machine->prune.pace, machine->context.id.sequence);
+}
+
 static enum machine_outcome kv_machine_execute(void *state, const struct machine_vote *votes,
                                                uint32_t count, struct wire_answer *ret)
 {
@@ -186,7 +196,10 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
         ret->verdict = placement_first_no(votes, count);
         if (ret->verdict == WIRE_VERDICT_OK) {
             kv_tags_begin(machine);
+            prune(machine);
         }
+    } else if (op == WIRE_OP_PRUNE) {
+        prune(machine);
     } else if (wire_op_is_passage(op)) {
         ret->verdict = kv_handover_execute(machine, votes, count);
     } else if (op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE) {
@@ -268,6 +281,7 @@ static void kv_machine_clear(struct kv_machine *machine)
     kv_left_clear(&machine->left);
     calls_table_clear(&machine->calls.table);
     kv_drive_clear(&machine->drive);
+    placement_prune_clear(&machine->prune);
     placement_splits_clear(&machine->moves.splits);
     wire_homes_found(&machine->homes, machine->partitions);
     machine->homes_digest = 0;
@@ -402,7 +416,9 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops && rows >= 1 && rows <= WIRE_COPY_ROWS_MAX);
-    ((struct kv_machine *)machine->state)->copy_rows = rows;
+    struct kv_machine *kv = machine->state;
+    kv->copy_rows = rows;
+    kv->prune.rows = rows;
 }
 
 void kv_machine_set_part_keys(const struct machine *machine, uint32_t keys)

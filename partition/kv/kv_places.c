@@ -63,10 +63,16 @@ void kv_note_left(struct kv_machine *machine, kv_slice key, kv_group_id to)
     }
 }
 
+static bool find_stub(const struct kv_machine *machine, kv_slice key, struct kv_map_row *ret)
+{
+    return store_count(machine->stubs) > 0 && !placement_is_outdated(&machine->homes, key) &&
+           store_get(machine->stubs, key, ret);
+}
+
 bool kv_has_stub(const struct kv_machine *machine, kv_slice key)
 {
     struct kv_map_row row;
-    return store_count(machine->stubs) > 0 && store_get(machine->stubs, key, &row);
+    return find_stub(machine, key, &row);
 }
 
 enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
@@ -122,7 +128,7 @@ struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key)
 {
     struct wire_place place = hint_of_home(machine, key);
     struct kv_map_row row;
-    if (store_get(machine->stubs, key, &row)) {
+    if (find_stub(machine, key, &row)) {
         place.group.value = row.value.data[0];
         place.version = row.version;
     } else {
@@ -280,7 +286,7 @@ void kv_put_stub(struct kv_machine *machine, kv_slice key, kv_group_id group)
 
 void kv_drop_stub(struct kv_machine *machine, kv_slice key)
 {
-    if (store_remove(machine->stubs, key)) {
+    if (!placement_is_outdated(&machine->homes, key) && store_remove(machine->stubs, key)) {
         kv_note_removal(machine);
     }
 }

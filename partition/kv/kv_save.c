@@ -157,14 +157,15 @@ static bool kv_load_row(struct kv_le_reader *reader, kv_slice *before, struct kv
     return true;
 }
 
-/* A stub is of a key of this home that is in another partition. */
+/* A stub is of a key of this home that is in another partition, unless it is outdated. */
 static bool kv_is_stub(const struct kv_machine *machine, const struct kv_map_row *row)
 {
     struct kv_map_row here;
     return row->value.size == 1 && row->value.data[0] >= 1 && row->value.data[0] < KV_GROUPS_MAX &&
            row->value.data[0] != machine->group.value &&
-           kv_group_equal(kv_home_of(machine, row->key), machine->group) &&
-           !store_get(machine->rows, row->key, &here); /* P1 */
+           (placement_is_outdated(&machine->homes, row->key) ||
+            (kv_group_equal(kv_home_of(machine, row->key), machine->group) &&
+             !store_get(machine->rows, row->key, &here))); /* P1 */
 }
 
 static bool kv_load_store(struct kv_machine *machine, struct store *store,

@@ -8,14 +8,23 @@
 /* Enabling tags adds this to the digest of the homes. Any number but 0 would do. */
 #define TAGS_DIGEST UINT64_C(0x7b746167737d)
 
+/* All keys of a tag are adjacent and have one home, so the vote may skip the rest of a tag at any
+ * row. It does so at every so many rows, because a seek costs as much as reading several. */
+#define ROWS_PER_SEEK 16
+
 enum wire_verdict kv_tags_vote(const struct kv_machine *machine)
 {
     struct store_cursor cursor;
     struct kv_map_row row;
+    uint8_t room[KV_KEY_BYTES_MAX];
     store_seek(machine->rows, kv_slice_of_text("{"), &cursor);
-    while (!machine->homes.tags && placement_next_tagged(&cursor, &row)) {
-        if (!kv_group_equal(kv_home_of(machine, wire_tag_of(row.key)), machine->group)) {
+    for (uint64_t rows = 1; !machine->homes.tags && placement_next_tagged(&cursor, &row); rows++) {
+        const kv_slice tag = wire_tag_of(row.key);
+        if (!kv_group_equal(kv_home_of(machine, tag), machine->group)) {
             return WIRE_VERDICT_EXISTS;
+        }
+        if (rows % ROWS_PER_SEEK == 0) {
+            store_seek(machine->rows, wire_range_of_prefix(tag, room).to, &cursor);
         }
     }
     return WIRE_VERDICT_OK;
@@ -23,16 +32,22 @@ enum wire_verdict kv_tags_vote(const struct kv_machine *machine)
 
 void kv_tags_begin(struct kv_machine *machine)
 {
-    struct kv_buffer key = {0};
-    struct kv_map_row row;
-    while (placement_tagged_behind(machine->stubs, &key, &row)) {
-        kv_drop_stub(machine, kv_buffer_slice(&key));
-    }
     machine->homes_digest += machine->homes.tags ? 0 : TAGS_DIGEST;
     machine->homes.tags = true;
     kv_moved_clear(&machine->moved);
     kv_lists_destroy(&machine->drive.lists); /* the lists use the old buckets */
     machine->drive.rests = false;
+}
+
+void kv_tags_prune(struct kv_machine *machine, uint64_t rows_max)
+{
+    struct kv_map_row row;
+    for (uint64_t i = 0; i < rows_max && placement_prune_find(&machine->prune, &machine->homes,
+                                                              machine->stubs, &row);
+         i++) {
+        (void)store_remove(machine->stubs, row.key);
+        kv_note_removal(machine);
+    }
 }
 
 kv_group_id kv_home_of_range(const struct kv_machine *machine)

@@ -182,7 +182,5 @@ enum wire_verdict placement_first_no(const struct machine_vote *votes, uint32_t 
 /* Return the next row that has a tag, from a cursor that is not in front of "{". The row's value has
  * not been read. */
 bool placement_next_tagged(struct store_cursor *cursor, struct kv_map_row *ret);
-/* The same for who removes each one: `key`, empty at first, becomes its key, and is closed when there is none. */
-bool placement_tagged_behind(struct store *store, struct kv_buffer *key, struct kv_map_row *ret);
 
 #endif

@@ -31,17 +31,3 @@ bool placement_next_tagged(struct store_cursor *cursor, struct kv_map_row *ret)
     }
     return false;
 }
-
-bool placement_tagged_behind(struct store *store, struct kv_buffer *key, struct kv_map_row *ret)
-{
-    struct store_cursor cursor;
-    store_seek(store, key->size == 0 ? kv_slice_of_text("{") : kv_buffer_slice(key), &cursor);
-    if (!placement_next_tagged(&cursor, ret) || !store_read(store, ret) ||
-        store_status(store) != STATUS_OK) {
-        kv_buffer_close(key);
-        return false;
-    }
-    kv_buffer_clear(key);
-    kv_buffer_append(key, ret->key.data, ret->key.size);
-    return true;
-}

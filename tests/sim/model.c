@@ -199,6 +199,7 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_CLOSE:
     case WIRE_OP_SETTLE:
     case WIRE_OP_TAGS:
+    case WIRE_OP_PRUNE:
     case WIRE_OP_LOCK:
     case WIRE_OP_UNLOCK:
     case WIRE_OP_KEEPALIVE:

@@ -184,6 +184,8 @@ static void draw_gathering(struct sim *sim, const struct wire_directory *directo
     if (command->op == WIRE_OP_MOVE) {
         command->key_count = keys.count;
         command->target.value = directory->homes.of[wire_bucket_of(tag)];
+    } else if (sim->parameters.tags_us % 4 != 0) { /* The other runs have a client of 0.9. */
+        command->form = WIRE_TAGS_IN_STEPS;
     }
 }
 

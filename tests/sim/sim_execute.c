@@ -14,7 +14,9 @@ struct machine sim_machine_new(const struct sim *sim, kv_group_id group)
 {
     const uint32_t partitions = (uint32_t)sim->parameters.partitions;
     if (kv_group_equal(group, KV_GROUP_ORACLE)) {
-        return oracle_machine_new(partitions, 0);
+        const struct machine oracle = oracle_machine_new(partitions, 0);
+        oracle_machine_set_prune_rows(&oracle, (uint32_t)sim->parameters.copy_rows);
+        return oracle;
     }
     const struct machine machine = kv_machine_new(group, partitions);
     if (sim->now >= sim->parameters.level_us) { /* so restarted members may differ from others */

@@ -31,6 +31,9 @@ wait
 read -r written longest_ms <"$work/writer"
 echo "  $keys keys and $written new ones; the longest write took $longest_ms ms"
 same "keys that are placed singly" "" "$(kvctl where --prefix '{' --placed | head -3)"
+has_no_records() { [ "$(kvctl partition list -o json | strict_jq -c '[.result[].placed] | add')" = 0 ]; }
+await 120 has_no_records
+! is_timed || expect 0 test "$longest_ms" -lt 3500
 same "all keys" "$((keys + written))" "$(kvctl scan --prefix '{' --count-only --timeout 60s)"
 same "the tenant" 2 "$(kvctl where --prefix '{t1}' 2>/dev/null | cut -f2 | sort -u)"
 done_

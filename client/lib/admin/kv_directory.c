@@ -57,6 +57,9 @@ uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
 kv_status kv_directory_tags(kv_client *client)
 {
     wire_command_begin(client->command, WIRE_OP_TAGS);
+    if (client_level(client->core).number >= WIRE_LEVEL_PRUNE) {
+        client->command->form = WIRE_TAGS_IN_STEPS;
+    }
     return kv_execute_command(client, (struct kv_sending){0}, NULL);
 }
 

@@ -50,6 +50,7 @@ static void make_up_partition(const struct source *source, struct engine *engine
     }
     if (homes->tags) {
         kv_tags_begin(engine->machine.state);
+        kv_tags_prune(engine->machine.state, UINT64_MAX);
     }
 }
 

@@ -101,12 +101,14 @@ void salvage_mend_homes(struct salvage *salvage)
         }
     }
     bool changed = directory->partitions != salvage->partitions;
+    oracle_tags_prune(oracle, UINT64_MAX); /* An outdated row is no sign of a lost key. */
     for (uint32_t g = 1; g <= salvage->partitions; g++) { /* tags count if anybody knows that */
         changed = changed || (salvage_partition(salvage, g)->homes.tags && !directory->homes.tags);
         directory->homes.tags = directory->homes.tags || salvage_partition(salvage, g)->homes.tags;
     }
     for (uint32_t g = 1; g <= salvage->partitions && directory->homes.tags; g++) {
         kv_tags_begin(salvage_partition(salvage, g));
+        kv_tags_prune(salvage_partition(salvage, g), UINT64_MAX);
     }
     directory->partitions = salvage->partitions;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {

@@ -738,8 +738,8 @@ mutate(partition/kv/kv_handover.c
 
 # calls_tags_unasked
 mutate(partition/kv/kv_tags.c
-  "while (!machine->homes.tags &&"
-  "while (!PLANTED(CALLS_TAGS_UNASKED) && !machine->homes.tags &&")
+  "rows = 1; !machine->homes.tags &&"
+  "rows = 1; !PLANTED(CALLS_TAGS_UNASKED) && !machine->homes.tags &&")
 
 # calls_key_leaves
 mutate(oracle/core/oracle_tags.c
