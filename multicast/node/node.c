@@ -129,6 +129,9 @@ static void fill_in_defaults(struct node_settings *settings)
     if (settings->scrub_us == 0) {
         settings->scrub_us = NODE_SCRUB_US;
     }
+    if (settings->batch_records == 0) {
+        settings->batch_records = NODE_BATCH_RECORDS;
+    }
     if (settings->slice_bytes == 0) {
         settings->slice_bytes = NODE_SLICE_BYTES;
     }

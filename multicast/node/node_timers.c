@@ -46,7 +46,7 @@ static void judge_load(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         counts.reads += node->members[i].reads_served;
     }
-    node_load_judge(&node->load, &counts);
+    node_load_judge(&node->load, &counts, node->settings.batch_records);
     for (uint32_t i = 0; i < node->member_count; i++) {
         order_set_busy(node->members[i].order, node->load.busy);
     }

@@ -209,7 +209,7 @@ void raft_config_committed(struct raft *raft)
                "configuration %llu without this member is committed -> step down",
                (unsigned long long)current->index.value);
     struct raft_peer *successor = raft_best_successor(raft);
-    raft_flush(raft); /* the commit index, before the leadership goes */
+    raft_flush(raft, /* gathers */ false); /* the commit index, before the leadership goes */
     if (successor != NULL) {
         raft_send_timeout_now(raft, successor->node);
     }

@@ -126,7 +126,7 @@ void raft_send_append(struct raft *raft, struct raft_peer *peer, kv_term previou
                       uint32_t count, struct wire_entry **entries);
 void raft_replicate_begin(struct raft *raft); /* a term of leadership begins */
 void raft_peer_begin(struct raft *raft, struct raft_peer *peer);
-void raft_flush(struct raft *raft);
+void raft_flush(struct raft *raft, bool gathers);
 void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link);
 void raft_replicate_tick(struct raft *raft);
 kv_instant raft_replicate_deadline(const struct raft *raft);

@@ -269,12 +269,13 @@ static void raft_flush_peer(struct raft *raft, struct raft_peer *peer, struct ra
     }
 }
 
-void raft_flush(struct raft *raft)
+void raft_flush(struct raft *raft, bool gathers)
 {
     if (raft->role != RAFT_LEADER) {
         return;
     }
-    if (raft_reads_need_round(raft)) {
+    const bool has_reads = raft_reads_need_round(raft);
+    if (has_reads) {
         raft->round++;
     }
     if (kv_instant_reached(raft->commit_aged_at, raft->now)) {
@@ -282,7 +283,8 @@ void raft_flush(struct raft *raft)
     }
     struct raft_range last = {0};
     for (uint32_t i = 0; i < raft->peer_count; i++) {
-        if ((int)i != raft->self_position) {
+        const bool waits = gathers && !has_reads && raft->peers[i].next.value > raft->commit.value;
+        if ((int)i != raft->self_position && !waits) {
             raft_flush_peer(raft, &raft->peers[i], &last);
         }
     }

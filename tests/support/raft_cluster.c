@@ -346,7 +346,8 @@ enum status cluster_step(struct cluster *cluster, uint32_t node, struct raft_eve
     struct raft_event flush = {.kind = RAFT_EVENT_FLUSH,
                                .now = cluster->now,
                                .paces = cluster->options.paces,
-                               .lags = member->lags};
+                               .lags = member->lags,
+                               .gathers = member->gathers};
     KV_ASSERT(raft_step(member->raft, &flush, &member->effects) == STATUS_OK);
     cluster_carry_out(cluster, node);
     return status;

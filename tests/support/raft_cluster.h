@@ -63,7 +63,7 @@ struct cluster_member {
     kv_index incoming;
     uint64_t directory; /* number of the data directory, if they have tags */
     bool lost;          /* its disk was not emptied, but cannot be read */
-    bool lags;          /* as in every FLUSH */
+    bool lags, gathers; /* as in every FLUSH */
     kv_index commit;    /* checked up to here */
     uint32_t reads_ready, reads_failed;
 };

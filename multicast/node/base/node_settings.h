@@ -54,6 +54,7 @@ struct node_settings {
     int (*free_bytes)(const char *directory, uint64_t *ret);
     uint64_t window_work;     /* 0: ADMIT_WINDOW_WORK */
     uint64_t slice_bytes;     /* 0: NODE_SLICE_BYTES; 1 makes slices of one entry */
+    uint64_t batch_records;   /* 0: NODE_BATCH_RECORDS */
     uint64_t backup_lease_us; /* 0: NODE_BACKUP_LEASE_US */
     /* Append the hashes of a backup's blocks. If this is NULL, a request for them fails. */
     void (*hash_blocks)(uint64_t seed, kv_slice blocks, struct kv_buffer *ret);

@@ -34,6 +34,7 @@ enum count_scope {
     X(DEFERRED_COMMANDS, CLUSTER, "iterations in which commands waited for a slice")               \
     X(FULL_BUFFERS, CLUSTER, "times that they had to wait for a checkpoint")                       \
     X(LAGGING_LEADERS, CLUSTER, "iterations of a new leader with old entries left to execute")     \
+    X(GATHERING_TURNS, CLUSTER, "iterations in which entries waited for a larger batch")           \
     X(SUSPENDED_TURNS, CLUSTER, "iterations of a node with a suspended replica")                   \
     X(SERIAL, CLUSTER, "operations in histories that were found strictly serializable")            \
     X(LEASED, BOTH, "keys bound to lease sessions")                                                \

@@ -2,6 +2,7 @@
 /* hosts: the real kvd on simulated machines, and the service manager that restarts it. */
 #include <string.h>
 
+#include "partition/placement/placement_prune.h"
 #include "tests/support/node_layers.h"
 #include "oracle/kvd/kvd.h"
 #include "tests/sim/history/historian.h"
@@ -51,11 +52,20 @@ OS_WRAP(node_open, enum status,
     small.chunk_bytes = world.chunk_bytes;
     small.log_bytes_max = world.log_bytes_max;
     small.scrub_us = 4 * world.checkpoint_us;
+    small.batch_records = world.chunk_bytes % 4; /* A quarter of the worlds keep the default. */
     const enum status status = __real_node_open(&small, ret, error);
     hosts_own()->open = *ret;
     hosts_own()->has_served = hosts_own()->has_served || *ret != NULL;
     check_nodes_opened(hosts_own());
     return status;
+}
+
+/* A run has few keys with a tag, so a step removes only one of their outdated entries. */
+OS_WRAP(placement_prune_rows, uint64_t,
+        (const struct placement_prune *prune, const struct wire_command *command), (prune, command))
+{
+    const uint64_t rows = __real_placement_prune_rows(prune, command);
+    return rows == PLACEMENT_PRUNE_ROWS ? 1 : rows;
 }
 
 OS_WRAP(node_close, void, (struct node * *node), (node))
@@ -88,6 +98,9 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
     const bool busy = __real_node_turn(node);
     if (node->failure == STATUS_OK) {
         check_nodes_turned(hosts_own());
+    }
+    if (node_gather_waits(&node->gather)) {
+        os_count(COUNT_GATHERING_TURNS);
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (node->members[i].serve->reads_running > 0) {

@@ -55,6 +55,7 @@ expect "MGET of ten keys, four partitions to one" "$four / $one" ">= 0.8"
 
 two="$(measure user partitions=2 keys=2 span=100 ms=500)"
 budget "two keys on two partitions" "$two" 147.4
+budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500)" 177.7
 ten="$(measure user partitions=4 keys=10 ms=500)"
 budget "ten keys on four partitions" "$ten" 477.0
 budget "two keys on two partitions, bundled" "$(measure user partitions=2 keys=2 span=100 bundle=1)" 27.5

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node is busy only under batched writes, and reading only if reads dominate. */
+/* A node is busy only under batched writes, and reading only if reads dominate. A busy leader lets
+ * a few entries wait briefly for its next batch. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 
 #include <cmocka.h>
 
+#include "multicast/node/base/node_gather.h"
 #include "multicast/node/base/node_load.h"
 
-static void each_window_is_judged_by_itself(void **state)
+static void a_window_without_large_batches_is_judged_by_itself(void **state)
 {
     static const struct {
         uint64_t slept_us, syncs, records;
@@ -33,14 +35,88 @@ static void each_window_is_judged_by_itself(void **state)
         counts.syncs += windows[i].syncs;
         counts.records += windows[i].records;
         counts.reads += (uint64_t)windows[i].reads;
-        node_load_judge(&load, &counts);
+        node_load_judge(&load, &counts, /* batch_records */ 1000);
         assert_int_equal(load.busy, windows[i].busy);
         assert_int_equal(load.reading, windows[i].reading);
     }
 }
 
+static void large_batches_make_a_sleeping_node_busy_for_a_while(void **state)
+{
+    (void)state;
+    for (uint64_t records = NODE_BATCH_RECORDS - 1; records <= NODE_BATCH_RECORDS; records++) {
+        struct node_load load = {0};
+        struct node_load_counts counts = {.syncs = 1, .records = records};
+        for (uint64_t since_us = 0; since_us <= NODE_LOAD_MEMORY_US;
+             since_us += NODE_LOAD_WINDOW_US) {
+            counts.now.us += NODE_LOAD_WINDOW_US;
+            counts.slept_us += NODE_LOAD_WINDOW_US;
+            node_load_judge(&load, &counts, NODE_BATCH_RECORDS);
+            assert_int_equal(load.busy,
+                             records == NODE_BATCH_RECORDS && since_us < NODE_LOAD_MEMORY_US);
+        }
+    }
+}
+
+static struct node_gather gather;
+
+static bool waits(uint64_t now_us, uint64_t unsynced, uint64_t uncommitted, bool may_wait)
+{
+    node_gather_step(&gather, &(struct node_gather_turn){.now = {now_us},
+                                                         .unsynced = unsynced,
+                                                         .uncommitted = uncommitted,
+                                                         .batch_min = NODE_BATCH_RECORDS,
+                                                         .may_wait = may_wait});
+    return node_gather_waits(&gather);
+}
+
+static void only_a_few_entries_after_a_large_batch_wait(void **state)
+{
+    (void)state;
+    gather = (struct node_gather){0};
+    assert_false(waits(1, 1, NODE_BATCH_RECORDS - 1, true));
+    assert_false(waits(2, 200, 200, true));
+    assert_false(waits(3, 0, 0, true));
+    assert_true(waits(4, 1, 1, true));
+    assert_true(waits(5, 90, 90, true));
+    assert_false(waits(6, 100, 100, true));
+    assert_true(waits(7, 1, 1, true));
+    assert_false(waits(8, 1, 1, false));
+}
+
+/* [NG1] */
+static void a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows(void **state)
+{
+    (void)state;
+    gather = (struct node_gather){0};
+    assert_false(waits(1, 100000, 100000, true));
+    uint64_t now_us = 1;
+    while (waits(now_us, 1 + now_us / 100, 1 + now_us / 100, true)) {
+        assert_true(now_us++ <= NODE_GATHER_US_MAX);
+    }
+    assert_int_equal(now_us, 1 + NODE_GATHER_US_MAX);
+    assert_false(waits(now_us, 1, 1, true));
+}
+
+static void the_expected_batch_follows_a_falling_load(void **state)
+{
+    (void)state;
+    gather = (struct node_gather){0};
+    assert_false(waits(1, 200, 200, true));
+    for (uint64_t size = 200; size > 20; size--) {
+        assert_false(waits(1, size, size, true));
+        assert_false(waits(1, size, size, true));
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(each_window_is_judged_by_itself)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_window_without_large_batches_is_judged_by_itself),
+        cmocka_unit_test(large_batches_make_a_sleeping_node_busy_for_a_while),
+        cmocka_unit_test(only_a_few_entries_after_a_large_batch_wait),
+        cmocka_unit_test(a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows),
+        cmocka_unit_test(the_expected_batch_follows_a_falling_load),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

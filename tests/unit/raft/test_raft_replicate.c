@@ -96,6 +96,35 @@ static void an_append_leaves_before_it_is_durable_and_the_leader_counts_itself_a
     cluster_close(&cluster);
 }
 
+static void gathered_entries_wait_until_a_read_needs_a_round(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster.members[1].gathers = true;
+    assert_int_equal(cluster_propose(&cluster, 1, 5), STATUS_OK);
+    assert_null(cluster_find(&cluster, WIRE_MESSAGE_APPEND, 2));
+    assert_int_equal(cluster_read(&cluster, 1), STATUS_OK);
+    cluster_settle(&cluster);
+    assert_int_equal(cluster.members[1].reads_ready, 1);
+    cluster_close(&cluster);
+}
+
+static void a_follower_catches_up_while_its_leader_gathers(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster_isolate(&cluster, 3, true);
+    assert_int_equal(cluster_propose(&cluster, 1, 5), STATUS_OK);
+    cluster_settle(&cluster);
+    cluster_heal(&cluster);
+    cluster.now.us += CLUSTER_HEARTBEAT_US;
+    (void)cluster_step(&cluster, 1, (struct raft_event){.kind = RAFT_EVENT_TICK});
+    cluster.members[1].gathers = true; /* The heartbeat is on its way, and will be refused. */
+    cluster_settle(&cluster);
+    assert_int_equal(raft_last(cluster_raft(&cluster, 3)).value, 2);
+    cluster_close(&cluster);
+}
+
 static void two_followers_commit_without_the_leaders_disk(void **state)
 {
     (void)state;
@@ -463,6 +492,8 @@ int main(void)
         cmocka_unit_test(bytes_that_move_keep_a_leader_and_only_while_they_do),
         cmocka_unit_test(an_entry_of_an_old_term_is_not_committed_by_counting),
         cmocka_unit_test(an_append_leaves_before_it_is_durable_and_the_leader_counts_itself_after),
+        cmocka_unit_test(gathered_entries_wait_until_a_read_needs_a_round),
+        cmocka_unit_test(a_follower_catches_up_while_its_leader_gathers),
         cmocka_unit_test(two_followers_commit_without_the_leaders_disk),
         cmocka_unit_test(a_sole_voter_commits_when_its_own_disk_has_it),
         cmocka_unit_test(without_a_pause_for_news_a_new_commit_index_is_sent_at_once),

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_gather: see the header. */
+#include "multicast/node/base/node_gather.h"
+
+#include <sys/param.h>
+
+#include "multicast/base/assert.h"
+
+/* Entries wait about half as long as the expected batch takes to execute. Twice this time makes
+ * spanning commands a third slower. */
+#define WAIT_US_PER_ENTRY 4
+
+/* The peak loses one such part in each round, so that it follows a falling load. */
+#define PEAK_PARTS 32
+
+void node_gather_step(struct node_gather *gather, const struct node_gather_turn *turn)
+{
+    if (node_gather_waits(gather) && kv_instant_reached(gather->until, turn->now)) {
+        *gather = (struct node_gather){.peak = turn->uncommitted}; /* The batch has not come. */
+        return;
+    }
+    gather->peak = MAX(gather->peak, turn->uncommitted);
+    const bool is_small = gather->peak >= turn->batch_min && 2 * turn->unsynced < gather->peak;
+    if (turn->unsynced == 0) {
+        gather->until = (kv_instant){0};
+    } else if (!turn->may_wait || !is_small) {
+        gather->peak -= gather->peak / PEAK_PARTS;
+        gather->until = (kv_instant){0};
+    } else if (!node_gather_waits(gather)) {
+        const uint64_t wait_us = MIN(WAIT_US_PER_ENTRY * gather->peak, NODE_GATHER_US_MAX);
+        gather->until = kv_instant_add(turn->now, wait_us);
+    }
+    KV_ASSERT(gather->until.us <= turn->now.us + NODE_GATHER_US_MAX); /* NG1 */
+}
