@@ -8,8 +8,10 @@
 #include "multicast/base/assert.h"
 #include "multicast/wire/zones.h"
 
-/* A plan must lower the product of the peaks by this factor. */
-#define GAIN_MIN 1.05
+/* A plan must lower the product of the peaks by this factor. The second figure is added to it for a
+ * plan that moves all bytes, and in proportion for others. */
+#define GAIN_MIN           1.05
+#define GAIN_FOR_ALL_BYTES 0.5
 
 /* A measure counts only if the mean partition has this much. */
 #define BYTES_MIN   (1024.0 * 1024)
@@ -88,6 +90,18 @@ static bool has_load(const struct balance_facts *facts, const struct wire_direct
            balance_is_busy(&facts->planned, 1, partitions);
 }
 
+static bool has_full_partition(const struct balance_facts *facts, kv_group_set partitions)
+{
+    while (partitions.bits != 0) {
+        const struct balance_size size = facts->sizes[kv_group_set_take(&partitions).value];
+        if (size.limit_bytes > 0 &&
+            (double)size.used_bytes >= BALANCE_FULL_SHARE * (double)size.limit_bytes) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void set_weights(const struct balance_facts *facts, enum balance_by by,
                         const struct wire_directory *map, struct spread *spread)
 {
@@ -138,7 +152,7 @@ static bool set_targets(enum balance_by by, kv_group_set before, const struct wi
     const kv_group_set added = {spread->serving.bits & ~before.bits};
     const kv_group_set all = {spread->serving.bits | before.bits};
     /* While the load is unknown, a change of the partitions moves nothing between the others. */
-    const bool is_blind = !spread->counts[SPREAD_LOAD] && spread->serving.bits != before.bits;
+    const bool is_blind = !spread->counts[SPREAD_LOAD] && spread->resizes;
     bool has_zones = false;
     for (kv_group_set left = all; left.bits != 0;) {
         const kv_group_id group = kv_group_set_take(&left);
@@ -206,16 +220,30 @@ static struct peaks peaks_of(const struct spread *spread, const double trial[WIR
     return peaks;
 }
 
-/* [BA5] A plan must not spoil the sizes, or the next one without load would take it back. */
-static enum balance_verdict judge(struct peaks before, struct peaks after)
+static bool is_spoiled(double before, double after)
 {
-    if (MAX(before.size, MIN(before.load, before.trial)) <= BALANCE_PEAK_EVEN) {
-        return BALANCE_EVEN;
-    }
+    return after > BALANCE_PEAK_EVEN && after > GAIN_MIN * before;
+}
+
+/* [BA5] `moved` is the share of all bytes that the plan moves. */
+static bool is_worthwhile(struct peaks before, struct peaks after, double moved)
+{
     const double gain =
         before.size / after.size * MIN(before.load / after.load, before.trial / after.trial);
-    const bool spoils_size = after.size > BALANCE_PEAK_EVEN && after.size > GAIN_MIN * before.size;
-    return gain >= GAIN_MIN && !spoils_size ? BALANCE_PLANNED : BALANCE_NO_GAIN;
+    return gain >= GAIN_MIN + GAIN_FOR_ALL_BYTES * moved && !is_spoiled(before.size, after.size) &&
+           !is_spoiled(before.trial, after.trial);
+}
+
+static double moved_share(const struct spread *spread, const struct wire_homes *before,
+                          const struct wire_homes *after)
+{
+    const double *bytes = spread->weights[SPREAD_SIZE];
+    const double all = spread_mean(bytes, spread->serving) * kv_group_set_count(spread->serving);
+    double moved = 0;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        moved += before->of[bucket] != after->of[bucket] ? bytes[bucket] : 0;
+    }
+    return moved / MAX(all, 1);
 }
 
 static enum balance_verdict even_out(const struct balance_facts *facts,
@@ -225,15 +253,18 @@ static enum balance_verdict even_out(const struct balance_facts *facts,
     double trial[WIRE_WEIGHT_SLOTS];
     struct wire_homes planned = *homes;
     weigh_work(facts, &facts->trial, &map->homes, trial);
-    spread_plan(spread, &planned);
-    const enum balance_verdict verdict =
-        judge(peaks_of(spread, trial, homes), peaks_of(spread, trial, &planned));
-    if (verdict == BALANCE_PLANNED) {
-        *homes = planned;
-    } else {
-        spread_even_counts(spread, homes);
+    const struct peaks before = peaks_of(spread, trial, homes);
+    const bool is_even = MAX(before.size, MIN(before.load, before.trial)) <= BALANCE_PEAK_EVEN;
+    if (!is_even) {
+        spread_plan(spread, &planned);
+        const struct peaks after = peaks_of(spread, trial, &planned);
+        if (is_worthwhile(before, after, moved_share(spread, homes, &planned))) {
+            *homes = planned;
+            return BALANCE_PLANNED;
+        }
     }
-    return verdict;
+    spread_even_counts(spread, homes);
+    return is_even ? BALANCE_EVEN : BALANCE_NO_GAIN;
 }
 
 struct balance_outcome balance_plan(const struct balance_facts *facts, enum balance_by by,
@@ -246,18 +277,23 @@ struct balance_outcome balance_plan(const struct balance_facts *facts, enum bala
     (void)wire_wanted_follow_tags(next);
     const struct wire_homes first = next->homes;
     spread->serving = balance_serving(next);
-    set_weights(facts, by, map, spread);
+    spread->resizes = spread->serving.bits != before.bits;
+    /* [BA8] A partition that is about to reject writes matters more than any load. */
+    const bool is_full = by != BALANCE_BY_LOAD && has_full_partition(facts, before);
+    outcome.is_full = is_full && !spread->resizes;
+    set_weights(facts, outcome.is_full ? BALANCE_BY_SIZE : by, map, spread);
+    spread->is_guarded = !is_full && (by == BALANCE_BY_DEFAULT || by == BALANCE_BY_BOTH);
     set_room(facts, map, next, spread);
     outcome.has_load = spread->counts[SPREAD_LOAD];
     outcome.has_zones = set_targets(by, before, next, spread);
     outcome.large_tags = set_stays(&facts->weights, by, next, spread);
     /* [BA6] With little data, one hot key would cost its partition the share of all future keys. */
-    const bool needs_size = by == BALANCE_BY_DEFAULT && spread->serving.bits != before.bits;
+    const bool needs_size = by == BALANCE_BY_DEFAULT && spread->resizes;
     if (by == BALANCE_BY_DEFAULT && !balance_has_tenants(&facts->weights)) {
         outcome.verdict = BALANCE_UNTAGGED;
     } else if (!spread->counts[SPREAD_SIZE] && (needs_size || !spread->counts[SPREAD_LOAD])) {
         outcome.verdict = BALANCE_LIGHT;
-    } else if (spread->serving.bits == before.bits) {
+    } else if (!spread->resizes) {
         outcome.verdict = even_out(facts, map, spread, &next->homes);
     } else if (outcome.has_zones) {
         outcome.verdict = BALANCE_ZONES;

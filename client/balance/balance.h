@@ -8,7 +8,10 @@
  *      also pays in a period of load that it has not seen. With fixed weights no layout returns.
  * BA6  By default, `even` moves no bucket that has only untagged keys or needs splits, no plan
  *      changes a bucket's zones, and load alone does not decide what new partitions get.
- * BA7  No plan fills a partition beyond BALANCE_FULL_SHARE of its limit, unless it must. */
+ * BA7  No plan fills a partition beyond BALANCE_FULL_SHARE of its limit, unless it must.
+ * BA8  `even` gives up no evenness of the load for that of the sizes, unless a partition is nearly
+ *      full or it is asked to.
+ * BA9  Repeated rounds plan for the load of many rounds, and a round without load forgets none. */
 #ifndef CLIENT_BALANCE_BALANCE_H
 #define CLIENT_BALANCE_BALANCE_H
 
@@ -58,6 +61,7 @@ enum balance_verdict {
 struct balance_outcome {
     enum balance_verdict verdict;
     bool has_load;       /* the load was enough to count */
+    bool is_full;        /* only the sizes counted, because a partition is nearly full */
     bool has_zones;      /* buckets were kept within their zones */
     uint32_t large_tags; /* tagged buckets that were kept, because they would need splits */
 };
@@ -78,6 +82,19 @@ struct balance_forecast {
 void balance_forecast(const struct balance_facts *facts, enum spread_measure measure,
                       const struct wire_directory *map, const struct wire_wanted *next,
                       struct balance_forecast *ret);
+
+/* ---- balance_memory.c ---- */
+
+/* The load that repeated rounds have seen. Zero-initialise it; it is too large for a stack. */
+struct balance_memory {
+    uint64_t rounds;                     /* those with enough load */
+    struct balance_work earlier, latest; /* a moving average of those rounds, and the last one */
+};
+
+/* Add a round's two periods to the memory, unless they have too little load for so many partitions.
+ * Then replace them: the search is to see the earlier rounds, and the trial is the latest one. */
+void balance_remember(struct balance_memory *memory, uint32_t partitions,
+                      struct balance_facts *facts);
 
 /* ---- balance_room.c ---- */
 

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* spread: see the header.
  *
- * A partition's *strain* is the sum of the squares by which its levels exceed their goals.
+ * A partition's *strain* is the sum of the squares by which its levels exceed their goals. Above a
+ * measure's *cap*, the strain rises steeply. A search has these steps:
  *
  * 1. Each bucket moves to where it lowers the total strain most, until none does. Small buckets go
  *    first, so a large tenant stays and its neighbours leave.
  * 2. Each bucket whose move has become needless goes back, the large ones first.
- * 3. The number of tenants stops counting, so that it costs no peak, and step 1 is repeated.
- * 4. A large bucket may fit nowhere until others make room. So some are moved on trial, and step 1
+ * 3. The number of tenants counts only above its cap, and step 1 is repeated.
+ * 4. A cap may forbid every single move. So pairs of buckets trade places if that pays.
+ * 5. A large bucket may fit nowhere until others make room. So some are moved on trial, and step 1
  *    is repeated for the rest. The result is kept if it is better.
- * 5. Buckets without any weight even out the counts, so that future keys are spread. */
+ *
+ * In the end, buckets without any weight even out the counts, so that future keys are spread. */
 #include "client/balance/spread.h"
 
 #include <stdlib.h>
@@ -20,19 +23,40 @@
 /* A level up to this is not worth any move. */
 #define GOAL 1.01
 
-/* A move must lower the strain by this much for each mean partition's worth of bytes. So a
- * level of 1.05 is just worth moving that much. */
-#define PRICE 0.0015
+/* A move must lower the strain by this much for each mean partition's worth of bytes. So buckets
+ * leave a partition until it is within half of this price of its goal. Moves disturb a cluster that
+ * has load, and so cost more there. */
+#define PRICE_IDLE 0.0015
+#define PRICE_BUSY 0.03
+
+/* The strain above a cap counts this many times. */
+#define CAP_TIMES 1000
+
+/* For the sake of the load, sizes may rise to this level. It is below BALANCE_PEAK_EVEN. */
+#define SIZE_SLACK 1.13
+
+/* When partitions come or go, the number of tenants may exceed the mean by this many of a hash's
+ * standard deviations. */
+#define TENANTS_DEVIATIONS 2
+
+/* No level reaches this one. */
+#define UNBOUNDED KV_GROUPS_MAX
+
+/* A bucket is hot if its level of load is this many times that of its size. */
+#define HOT_TIMES 4
 
 /* Nearly all plans end after four passes. */
 #define PASSES_MAX 16
 
-/* Step 4 tries this many buckets, of partitions that are this far above a goal. */
+/* Step 5 tries this many buckets, of partitions that are this far above a goal. */
 #define TRIALS_MAX   24
 #define TRIAL_EXCESS 0.02
 
-/* A further measure is the number of buckets in use, at this weight. Without it, one partition
- * would collect the small tenants, and so most of those that grow later. */
+/* Step 4 seeks a partner for this many buckets of such partitions. */
+#define TRADES_MAX 256
+
+/* A further measure is the number of buckets in use that may move, at this weight. It stands for
+ * the load that has not been seen. Without it, one partition would collect the small tenants. */
 enum { TENANTS = SPREAD_MEASURES, MEASURES };
 #define TENANTS_WEIGHT 0.8
 
@@ -46,7 +70,7 @@ struct item {
 struct plan {
     const struct spread *spread;
     struct wire_homes before;
-    double goals[MEASURES];
+    double goals[MEASURES], caps[MEASURES];
     struct layout {
         struct wire_homes homes;
         double levels[MEASURES][KV_GROUPS_MAX];
@@ -133,7 +157,8 @@ static void add_measure(struct plan *plan, enum spread_measure measure)
     const struct spread *spread = plan->spread;
     const double *weights = spread->weights[measure];
     const double mean = spread_mean(weights, spread->serving);
-    const double price = spread->fills ? PRICE / kv_group_set_count(spread->serving) : PRICE;
+    const double usual = spread->counts[SPREAD_LOAD] ? PRICE_BUSY : PRICE_IDLE;
+    const double price = spread->fills ? usual / kv_group_set_count(spread->serving) : usual;
     const double scale = spread->counts[measure] && mean > 0 ? 1 / mean : 0;
     spread_sums(weights, &plan->now.homes, plan->now.levels[measure]);
     for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
@@ -147,6 +172,29 @@ static void add_measure(struct plan *plan, enum spread_measure measure)
         }
     }
     plan->goals[measure] = spread->fills ? level_of_rest(plan, measure) : GOAL;
+    plan->caps[measure] = UNBOUNDED;
+}
+
+/* When partitions come or go, the buckets of untagged keys move too, and so all count. */
+static bool is_tenant(const struct spread *spread, const struct item *item)
+{
+    return !spread->stays[item->bucket] || spread->resizes;
+}
+
+static void add_tenants(struct plan *plan)
+{
+    const struct spread *spread = plan->spread;
+    double count = 0;
+    for (const struct item *item = plan->items; item < plan->items + plan->count; item++) {
+        count += is_tenant(spread, item);
+    }
+    for (struct item *item = plan->items; item < plan->items + plan->count; item++) {
+        if (is_tenant(spread, item)) {
+            item->levels[TENANTS] = TENANTS_WEIGHT * kv_group_set_count(spread->serving) / count;
+            plan->now.levels[TENANTS][plan->now.homes.of[item->bucket]] += item->levels[TENANTS];
+        }
+    }
+    plan->caps[TENANTS] = UNBOUNDED;
 }
 
 static void begin(struct plan *plan)
@@ -159,11 +207,7 @@ static void begin(struct plan *plan)
     }
     add_measure(plan, SPREAD_SIZE);
     add_measure(plan, SPREAD_LOAD);
-    plan->goals[TENANTS] = GOAL;
-    for (struct item *item = plan->items; item < plan->items + plan->count; item++) {
-        item->levels[TENANTS] = TENANTS_WEIGHT * kv_group_set_count(spread->serving) / plan->count;
-        plan->now.levels[TENANTS][plan->now.homes.of[item->bucket]] += item->levels[TENANTS];
-    }
+    add_tenants(plan);
     for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
         plan->now.room_bytes[group] = spread->room_bytes[group];
     }
@@ -172,9 +216,11 @@ static void begin(struct plan *plan)
 
 /* ---- Moves ---- */
 
-static double strain_of(double level, double goal)
+static double strain_of(const struct plan *plan, uint32_t measure, double level)
 {
-    return level > goal ? (level - goal) * (level - goal) : 0;
+    const double above_goal = MAX(level - plan->goals[measure], 0);
+    const double above_cap = MAX(level - plan->caps[measure], 0);
+    return above_goal * above_goal + CAP_TIMES * above_cap * above_cap;
 }
 
 static double gain_of(const struct plan *plan, const struct item *item, uint8_t to)
@@ -182,10 +228,9 @@ static double gain_of(const struct plan *plan, const struct item *item, uint8_t 
     const uint8_t from = plan->now.homes.of[item->bucket];
     double gain = 0;
     for (uint32_t m = 0; m < MEASURES; m++) {
-        const double goal = plan->goals[m];
         const double *of = plan->now.levels[m];
-        gain += strain_of(of[from], goal) - strain_of(of[from] - item->levels[m], goal);
-        gain += strain_of(of[to], goal) - strain_of(of[to] + item->levels[m], goal);
+        gain += strain_of(plan, m, of[from]) - strain_of(plan, m, of[from] - item->levels[m]);
+        gain += strain_of(plan, m, of[to]) - strain_of(plan, m, of[to] + item->levels[m]);
     }
     return gain;
 }
@@ -286,7 +331,7 @@ static double cost_of(const struct plan *plan)
     double cost = 0;
     for (uint32_t m = 0; m < MEASURES; m++) {
         for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
-            cost += strain_of(plan->now.levels[m][group], plan->goals[m]);
+            cost += strain_of(plan, m, plan->now.levels[m][group]);
         }
     }
     for (const struct item *item = plan->items; item < plan->items + plan->count; item++) {
@@ -316,7 +361,7 @@ static uint8_t find_softest(const struct plan *plan, kv_group_set targets)
     return targets.bits == 0 ? 0 : (uint8_t)kv_group_set_take(&targets).value;
 }
 
-/* Step 4. */
+/* Step 5. */
 static void try_large(struct plan *plan)
 {
     uint32_t trials = 0;
@@ -338,6 +383,116 @@ static void try_large(struct plan *plan)
     }
 }
 
+static bool may_move(const struct plan *plan, const struct item *item, uint8_t to)
+{
+    return kv_group_set_has(targets_of(plan, item->bucket), (kv_group_id){to});
+}
+
+/* Return the bucket that gains most by trading places with this one, or NULL if none pays. */
+static const struct item *find_partner(const struct plan *plan, const struct item *item)
+{
+    const uint8_t from = plan->now.homes.of[item->bucket];
+    const struct item *best = NULL;
+    double best_gain = item->price;
+    for (const struct item *other = plan->items; other < plan->items + plan->count; other++) {
+        const uint8_t to = plan->now.homes.of[other->bucket];
+        struct item difference = *item;
+        for (uint32_t m = 0; m < MEASURES; m++) {
+            difference.levels[m] -= other->levels[m];
+        }
+        const double gain = to == from ? 0 : gain_of(plan, &difference, to) - other->price;
+        if (gain > best_gain && may_move(plan, item, to) && may_move(plan, other, from)) {
+            best = other;
+            best_gain = gain;
+        }
+    }
+    return best;
+}
+
+/* Step 4. Return whether any buckets have moved. */
+static bool trade(struct plan *plan)
+{
+    bool has_traded = false;
+    uint32_t trades = 0;
+    for (uint32_t i = 0; i < plan->count && trades < TRADES_MAX; i++) {
+        const struct item *item = &plan->items[i];
+        if (targets_of(plan, item->bucket).bits == 0 || !is_crowded(plan, item)) {
+            continue;
+        }
+        const uint8_t from = plan->now.homes.of[item->bucket];
+        const struct item *partner = find_partner(plan, item);
+        trades++;
+        if (partner != NULL) {
+            move(plan, item, plan->now.homes.of[partner->bucket]);
+            move(plan, partner, from);
+            has_traded = true;
+        }
+    }
+    return has_traded;
+}
+
+static void search(struct plan *plan)
+{
+    plan->goals[TENANTS] = GOAL;
+    settle(plan, NULL);
+    undo_needless(plan);
+    plan->goals[TENANTS] = UNBOUNDED;
+    settle(plan, NULL);
+    for (uint32_t pass = 0; pass < PASSES_MAX && trade(plan); pass++) {
+        settle(plan, NULL);
+    }
+    try_large(plan);
+}
+
+static double peak_of(const struct plan *plan, uint32_t measure)
+{
+    double peak = 0;
+    for (kv_group_set left = plan->spread->serving; left.bits != 0;) {
+        const double level = plan->now.levels[measure][kv_group_set_take(&left).value];
+        peak = MAX(peak, level);
+    }
+    return peak;
+}
+
+/* A small hot bucket is cheaper to move than its neighbours, which would also take up its room. */
+static void move_hot(struct plan *plan)
+{
+    for (uint32_t i = plan->count; i-- > 0;) {
+        const struct item *item = &plan->items[i];
+        if (item->levels[SPREAD_LOAD] > HOT_TIMES * item->levels[SPREAD_SIZE]) {
+            (void)maybe_move(plan, item);
+        }
+    }
+}
+
+/* [BA8] The numbers of buckets in use may differ about as much as hashing would make them. */
+static void search_guarded_change(struct plan *plan)
+{
+    const uint32_t mean = plan->count / (uint32_t)kv_group_set_count(plan->spread->serving);
+    uint32_t root = 1; /* A pure core cannot call sqrt. */
+    while ((root + 1) * (root + 1) <= mean) {
+        root++;
+    }
+    plan->caps[TENANTS] = TENANTS_WEIGHT * (1 + (double)TENANTS_DEVIATIONS / root);
+    search(plan);
+}
+
+/* [BA8] The first search is for the load, and the second one for the sizes. */
+static void search_guarded(struct plan *plan)
+{
+    plan->caps[SPREAD_SIZE] = MAX(SIZE_SLACK, peak_of(plan, SPREAD_SIZE));
+    if (plan->spread->counts[SPREAD_LOAD]) {
+        plan->goals[SPREAD_SIZE] = UNBOUNDED;
+        plan->goals[TENANTS] = UNBOUNDED;
+        move_hot(plan);
+        search(plan);
+        plan->goals[SPREAD_SIZE] = GOAL;
+    }
+    plan->caps[SPREAD_LOAD] = peak_of(plan, SPREAD_LOAD);
+    plan->caps[TENANTS] = peak_of(plan, TENANTS);
+    search(plan);
+}
+
 void spread_even_counts(const struct spread *spread, struct wire_homes *homes)
 {
     int excess[KV_GROUPS_MAX] = {0};
@@ -352,8 +507,8 @@ void spread_even_counts(const struct spread *spread, struct wire_homes *homes)
     }
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         uint8_t *home = &homes->of[bucket];
-        const bool may_move = !spread->stays[bucket] && !has_weight(spread, bucket);
-        if (serves(spread, *home) && (excess[*home] <= 0 || !may_move)) {
+        const bool is_free = !spread->stays[bucket] && !has_weight(spread, bucket);
+        if (serves(spread, *home) && (excess[*home] <= 0 || !is_free)) {
             continue;
         }
         uint8_t fewest = 0;
@@ -375,12 +530,19 @@ void spread_plan(const struct spread *spread, struct wire_homes *homes)
     plan->before = *homes;
     plan->now.homes = *homes;
     begin(plan);
-    settle(plan, NULL);
-    undo_needless(plan);
-    plan->goals[TENANTS] = KV_GROUPS_MAX;
-    settle(plan, NULL);
-    try_large(plan);
+    if (!spread->is_guarded) {
+        search(plan);
+    } else if (spread->resizes) {
+        search_guarded_change(plan);
+    } else {
+        search_guarded(plan);
+    }
     *homes = plan->now.homes;
     spread_even_counts(spread, homes);
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        const uint8_t first = plan->before.of[bucket];
+        KV_ASSERT(serves(spread, homes->of[bucket]));
+        KV_ASSERT(homes->of[bucket] == first || !spread->stays[bucket] || !serves(spread, first));
+    }
     kv_free(plan);
 }

@@ -16,7 +16,10 @@ struct spread {
     double weights[SPREAD_MEASURES][WIRE_WEIGHT_SLOTS]; /* in any unit */
     bool counts[SPREAD_MEASURES];                       /* this measure is to be even */
     kv_group_set serving;
-    bool fills; /* some partitions are new, and are to get a whole share */
+    bool resizes; /* partitions come or go */
+    bool fills;   /* some partitions are new, and are to get a whole share */
+    /* [BA8] The sizes are evened only as far as that raises no peak of load or of tenants. */
+    bool is_guarded;
 
     bool stays[KV_BUCKETS];
     kv_group_set targets[KV_GROUPS_MAX]; /* allowed for each partition's weighty buckets */

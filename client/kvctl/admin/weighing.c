@@ -104,6 +104,11 @@ static bool read_work_at(struct kvctl_elastic *elastic, uint64_t at_us, uint64_t
     return survey_work(&elastic->weighing->meter, elastic->client, timeout_ms, ret);
 }
 
+static uint32_t serving_count(const struct kvctl_elastic *elastic)
+{
+    return (uint32_t)kv_group_set_count(balance_serving(&elastic->directory.wanted));
+}
+
 /* Return why the load is unknown, or NULL. */
 static const char *watch_load(struct kvctl_elastic *elastic, uint64_t until_us)
 {
@@ -111,8 +116,7 @@ static const char *watch_load(struct kvctl_elastic *elastic, uint64_t until_us)
         "the load is too light to judge; a longer --interval may help";
     const struct kvctl_options *options = elastic->options;
     struct balance_facts *facts = &elastic->weighing->facts;
-    const uint32_t partitions =
-        (uint32_t)kv_group_set_count(balance_serving(&elastic->directory.wanted));
+    const uint32_t partitions = serving_count(elastic);
     const uint64_t given_ms = options->interval_ms != 0 ? options->interval_ms : options->every_ms;
     const uint64_t wanted_ms = given_ms != 0 ? given_ms : INTERVAL_MS;
     const uint64_t began_us = kv_now_us();
@@ -155,6 +159,9 @@ static void measure_load(struct kvctl_elastic *elastic, uint64_t until_us)
     if (!is_wanted || weighing->why_no_load != NULL) {
         memset(&weighing->facts.trial, 0, sizeof weighing->facts.trial);
         memset(&weighing->facts.planned, 0, sizeof weighing->facts.planned);
+    }
+    if (elastic->options->every_ms != 0) {
+        balance_remember(&weighing->memory, serving_count(elastic), &weighing->facts);
     }
 }
 

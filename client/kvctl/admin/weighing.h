@@ -15,6 +15,7 @@ enum kvctl_weighing_phase { KVCTL_UNWEIGHED, KVCTL_WEIGHED, KVCTL_UNWEIGHABLE };
 struct kvctl_weighing {
     enum kvctl_weighing_phase phase;
     struct balance_facts facts;
+    struct balance_memory memory; /* for --every */
     struct survey_meter meter;
     uint64_t weigh_at_us;    /* with --every, the bytes are not weighed again before this */
     const char *why_no_load; /* a fixed text; NULL if the load was measured or is not wanted */

@@ -53,6 +53,10 @@ static void tell_limits(const struct kvctl_elastic *elastic)
                        ? ""
                        : "run 'kvctl partition split on' and ");
     }
+    if (outcome->is_full) {
+        kvctl_note(elastic->options,
+                   "note: only the sizes count, because a partition is nearly full");
+    }
     if (outcome->has_zones) {
         kvctl_note(elastic->options, "note: tags stay in their zones; --by lifts that");
     }
@@ -77,7 +81,9 @@ static void tell_verdict(const struct kvctl_elastic *elastic, const struct balan
         return;
     case BALANCE_NO_GAIN:
         kvctl_note(options, "%s, because no plan lowers the peaks enough%s", instead,
-                   kvctl_given(options, KVCTL_OPTION_BY) ? "" : "; --by also moves untagged keys");
+                   kvctl_given(options, KVCTL_OPTION_BY)
+                       ? ""
+                       : "; --by also moves untagged keys, and '--by size' may gather the load");
         return;
     case BALANCE_UNTAGGED:
         kvctl_note(options, "%s, because no keys stay together by a hash tag; --by weighs any keys",
@@ -101,7 +107,9 @@ void kvctl_tell_outcome(const struct kvctl_elastic *elastic, const struct wire_w
     struct balance_forecast measures[SPREAD_MEASURES];
     forecast(elastic, wanted, measures);
     if (weighing->why_no_load != NULL) {
-        kvctl_note(elastic->options, "note: the load does not count, because %s",
+        kvctl_note(elastic->options, "note: %s, because %s",
+                   weighing->outcome.has_load ? "only the load of earlier rounds counts"
+                                              : "the load does not count",
                    weighing->why_no_load);
     }
     for (enum spread_measure m = 0; m < SPREAD_MEASURES && verdict != BALANCE_LIGHT; m++) {

@@ -12,102 +12,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "client/balance/balance.h"
-#include "multicast/base/prng.h"
-
-#define TENANTS 300
-#define MIB     (UINT64_C(1) << 20)
-#define SEEDS   12
-
-/* Three busy nodes take about this many samples in half of the default interval. */
-#define SAMPLES 3000
-
-static struct balance_facts facts;
-static struct wire_directory map;
-static struct wire_wanted next;
-static struct kv_prng prng;
-static uint32_t tenant_buckets[TENANTS];
-static double demand[KV_BUCKETS]; /* the true load */
-
-static uint64_t seeds(void)
-{
-    const char *text = getenv("KV_SEEDS");
-    return text == NULL ? SEEDS : strtoull(text, NULL, 10);
-}
-
-static void add_tenant(uint32_t bucket, uint64_t bytes)
-{
-    facts.weights.of[bucket].bytes += bytes;
-    facts.weights.of[bucket].tag_size = 3;
-}
-
-static void begin(uint64_t seed, uint32_t partitions)
-{
-    memset(&facts, 0, sizeof facts);
-    memset(demand, 0, sizeof demand);
-    kv_prng_init(&prng, seed);
-    wire_directory_found(&map, partitions);
-    map.homes.tags = true;
-    for (uint32_t t = 0; t < TENANTS; t++) {
-        tenant_buckets[t] = (uint32_t)kv_prng_below(&prng, KV_BUCKETS);
-        add_tenant(tenant_buckets[t], 100 * MIB / (t + 1));
-    }
-    next = map.wanted;
-}
-
-static void add_untagged(uint64_t bytes_each)
-{
-    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-        facts.weights.of[bucket].bytes += bytes_each;
-    }
-}
-
-/* The load follows the same law. Its ranks are those of the sizes, rotated by `shift`. */
-static void set_demand(uint32_t shift)
-{
-    memset(demand, 0, sizeof demand);
-    for (uint32_t t = 0; t < TENANTS; t++) {
-        demand[tenant_buckets[(t + shift) % TENANTS]] += 1.0 / (t + 1);
-    }
-}
-
-static void sample(struct balance_work *ret)
-{
-    static double below[KV_BUCKETS];
-    double sum = 0;
-    memset(ret, 0, sizeof *ret);
-    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-        sum += demand[bucket];
-        below[bucket] = sum;
-    }
-    for (uint32_t i = 0; i < SAMPLES; i++) {
-        const double drawn = kv_prng_unit(&prng) * sum;
-        uint32_t bucket = 0;
-        for (uint32_t step = KV_BUCKETS / 2; step > 0; step /= 2) {
-            bucket += below[bucket + step - 1] <= drawn ? step : 0;
-        }
-        ret->work[bucket]++;
-        ret->samples[bucket]++;
-    }
-}
-
-static void watch(void)
-{
-    sample(&facts.trial);
-    sample(&facts.planned);
-}
-
-static enum balance_verdict plan(enum balance_by by)
-{
-    return balance_plan(&facts, by, &map, &next).verdict;
-}
-
-static void migrate(void)
-{
-    map.wanted = next;
-    memcpy(map.homes.of, next.homes.of, KV_BUCKETS);
-    map.partitions = next.group_count - 1;
-}
+#include "tests/unit/balance/tenants.h"
 
 static struct balance_forecast sizes(void)
 {
@@ -135,14 +40,6 @@ static bool moves_data(uint32_t bucket)
     return facts.weights.of[bucket].bytes > 0 && next.homes.of[bucket] != map.homes.of[bucket];
 }
 
-static void check(bool holds, const char *what, uint64_t seed, double figure)
-{
-    if (!holds) {
-        fail_msg("seed %llu, %u partitions: %s: %.3f", (unsigned long long)seed, map.partitions,
-                 what, figure);
-    }
-}
-
 static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
 {
     (void)state;
@@ -152,8 +49,10 @@ static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
             begin(seed, partitions);
             if (plan(BALANCE_BY_DEFAULT) == BALANCE_PLANNED) {
                 const struct balance_forecast size = sizes();
-                check(above_best(&size) <= 1.05, "above the best", seed, above_best(&size));
-                check(moved_share(&size) <= 0.5, "moved", seed, moved_share(&size));
+                if (getenv("KV_FIGURES") == NULL) {
+                    check(above_best(&size) <= 1.05, "above the best", seed, above_best(&size));
+                    check(moved_share(&size) <= 0.5, "moved", seed, moved_share(&size));
+                }
                 before += size.peak_now;
                 after += size.peak_planned;
                 moved += moved_share(&size);
@@ -515,6 +414,75 @@ static void a_plan_for_the_load_does_not_spoil_the_sizes(void **state)
     }
 }
 
+/* Two tenants in one of eight partitions have 30 % of the load each. */
+static void two_hot_tenants_are_parted(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < seeds(); seed++) {
+        struct balance_forecast load;
+        begin(seed, 8);
+        if (seed % 2 == 0) {
+            set_equal_sizes();
+        }
+        (void)plan(BALANCE_BY_SIZE);
+        migrate();
+        const uint32_t first = tenant_buckets[100];
+        uint32_t t = 101;
+        while (map.homes.of[tenant_buckets[t]] != map.homes.of[first] ||
+               tenant_buckets[t] == first) {
+            t = (t + 1) % TENANTS;
+        }
+        set_equal_demand(0.4);
+        demand[first] += 0.3;
+        demand[tenant_buckets[t]] += 0.3;
+        watch();
+        assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
+        balance_forecast(&facts, SPREAD_LOAD, &map, &next, &load);
+        check(load.peak_now > 4.5 && load.peak_planned < 3, "load", seed, load.peak_planned);
+    }
+}
+
+static void future_keys_stay_spread_beside_a_giant(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < seeds(); seed++) {
+        const bool adds = seed % 2 == 0;
+        const uint32_t partitions = 3 + (uint32_t)seed % 5;
+        begin(seed, adds ? partitions - 1 : partitions + 1);
+        add_tenant(tenant_buckets[0], 8000 * MIB);
+        add_untagged(seed % 3 == 0 ? MIB / 2 : 1000);
+        next.group_count += adds;
+        next.retired.bits = adds ? 0 : UINT64_C(2) << partitions;
+        assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
+        for (uint16_t group = 1; group <= partitions; group++) {
+            const double level =
+                wire_homes_count(&next.homes, (kv_group_id){group}) * partitions / 4096.0;
+            check(level < 1.15, "its level of buckets", seed, level);
+        }
+    }
+}
+
+/* One tenant has two thirds of the bytes. */
+static void only_a_size_limit_or_a_request_gathers_the_small_tenants(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < seeds(); seed++) {
+        begin(seed, 2);
+        set_equal_sizes();
+        add_tenant(tenant_buckets[0], 2 * TENANTS * MIB);
+        assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_NO_GAIN);
+        assert_int_equal(plan(BALANCE_BY_SIZE), BALANCE_PLANNED);
+        next = map.wanted;
+        set_equal_demand(1);
+        watch();
+        const uint8_t home = map.homes.of[tenant_buckets[0]];
+        const uint64_t used = (uint64_t)sizes().now[home];
+        facts.sizes[home] = (struct balance_size){used, used + used / 20};
+        assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
+        check(sizes().planned[home] < 0.85 * (double)used, "left", seed, sizes().planned[home]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -536,6 +504,9 @@ int main(void)
         cmocka_unit_test(with_little_data_a_hot_key_does_not_decide_where_future_keys_go),
         cmocka_unit_test(a_new_partition_gets_large_tags_if_splits_are_on),
         cmocka_unit_test(a_plan_for_the_load_does_not_spoil_the_sizes),
+        cmocka_unit_test(two_hot_tenants_are_parted),
+        cmocka_unit_test(future_keys_stay_spread_beside_a_giant),
+        cmocka_unit_test(only_a_size_limit_or_a_request_gathers_the_small_tenants),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* balance_memory: the load for which `even --every` plans. A plan must pay both in the latest round
+ * and in the average of those before it. A burst is in only one of the two at a time, and a lasting
+ * shift in both. [docs/internals/protocol/balance.md, BA9] */
+#include <sys/param.h>
+
+#include "client/balance/balance.h"
+#include "multicast/base/assert.h"
+
+/* A round with the usual work replaces one such part of the average. A lighter round replaces less,
+ * so that a quiet night does not erase the day. */
+#define PARTS 10
+
+/* A heavier round counts as if it had at most this many times the usual work. */
+#define WORK_TIMES_MAX 2
+
+static double total_of(const struct balance_work *work)
+{
+    double total = 0;
+    for (uint32_t slot = 0; slot < WIRE_WEIGHT_SLOTS; slot++) {
+        total += work->work[slot];
+    }
+    return total;
+}
+
+/* Samples tell how well the work is known, so they add up where the work is averaged. */
+static void absorb_latest(struct balance_memory *memory)
+{
+    const double times = MAX(total_of(&memory->latest), 1) / MAX(total_of(&memory->earlier), 1);
+    const double share = MIN(times, 1) / (double)MIN(memory->rounds + 1, PARTS);
+    const double scale = MIN(WORK_TIMES_MAX / times, 1);
+    KV_ASSERT(share > 0 && share <= 0.5); /* BA9 */
+    for (uint32_t slot = 0; slot < WIRE_WEIGHT_SLOTS; slot++) {
+        double *work = &memory->earlier.work[slot];
+        double *samples = &memory->earlier.samples[slot];
+        *work = (1 - share) * *work + share * scale * memory->latest.work[slot];
+        *samples = (1 - share) * *samples + memory->latest.samples[slot];
+    }
+}
+
+static void add_round(struct balance_memory *memory, const struct balance_facts *facts)
+{
+    if (memory->rounds == 0) {
+        memory->earlier = facts->planned;
+        memory->latest = facts->trial;
+        return;
+    }
+    absorb_latest(memory);
+    for (uint32_t slot = 0; slot < WIRE_WEIGHT_SLOTS; slot++) {
+        memory->latest.work[slot] = (facts->trial.work[slot] + facts->planned.work[slot]) / 2;
+        memory->latest.samples[slot] = facts->trial.samples[slot] + facts->planned.samples[slot];
+    }
+}
+
+void balance_remember(struct balance_memory *memory, uint32_t partitions,
+                      struct balance_facts *facts)
+{
+    if (balance_is_busy(&facts->trial, 1, partitions) &&
+        balance_is_busy(&facts->planned, 1, partitions)) {
+        add_round(memory, facts);
+        memory->rounds++;
+    }
+    facts->planned = memory->earlier;
+    facts->trial = memory->latest;
+}
