@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the figures of docs/bench/balance.md. usage: balance.sh BUILD_DIRECTORY [PARTITIONS...]
+# Prints the figures of docs/bench/placement.md. usage: balance.sh BUILD_DIRECTORY [PARTITIONS...]
 set -euo pipefail
 build="$1"
 shift

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What moving keys together gains on kvbench chirper, on imitated machines (docs/bench/planner.md).
+"""What moving keys together gains on kvbench chirper, on imitated machines (docs/bench/placement.md).
 
 usage: chirper.py time|partitions BIN PICTURE.svg [CHIRPER OPTION...]
 environment: PARTITIONS="8 4 2 1" LOCALITIES="90 100" POLICIES="move borrow" PLAN_SECONDS=120 ROUNDS=3

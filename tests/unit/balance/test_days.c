@@ -2,7 +2,7 @@
 /* Days of `kvctl partition even --every 20m`, on 2 to 16 partitions. Each round's load meets the
  * homes that the rounds before it have chosen, and is compared with the homes of the start.
  * More KV_SEEDS make more clusters. With KV_FIGURES, this prints the table of
- * docs/bench/balance.md. */
+ * docs/bench/placement.md. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
