@@ -80,6 +80,8 @@ def main() -> bool:
     under = descend(options.under, sizes)
     if under != options.under:
         sizes = measure(under)
+    if not sizes:
+        warn(f"no tenant has keys under {json.dumps(under)}; a tenant's name ends with / or :")
     limits = {under + name.removeprefix(under): mib for name, mib in options.limits}
     for name in sorted(limits.keys() - sizes.keys()):
         warn(f"{json.dumps(name)} has a limit, but is no tenant that has keys; check its spelling")

@@ -121,6 +121,8 @@ expect 0 "$quota" "$work/frozen.json" 0.2 rich/=1 rihc/=1 --under t
 same "without the slash" 'frozen "t/big/"' "$out"
 has "a mistyped name" '"t/rihc/" has a limit' "$err"
 expect 0 kvctl freeze t/big/ --off
+expect 0 "$quota" "$work/frozen.json" 0.2 --under typo/
+has "a mistyped prefix" 'no tenant has keys under "typo/"' "$err"
 
 say "only an admin freezes, and a user sees only its own prefixes"
 rest_needs_tls
