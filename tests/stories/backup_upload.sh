@@ -53,7 +53,11 @@ expect 1 kvctl backup --keep 1 mixed --upload false
 same "warnings of an uploaded file" 0 "$(grep -c 'keep deletes' <<<"$err")"
 expect 0 kvctl backup --keep 1 mixed
 has "the warning" "--keep deletes mixed/000002" "$err"
+expect 1 kvctl backup --keep 1 never --upload false
+expect 0 kvctl backup --keep 1 never
+has "the warning in a series whose uploads never worked" "--keep deletes never/000001" "$err"
 await 30 upload_fails 1
+has "the note" "--upload true" "$(status_of '.findings[].text')"
 recorded="$(last)"
 
 say "the command's processes end with kvctl, and hold the directory's lock until then"

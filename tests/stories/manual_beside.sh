@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The manual's recipes work in a shell that names a live cluster with TLS, and change only their subject.
 # shellcheck disable=SC2317 # the recipes and the trap call the functions
+unit="$(realpath "$(dirname "$0")/../../cmake/packaging/debian/kv-backup.service")"
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 # shellcheck source=tests/operate/manual.sh
@@ -55,13 +56,20 @@ same "the host's settings" "KV_KEEP=48 KV_IDENTITY=./keys/node-1.pem" "$(xargs <
 # The machine may have neither rclone nor the user kv.
 ssh() {
     local line="${2/ -o kv/}"
-    sh -c "systemctl() { :; }; ${line//\/etc\/kv/.}"
+    sh -c "systemctl() { :; }; ${line//\/etc\/kv/host}"
 }
 rclone() { printf 'Configuration file is stored at:\n%s\n' "$work/own.conf"; }
 echo '[s3]' >own.conf
+[ -e backup.key ] || kvctl keygen backup backup.key -q
+mkdir -p host && mv client.env host
 manual timer-upload
-same "the timer's settings of rclone" "[s3] 600" "$(cat rclone.conf) $(stat -c %a rclone.conf)"
+same "the timer's settings of rclone" "[s3] 600" "$(cat host/rclone.conf) $(stat -c %a host/rclone.conf)"
+# The unit's own command, with the host's settings, makes a backup that needs the key.
+timer="$(sed -n 's,^ExecStart=/usr/bin/,,p' "$unit")"
+expect 0 sh -c "$(grep '^KV_KEEP\|^KV_BACKUP' host/client.env | sed s,/etc/kv,host,); ${timer/\/var\/lib/host}"
+expect 0 kvctl backup check --backup-key backup.key host/kv-backup/*.kvb
+expect 1 kvctl backup check host/kv-backup/*.kvb
 # shellcheck disable=SC2016 # That shell expands them.
 has "the host's settings" "48 /etc/kv/rclone.conf rclone copy /var/lib/kv-backup s3:bucket/kv --include '*.kvb'" \
-    "$(sh -c '. ./client.env && echo "$KV_KEEP $RCLONE_CONFIG $KV_UPLOAD"')"
+    "$(sh -c '. host/client.env && echo "$KV_KEEP $RCLONE_CONFIG $KV_UPLOAD"')"
 done_

@@ -54,8 +54,8 @@ enum kvctl_exit kvctl_backup_upload(const struct kvctl_options *options, const c
  * upload_fails. This is best effort, and silent. */
 void kvctl_upload_tell(const struct kvctl_options *options, bool has_failed);
 
-/* A series notes the number of its newest file that was uploaded. Without such a note, the second
- * function returns false. */
+/* A series notes the number of its newest file that was uploaded, or 0. Without such a note, the
+ * second function returns false. */
 void kvctl_upload_mark(const struct kvctl_options *options, const char *directory,
                        unsigned long number);
 bool kvctl_upload_read_mark(const char *directory, unsigned long *ret);

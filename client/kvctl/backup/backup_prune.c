@@ -139,8 +139,9 @@ static void warn_of_local_files(const struct pruning *pruning)
         if (!pruning->kept[i] && strtoul(entry->name, NULL, 10) > uploaded) {
             kvctl_warn(pruning->options,
                        "backup: --keep deletes %s, and no upload has succeeded since it was "
-                       "written; raise --keep until the uploads work again",
-                       backup_catalog_path(catalog, entry).text);
+                       "written; raise --keep until the uploads work again, or delete %s/.uploaded "
+                       "if you have given them up",
+                       backup_catalog_path(catalog, entry).text, catalog->directory);
         }
     }
 }

@@ -141,6 +141,11 @@ static enum kvctl_exit upload_and_record(const struct series *series, const char
 {
     const struct kvctl_options *options = series->options;
     const char *command = kvctl_upload_command(options);
+    unsigned long uploaded = 0;
+    /* A later run without the command must know that these files were meant to be uploaded. */
+    if (command != NULL && !kvctl_upload_read_mark(series->directory, &uploaded)) {
+        kvctl_upload_mark(options, series->directory, 0);
+    }
     const enum kvctl_exit code =
         command == NULL ? KVCTL_EXIT_OK : kvctl_backup_upload(options, command, path);
     kv_client *client = NULL;

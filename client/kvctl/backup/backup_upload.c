@@ -127,7 +127,7 @@ void kvctl_upload_mark(const struct kvctl_options *options, const char *director
     (void)snprintf(text, sizeof text, "%lu\n", number);
     if (file_path_join(&path, directory, MARK_NAME, &error) != STATUS_OK ||
         file_replace(NULL, path.text, kv_slice_of_text(text), &error) != STATUS_OK) {
-        kvctl_warn(options, "backup: the upload has worked, but cannot be noted: %s", error.text);
+        kvctl_warn(options, "backup: cannot note which files have been uploaded: %s", error.text);
     }
 }
 
