@@ -3,13 +3,13 @@
  * users and settings, and the outage that its history covers. [mirror.md, MI10] */
 #include <sys/param.h>
 
-#include "client/collections/names.h"
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/admin/kv_users.h"
 #include "client/lib/history/kv_past.h"
 #include "client/mirror/mirror_internal.h"
 #include "client/mirror/settings.h"
 #include "multicast/base/assert.h"
+#include "partition/command/frozen.h"
 
 #define COMPARE_US (5 * MIRROR_TICK_US)
 
@@ -21,8 +21,7 @@
 
 static void name_record(kv_slice prefix, struct kv_buffer *ret)
 {
-    const kv_slice front = REDIS_OWN_KEY("N");
-    kv_buffer_append(ret, front.data, front.size);
+    kv_buffer_append(ret, WIRE_MIRROR_RECORD_PREFIX, sizeof WIRE_MIRROR_RECORD_PREFIX - 1);
     kv_buffer_append(ret, prefix.data, prefix.size);
 }
 
@@ -119,8 +118,29 @@ static void tell(struct mirror *mirror, uint32_t differences)
     mirror->differences = differences;
 }
 
+/* Before a failback, the source was a standby of the target, and so has a record of both. */
+static kv_status fetch_reversed(struct mirror *mirror, struct mirror_settings *ret)
+{
+    kv_client *source = mirror->options.source;
+    kv_result *record = NULL, *stored = NULL;
+    struct mirror_position position;
+    kv_status status = get_record(source, mirror->options.prefix, &record);
+    if (status == KV_OK) {
+        status = kv_get(source, mirror_bytes(kv_buffer_slice(&mirror->key)), &stored);
+    }
+    if (status == KV_OK &&
+        mirror_position_read(mirror_slice(kv_result_value(stored, 0)), &position) &&
+        position.facts.source_id == mirror->target_id && position.facts.compared_us != 0) {
+        mirror_settings_read(ret, mirror_slice(kv_result_value(record, 0)));
+        mirror_settings_reverse(ret);
+    }
+    kv_result_free(record);
+    kv_result_free(stored);
+    return status == KV_NOT_FOUND ? KV_OK : status;
+}
+
 /* *ret_client is the one that has failed. */
-static kv_status compare(struct mirror *mirror, kv_client **ret_client)
+static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **ret_client)
 {
     const struct mirror_options *options = &mirror->options;
     struct mirror_settings source = {0}, target = {0}, earlier = {0};
@@ -137,16 +157,20 @@ static kv_status compare(struct mirror *mirror, kv_client **ret_client)
     if (status == KV_OK) {
         status = get_record(options->target, options->prefix, &record);
     }
-    if (status == KV_OK || status == KV_NOT_FOUND) {
-        const kv_slice stored = mirror_slice(kv_result_value(record, 0));
-        status = KV_OK;
-        /* The record of an earlier copy may be that of another source. */
-        mirror_settings_read(&earlier,
-                             mirror->position.facts.has_settings ? stored : (kv_slice){0});
-        mirror_settings_follow(&source, &target, &earlier);
+    const kv_slice stored = mirror_slice(kv_result_value(record, 0));
+    /* The record of an earlier copy may be that of another source. */
+    const bool is_first = status == KV_NOT_FOUND || mirror->position.facts.compared_us == 0;
+    if (status == KV_OK && !is_first) {
+        mirror_settings_read(&earlier, stored);
+    } else if (status == KV_OK || status == KV_NOT_FOUND) {
+        *ret_client = options->source;
+        status = fetch_reversed(mirror, &earlier);
+    }
+    if (status == KV_OK) {
+        mirror_settings_follow(&source, &target, &earlier, is_first);
         tell(mirror, mirror_settings_compare(&source, &target, options->prefix, NULL, NULL));
         store(mirror, &source, stored);
-        mirror->position.facts.has_settings = true;
+        mirror->position.facts.compared_us = asked_us;
     }
     kv_result_free(record);
     mirror_settings_close(&source);
@@ -155,16 +179,16 @@ static kv_status compare(struct mirror *mirror, kv_client **ret_client)
     return status;
 }
 
-bool mirror_maybe_compare(struct mirror *mirror)
+bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us)
 {
     kv_client *client = NULL;
     if (mirror->options.restores || kv_now_us() < mirror->compare_at_us) {
         return true;
     }
     /* A switch relies on the last comparison, but a standby must not stop for one. */
-    kv_status status = compare(mirror, &client);
+    kv_status status = compare(mirror, asked_us, &client);
     while (mirror->options.once && mirror_retries(mirror, client, status)) {
-        status = compare(mirror, &client);
+        status = compare(mirror, asked_us, &client);
     }
     if (status != KV_OK && mirror->status == KV_OK) {
         mirror_say(mirror, MIRROR_WARNING,
@@ -181,6 +205,14 @@ kv_status mirror_differences(kv_client *target, kv_slice prefix, mirror_differen
     struct mirror_settings source = {0}, own = {0};
     kv_result *record = NULL;
     kv_status status = get_record(target, prefix, &record);
+    if (status == KV_NOT_FOUND) { /* Any writer may delete a range of keys around it. */
+        each(context, &(struct mirror_difference){
+                          .kind = "record",
+                          .name = "''",
+                          .why = "the record of the source's users and settings was deleted; run "
+                                 "the mirror, or repeat the source's changes from your own notes"});
+        return KV_OK;
+    }
     if (status == KV_OK) {
         status = fetch_settings(target, prefix, &own);
     }

@@ -111,8 +111,10 @@ static bool begin_position(struct mirror *mirror)
     }
     const kv_freeze_kind noted = mirror_has_ended(last.state) ? KV_THAWED : last.earlier_freeze;
     const kv_freeze_kind earlier = freeze.is_mirrored ? noted : freeze.own;
-    /* [MI10] The record of the same source's passwords stays true. */
-    facts.has_settings = last.has_settings && last.source_id == facts.source_id && !facts.restores;
+    /* [MI10] The record of the same source stays true, unless the target has had its own life. */
+    if (last.source_id == facts.source_id && !mirror_has_ended(last.state) && !facts.restores) {
+        facts.compared_us = last.compared_us;
+    }
     if (facts.restores) {
         facts.earlier_freeze = earlier;
     } else if (earlier != KV_THAWED) {
@@ -278,7 +280,7 @@ static bool reach_present(struct follower *follower)
             return false;
         }
     }
-    if (!mirror_maybe_compare(mirror)) {
+    if (!mirror_maybe_compare(mirror, follower->asked_unix_us)) {
         return false;
     }
     KV_ASSERT(position->facts.state == MIRROR_PARTIAL || was_whole); /* MR1 */
@@ -328,7 +330,8 @@ static bool step(struct follower *follower)
         return mirror->batch.count > 0 ? mirror_flush(mirror) : check_silence(follower);
     }
     if (commit.gap) {
-        return (mirror->batch.count == 0 || mirror_flush(mirror)) && fail_gap(mirror);
+        mirror->position.facts.covers_ms = 0;
+        return mirror_flush(mirror) && fail_gap(mirror);
     }
     mirror_end_wait(mirror);
     return commit.count == 0 ? reach_present(follower) : apply(follower, &commit);

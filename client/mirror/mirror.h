@@ -50,10 +50,10 @@ struct mirror_facts {
     /* The copy has every write that was acknowledged before this Unix time, by the clock of the
      * mirror's machine. It is 0 until the copy has been whole. */
     uint64_t complete_us;
-    uint64_t
-        covers_ms;     /* the outage that the source's history covers, as an estimate; 0: unknown */
-    bool has_settings; /* The target has a record of the source's users and settings. */
-    bool restores;     /* The copy is a restore. [MI11] */
+    /* As of this Unix time, the target has a record of the source's users and settings. 0: none */
+    uint64_t compared_us;
+    uint64_t covers_ms; /* the outage that the source's history covered then, roughly; 0: unknown */
+    bool restores;      /* The copy is a restore. [MI11] */
     kv_freeze_kind earlier_freeze; /* The promotion of a restore brings this back. */
 };
 
@@ -119,13 +119,13 @@ kv_status mirror_fence(struct mirror *mirror);
 
 /* The texts are printable, and last for the call. */
 struct mirror_difference {
-    const char *kind, *why;
-    const char *command; /* This mends it at the target. It is quoted for bash. */
+    const char *kind, *name, *why;
+    const char *command; /* This mends it at the target, in bash. NULL: no command is safe. */
 };
 typedef void mirror_difference_visitor(void *context, const struct mirror_difference *difference);
 
 /* Compare the target's present users and settings with those that the mirror last saw at the
- * source. This needs an admin, and facts with `has_settings`. */
+ * source. This needs an admin, and facts with `compared_us`. */
 kv_status mirror_differences(kv_client *target, kv_slice prefix, mirror_difference_visitor *each,
                              void *context);
 

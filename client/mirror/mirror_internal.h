@@ -140,7 +140,7 @@ bool mirror_spares(const struct mirror *mirror, kv_slice key);
 /* ---- drift.c ---- */
 
 /* [MI10] If that is due, compare the clusters' settings, and add the result to the batch. Call this
- * only between two transactions. */
-bool mirror_maybe_compare(struct mirror *mirror);
+ * only between two transactions. `asked_us` is a Unix time before the call. */
+bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us);
 
 #endif

@@ -15,7 +15,7 @@
 #define HEAD_BYTES    160
 
 #define COVERS_LINE   "\ncovers "
-#define SETTINGS_LINE "\nsettings"
+#define SETTINGS_LINE "\nsettings "
 #define RESTORES_LINE "\nrestores "
 
 static const char *const state_names[] = {
@@ -53,8 +53,8 @@ void mirror_position_write(const struct mirror_position *position, struct kv_buf
     if (facts->covers_ms != 0) {
         append_line(ret, COVERS_LINE, facts->covers_ms);
     }
-    if (facts->has_settings) {
-        kv_buffer_append(ret, SETTINGS_LINE, sizeof SETTINGS_LINE - 1);
+    if (facts->compared_us != 0) {
+        append_line(ret, SETTINGS_LINE, facts->compared_us);
     }
     if (facts->restores) {
         KV_ASSERT(facts->earlier_freeze < KV_MIRRORED);
@@ -91,7 +91,7 @@ static void read_further_lines(const char *text, struct mirror_facts *ret)
 {
     const uint64_t kind = number_of_line(text, RESTORES_LINE);
     ret->covers_ms = number_of_line(text, COVERS_LINE);
-    ret->has_settings = strstr(text, SETTINGS_LINE) != NULL;
+    ret->compared_us = number_of_line(text, SETTINGS_LINE);
     ret->restores = strstr(text, RESTORES_LINE) != NULL;
     ret->earlier_freeze = kind < KV_MIRRORED ? (kv_freeze_kind)kind : KV_FROZEN;
 }

@@ -5,7 +5,7 @@
  *
  *   STATE SOURCE-ID COMPLETE-US CLOCK-US RUN SERIAL IS-RUNNING TOKEN SOURCE
  *   covers MILLISECONDS
- *   settings
+ *   settings COMPARED-US
  *   restores FREEZE-KIND
  *   promoted | thawed
  *

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "client/mirror/position.h"
@@ -18,22 +19,43 @@
 /* Longer rights are replaced by their hash, so that all users fit into one value (MR5). */
 #define STATE_BYTES 256
 
-#define LINE_BYTES  (NAME_BYTES + STATE_BYTES + 256)
+#define LINE_BYTES  (NAME_BYTES + 2 * STATE_BYTES + 256)
 #define FIELDS      6
 
-/* Commands run in this order: a rotation removes the password, and a mode needs tags. */
-enum kind { USER, REVOCATION, PASSWORD, TAGS, PROCEDURES, MODE, PLACED_TAG, FREEZE, KINDS };
+/* Such rights have this in place of their prefixes. */
+#define TOO_LONG " (too long to record)"
 
-static const char *const kind_names[KINDS] = {"user",       "revocation", "password",   "tags",
-                                              "procedures", "mode",       "placed-tag", "freeze"};
+/* Commands run in this order: a rotation removes the password, and a mode needs tags. The last two
+ * kinds are no differences. OWN_PASSWORD is one that only the target had at the last comparison.
+ * OUTSIDE has a user's rights beyond the mirror's prefix, and is never written. */
+enum kind {
+    USER,
+    REVOCATION,
+    PASSWORD,
+    TAGS,
+    PROCEDURES,
+    MODE,
+    PLACED_TAG,
+    FREEZE,
+    OWN_PASSWORD,
+    OUTSIDE,
+    KINDS
+};
 
+static const char *const kind_names[KINDS] = {"user",         "revocation", "password",   "tags",
+                                              "procedures",   "mode",       "placed-tag", "freeze",
+                                              "own-password", "outside"};
+
+/* The numbers of a password are generations, and those of a revocation are times. */
 struct row {
     enum kind kind;
     char name[NAME_BYTES];
-    char state[STATE_BYTES];
-    uint64_t number; /* REVOCATION: its time. PASSWORD: the generation. PLACED_TAG: the partition */
-    uint64_t seen;   /* PASSWORD: the target's generation at the last comparison */
-    uint64_t needed; /* PASSWORD: the target has an old password below this generation */
+    char state[STATE_BYTES]; /* OUTSIDE: empty if the rights cannot be divided at the prefix */
+    uint64_t number;         /* PLACED_TAG: the partition */
+    /* A password: the target's at the last comparison. REVOCATION: the target's that repeated it,
+     * or 0 while that is owed. */
+    uint64_t seen;
+    uint64_t needed; /* The target's password or revocation is old if it is below this. */
     uint64_t secret; /* PASSWORD: tells equal hashes; never written (MR5) */
 };
 
@@ -133,27 +155,56 @@ static int compare_slices(const void *left, const void *right)
     return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
 }
 
-/* Give the options of `user add`. Return false if the user does not belong to the prefix. A user
- * without prefixes belongs to its cluster, and not to one tenant. */
-static bool describe_rights(struct wire_user user, kv_slice prefix, char ret[STATE_BYTES])
+/* Give the options of `user add`. Return false if they do not fit. This takes the prefixes. */
+static bool describe_rights(enum wire_user_role role, struct kv_buffer *prefixes,
+                            char ret[STATE_BYTES])
 {
-    struct kv_buffer text = {0};
-    bool belongs = prefix.size == 0;
+    const char *name = wire_user_role_name(role);
+    kv_buffer_append(prefixes, "", 1);
+    const bool fits =
+        snprintf(ret, STATE_BYTES, "--role %s%s", name, (const char *)prefixes->data) < STATE_BYTES;
+    if (!fits) {
+        (void)snprintf(ret, STATE_BYTES, "--role %s" TOO_LONG " %016" PRIx64, name,
+                       (uint64_t)XXH3_64bits(prefixes->data, prefixes->size));
+    }
+    kv_buffer_close(prefixes);
+    return fits;
+}
+
+static void append_prefix(struct kv_buffer *ret, kv_slice prefix)
+{
+    append_text(ret, " --prefix ");
+    append_word(ret, prefix);
+}
+
+/* Divide a user's rights at the prefix. Return false if the user does not belong to the prefix. A
+ * user without prefixes belongs to its cluster, and not to one tenant. */
+static bool collect_rights(struct mirror_settings *settings, struct wire_user user, kv_slice prefix)
+{
+    struct kv_buffer inside = {0}, outside = {0};
+    char rights[STATE_BYTES];
+    bool is_wider = false;
     qsort(user.prefixes, user.prefix_count, sizeof *user.prefixes, compare_slices);
     for (uint32_t i = 0; i < user.prefix_count; i++) {
-        if (mirror_prefixes_meet(user.prefixes[i], prefix)) {
-            append_text(&text, " --prefix ");
-            append_word(&text, user.prefixes[i]);
-            belongs = true;
-        }
+        const bool meets = mirror_prefixes_meet(user.prefixes[i], prefix);
+        is_wider = is_wider || (meets && user.prefixes[i].size < prefix.size);
+        append_prefix(meets ? &inside : &outside, user.prefixes[i]);
     }
-    kv_buffer_append(&text, "", 1);
-    const char *role = wire_user_role_name(user.role);
-    if (snprintf(ret, STATE_BYTES, "--role %s%s", role, (const char *)text.data) >= STATE_BYTES) {
-        (void)snprintf(ret, STATE_BYTES, "--role %s --prefix (too long to record; %016" PRIx64 ")",
-                       role, (uint64_t)XXH3_64bits(text.data, text.size));
+    if (is_wider) { /* At the target, the shorter prefix may cover other tenants. */
+        kv_buffer_clear(&inside);
+        append_prefix(&inside, prefix);
     }
-    kv_buffer_close(&text);
+    const bool belongs = prefix.size == 0 || inside.size > 0;
+    const bool is_whole = is_wider || (prefix.size > 0 && user.prefix_count == 0);
+    const bool is_shared = is_whole || outside.size > 0;
+    const bool is_divided = describe_rights(user.role, &outside, rights) && !is_whole;
+    if (is_shared) {
+        (void)add(settings, OUTSIDE, user.name, is_divided ? rights : "");
+    }
+    (void)describe_rights(user.role, &inside, rights);
+    if (belongs) {
+        (void)add(settings, USER, user.name, rights);
+    }
     return belongs;
 }
 
@@ -162,11 +213,9 @@ static void collect_users(struct mirror_settings *settings, kv_slice prefix,
 {
     const struct wire_user *user = NULL;
     for (uint32_t number = 1; (user = wire_users_at(users, number)) != NULL; number++) {
-        char rights[STATE_BYTES];
-        if (user->role == WIRE_USER_NONE || !describe_rights(*user, prefix, rights)) {
+        if (user->role == WIRE_USER_NONE || !collect_rights(settings, *user, prefix)) {
             continue;
         }
-        (void)add(settings, USER, user->name, rights);
         if (user->since_us != 0) {
             add(settings, REVOCATION, user->name, "")->number = user->since_us;
         }
@@ -211,6 +260,9 @@ void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
 {
     KV_ASSERT(count_of(settings) == 0);
     collect_users(settings, prefix, users);
+    for (uint32_t partition = 1; partition <= map->partitions; partition++) {
+        settings->serving.bits |= (UINT64_C(1) << partition) & ~map->wanted.retired.bits;
+    }
     if (mirror_prefixes_meet(prefix, kv_slice_of_text("{"))) {
         collect_tags(settings, prefix, map);
     }
@@ -226,7 +278,7 @@ void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
     settle(settings);
 }
 
-/* ---- Passwords ---- */
+/* ---- Passwords and revocations ---- */
 
 static uint64_t rise(uint64_t from, uint64_t to)
 {
@@ -234,23 +286,77 @@ static uint64_t rise(uint64_t from, uint64_t to)
 }
 
 /* One change at the target makes up for all that it owed at the last comparison. A change that came
- * before that comparison does not count for a later one of the source. */
-void mirror_settings_follow(struct mirror_settings *source, const struct mirror_settings *target,
-                            const struct mirror_settings *earlier)
+ * before that comparison does not count for a later one of the source. Without such a comparison,
+ * the generations of two clusters say nothing about each other. */
+static void follow_password(struct row *row, const struct row *own,
+                            const struct mirror_settings *earlier, bool is_first)
 {
-    static const struct row first = {0};
+    const struct row *last = find(earlier, PASSWORD, row->name);
+    const struct row *lone = find(earlier, OWN_PASSWORD, row->name);
+    bool is_old = false;
+    if (is_first && last == NULL) { /* A user's very first password has replaced none. */
+        is_old = row->number > 1 || own->number > 1;
+    } else if (is_first) {
+        is_old = last->number != row->number || last->seen != own->number;
+    } else if (last != NULL) {
+        const uint64_t owed = (last->seen < last->needed) + rise(last->number, row->number);
+        is_old = owed > rise(last->seen, own->number);
+    } else {
+        is_old = lone != NULL && lone->seen == own->number;
+    }
+    row->seen = own->number;
+    row->needed = is_old && own->secret != row->secret ? own->number + 1 : 0;
+}
+
+/* A later revocation that a first comparison finds at the target may have had its own cause, so it
+ * does not count as a repetition. */
+static void follow_revocation(struct row *row, const struct row *own,
+                              const struct mirror_settings *earlier, bool is_first)
+{
+    const struct row *last = find(earlier, REVOCATION, row->name);
+    const bool is_known = last != NULL && last->number == row->number;
+    row->needed = is_known ? last->needed : row->number;
+    row->seen = is_known ? last->seen : 0;
+    if (row->seen == 0 && own != NULL && own->number >= row->needed) {
+        row->seen = is_first ? row->number : own->number;
+    }
+}
+
+void mirror_settings_follow(struct mirror_settings *source, const struct mirror_settings *target,
+                            const struct mirror_settings *earlier, bool is_first)
+{
+    struct kv_buffer lone = {0};
     for (size_t i = 0; i < count_of(source); i++) {
         struct row *row = row_at(source, i);
-        const struct row *own = row->kind == PASSWORD ? find(target, PASSWORD, row->name) : NULL;
-        if (own == NULL) {
-            continue;
+        const struct row *own = find(target, row->kind, row->name);
+        if (row->kind == PASSWORD && own != NULL) {
+            follow_password(row, own, earlier, is_first);
+        } else if (row->kind == REVOCATION) {
+            follow_revocation(row, own, earlier, is_first);
         }
-        const struct row *last = find(earlier, PASSWORD, row->name);
-        last = last != NULL ? last : &first;
-        const uint64_t owed = (last->seen < last->needed) + rise(last->number, row->number);
-        const bool is_old = own->secret != row->secret && owed > rise(last->seen, own->number);
-        row->seen = own->number;
-        row->needed = is_old ? own->number + 1 : 0;
+    }
+    for (size_t i = 0; i < count_of(target); i++) {
+        const struct row *own = row_at(target, i);
+        if (own->kind == PASSWORD && find(source, PASSWORD, own->name) == NULL) {
+            struct row row = {.kind = OWN_PASSWORD, .seen = own->number};
+            memcpy(row.name, own->name, sizeof row.name);
+            kv_buffer_append(&lone, &row, sizeof row);
+        }
+    }
+    kv_buffer_append(&source->rows, lone.data, lone.size);
+    kv_buffer_close(&lone);
+    settle(source);
+}
+
+/* A row with the number 0 matches nothing. */
+void mirror_settings_reverse(struct mirror_settings *settings)
+{
+    for (size_t i = 0; i < count_of(settings); i++) {
+        struct row *row = row_at(settings, i);
+        const struct row was = *row;
+        row->number = was.seen >= was.needed ? was.seen : 0;
+        row->seen = was.number;
+        row->needed = MIN(was.number, was.seen);
     }
 }
 
@@ -263,6 +369,9 @@ void mirror_settings_write(const struct mirror_settings *settings, struct kv_buf
         const struct row *row = row_at(settings, i);
         char line[LINE_BYTES];
         KV_ASSERT(i == 0 || compare_rows(row - 1, row) < 0); /* MR4 */
+        if (row->kind == OUTSIDE) {
+            continue;
+        }
         (void)snprintf(line, sizeof line, "%s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\n",
                        kind_names[row->kind], row->name, row->state, row->number, row->seen,
                        row->needed);
@@ -310,15 +419,72 @@ void mirror_settings_read(struct mirror_settings *settings, kv_slice text)
 /* ---- Comparing ---- */
 
 struct comparison {
-    const struct mirror_settings *source;
+    const struct mirror_settings *source, *target;
     bool is_partial; /* The mirror has one prefix, and the target may have other tenants. */
     const char *why;
-    char command[LINE_BYTES];
+    char command[LINE_BYTES]; /* empty: there is none */
 };
 
 #define MEND(comparison, reason, ...)                                                              \
     ((void)snprintf((comparison)->command, LINE_BYTES, "kvctl " __VA_ARGS__),                      \
      (void)((comparison)->why = (reason)))
+
+/* `user add` with the present password changes nothing, and so cannot end the difference. */
+#define NEWER_PASSWORD                                                                             \
+    "the source's password may be newer; if it is the same, first set another one"
+
+#define SHARED_USER "this user differs, but also has other keys here; change it by hand"
+
+/* Return the options that follow the role in a user's rights. */
+static const char *prefixes_of(const char *rights)
+{
+    const char *prefixes = strstr(rights, " --prefix ");
+    return prefixes != NULL ? prefixes : "";
+}
+
+/* `user add` replaces all of a user's rights, so the command repeats those to other keys. */
+static void add_user(struct comparison *comparison, const struct row *user, const char *why,
+                     const char *option)
+{
+    const struct row *outside = find(comparison->target, OUTSIDE, user->name);
+    const char *others = outside != NULL ? prefixes_of(outside->state) : "";
+    if (strstr(user->state, TOO_LONG) != NULL) {
+        comparison->why =
+            "this user differs, and has too many prefixes to record; change it by hand";
+    } else if (outside != NULL &&
+               (others[0] == '\0' ||
+                strncmp(user->state, outside->state, (size_t)(others - outside->state)) != 0)) {
+        comparison->why = SHARED_USER;
+    } else {
+        MEND(comparison, why, "user add %s %s%s%s", user->name, user->state, others, option);
+    }
+}
+
+static void remove_user(struct comparison *comparison, const struct row *own)
+{
+    const struct row *outside = find(comparison->target, OUTSIDE, own->name);
+    if (outside == NULL) {
+        MEND(comparison, "the source has no such user", "user remove %s", own->name);
+    } else if (outside->state[0] == '\0') {
+        comparison->why = SHARED_USER;
+    } else {
+        MEND(comparison, "at the source, this user has no rights to the prefix", "user add %s %s",
+             own->name, outside->state);
+    }
+}
+
+/* The target may have fewer partitions. Tags that share one at the source share one there too. */
+static uint64_t partition_for(kv_group_set serving, uint64_t wanted)
+{
+    if (serving.bits == 0 || (wanted < KV_GROUPS_MAX && (serving.bits >> wanted & 1) != 0)) {
+        return wanted;
+    }
+    for (uint64_t skips = (wanted - 1) % (uint64_t)__builtin_popcountll(serving.bits); skips > 0;
+         skips--) {
+        (void)kv_group_set_take(&serving);
+    }
+    return kv_group_set_take(&serving).value;
+}
 
 /* `own` is the target's row for the source's, or NULL. */
 static void judge_wanted(struct comparison *comparison, const struct row *row,
@@ -326,19 +492,24 @@ static void judge_wanted(struct comparison *comparison, const struct row *row,
 {
     const bool differs = own == NULL || strcmp(row->state, own->state) != 0;
     const struct row *user = find(comparison->source, USER, row->name);
-    if (row->kind == REVOCATION && (own == NULL || own->number < row->number)) {
+    if (row->kind <= PASSWORD && find(comparison->target, USER, row->name) == NULL &&
+        find(comparison->target, OUTSIDE, row->name) != NULL) {
+        comparison->why =
+            row->kind != USER
+                ? NULL
+                : "a user of other keys has this name here; give one of the two a new name";
+    } else if (row->kind == REVOCATION && (own == NULL || own->number < row->needed)) {
         MEND(comparison, "the source has revoked this user's certificates and password",
              "user rotate %s", row->name);
     } else if (row->kind == PASSWORD && user != NULL && (differs || own->number < row->needed)) {
-        MEND(comparison, "the source has a newer password", "user add %s %s --password", row->name,
-             user->state);
+        add_user(comparison, user, NEWER_PASSWORD, " --password");
     } else if (!differs) {
         return;
     } else if (row->kind == USER) {
-        MEND(comparison, own == NULL ? "only the source has this user" : "the rights differ",
-             "user add %s %s", row->name, row->state);
+        add_user(comparison, row,
+                 own == NULL ? "only the source has this user" : "the rights differ", "");
     } else if (row->kind == TAGS) {
-        MEND(comparison, "the source has hash tags", "tags enable");
+        MEND(comparison, "the source has hash tags", "tags enable --yes");
     } else if (row->kind == PROCEDURES) {
         MEND(comparison, "first copy the source's version of this file to each node",
              "procedures use %s", row->name);
@@ -347,7 +518,7 @@ static void judge_wanted(struct comparison *comparison, const struct row *row,
              row->state);
     } else if (row->kind == PLACED_TAG) {
         MEND(comparison, "the source has placed this tag", "move --tag %s --to %" PRIu64, row->name,
-             row->number);
+             partition_for(comparison->target->serving, row->number));
     } else if (row->kind == FREEZE) {
         MEND(comparison, "the source has this freeze", "freeze%s -- %s", row->state, row->name);
     }
@@ -357,9 +528,14 @@ static void judge_wanted(struct comparison *comparison, const struct row *row,
 static void judge_surplus(struct comparison *comparison, const struct row *own)
 {
     if (own->kind == USER) {
-        MEND(comparison, "the source has no such user", "user remove %s", own->name);
+        remove_user(comparison, own);
     } else if (own->kind == PASSWORD && find(comparison->source, USER, own->name) != NULL) {
-        MEND(comparison, "this user has no password at the source", "user rotate %s", own->name);
+        if (find(comparison->target, OUTSIDE, own->name) != NULL) {
+            comparison->why = SHARED_USER;
+        } else {
+            MEND(comparison, "this user has no password at the source", "user rotate %s",
+                 own->name);
+        }
     } else if (own->kind == PROCEDURES && !comparison->is_partial) {
         MEND(comparison, "the source does not use this file", "procedures drop %s", own->name);
     } else if (own->kind == MODE) {
@@ -378,7 +554,7 @@ static bool is_rotated_anyway(const struct mirror_settings *source,
 {
     const struct row *wanted = find(source, REVOCATION, row->name);
     const struct row *own = find(target, REVOCATION, row->name);
-    return row->kind == PASSWORD && wanted != NULL && (own == NULL || own->number < wanted->number);
+    return row->kind == PASSWORD && wanted != NULL && (own == NULL || own->number < wanted->needed);
 }
 
 uint32_t mirror_settings_compare(const struct mirror_settings *source,
@@ -387,7 +563,8 @@ uint32_t mirror_settings_compare(const struct mirror_settings *source,
 {
     uint32_t count = 0;
     for (size_t s = 0, t = 0; s < count_of(source) || t < count_of(target);) {
-        struct comparison comparison = {.source = source, .is_partial = prefix.size > 0};
+        struct comparison comparison = {
+            .source = source, .target = target, .is_partial = prefix.size > 0};
         const int order = s == count_of(source) ? 1
                           : t == count_of(target)
                               ? -1
@@ -403,8 +580,9 @@ uint32_t mirror_settings_compare(const struct mirror_settings *source,
         t += order >= 0;
         count += comparison.why != NULL;
         if (comparison.why != NULL && each != NULL) {
-            each(context, &(struct mirror_difference){kind_names[row->kind], comparison.why,
-                                                      comparison.command});
+            const char *command = comparison.command[0] != '\0' ? comparison.command : NULL;
+            each(context, &(struct mirror_difference){kind_names[row->kind], row->name,
+                                                      comparison.why, command});
         }
     }
     return count;

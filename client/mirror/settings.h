@@ -23,6 +23,7 @@
 
 struct mirror_settings {
     struct kv_buffer rows;
+    kv_group_set serving; /* the partitions that can take a tag; never written */
 };
 
 void mirror_settings_close(struct mirror_settings *settings);
@@ -31,10 +32,14 @@ void mirror_settings_close(struct mirror_settings *settings);
 void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
                              const struct wire_users *users, const struct wire_directory *map);
 
-/* Note in `source` which passwords the target still has to change. Hashes have salts, so this goes
- * by the changes at both clusters since `earlier`, which is the last result, or empty. */
+/* Note in `source` which passwords and revocations the target still has to repeat. Hashes have
+ * salts, so this goes by the changes at both clusters since `earlier`, which is the last result.
+ * For a first comparison, `earlier` is empty or reversed. */
 void mirror_settings_follow(struct mirror_settings *source, const struct mirror_settings *target,
-                            const struct mirror_settings *earlier);
+                            const struct mirror_settings *earlier, bool is_first);
+
+/* Turn a result of the other direction into an `earlier` with what the clusters agreed on. */
+void mirror_settings_reverse(struct mirror_settings *settings);
 
 void mirror_settings_write(const struct mirror_settings *settings, struct kv_buffer *ret);
 

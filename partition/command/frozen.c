@@ -11,6 +11,9 @@
 #include "partition/command/removal.h"
 #include "partition/command/rights.h"
 
+#define POSITIONS kv_slice_of(WIRE_MIRROR_KEY_PREFIX, sizeof WIRE_MIRROR_KEY_PREFIX - 1)
+#define RECORDS   kv_slice_of(WIRE_MIRROR_RECORD_PREFIX, sizeof WIRE_MIRROR_RECORD_PREFIX - 1)
+
 /* The exceptions look at all of a command, so each is decided once. */
 struct check {
     const struct wire_command *command;
@@ -26,28 +29,25 @@ static kv_slice after(kv_slice key, size_t size)
     return kv_slice_of(key.data + size, key.size - size);
 }
 
-/* Return whether key i is a position that the command may change, and set *ret to its prefix. */
-static bool changes_position(const struct wire_command *command, uint32_t i, kv_slice *ret)
+static bool writes_keys(enum wire_op op)
 {
-    const size_t size = sizeof WIRE_MIRROR_KEY_PREFIX - 1;
+    return wire_op_is_access(op) || op == WIRE_OP_DELETE || op == WIRE_OP_CREATE;
+}
+
+/* Return whether the command may change key i, and that begins with the reserved `front`. */
+static bool changes_below(const struct wire_command *command, uint32_t i, kv_slice front)
+{
     KV_ASSERT(i < command->key_count);
     const kv_slice key = command->keys[i];
-    if (key.size < size || key.data[0] != 0 ||
-        memcmp(key.data, WIRE_MIRROR_KEY_PREFIX, size) != 0) {
-        return false;
-    }
-    *ret = after(key, size);
-    return wire_command_use(command, i) != WIRE_USE_READ;
+    return key.size >= front.size && key.data[0] == 0 &&
+           memcmp(key.data, front.data, front.size) == 0 &&
+           wire_command_use(command, i) != WIRE_USE_READ;
 }
 
 bool wire_command_moves_mirror(const struct wire_command *command)
 {
-    kv_slice prefix;
-    /* The keys of a TXN ascend, so those that begin with NUL come first. */
-    for (uint32_t i = 0;
-         command->op == WIRE_OP_TXN && i < command->key_count && command->keys[i].data[0] == 0;
-         i++) {
-        if (changes_position(command, i, &prefix)) {
+    for (uint32_t i = 0; writes_keys(command->op) && i < command->key_count; i++) {
+        if (changes_below(command, i, POSITIONS) || changes_below(command, i, RECORDS)) {
             return true;
         }
     }
@@ -57,14 +57,13 @@ bool wire_command_moves_mirror(const struct wire_command *command)
 static bool is_mirror_of(struct check *check, const struct wire_freeze *freeze)
 {
     const struct wire_command *command = check->command;
-    kv_slice prefix;
     KV_ASSERT(freeze->kind == WIRE_FREEZE_BUT_MIRROR); /* [FZ4] */
     if (command->op != WIRE_OP_TXN || wire_command_is_bundle(command)) {
         return false;
     }
     for (uint32_t i = 0; i < command->key_count && check->mirror != freeze; i++) {
-        if (changes_position(command, i, &prefix) &&
-            kv_slice_equal(prefix, wire_freeze_prefix(freeze))) {
+        if (changes_below(command, i, POSITIONS) &&
+            kv_slice_equal(after(command->keys[i], POSITIONS.size), wire_freeze_prefix(freeze))) {
             check->mirror = freeze;
         }
     }
@@ -185,11 +184,6 @@ static const struct wire_freeze *find_for_range(struct check *check, struct wire
         freeze = find_for_names(check, names);
     }
     return freeze;
-}
-
-static bool writes_keys(enum wire_op op)
-{
-    return wire_op_is_access(op) || op == WIRE_OP_DELETE || op == WIRE_OP_CREATE;
 }
 
 const struct wire_freeze *wire_command_find_freeze(const struct wire_command *command,

@@ -11,6 +11,10 @@
 /* A mirror's position is stored under this, followed by the mirrored prefix. */
 #define WIRE_MIRROR_KEY_PREFIX "\0kvgate\0M"
 
+/* So is its record of the source's settings. Version 0.9 leaves the keys of cursors out of an
+ * export, and so this one too. */
+#define WIRE_MIRROR_RECORD_PREFIX "\0kvgate\0cursor\0mirror"
+
 /* Return a frozen prefix that stops the command, or NULL. */
 const struct wire_freeze *wire_command_find_freeze(const struct wire_command *command,
                                                    const struct wire_freezes *all);
@@ -19,7 +23,7 @@ const struct wire_freeze *wire_command_find_freeze(const struct wire_command *co
  * because it must be able to finish. */
 bool wire_command_hinders_tags(const struct wire_command *command);
 
-/* Return whether a TXN may change the position of any mirror. */
+/* Return whether the command names the position or record of any mirror, and may change it. */
 bool wire_command_moves_mirror(const struct wire_command *command);
 
 #endif

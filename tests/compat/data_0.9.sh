@@ -58,6 +58,7 @@ for name in checkpointed logged; do
 
     expect 7 ctl put $name/copy/early 3
     expect 0 mirror $name
+    same "the reserved keys in the export of 0.9" "" "$(old ctl export | grep -a "kvgate.*$name/copy/")"
     same "the copy" "1 2" "$(ctl scan --prefix $name/copy/ | cut -f2 | xargs)"
     same "the copy expires" true "$(ctl ttl $name/copy/late -o json | jq '.ttl_ms > 0 and .ttl_ms < 3600000')"
     expect 0 ctl promote --prefix $name/copy/ --yes

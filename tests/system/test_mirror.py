@@ -20,6 +20,7 @@ from local_kvctl import PATIENCE_S, at_terminal, must, run
 
 NUMBERS = itertools.count()
 RESERVED = b"\0kvgate\0"
+RECORD = RESERVED + b"cursor\0mirror"
 HANDOVER_S = 5  # A forgotten history still serves mirrors for this long.
 
 
@@ -273,6 +274,7 @@ class Refusals(Case):
         source("keep-history '' --forget")
         time.sleep(HANDOVER_S)
         self.exits(8, target, f"mirror {source}", "--again")
+        self.assertIsNone(json.loads(target("mirror -o json --lag 1h"))["result"][0]["covers_ms"])
         source("keep-history '' --off")
         self.exits(8, target, f"mirror {source}", "keep-history ''")
         self.exits(7, target, f"mirror {source} --again", "keep-history ''")
@@ -397,6 +399,15 @@ class Switches(Case):
         target("freeze ''")
         self.assertTrue(bytes.fromhex(target(f"get --encoding hex {(RESERVED + b'M').hex()}")).endswith(b"thawed"))
 
+    def test_a_shorter_freeze_does_not_keep_a_mirror_from_being_thawed(self) -> None:
+        source, target = self.pair()
+        target(f"mirror {source} --prefix a/ --once")
+        target("freeze ''")
+        self.assertNotIn("could not", self.exits(0, target, "freeze a/ --off"))
+        target("freeze '' --off")
+        target("put a/key own")
+        self.exits(4, target, f"mirror {source} --prefix a/ --once", "thawed")
+
     def test_a_promotion_tells_of_keys_that_stay_frozen(self) -> None:
         source, target = self.pair()
         target("freeze b/")
@@ -465,6 +476,14 @@ class Surprises(Case):
         self.assertEqual(row["differences"], len(row["mend"]))
         return [difference["command"] for difference in row["mend"]]
 
+    def later(self, seconds: int) -> dict[str, str]:
+        """Return the variables with which a program's clock is ahead."""
+        shim = pathlib.Path(os.environ["KV_BIN"], "libclock_shim.so")
+        if not shim.exists():
+            self.skipTest("a build with a sanitizer cannot preload a library")
+        pathlib.Path("clock").write_bytes(seconds.to_bytes(8, "little"))
+        return {"LD_PRELOAD": str(shim), "CLOCK_SHIM": os.path.abspath("clock")}
+
     def findings(self, cluster: Cluster, **variables: str) -> dict[str, str]:
         """Return the doctor's verdict on each finding of the status about a mirror."""
         status = json.loads(must(f"kvctl status -o json --timeout {PATIENCE_S}s", KV_CLUSTER=cluster.dir, **variables))
@@ -499,7 +518,7 @@ class Surprises(Case):
         commands = self.mends(target)
         self.assertEqual([command.removeprefix("kvctl ") for command in commands], [
             "user remove 'eve'", "user add 'new' --role reader --prefix $'it\\x27s $(touch injected)'", "user rotate 'bob'",
-            "user add 'ann' --role writer --password", "tags enable", "procedures use 'examples'", "procedures mode '{a}' verify",
+            "user add 'ann' --role writer --password", "tags enable --yes", "procedures use 'examples'", "procedures mode '{a}' verify",
             "move --tag '{a}' --to 2", "freeze --allow-deletes -- 'full/'", "freeze --off -- 'thawed/'"])
         self.exits(0, target, "mirror --lag 1h", *commands)
         self.assertNotIn("argon", target("scan --all --encoding escape"))
@@ -525,6 +544,121 @@ class Surprises(Case):
         source("user add a --role reader --prefix a/ --prefix c/")
         target(f"mirror {source} --prefix a/ --once")
         self.assertEqual(self.mends(target), ["kvctl user add 'a' --role reader --prefix 'a/'"])
+
+    def test_a_failback_lists_what_has_changed_and_not_what_was_only_repeated(self) -> None:
+        east, west = self.pair()
+        west("keep-history '' --for 1h")
+        west(f"mirror {east} --once")
+        for cluster in east, west:
+            for name in "ann", "bob", "cat", "dan":
+                cluster(f"user add {name} --role writer --password <<<old")
+            for name in "cat", "dan":
+                cluster(f"user rotate {name}")
+            if cluster is east:
+                east("user add ann --role writer --password <<<newer")
+            west(f"mirror {east} --once")
+        self.assertEqual(self.mends(west), [])
+        west("promote")
+        west("user add ann --role writer --password <<<newest")  # Both have now had two passwords.
+        west("user rotate dan")
+        for _ in range(2):
+            east(f"mirror {west} --once")
+            self.assertEqual(self.mends(east), ["kvctl user rotate 'dan'", "kvctl user add 'ann' --role writer --password"])
+        for command in self.mends(east):
+            must(f"{command} <<<newest", KV_CLUSTER=east.dir)
+        east(f"mirror {west} --once")
+        east("promote")
+        east("user add bob --role writer --password <<<newest")
+        west(f"mirror {east} --once --again")
+        self.assertEqual(self.mends(west), ["kvctl user add 'bob' --role writer --password"])
+
+    def test_a_first_comparison_does_not_trust_equal_numbers_of_changes(self) -> None:
+        source, target = self.pair()
+        for cluster in source, target:
+            for number in range(2):
+                cluster(f"user add ann --role writer --password <<<{cluster}-{number}")
+        target(f"mirror {source} --once")
+        self.assertEqual(self.mends(target), ["kvctl user add 'ann' --role writer --password"])
+
+    def test_a_first_password_differs_only_from_one_that_the_standby_had_before(self) -> None:
+        source, target = self.pair()
+        target("user add ann --role writer --password <<<old")
+        target(f"mirror {source} --once")
+        source("user add ann --role writer --password <<<new")
+        for cluster in source, target:
+            cluster("user add bob --role writer --password <<<same")
+        target(f"mirror {source} --once")
+        self.assertEqual(self.mends(target), ["kvctl user add 'ann' --role writer --password"])
+
+    def test_the_commands_for_a_prefix_leave_other_tenants_their_rights(self) -> None:
+        source, target = self.pair()
+        for line in ("app --prefix shop/", "agency --prefix shop/ --prefix acme/", "both --prefix shop/ --prefix acme/a",
+                     "role --prefix shop/ --prefix acme/", "short --prefix ac", "all", "login --prefix shop/ --prefix acme/ --password"):
+            target(f"user add {line} --role writer <<<own")
+        for line in "app --prefix acme/ --password", "both --prefix acme/ --password", "wide --prefix a", "all --prefix acme/", "login --prefix acme/":
+            source(f"user add {line} --role writer <<<secret")
+        source("user add role --role reader --prefix acme/")
+        target(f"mirror {source} --prefix acme/ --once")
+        for command in filter(None, self.mends(target)):
+            must(f"{command} <<<secret", KV_CLUSTER=target.dir)
+        self.assertEqual({row["name"]: (row["role"], sorted(row["prefixes"])) for row in json.loads(target("user list -o json"))["users"]}, {
+            "admin": ("admin", []), "all": ("writer", []), "app": ("writer", ["shop/"]), "agency": ("writer", ["shop/"]),
+            "both": ("writer", ["acme/", "shop/"]), "role": ("writer", ["acme/", "shop/"]), "short": ("writer", ["ac"]),
+            "wide": ("writer", ["acme/"]), "login": ("writer", ["acme/", "shop/"])})
+        self.assertEqual(self.mends(target), [None] * 5)
+        self.exits(0, target, "mirror --lag 1h", "'all'", "'app'", "'login'", "'role'", "'short'")
+
+    def test_the_commands_for_tags_work_on_a_smaller_standby(self) -> None:
+        source, target = Cluster(self, "--partitions 3"), Cluster(self, "--partitions 2")
+        source("keep-history '' --for 1h")
+        source("move --tag '{t}' --to 3 --yes")
+        source("mput " + " ".join(f"'{{t}}{i}' 1" for i in range(20)))
+        target(f"mirror {source} --once")
+        for command in self.mends(target):
+            must(command, KV_CLUSTER=target.dir)
+        self.assertEqual(self.mends(target), [])
+
+    @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
+    def test_a_writer_cannot_forge_or_hide_the_differences(self) -> None:
+        source, target = self.pair(options="--secure")
+        target(f"mirror {source} --prefix a/ --once")
+        for role in "writer", "reader":
+            target(f"user add {role} --role {role}")
+            target(f"keygen user {role}")
+        keys = target(f"scan --keys-only --encoding hex --prefix {RESERVED.hex()}").split()
+        keys = [key for key in keys if key.endswith(b"a/".hex())]
+        self.assertEqual(len(keys), 2)
+        for key in keys:
+            for line in f"put {key} 00", f"mput 62 00 {key} 00", f"delete {key}":
+                self.exits(7, target, f"{line} --encoding hex --identity {target}/keys/user-writer.pem", "admin role")
+        for role in "writer", "reader":
+            self.assertNotIn("repeat this", self.exits(7, target, f"freeze a/ --off --identity {target}/keys/user-{role}.pem", "admin role"))
+        target(f"delete --encoding hex {RECORD.hex()}{b'a/'.hex()}")  # A writer can delete a range around it.
+        self.assertEqual(self.findings(target), {"mirror_differs": "note"})
+        self.exits(0, target, "promote --prefix a/", "was deleted")
+
+    def test_the_end_of_a_mirror_says_when_it_last_compared(self) -> None:
+        source, target = self.pair()
+        with self.following(source, target):
+            until(lambda: target.state() == "whole")
+            source("user add ann --role reader")
+            added_us = time.time() * 1e6
+            until(lambda: json.loads(target("mirror -o json"))["result"][0]["time_us"] > added_us)
+        self.assertRegex(self.exits(0, target, "promote"), "user add 'ann'|last compared at")
+        target(f"mirror {source} --once --again")
+        self.assertNotIn("last compared", self.exits(0, target, "freeze '' --off", "user add 'ann'"))
+        target(f"mirror {source} --once --again")
+        self.assertEqual(json.loads(target("freeze '' --off -o json"))["mend"][0]["command"], "kvctl user add 'ann' --role reader")
+
+    def test_a_promotion_that_is_repeated_much_later_lists_no_differences(self) -> None:
+        later = self.later(7200)
+        source, target = self.pair()
+        target("user add ann --role reader")
+        target(f"mirror {source} --once")
+        for _ in range(2):
+            self.exits(0, target, "promote", "user remove 'ann'")
+        done = run("kvctl promote", KV_CLUSTER=target.dir, **later)
+        self.assertEqual((done.returncode, "users" in done.stderr), (0, False), done)
 
     def test_a_restore_keeps_leased_keys_and_a_freeze_but_a_standby_does_not(self) -> None:
         source, target = self.pair()
@@ -594,14 +728,12 @@ class Surprises(Case):
             self.assertNotIn("mirror", self.exits(0, target, f"{line.format('b/')} {before}"))
 
     def test_status_and_the_doctor_note_a_dead_mirror(self) -> None:
-        shim = pathlib.Path(os.environ["KV_BIN"], "libclock_shim.so")
-        if not shim.exists():
-            self.skipTest("a build with a sanitizer cannot preload a library")
+        later = self.later(600)
         source, target = self.pair()
         target(f"mirror {source} --once")
-        pathlib.Path("clock").write_bytes((600).to_bytes(8, "little"))
-        later = {"LD_PRELOAD": str(shim), "CLOCK_SHIM": os.path.abspath("clock")}
         self.assertEqual(self.findings(target, **later), {"mirror_behind": "note"})
+        self.assertNotIn("an outage", run("kvctl doctor; kvctl status", KV_CLUSTER=target.dir, **later).stdout)
+        self.assertIsNone(json.loads(must("kvctl mirror --lag 1h -o json", KV_CLUSTER=target.dir, **later))["result"][0]["covers_ms"])
         target("promote")
         target("freeze other/")
         self.assertEqual(self.findings(target, **later), {})
@@ -610,7 +742,7 @@ class Surprises(Case):
         began = time.monotonic()
         source, target = self.pair()
         target(f"mirror {source} --once")
-        self.assertIn("covers an outage of about 60 minutes", target(f"status --timeout {PATIENCE_S}s"))
+        self.assertIn("covered an outage of about 60 minutes", target(f"status --timeout {PATIENCE_S}s"))
         source("keep-history '' --max-mib 4 --yes")
         source.pipe([{"op": "put", "key": "key", "value": "v" * 100000}] * 10)
         target(f"mirror {source} --once")

@@ -3,6 +3,7 @@
 #include "client/format/reserved.h"
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/cli/confirm.h"
+#include "client/kvctl/cli/standby.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/prefix_slips.h"
@@ -104,7 +105,8 @@ static void say(void *context, enum mirror_tone tone, const char *text)
     kvctl_warn(*options, "freeze: %s", text);
 }
 
-/* [mirror.md, MI8] `outcome` says what a failure leaves. */
+/* [mirror.md, MI8] A refusal is no failure. A freeze that refuses the mark refuses the mirror's
+ * batches too, and a user who is no admin will not be able to thaw. */
 static enum kvctl_exit fence(const struct kvctl_options *options, kv_client *client,
                              kv_slice prefix, const char *outcome)
 {
@@ -112,7 +114,7 @@ static enum kvctl_exit fence(const struct kvctl_options *options, kv_client *cli
         .target = client, .prefix = prefix, .say = say, .context = &options});
     const kv_status status = mirror_fence(mirror);
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    if (status != KV_OK) {
+    if (status != KV_OK && status != KV_REFUSED) {
         code = kvctl_fail(options, format_exit_of(status, /* is_write */ false),
                           "freeze: the mirror could not be stopped, %s: %s", outcome,
                           mirror_error(mirror));
@@ -136,7 +138,9 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
                             "prefixes, and 'kvctl freeze PREFIX --off' thaws one");
     }
     enum kvctl_exit code = confirm(options, &around, kind);
+    struct mirror_facts facts = {0};
     if (code == KVCTL_EXIT_OK && around.own == KV_MIRRORED) {
+        facts = kvctl_mirror_facts(client, prefix); /* On a full disk, the fence deletes them. */
         code = fence(options, client, prefix, "so the freeze stays; repeat this");
     }
     if (code != KVCTL_EXIT_OK) {
@@ -151,8 +155,10 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     } else if (status != KV_OK) {
         return kvctl_fail_status(options, client, status, "freeze");
     }
+    json_t *differences = NULL;
     if (around.own == KV_MIRRORED) { /* A mirror with --again may have begun since the first one. */
         (void)fence(options, client, prefix, "if one has begun with --again just now");
+        differences = kvctl_tell_last_differences(options, client, prefix, &facts);
     }
     if (kind != KV_FROZEN && around.others > 0) {
         kvctl_warn(options, "freeze: a shorter or longer prefix is frozen too, and still applies; "
@@ -160,12 +166,13 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout,
-                         json_pack("{ss ss so ss}", "op", "freeze", "status", "ok", "prefix",
+                         json_pack("{ss ss so ss sO*}", "op", "freeze", "status", "ok", "prefix",
                                    format_bytes_json(options->encoding, format_bytes(prefix)),
-                                   "state", kind_names[kind]));
+                                   "state", kind_names[kind], "mend", differences));
     } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
         puts("OK");
     }
+    json_decref(differences);
     return KVCTL_EXIT_OK;
 }
 

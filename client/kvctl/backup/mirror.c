@@ -14,6 +14,7 @@
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/lib/history/kv_past.h"
+#include "multicast/base/clock.h"
 
 /* --once and promote give up after this wait. It outlasts the longest wait of a procedure call. */
 #define WAIT_MS_DEFAULT 90000
@@ -21,7 +22,11 @@
 /* Without a terminal, the progress gets a line at this interval. */
 #define PROGRESS_LINE_US 10000000
 
-#define TEXT_BYTES       1024
+/* For this long, a repeated promote shows what is left to mend. Later, the differences would be the
+ * cluster's own changes. */
+#define MENDING_US UINT64_C(3600000000)
+
+#define TEXT_BYTES 1024
 
 struct run {
     const struct kvctl_options *options;
@@ -171,30 +176,12 @@ static json_t *row_of(const struct run *run, kv_slice prefix, const struct mirro
         format_text_json("%016" PRIx64, facts->source_id), "state", mirror_state_name(facts->state),
         "time_us", number_if(is_known, facts->complete_us), "lag_ms",
         number_if(is_known && lasts, kvctl_mirror_lag_ms(facts)), "covers_ms",
-        number_if(lasts && facts->covers_ms != 0, facts->covers_ms), "differences",
+        number_if(kvctl_mirror_covers_ms(facts) != 0, facts->covers_ms), "differences",
         number_if(differences != NULL, json_array_size(differences)));
     if (run->options->output == KVCTL_OUTPUT_JSON) {
         json_object_set(row, "mend", differences != NULL ? differences : json_null());
     }
     return row;
-}
-
-/* These go to stderr, because released scripts parse stdout. */
-static void print_differences(const struct run *run, kv_slice prefix, const json_t *differences)
-{
-    if (json_array_size(differences) == 0 || run->options->output == KVCTL_OUTPUT_JSON) {
-        return;
-    }
-    kvctl_warn(run->options,
-               "%s: users or settings differ from those last seen at the source; these commands "
-               "make them the same here%s",
-               run->command,
-               prefix.size == 0 ? ":" : ", but first check which users also have other prefixes:");
-    for (size_t i = 0; i < json_array_size(differences); i++) {
-        const json_t *difference = json_array_get(differences, i);
-        fprintf(stderr, "  %s  # %s\n", survey_word(difference, "command"),
-                survey_word(difference, "why"));
-    }
 }
 
 static void print_result(const struct run *run, const struct mirror_facts *facts,
@@ -228,7 +215,7 @@ static void add_row(void *context, kv_slice prefix, const struct mirror_facts *f
                 ? NULL
                 : kvctl_mirror_differences(listing->run->settings.target, prefix, facts);
         json_array_append_new(listing->rows, row_of(listing->run, prefix, facts, differences));
-        print_differences(listing->run, prefix, differences);
+        kvctl_print_differences(options, differences);
         json_decref(differences);
         listing->late += !mirror_has_ended(facts->state) && kvctl_mirror_lag_ms(facts) > lag_ms_max;
     }
@@ -370,13 +357,12 @@ static enum kvctl_exit promote(struct run *run)
     if (status != KV_OK) {
         return fail(run, status);
     }
+    kv_client *target = run->settings.target;
+    const kv_slice prefix = run->settings.prefix;
+    const uint64_t ended_us = facts.state == MIRROR_PROMOTED ? mirror_ended_us(target, prefix) : 0;
+    const bool is_long_ago = ended_us != 0 && kv_unix_us() > ended_us + MENDING_US;
     json_t *differences =
-        kvctl_mirror_differences(run->settings.target, run->settings.prefix, &facts);
-    if (differences == NULL && !facts.restores) {
-        kvctl_warn(run->options, "promote: users and settings could not be compared with the "
-                                 "source's; repeat their changes here, above all revocations");
-    }
-    print_differences(run, run->settings.prefix, differences);
+        is_long_ago ? NULL : kvctl_tell_last_differences(run->options, target, prefix, &facts);
     const enum kvctl_exit code = confirm_and_promote(run, facts, differences);
     json_decref(differences);
     return code;

@@ -16,18 +16,32 @@ uint64_t kvctl_mirror_lag_ms(const struct mirror_facts *facts)
     return (now_us - MIN(facts->complete_us, now_us)) / 1000;
 }
 
+/* A mirror measures only when it has caught up, and the load may have risen since. */
+uint64_t kvctl_mirror_covers_ms(const struct mirror_facts *facts)
+{
+    const bool is_recent =
+        facts->compared_us + KVCTL_MIRROR_LAG_MS * UINT64_C(1000) >= kv_unix_us();
+    return is_recent && !mirror_has_ended(facts->state) ? facts->covers_ms : 0;
+}
+
+static json_t *text_or_null(const char *text)
+{
+    return text != NULL ? survey_text(text, strlen(text)) : json_null();
+}
+
 static void add_difference(void *rows, const struct mirror_difference *difference)
 {
-    json_array_append_new(
-        rows, json_pack("{ss ss so}", "kind", difference->kind, "why", difference->why, "command",
-                        survey_text(difference->command, strlen(difference->command))));
+    json_array_append_new(rows, json_pack("{ss so ss so}", "kind", difference->kind, "name",
+                                          text_or_null(difference->name), "why", difference->why,
+                                          "command", text_or_null(difference->command)));
 }
 
 json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
                                  const struct mirror_facts *facts)
 {
     json_t *rows = json_array();
-    if (facts->has_settings && mirror_differences(client, prefix, add_difference, rows) == KV_OK) {
+    if (facts->compared_us != 0 &&
+        mirror_differences(client, prefix, add_difference, rows) == KV_OK) {
         return rows;
     }
     json_decref(rows);
@@ -39,6 +53,66 @@ static void visit(kv_client *client, mirror_visitor *each, void *context)
     struct mirror *mirror = mirror_new(&(struct mirror_options){.target = client});
     (void)mirror_list(mirror, each, context);
     mirror_destroy(&mirror);
+}
+
+void kvctl_print_differences(const struct kvctl_options *options, const json_t *differences)
+{
+    if (json_array_size(differences) == 0 || options->output == KVCTL_OUTPUT_JSON) {
+        return;
+    }
+    kvctl_warn(options,
+               "%s: users or settings differ from those last seen at the source; these commands "
+               "make them the same here:",
+               options->arguments[0]);
+    for (size_t i = 0; i < json_array_size(differences); i++) {
+        const json_t *difference = json_array_get(differences, i);
+        const char *why = survey_word(difference, "why");
+        if (json_is_string(json_object_get(difference, "command"))) {
+            fprintf(stderr, "  %s  # %s\n", survey_word(difference, "command"), why);
+        } else {
+            fprintf(stderr, "  # %s %s: %s\n", survey_word(difference, "kind"),
+                    survey_word(difference, "name"), why);
+        }
+    }
+}
+
+struct search {
+    kv_slice prefix;
+    struct mirror_facts facts;
+};
+
+static void note_facts(void *context, kv_slice prefix, const struct mirror_facts *facts)
+{
+    struct search *search = context;
+    if (kv_slice_equal(prefix, search->prefix)) {
+        search->facts = *facts;
+    }
+}
+
+struct mirror_facts kvctl_mirror_facts(kv_client *client, kv_slice prefix)
+{
+    struct search search = {.prefix = prefix};
+    visit(client, note_facts, &search);
+    return search.facts;
+}
+
+json_t *kvctl_tell_last_differences(const struct kvctl_options *options, kv_client *client,
+                                    kv_slice prefix, const struct mirror_facts *facts)
+{
+    json_t *differences = kvctl_mirror_differences(client, prefix, facts);
+    if (differences == NULL && !facts->restores) {
+        kvctl_warn(options,
+                   "%s: users and settings could not be compared with the source's; "
+                   "repeat their changes here, above all revocations",
+                   options->arguments[0]);
+    } else if (differences != NULL && facts->compared_us < facts->complete_us) {
+        kvctl_warn(options,
+                   "%s: users and settings were last compared at %s; repeat the source's "
+                   "later changes here, above all revocations",
+                   options->arguments[0], kv_time_text(facts->compared_us).text);
+    }
+    kvctl_print_differences(options, differences);
+    return differences;
 }
 
 /* ---- Status and the doctor ---- */
@@ -114,10 +188,12 @@ static void judge_mirror(void *context, kv_slice prefix, const struct mirror_fac
                                  "mirror' lists the commands that mend that",
                                  name));
     }
-    if (facts->covers_ms != 0) {
-        json_array_append_new(judging->sentences,
-                              json_sprintf("%s: the source's history covers an outage of about %s",
-                                           name, duration_of(facts->covers_ms).text));
+    if (kvctl_mirror_covers_ms(facts) != 0) {
+        json_array_append_new(
+            judging->sentences,
+            json_sprintf("%s: at %s, the source's history covered an outage of about %s", name,
+                         kv_time_text(facts->compared_us).text,
+                         duration_of(facts->covers_ms).text));
     }
     json_decref(differences);
     json_decref(named);

@@ -12,11 +12,25 @@
 /* A mirror that lags by more than this has stopped following, unless --lag says otherwise. */
 #define KVCTL_MIRROR_LAG_MS 60000
 
+/* The facts are zero if the prefix has no mirror, or they cannot be read. */
+struct mirror_facts kvctl_mirror_facts(kv_client *client, kv_slice prefix);
+
 uint64_t kvctl_mirror_lag_ms(const struct mirror_facts *facts);
 
-/* Return a new array of {kind, why, command}, or NULL if the differences are unknown. */
+/* Return the outage that the source's history covers, or 0 if no recent measurement says that. */
+uint64_t kvctl_mirror_covers_ms(const struct mirror_facts *facts);
+
+/* Return a new array of {kind, name, why, command}, or NULL if the differences are unknown. */
 json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
                                  const struct mirror_facts *facts);
+
+/* Print them to stderr, because released scripts parse stdout. JSON output gets nothing. */
+void kvctl_print_differences(const struct kvctl_options *options, const json_t *differences);
+
+/* For a command that ends a mirror: print the differences, warn of what was not compared, and
+ * return them as kvctl_mirror_differences does. */
+json_t *kvctl_tell_last_differences(const struct kvctl_options *options, kv_client *client,
+                                    kv_slice prefix, const struct mirror_facts *facts);
 
 /* Add the findings on the mirrors that have not ended. Return a new array with a sentence on each
  * of them. Only a healthy cluster is asked, so that its status never waits for a partition. */
