@@ -242,6 +242,15 @@ class ReadKeys(Tracked):
         wire = self.connect(self.address)
         self.assertEqual(exchange(wire, ["eval", "for i = 1, 200 do redis.call('get', string.rep('k', 400) .. i) end", 0], ["ping"])[1], [None])
 
+    def test_a_script_that_repeats_its_keys_invalidates_nothing(self):
+        script = "for i = 1, 3000 do redis.call('get', 'stats:page:views') redis.call('incr', 'stats:page:' .. i % 3) end"
+        for mode in ((), ("bcast", "prefix", "zz")):
+            self.assertEqual(exchange(self.connect(self.address, *mode), ["eval", script, 0], ["ping"])[1], [], mode)
+
+    def test_a_script_that_writes_many_keys_outside_the_prefixes_invalidates_nothing(self):
+        wire = self.connect(self.address, "bcast", "prefix", "zz")
+        self.assertEqual(exchange(wire, ["eval", "for i = 1, 200 do redis.call('set', string.rep('w', 400) .. i, 1) end", 0], ["ping"])[1], [])
+
     def test_a_refused_read_reveals_no_change(self):
         add_user("own:")
         wire = self.connect(self.address, login=("auth", "ann", "a long secret"))

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/gate/redis/batch/direct.h"
+#include "multicast/base/assert.h"
 #include "multicast/wire/packer.h"
 
 void gate_task_survey(struct gate_task *task)
@@ -69,6 +70,20 @@ void gate_task_each_key(const struct gate_task *task, void (*visit)(void *contex
     }
 }
 
+static bool is_traced(const struct kv_buffer *keys, bool is_written, kv_slice key)
+{
+    struct wire_reader reader = wire_reader_of(kv_buffer_slice(keys));
+    while (wire_reader_rest(&reader) > 0) {
+        const bool was_written = wire_read_bool(&reader);
+        const kv_slice traced = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
+        KV_ASSERT(reader.status == STATUS_OK);
+        if (was_written == is_written && kv_slice_equal(traced, key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void gate_task_trace(struct gate_task *task, const struct redis_call *call)
 {
     if (task->trace == NULL || !(task->trace->remembers || redis_command_writes(call->command))) {
@@ -76,8 +91,11 @@ void gate_task_trace(struct gate_task *task, const struct redis_call *call)
     }
     struct kv_buffer *keys = &task->trace->script_keys;
     for (uint32_t i = 0; i < redis_key_count(call) && keys->size <= GATE_TRACE_BYTES_MAX; i++) {
-        wire_pack_bool(keys, redis_command_writes(call->command));
-        wire_pack_bytes(keys, redis_key(call, i));
+        const bool is_written = redis_command_writes(call->command);
+        if (!is_traced(keys, is_written, redis_key(call, i))) {
+            wire_pack_bool(keys, is_written);
+            wire_pack_bytes(keys, redis_key(call, i));
+        }
     }
 }
 

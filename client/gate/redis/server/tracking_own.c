@@ -142,7 +142,8 @@ static void follow_scripts(struct server_tracker *tracker, const struct gate_tra
                            struct invalidation *own)
 {
     struct wire_reader reader = wire_reader_of(kv_buffer_slice(&trace->script_keys));
-    if (trace->script_keys.size > GATE_TRACE_BYTES_MAX) {
+    /* With BCAST, the feed brings the keys that the trace lacks. */
+    if (trace->script_keys.size > GATE_TRACE_BYTES_MAX && tracker->mode != TRACKER_BROADCAST) {
         own->of_all = true;
         return;
     }
