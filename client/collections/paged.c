@@ -40,8 +40,7 @@ enum redis_row_kind redis_row_kind_of(kv_slice key, kv_slice value)
     const bool transient =
         kv_slice_equal(key, REDIS_OWN_KEY("messages")) || kv_slice_equal(key, REDIS_PAGING_KEY) ||
         has_front(key, REDIS_OWN_KEY("U"), 0) || has_front(key, REDIS_OWN_KEY("I"), 0) ||
-        has_front(key, REDIS_OWN_KEY("cursor\0"), 0) || has_front(key, REDIS_OWN_KEY("M"), 0) ||
-        has_front(key, REDIS_OWN_KEY("sentinel"), 0);
+        has_front(key, REDIS_OWN_KEY("cursor\0"), 0) || has_front(key, REDIS_OWN_KEY("M"), 0);
     return transient ? REDIS_ROW_TRANSIENT : REDIS_ROW_PLAIN;
 }
 

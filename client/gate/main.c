@@ -113,9 +113,10 @@ struct program {
     int listeners[LISTENERS];
     struct kv_buffer addresses;                      /* a line for each listener */
     char listed[LISTENERS * 2 * GATE_ADDRESS_BYTES]; /* the addresses on one line */
-    struct kv_buffer hosts;                          /* the values of all --allow-host */
-    struct kv_buffer origins;                        /* pointers to all --allow-origin */
-    uint64_t drain_end_us;                           /* a time from kv_now_us */
+    char redis_address[GATE_ADDRESS_BYTES];
+    struct kv_buffer hosts;   /* the values of all --allow-host */
+    struct kv_buffer origins; /* pointers to all --allow-origin */
+    uint64_t drain_end_us;    /* a time from kv_now_us */
     struct server *redis;
     struct http *http;
     struct zeromq_server *zeromq;
@@ -243,6 +244,18 @@ static void check_sentinel_address(const struct program *program)
     }
 }
 
+/* The parser of durations refuses zero. */
+static bool is_zero_time(const char *text)
+{
+    static const char *const zeros[] = {"0", "0ms", "0s", "0m", "0h", "0d"};
+    for (size_t i = 0; i < sizeof zeros / sizeof *zeros; i++) {
+        if (strcmp(text, zeros[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Sentinel's events separate their fields by spaces. */
 static bool is_master_name(const char *name)
 {
@@ -260,7 +273,7 @@ static void read_redis_options(struct program *program)
         fail(EXIT_USAGE, "--master-name",
              "must have 1 to 128 ASCII characters without a space, such as mymaster");
     }
-    if (idle != NULL && strcmp(idle, "0") != 0 &&
+    if (idle != NULL && !is_zero_time(idle) &&
         !format_time_parse(idle, &program->gate.idle_timeout_ms)) {
         fail(EXIT_USAGE, "--idle-timeout", "must be 0, or a duration with a unit, such as 5m");
     }
@@ -379,6 +392,11 @@ static void open_listeners(struct program *program)
                  size > 0 ? ", " : "", (int)strlen(line) - 1, line);
     }
     program->gate.listeners = program->listed;
+    program->gate.redis_address = program->options[OPTION_SENTINEL];
+    if (program->options[OPTION_REDIS] != NULL && program->gate.redis_address == NULL) {
+        gate_address_of(program->listeners[OPTION_REDIS], /* peer */ false, program->redis_address);
+        program->gate.redis_address = program->redis_address;
+    }
     if (program->gate.has_console) {
         char address[GATE_ADDRESS_BYTES], line[2 * GATE_ADDRESS_BYTES];
         gate_address_of(program->listeners[OPTION_HTTP], /* peer */ false, address);

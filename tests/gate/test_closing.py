@@ -70,7 +70,7 @@ class Closing(Case):
             self.assertRegex(wire("config", "set", "timeout", value), b"^-ERR")
         self.assertEqual(wire("config", "set", "timeout", 1), b"+OK")
         self.assertTrue(is_closed(wire))
-        for given, code in (("0", 0), ("30", 2), ("", 2), ("-1s", 2)):
+        for given, code in (("0", 0), ("0s", 0), ("0x", 2), ("30", 2), ("", 2), ("-1s", 2)):
             self.assertEqual(subprocess.run([program("kvgate"), "--check-options", "--idle-timeout=" + given], capture_output=True).returncode, code)
 
     def test_a_plain_client_at_a_tls_port_is_logged_once(self):

@@ -7,11 +7,13 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import textwrap
 import time
+import types
 from unittest import mock
 
-from rig import PATIENCE_S, TIMED, Case, Gate, Wire, client, kvctl, pack, place, program, until
+from rig import PATIENCE_S, TIMED, Case, Gate, Wire, client, kvctl, ordered_commands, pack, place, program, until
 
 MANUAL = pathlib.Path(__file__).parents[2] / "docs/operations/proxies.md"
 ASK = ("sentinel", "get-master-addr-by-name", "kv")
@@ -143,40 +145,56 @@ def switch(old, new, name="kv"):
 
 
 class Listening(Case):
-    """As Jedis does, a test subscribes at every gateway. Records outlive their gateways, so a class has one test."""
+    """As Jedis does, a test subscribes at every gateway. The nodes list a gateway beyond its end, so a class has one test."""
     cluster = ("--nodes", 1, "--partitions", 2)
     listeners = ("redis",)
 
-    def listen(self, *options):
-        gate = Gate("--timeout=30s", *options, listeners=self.listeners)
+    def start(self, *options, host="127.0.0.1", port=0):
+        log = self.enterContext(tempfile.NamedTemporaryFile())
+        gate = Gate("--timeout=30s", f"--redis={host}:{port}", *options, listeners=(), stderr=log)
         self.addCleanup(gate.process.kill)
-        gate.events = Wire(gate.redis)
-        gate.events("subscribe", "+switch-master")
-        until(lambda: self.record(gate)[:1] == b"L")
+        gate.port = place(gate.process.stdout.readline())[1]
+        gate.redis, gate.log = f"127.0.0.1:{gate.port}", pathlib.Path(log.name).read_text
         return gate
 
-    def record(self, gate):
-        key = b"\0kvgate\0sentinel" + ("%s %d" % place(gate.redis)).encode()
-        return bytes.fromhex(kvctl("get", "--encoding=hex", key.hex(), "--timeout=30s", check=False, stderr=subprocess.DEVNULL))
+    def listen(self, *options):
+        gate = self.start(*options)
+        gate.events = Wire(gate.redis)
+        self.assertEqual(gate.events("subscribe", "+switch-master")[-1], b":1")
+        return gate
 
-    def await_rounds(self, gate, count):
-        seen = set()
-        until(lambda: seen.add(self.record(gate)) or len(seen) > count, pause_s=0.2)
+    def await_watch(self, observer, *gates, times=1):
+        until(lambda: all(observer.log().count(f"watching the gateway {gate.redis} ") >= times for gate in gates))
 
-    def assert_silent(self, gate):
-        self.assertEqual(gate.events("ping"), [b"*", b"$pong", b"$"])
+    def assert_announces(self, observer, gate, fault):
+        began = time.monotonic()
+        gate.process.send_signal(fault)
+        self.assertEqual(observer.events.read(), switch(gate, observer))
+        self.assertLess(time.monotonic() - began, (2 if fault == signal.SIGTERM else 6) if TIMED else PATIENCE_S)
+
+    def assert_silent(self, *observers):
+        """One more gateway is killed. Any false announcement that was due would come before its own."""
+        last = self.listen()
+        for observer in observers:
+            self.await_watch(observer, last)
+        last.process.kill()
+        for observer in observers:
+            self.assertEqual(observer.events.read(), switch(last, observer))
+            self.assertEqual(observer.events("ping"), [b"*", b"$pong", b"$"])
 
 
 class Switches(Listening):
     def test_each_gateway_that_goes_is_announced_once_by_its_address(self):
         survivor, stopped, killed, frozen = self.listen("--master-name=mymaster"), self.listen(), self.listen(), self.listen()
-        bystander = Wire(survivor.redis)
-        bystander("psubscribe", "*")
-        self.await_rounds(survivor, 1)
+        by_pattern, bystander = Wire(survivor.redis), Wire(survivor.redis)
+        by_pattern("psubscribe", "*")
+        bystander("psubscribe", "news*")
+        self.await_watch(survivor, stopped, killed, frozen)
         began = time.monotonic()
         stopped.process.terminate()
         self.assertEqual([survivor.events.read() for _ in range(2)], [switch(stopped, survivor, "mymaster"), switch(stopped, survivor)])
         self.assertLess(time.monotonic() - began, 2 if TIMED else PATIENCE_S)
+        self.assertEqual(by_pattern.read(), [b"*", b"$pmessage", b"$*", *switch(stopped, survivor, "mymaster")[2:]])
         began = time.monotonic()
         killed.process.kill()
         frozen.process.send_signal(signal.SIGSTOP)
@@ -184,9 +202,8 @@ class Switches(Listening):
                               [switch(old, survivor, name) for old in (killed, frozen) for name in ("kv", "mymaster")])
         self.assertLess(time.monotonic() - began, 6 if TIMED else PATIENCE_S)
         frozen.process.send_signal(signal.SIGCONT)
-        self.await_rounds(survivor, 3)
-        self.assert_silent(survivor)
-        self.assertEqual(bystander("ping")[1], b"$pong")
+        self.await_watch(survivor, frozen, times=2)
+        self.assertEqual([wire("ping")[1] for wire in (survivor.events, bystander)], [b"$pong"] * 2)
         frozen.process.terminate()
         self.assertEqual(survivor.events.read(), switch(frozen, survivor, "mymaster"))
 
@@ -195,21 +212,118 @@ class Calm(Listening):
     def test_a_gateway_that_serves_is_not_announced(self):
         """Neither the end of its subscribers, nor an outage of the cluster, nor a stall of the observer makes it look dead."""
         observer, other, deserted = self.listen(), self.listen(), self.listen()
-        self.await_rounds(observer, 1)
+        self.await_watch(observer, other, deserted)
+        self.await_watch(other, observer, deserted)
         deserted.events("quit")
-        until(lambda: self.record(deserted)[:1] == b"I")
         kvctl("cluster", "pause", 1)
         time.sleep(6)
         kvctl("cluster", "resume", 1)
-        self.await_rounds(observer, 10)
-        self.assert_silent(other)
-        observer.process.send_signal(signal.SIGSTOP)
-        self.assertEqual(other.events.read(), switch(observer, other))
+        self.assertEqual(observer.log().count("cannot send +switch-master, because no node lists it"), 1)
+        self.assert_silent(observer, other)
+        self.assert_announces(other, observer, signal.SIGSTOP)
         observer.process.send_signal(signal.SIGCONT)
-        last = self.record(deserted)
-        self.await_rounds(observer, 3)
         self.assert_silent(observer)
-        self.assertIn(self.record(deserted), (last, b""), "a gateway without subscribers still writes")
+
+
+class Restarts(Listening):
+    def test_a_restarted_gateway_is_not_announced(self):
+        """The killed one comes back with one more listener, and so under another name in the nodes' lists."""
+        observer, stopped, killed = self.listen(), self.listen(), self.listen()
+        self.await_watch(observer, stopped, killed)
+        self.assert_announces(observer, stopped, signal.SIGTERM)
+        killed.process.kill()
+        for gate, options in ((stopped, ()), (killed, ("--http=127.0.0.1:0",))):
+            gate.process.wait()
+            self.start(*options, port=gate.port)
+        self.assert_silent(observer, self.listen())
+
+
+class SharedAddress(Listening):
+    def test_an_address_is_not_announced_while_another_gateway_serves_it(self):
+        observer, first, _ = self.listen(), *(self.listen("--sentinel-address=balancer:7") for _ in range(2))
+        self.await_watch(observer, types.SimpleNamespace(redis="balancer:7"))
+        first.close()
+        self.assert_silent(observer)
+
+
+class Wildcard(Listening):
+    def test_the_old_address_is_the_one_that_subscribers_use_now(self):
+        add_user()
+        observer, gate = self.listen(), self.start("--plaintext", host="0.0.0.0")
+        for host in ("127.0.0.1", "127.0.0.5"):
+            gate.redis = f"{host}:{gate.port}"
+            wire = Wire(gate.redis)
+            wire("auth", "ann", "a long secret")
+            wire("subscribe", "+switch-master")
+            self.await_watch(observer, gate)
+        self.assert_announces(observer, gate, signal.SIGTERM)
+
+
+class Patterns(Listening):
+    def test_a_pattern_hears_only_of_gateways_that_serve_sentinel_clients(self):
+        """Lettuce subscribes to `*`, but so do applications that know nothing of Sentinel."""
+        observer, plain, asked = self.start(), self.start(), self.start()
+        wires = [Wire(gate.redis) for gate in (observer, plain, asked)]
+        for wire in wires:
+            wire("psubscribe", "*")
+        until(lambda: Wire(asked.redis)(*ASK) == address(*place(asked.redis)))
+        self.await_watch(observer, asked)
+        plain.close()
+        asked.close()
+        self.assertEqual(wires[0].read()[3:], switch(asked, observer)[2:])
+        self.assertNotIn(plain.redis, observer.log())
+
+
+class Unwritten(Listening):
+    def test_announcements_need_no_writes(self):
+        """So they also work on a standby and with a full disk, and add nothing to a history."""
+        observer, stopped, killed = self.listen(), self.listen(), self.listen()
+        kvctl("freeze", "", "--yes")
+        self.await_watch(observer, stopped, killed)
+        self.assert_announces(observer, stopped, signal.SIGTERM)
+        self.assert_announces(observer, killed, signal.SIGKILL)
+        kvctl("freeze", "", "--off")
+        before = ordered_commands()
+        time.sleep(2)
+        self.assertLess(ordered_commands() - before, 4)
+
+
+class StoppedGroups(Listening):
+    cluster = ("--nodes", 3, "--partitions", 2, "--replicas", 1)
+
+    def leaders(self):
+        return [group["leader"] for group in json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"]]
+
+    def test_a_gateway_is_announced_while_any_one_group_is_down(self):
+        """A node that resumes finds old heartbeats, which must not cause a second announcement."""
+        observer = self.listen()
+        for node in self.leaders():
+            stopped, killed = self.listen(), self.listen()
+            self.await_watch(observer, stopped, killed)
+            kvctl("cluster", "pause", node)
+            try:
+                self.assert_announces(observer, stopped, signal.SIGTERM)
+                self.assert_announces(observer, killed, signal.SIGKILL)
+            finally:
+                kvctl("cluster", "resume", node)
+            self.assert_silent(observer)
+
+
+class Minority(Listening):
+    cluster = ("--nodes", 3, "--partitions", 1)
+
+    def test_a_gateway_that_reaches_no_majority_takes_no_clients(self):
+        """From its side of a split network, a healthy gateway is as silent as this frozen one."""
+        observer, other = self.listen(), self.listen()
+        self.await_watch(observer, other)
+        kvctl("cluster", "pause", 2, 3)
+        try:
+            other.process.send_signal(signal.SIGSTOP)
+            until(lambda: "no group answers it" in observer.log() or "has gone" in observer.log())
+            self.assertNotIn("has gone", observer.log())
+        finally:
+            kvctl("cluster", "resume", 2, 3)
+        self.assertEqual(observer.events.read(), switch(other, observer))
 
 
 class Outage(Case):

@@ -76,6 +76,7 @@ struct gate_account {
 
 /* There is an account for each password that a user has used, so only admins make the list grow. */
 struct gate_accounts {
+    atomic_bool has_sentinel_state; /* The reviewer must not overwrite the last announcement. */
     _Atomic(struct gate_account *) first;
     pthread_mutex_t checking; /* and adding */
     uint8_t secret[crypto_generichash_KEYBYTES];
@@ -240,13 +241,16 @@ static void count_descriptors(struct gate *gate)
 }
 
 /* The nodes keep an announcement only in memory, so an idle cluster still writes nothing. */
-static void announce(const struct gate *gate, kv_client *client)
+void gate_announce(const struct gate *gate, kv_client *client, const char *address,
+                   const char *state)
 {
+    gate->accounts->has_sentinel_state = state != NULL;
     char host[HOST_NAME_MAX + 1] = "";
     (void)gethostname(host, sizeof host - 1);
     json_t *question = json_pack(
         "{ss so ss ss sI}", "ask", "gateway", "host", survey_text(host, strlen(host)), "listeners",
         gate->listeners, "version", GATE_VERSION, "connections", (json_int_t)gate->client_sockets);
+    json_object_update_new(question, json_pack("{ss* ss*}", "redis", address, "sentinel", state));
     char text[WIRE_QUESTION_BYTES_MAX] = "";
     const size_t size = json_dumpb(question, text, sizeof text - 1, JSON_COMPACT);
     if (size > 0 && size < sizeof text) {
@@ -299,8 +303,9 @@ static void *run_reviewer(void *context)
         }
         if (ensure_client(gate->own, &own)) {
             gate_claims_submit(&gate->accounts->claims, own);
-            if (gate->listeners != NULL && kv_is_welcome(own) && kv_now_us() >= announce_us) {
-                announce(gate, own);
+            if (gate->listeners != NULL && kv_is_welcome(own) && kv_now_us() >= announce_us &&
+                !gate->accounts->has_sentinel_state) {
+                gate_announce(gate, own, gate->redis_address, /* state */ NULL);
                 announce_us = kv_now_us() + ANNOUNCE_US;
             }
             (void)kv_client_run(own, 0);

@@ -109,6 +109,12 @@ uint64_t gate_accounts_opened(const struct gate *gate);
 /* Give a client back. *client may be NULL, and is set to NULL. */
 void gate_account_give(struct gate_account *account, kv_client **client);
 
+/* Renew this gateway's entry in the nodes' lists, without waiting. `address` is where Redis clients
+ * reach it, or NULL. With a `state` for Sentinel, the caller takes over the periodic renewal, until
+ * it passes NULL. [gate.md, R78] */
+void gate_announce(const struct gate *gate, kv_client *client, const char *address,
+                   const char *state);
+
 /* Return KV_OK if the cluster answers within the timeout, and otherwise the failure. */
 kv_status gate_probe(const struct gate *gate, uint64_t timeout_us);
 

@@ -45,6 +45,7 @@ struct gate {
     kv_slice messages_key; /* through which PUBLISH travels */
     char events[GATE_EVENTS_BYTES]; /* the main thread's alone: CONFIG SET changes it */
     const char *sentinel_address;   /* NULL: SENTINEL names the address that was reached */
+    const char *redis_address;      /* sentinel_address, or else the Redis listener's; NULL: none */
     const char *master_name;        /* a second name for SENTINEL; NULL: none */
     uint64_t idle_timeout_ms;       /* for Redis clients; 0: none. The main thread's alone. */
     enum gate_paging paging;

@@ -34,6 +34,19 @@ static bool have_all_answered(kv_client *client, struct kv_wait *wait)
     return ((const struct inspection *)wait->context)->left == 0;
 }
 
+static bool can_be_asked(const kv_client *client, const kv_cluster_status *status, kv_node_id id)
+{
+    if (status == NULL) {
+        return kv_client_level(client) >= WIRE_LEVEL_BOUNDS;
+    }
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        if (kv_cluster_status_node(status, i).node == id.value) {
+            return kv_cluster_status_node_note(status, i, NOTE_VERSION)[0] != '\0';
+        }
+    }
+    return false;
+}
+
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context)
 {
@@ -44,11 +57,9 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
         .as.inspect_request = {inspection.number, kv_slice_of_text(question)}};
     const uint64_t until_us = kv_now_us() + timeout_ms * 1000;
     kv_begin_call(client);
-    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const kv_node_id id = {(uint16_t)kv_cluster_status_node(status, i).node};
-        if ((node == 0 || node == id.value) &&
-            kv_cluster_status_node_note(status, i, NOTE_VERSION)[0] != '\0' &&
-            client_node_endpoint(client->core, id).size > 0) {
+    for (kv_node_id id = {1}; id.value <= KV_NODES_MAX; id.value++) {
+        if ((node == 0 || node == id.value) && client_node_endpoint(client->core, id).size > 0 &&
+            can_be_asked(client, status, id)) {
             inspection.awaited[id.value] = true;
             inspection.left++;
             (void)kv_ask(client, id, &message);

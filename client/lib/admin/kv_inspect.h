@@ -11,7 +11,8 @@ typedef void (*kv_inspect_cb)(void *context, uint32_t node, kv_bytes answer);
 
 /* Ask all nodes that have answered `status` and can be asked, or only `node` (0: all), once, and
  * block for timeout_ms at most. The question has at most WIRE_QUESTION_BYTES_MAX. KV_OK also if
- * some stay silent; KV_REFUSED: this user is no admin; KV_CLOSED. */
+ * some stay silent; KV_REFUSED: this user is no admin; KV_CLOSED. With a NULL `status`, it asks
+ * the nodes that kv_inspect_tell would. */
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context);
 

@@ -295,26 +295,26 @@ static void tell(struct server_connection *connection,
     }
 }
 
-static const struct server_subscription *find_by_name(const struct server_connection *connection,
-                                                      kv_slice channel)
+bool server_channels_has(const struct server_connection *connection, kv_slice channel,
+                         bool by_pattern)
 {
-    const struct server_subscription *at = connection->subscriptions;
-    while (at != NULL && (at->by != SERVER_BY_NAME || !kv_slice_equal(name_of(at), channel))) {
-        at = at->next;
+    for (const struct server_subscription *at = connection->subscriptions;
+         at != NULL && is_listening(connection); at = at->next) {
+        if ((by_pattern || at->by == SERVER_BY_NAME) &&
+            covers(at, (struct redis_message){.channel = channel})) {
+            return true;
+        }
     }
-    return is_listening(connection) ? at : NULL;
-}
-
-bool server_channels_has(const struct server_connection *connection, kv_slice channel)
-{
-    return find_by_name(connection, channel) != NULL;
+    return false;
 }
 
 void server_channels_tell(struct server_connection *connection, kv_slice channel, kv_slice text)
 {
-    const struct server_subscription *subscription = find_by_name(connection, channel);
-    if (subscription != NULL) {
-        tell(connection, subscription, channel, text);
+    for (const struct server_subscription *at = connection->subscriptions;
+         at != NULL && is_listening(connection); at = at->next) {
+        if (covers(at, (struct redis_message){.channel = channel})) {
+            tell(connection, at, channel, text);
+        }
     }
 }
 
@@ -617,8 +617,9 @@ static void subscribe(struct server_connection *connection, struct redis_call *c
             note_since(feeds[kind].watch, &(*place)->since[kind]);
         }
         server_pubsub_note(connection->server->pubsub);
-        if (kv_slice_equal(name, kv_slice_of_text(SERVER_SWITCH_CHANNEL))) {
-            server_switches_note(connection->server->switches);
+        if (covers(*place,
+                   (struct redis_message){.channel = kv_slice_of_text(SERVER_SWITCH_CHANNEL)})) {
+            server_switches_note(connection->server->switches, connection);
         }
         connection->subscription_counts[by_of(call)]++;
         if (connection->subscription_count++ == 0) {

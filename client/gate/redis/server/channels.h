@@ -32,8 +32,11 @@ void server_channels_await(struct server *server, struct gate_task *task);
 /* Finish those tasks, as far as their messages have reached this gateway's subscribers. */
 void server_channels_settle(struct server *server);
 
-/* Test whether a client listens to a channel by its name; send it a message there. */
-bool server_channels_has(const struct server_connection *connection, kv_slice channel);
+/* Test whether a client listens to a channel by its name or, with `by_pattern`, in any way. */
+bool server_channels_has(const struct server_connection *connection, kv_slice channel,
+                         bool by_pattern);
+
+/* Send a client a message, once for each of its subscriptions that covers the channel. */
 void server_channels_tell(struct server_connection *connection, kv_slice channel, kv_slice text);
 
 /* Count this gateway's subscriptions that a PUBLISH would reach; visit all of its subscriptions. */

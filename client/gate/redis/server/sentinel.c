@@ -76,10 +76,9 @@ static void send_reads(kv_client *client, uint64_t deadline_us, struct reads *re
     }
 }
 
-/* Each partition serves by itself, so the answer of any group is enough. This blocks. */
-static enum server_contact probe(const struct gate *gate)
+/* Each partition serves by itself, so the answer of any group is enough. */
+enum server_contact server_sentinel_probe(const struct gate *gate, uint64_t wait_us)
 {
-    const uint64_t wait_us = 1000 * gate->timeout_ms / 2;
     if (gate_probe(gate, wait_us) == KV_OK) {
         return SERVER_CONTACT_GOOD;
     }
@@ -94,6 +93,11 @@ static enum server_contact probe(const struct gate *gate)
     }
     gate_account_give(gate->own, &client);
     return reads.has_answer ? SERVER_CONTACT_GOOD : SERVER_CONTACT_LOST;
+}
+
+static enum server_contact probe(const struct gate *gate)
+{
+    return server_sentinel_probe(gate, 1000 * gate->timeout_ms / 2);
 }
 
 static void run_probe(struct server_job *job)
@@ -185,18 +189,35 @@ static bool is_master_name(const struct server *server, kv_slice name)
            (given != NULL && kv_slice_equal(name, kv_slice_of_text(given)));
 }
 
+static uint16_t port_of(const char *text)
+{
+    return (uint16_t)strtoul(text, NULL, 10);
+}
+
 void server_sentinel_address(const struct server_connection *connection,
                              char ret[SERVER_SENTINEL_ADDRESS_BYTES])
 {
     const char *announced = connection->server->gate->sentinel_address;
-    char local[GATE_ADDRESS_BYTES], room[GATE_ADDRESS_BYTES];
+    char local[GATE_ADDRESS_BYTES], host[GATE_ADDRESS_BYTES];
     gate_address_of(connection->stream.socket, /* peer */ false, local);
-    const char *port = gate_address_split(announced != NULL ? announced : local, room);
-    const bool is_mapped =
-        strncmp(room, MAPPED_FRONT, strlen(MAPPED_FRONT)) == 0 && strchr(room, '.') != NULL;
-    const char *host = is_mapped ? room + strlen(MAPPED_FRONT) : room;
-    (void)snprintf(ret, SERVER_SENTINEL_ADDRESS_BYTES, "%s %hu", host,
-                   (uint16_t)strtoul(port, NULL, 10));
+    const char *address = announced != NULL ? announced : local;
+    const char *port = gate_address_split(address, host);
+    if (strncmp(host, MAPPED_FRONT, strlen(MAPPED_FRONT)) == 0 && strchr(host, '.') != NULL) {
+        (void)snprintf(ret, SERVER_SENTINEL_ADDRESS_BYTES, "%s:%hu", host + strlen(MAPPED_FRONT),
+                       port_of(port));
+    } else {
+        (void)snprintf(ret, SERVER_SENTINEL_ADDRESS_BYTES,
+                       strchr(host, ':') != NULL ? "[%s]:%hu" : "%s:%hu", host, port_of(port));
+    }
+}
+
+bool server_sentinel_words(const char *address, char ret[SERVER_SENTINEL_WORDS_BYTES])
+{
+    char host[GATE_ADDRESS_BYTES];
+    const char *port = gate_address_split(address, host);
+    (void)snprintf(ret, SERVER_SENTINEL_WORDS_BYTES, "%s %hu", port == NULL ? "?" : host,
+                   port_of(port == NULL ? "" : port));
+    return port != NULL;
 }
 
 static void name_itself(struct redis_call *call)
@@ -204,8 +225,9 @@ static void name_itself(struct redis_call *call)
     const struct server_connection *connection = call->context;
     const char *names[SERVER_MASTER_NAMES_MAX];
     const uint32_t count = server_sentinel_names(connection->server, names);
-    char address[SERVER_SENTINEL_ADDRESS_BYTES], *port = address;
+    char address[SERVER_SENTINEL_ADDRESS_BYTES], words[SERVER_SENTINEL_WORDS_BYTES], *port = words;
     server_sentinel_address(connection, address);
+    (void)server_sentinel_words(address, words);
     const char *host = strsep(&port, " ");
     connection->server->sentinel.has_named_itself = true;
     if (asks_for_address(call)) {

@@ -10,9 +10,13 @@
 /* The master is called "kv", and also by the name of --master-name. */
 #define SERVER_MASTER_NAMES_MAX 2
 
-/* The size of "HOST PORT", as Sentinel's events write an address. */
-#define SERVER_SENTINEL_ADDRESS_BYTES (GATE_ADDRESS_BYTES + sizeof " 65535")
+/* The size of "HOST:PORT" with the longest host. */
+#define SERVER_SENTINEL_ADDRESS_BYTES (GATE_ADDRESS_BYTES + sizeof "[]:65535")
 
+/* The size of "HOST PORT", as Sentinel's events write an address. */
+#define SERVER_SENTINEL_WORDS_BYTES (GATE_ADDRESS_BYTES + sizeof " 65535")
+
+struct gate;
 struct server;
 struct server_connection;
 
@@ -35,9 +39,15 @@ void server_sentinel_turn(struct server *server);
 uint32_t server_sentinel_names(const struct server *server,
                                const char *ret[SERVER_MASTER_NAMES_MAX]);
 
-/* Set the address that this gateway gives to an open connection. */
+/* Set the address that this gateway gives to an open connection, as "HOST:PORT". */
 void server_sentinel_address(const struct server_connection *connection,
                              char ret[SERVER_SENTINEL_ADDRESS_BYTES]);
+
+/* Write such an address as "HOST PORT". False: it is no address. Any thread. */
+bool server_sentinel_words(const char *address, char ret[SERVER_SENTINEL_WORDS_BYTES]);
+
+/* Find out whether any group answers. This blocks for at most twice `wait_us`. Any thread. */
+enum server_contact server_sentinel_probe(const struct gate *gate, uint64_t wait_us);
 
 /* Return whether libraries subscribe to this channel at a sentinel. Any thread. */
 bool server_is_sentinel_channel(kv_slice name);

@@ -1,247 +1,305 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* switches: see the header. A record's key has the gateway's address as "HOST PORT", so a restarted
- * gateway continues its record. The value is a state and a random number.
+/* switches: see the header. The nodes keep their lists of gateways in memory, so a round needs no
+ * partition, no disk space and no permission to write.
  *
- * Silence is counted in the observer's own successful rounds, and not by a clock or a TTL. An
- * outage of the cluster, or a stall of the observer, therefore makes no other gateway look dead. */
+ * Silence is counted in the observer's own successful rounds. An outage of the cluster, or a stall
+ * of the observer, therefore makes no other gateway look dead. */
 #include "client/gate/redis/server/switches.h"
 
-#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
+#include <xxhash.h>
 
-#include "client/format/operation.h"
-#include "client/format/removal.h"
 #include "client/gate/redis/server/server_internal.h"
-#include "client/lib/kv_cursor.h"
+#include "client/lib/admin/kv_inspect.h"
+#include "client/lib/kv_discovery.h"
+#include "client/survey/survey.h"
 
-#define ROUND_PAUSE_US 500000
+/* From the start of one round to that of the next. */
+#define ROUND_US 500000
 
-/* Each operation of a round has this long, which also bounds the delay of a planned stop. */
-#define OPERATION_US 1500000
+/* A round waits this long for nearby nodes, so a silent node does not slow the rounds down. */
+#define ANSWER_US 300000
 
-/* A gateway counts as gone after this many rounds without a change: 4 s, which outlasts an election
- * or a short stall. */
+/* A new client has this long to find the nodes, and a probe to reach a group. */
+#define CONTACT_US 1000000
+
+/* An older entry of a node's list says nothing about its gateway. */
+#define FRESH_US (3 * ROUND_US)
+
+/* A gateway counts as gone after this many rounds: 4 s, which outlasts a short stall. */
 #define SILENT_ROUNDS_MAX 8
 
-/* A record outlives its gateway long enough for all others to see it. */
-#define RECORD_LAST_MS 30000
+/* A node that has stalled takes its backlog of old heartbeats for new ones. For this many rounds,
+ * which outlast FRESH_US, its list adds no peer. */
+#define DOUBTED_ROUNDS 5
 
-/* Further gateways are not observed. */
-#define PEERS_MAX 256
+/* Rounds go on this long without a subscriber, because libraries reconnect after each event. */
+#define LINGER_US 2000000
 
-#define FRONT     REDIS_OWN_KEY("sentinel")
+/* The nodes list no more gateways. */
+#define PEERS_MAX     256
 
-/* An idle gateway serves, but has no subscribers and so no longer renews its record. */
-enum state { STATE_IDLE = 'I', STATE_LIVE = 'L', STATE_STOPPED = 'S' };
+#define WARNING_BYTES 256
 
-struct record {
-    char address[SERVER_SENTINEL_ADDRESS_BYTES];
-    uint8_t value[1 + sizeof(uint64_t)];
-};
+/* An idle gateway serves, but needs no watching and sends no heartbeats. If the nodes disagree
+ * about a gateway, the later state of this list wins. */
+enum state { STATE_UNHEARD, STATE_STOPPED, STATE_IDLE, STATE_WATCHED };
 
+static const char *const state_names[STATE_WATCHED + 1] = {
+    [STATE_STOPPED] = "stopped", [STATE_WATCHED] = "watched"};
+
+/* A gateway keeps its name or its address when it restarts, but not always both. */
 struct peer {
-    struct record record;
+    uint64_t name; /* a hash of its host and listeners */
+    char address[SERVER_SENTINEL_ADDRESS_BYTES];
+    enum state state; /* in the present round */
     uint32_t silent_rounds;
-    bool is_stored; /* the last round has found its record */
-    bool is_announced;
 };
 
-struct server_switches {
-    struct server *server;
-    bool is_wanted;  /* there may be subscribers, or the record may still say so */
-    bool is_running; /* a job has `own` and `has_failed` */
-    bool has_failed;
-    uint64_t round_us;
-    struct record own;
+/* The job of a round has this while it runs. */
+struct watch {
+    enum state state; /* this gateway's own */
+    char address[SERVER_SENTINEL_ADDRESS_BYTES];
+    bool is_listed; /* a node has listed this gateway in the present round */
+    _Atomic uint64_t logged_us;
+    uint64_t round; /* the number of the present round */
+    struct {
+        uint64_t answered_round, trusted_round;
+    } nodes[KV_NODES_MAX + 1];
     uint32_t peer_count;
     struct peer peers[PEERS_MAX];
 };
 
+struct server_switches {
+    struct server *server;
+    bool is_wanted; /* there may be subscribers, or the nodes' lists may still say so */
+    bool is_running;
+    uint64_t round_us, linger_end_us;            /* times from kv_now_us */
+    char address[SERVER_SENTINEL_ADDRESS_BYTES]; /* the address that subscribers have reached */
+    struct watch watch;
+};
+
 /* ---- A round, on a job's thread ---- */
 
-static kv_status write_record(const struct gate *gate, const struct record *record)
+static enum state state_of(const json_t *entry)
 {
-    struct kv_buffer name = {0};
-    kv_buffer_append(&name, FRONT.data, FRONT.size);
-    kv_buffer_append(&name, record->address, strlen(record->address));
-    const kv_bytes key = gate_bytes(kv_buffer_slice(&name));
-    const kv_step mark = format_removal_mark(key); /* A full disk must not look like a death. */
-    const kv_step steps[] = {
-        kv_step_of(KV_STEP_PUT, key, kv_bytes_of(record->value, sizeof record->value)),
-        kv_step_number(KV_STEP_LAST, key, RECORD_LAST_MS)};
-    const kv_op op = {.code = KV_OP_TXN,
-                      .guards = &mark,
-                      .guard_count = 1,
-                      .steps = steps,
-                      .step_count = sizeof steps / sizeof *steps,
-                      .deadline_us = kv_now_us() + OPERATION_US};
-    const kv_status status = server_execute_as_gate(gate, &op, NULL);
-    kv_buffer_close(&name);
-    return status;
+    const char *name = survey_word(entry, "sentinel");
+    if (strcmp(name, state_names[STATE_WATCHED]) == 0) {
+        return STATE_WATCHED;
+    }
+    return strcmp(name, state_names[STATE_STOPPED]) == 0 ? STATE_STOPPED : STATE_IDLE;
 }
 
-static kv_status read_page(void *job, const kv_op *op, kv_result **ret)
+static void note_watch(const struct watch *watch, const char *known, const char *address)
 {
-    kv_op brief = *op;
-    brief.deadline_us = kv_now_us() + OPERATION_US;
-    return server_execute_as_gate(((struct server_job *)job)->gate, &brief, ret);
-}
-
-/* A native client may have written anything there, so a record of another form is left out. */
-static void add_record(struct kv_buffer *records, kv_slice key, kv_slice value)
-{
-    struct record record = {0};
-    if (key.size - FRONT.size < sizeof record.address && value.size == sizeof record.value) {
-        memcpy(record.address, key.data + FRONT.size, key.size - FRONT.size);
-        memcpy(record.value, value.data, value.size);
-        kv_buffer_append(records, &record, sizeof record);
+    if (strcmp(address, known) != 0 && strcmp(address, watch->address) != 0) {
+        (void)fprintf(stderr, "kvgate: watching the gateway %s for Sentinel clients\n", address);
     }
 }
 
-static kv_status read_records(struct server_job *job)
+static void take_entry(struct watch *watch, const struct peer *heard, bool may_add)
 {
-    kv_cursor cursor;
-    const kv_result *page = NULL;
-    kv_cursor_init_prefix(&cursor, read_page, job, KV_OP_SCAN, gate_bytes(FRONT));
-    while (job->found.size < PEERS_MAX * sizeof(struct record) && kv_cursor_next(&cursor, &page)) {
-        for (uint32_t row = 0; row < kv_result_count(page); row++) {
-            add_record(&job->found, gate_slice(kv_result_key(page, row)),
-                       gate_slice(kv_result_value(page, row)));
+    bool is_known = false;
+    for (uint32_t i = 0; i < watch->peer_count; i++) {
+        struct peer *peer = &watch->peers[i];
+        if (peer->name != heard->name && strcmp(peer->address, heard->address) != 0) {
+            continue;
+        }
+        is_known = true;
+        if (heard->state != STATE_WATCHED) {
+            peer->state = MAX(peer->state, heard->state);
+        } else if (peer->state != STATE_WATCHED || heard->silent_rounds < peer->silent_rounds) {
+            note_watch(watch, peer->address, heard->address);
+            *peer = *heard;
         }
     }
-    return kv_cursor_finish(&cursor);
+    if (!is_known && may_add && heard->state == STATE_WATCHED && watch->peer_count < PEERS_MAX) {
+        watch->peers[watch->peer_count++] = *heard;
+        note_watch(watch, "", heard->address);
+    }
 }
 
+static void take_report(void *context, uint32_t node, kv_bytes answer)
+{
+    struct watch *watch = context;
+    json_t *report = json_loadb(answer.data, answer.size, 0, NULL);
+    json_t *list = json_object_get(report, "gateways");
+    if (watch->nodes[node].answered_round + 1 < watch->round) {
+        watch->nodes[node].trusted_round = watch->round + DOUBTED_ROUNDS;
+    }
+    watch->nodes[node].answered_round = watch->round;
+    for (void *at = json_object_iter(list); at != NULL; at = json_object_iter_next(list, at)) {
+        const char *name = json_object_iter_key(at);
+        const json_t *entry = json_object_iter_value(at);
+        const double age_us = survey_number(report, "steady_us") - survey_number(entry, "at_us");
+        if (age_us >= FRESH_US) {
+            continue;
+        }
+        struct peer heard = {.name = XXH3_64bits(name, strlen(name)),
+                             .state = state_of(entry),
+                             .silent_rounds = (uint32_t)(MAX(age_us, 0) / ROUND_US)};
+        (void)snprintf(heard.address, sizeof heard.address, "%s", survey_word(entry, "redis"));
+        watch->is_listed = watch->is_listed || strcmp(heard.address, watch->address) == 0;
+        take_entry(watch, &heard, /* may_add */ watch->round >= watch->nodes[node].trusted_round);
+    }
+    json_decref(report);
+}
+
+/* Tell the nodes this gateway's state, and read their lists. Return NULL, or why that failed. */
+static const char *exchange(const struct gate *gate, struct watch *watch)
+{
+    kv_client *client = NULL;
+    watch->round++;
+    watch->is_listed = false;
+    for (uint32_t i = 0; i < watch->peer_count; i++) {
+        watch->peers[i].state = STATE_UNHEARD;
+    }
+    kv_status status = gate->stopping ? KV_CLOSED : gate_account_take(gate->own, &client);
+    if (status == KV_OK && !kv_is_welcome(client)) {
+        (void)kv_discovery_await(client, kv_now_us() + CONTACT_US);
+    }
+    if (status == KV_OK) {
+        gate_announce(gate, client, watch->address, state_names[watch->state]);
+        status = kv_inspect(client, /* status */ NULL, /* node */ 0, "{\"ask\":\"report\"}",
+                            kv_patience_us(client, ANSWER_US) / 1000, take_report, watch);
+    }
+    gate_account_give(gate->own, &client);
+    if (status == KV_REFUSED) {
+        return "the nodes refuse its identity; give it an admin's identity file";
+    }
+    return watch->is_listed ? NULL : "no node lists it; check the nodes with kvctl status";
+}
+
+static bool is_verdict_due(const struct watch *watch)
+{
+    bool is_due = false;
+    for (uint32_t i = 0; i < watch->peer_count; i++) {
+        is_due = is_due || watch->peers[i].silent_rounds + 1 >= SILENT_ROUNDS_MAX;
+    }
+    return is_due;
+}
+
+/* Move the peers that have gone to `gone`, and forget the idle ones. */
+static void judge_peers(struct watch *watch, struct kv_buffer *gone)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < watch->peer_count; i++) {
+        struct peer peer = watch->peers[i];
+        if (peer.state == STATE_UNHEARD) {
+            peer.silent_rounds++;
+        }
+        if (peer.state == STATE_STOPPED || peer.silent_rounds >= SILENT_ROUNDS_MAX) {
+            kv_buffer_append(gone, &peer, sizeof peer);
+        } else if (peer.state != STATE_IDLE) {
+            watch->peers[kept++] = peer;
+        }
+    }
+    watch->peer_count = kept;
+}
+
+/* If this gateway is cut off together with a few nodes, those no longer hear the healthy gateways.
+ * So it must reach a group before it takes silence for death. */
 static void run_round(struct server_job *job)
 {
-    struct server_switches *switches = job->context;
-    switches->has_failed = write_record(job->gate, &switches->own) != KV_OK ||
-                           (switches->own.value[0] == STATE_LIVE && read_records(job) != KV_OK);
+    struct watch *watch = &((struct server_switches *)job->context)->watch;
+    const bool is_cut_off = !job->gate->draining && is_verdict_due(watch) &&
+                            server_sentinel_probe(job->gate, CONTACT_US) != SERVER_CONTACT_GOOD;
+    const char *failure = exchange(job->gate, watch);
+    if (failure == NULL && is_cut_off) {
+        failure = "no group answers it; check the cluster with kvctl status";
+    }
+    if (failure == NULL) {
+        judge_peers(watch, &job->found);
+        return;
+    }
+    for (uint32_t i = 0; i < watch->peer_count; i++) {
+        watch->peers[i].silent_rounds = 0;
+    }
+    if (watch->state == STATE_WATCHED) {
+        char text[WARNING_BYTES];
+        (void)snprintf(text, sizeof text, "this gateway cannot send %s, because %s",
+                       SERVER_SWITCH_CHANNEL, failure);
+        gate_log_warning(&watch->logged_us, text);
+    }
 }
 
-/* ---- What a round has found ---- */
+/* ---- On the loop's thread ---- */
 
-static void announce(struct server *server, const char *old_address)
+static void announce(struct server *server, const char *gone)
 {
+    const kv_slice channel = kv_slice_of_text(SERVER_SWITCH_CHANNEL);
     const char *names[SERVER_MASTER_NAMES_MAX];
     const uint32_t count = server_sentinel_names(server, names);
     struct server_connection *connection;
+    char old_words[SERVER_SENTINEL_WORDS_BYTES];
     uint32_t told = 0;
+    if (!server_sentinel_words(gone, old_words)) {
+        return;
+    }
     LIST_FOREACH(connection, &server->connections, in_server)
     {
-        if (!server_channels_has(connection, kv_slice_of_text(SERVER_SWITCH_CHANNEL))) {
+        char address[SERVER_SENTINEL_ADDRESS_BYTES], words[SERVER_SENTINEL_WORDS_BYTES];
+        char text[GATE_MASTER_NAME_BYTES_MAX + 2 * SERVER_SENTINEL_WORDS_BYTES + 2];
+        if (!server_channels_has(connection, channel, /* by_pattern */ true)) {
             continue;
         }
-        char address[SERVER_SENTINEL_ADDRESS_BYTES];
-        char text[GATE_MASTER_NAME_BYTES_MAX + 2 * SERVER_SENTINEL_ADDRESS_BYTES + 2];
         server_sentinel_address(connection, address);
+        (void)server_sentinel_words(address, words);
         for (uint32_t i = 0; i < count; i++) {
-            (void)snprintf(text, sizeof text, "%s %s %s", names[i], old_address, address);
-            server_channels_tell(connection, kv_slice_of_text(SERVER_SWITCH_CHANNEL),
-                                 kv_slice_of_text(text));
+            (void)snprintf(text, sizeof text, "%s %s %s", names[i], old_words, words);
+            server_channels_tell(connection, channel, kv_slice_of_text(text));
         }
         told++;
     }
     (void)fprintf(
         stderr,
-        "kvgate: the gateway '%s' has gone; Sentinel clients that were told to use this one: %u\n",
-        old_address, told);
-}
-
-static void take_record(struct server_switches *switches, const struct record *record)
-{
-    struct peer *peer = switches->peers, *end = switches->peers + switches->peer_count;
-    while (peer < end && strcmp(peer->record.address, record->address) != 0) {
-        peer++;
-    }
-    if (peer == switches->peers + PEERS_MAX) {
-        return;
-    }
-    if (peer == end || memcmp(peer->record.value, record->value, sizeof record->value) != 0) {
-        *peer = (struct peer){.record = *record};
-    }
-    if (peer == end) {
-        switches->peer_count++;
-    }
-    peer->is_stored = true;
-}
-
-/* A live gateway's record may expire in an outage, so its peer stays until it is announced. */
-static void judge_peers(struct server_switches *switches, const struct kv_buffer *found)
-{
-    const struct record *records = (const struct record *)found->data;
-    uint32_t kept = 0;
-    for (size_t i = 0; i < found->size / sizeof *records; i++) {
-        if (strcmp(records[i].address, switches->own.address) != 0) {
-            take_record(switches, &records[i]);
-        }
-    }
-    for (uint32_t i = 0; i < switches->peer_count; i++) {
-        struct peer peer = switches->peers[i];
-        const uint8_t state = peer.record.value[0];
-        if (!peer.is_announced &&
-            (state == STATE_STOPPED ||
-             (state == STATE_LIVE && peer.silent_rounds == SILENT_ROUNDS_MAX))) {
-            announce(switches->server, peer.record.address);
-            peer.is_announced = true;
-        }
-        if (peer.is_stored || (state == STATE_LIVE && !peer.is_announced)) {
-            peer.silent_rounds++;
-            peer.is_stored = false;
-            switches->peers[kept++] = peer;
-        }
-    }
-    switches->peer_count = kept;
-}
-
-/* Without rounds, this gateway would miss that another one has become idle. It still remembers what
- * it has announced: ioredis subscribes again after each announcement. */
-static void forget_unannounced(struct server_switches *switches)
-{
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < switches->peer_count; i++) {
-        if (switches->peers[i].is_announced) {
-            switches->peers[kept++] = switches->peers[i];
-        }
-    }
-    switches->peer_count = kept;
+        "kvgate: the gateway %s has gone; Sentinel clients that were told to use this one: %u\n",
+        gone, told);
 }
 
 static void on_round(struct server_job *job)
 {
     struct server_switches *switches = job->context;
-    const uint8_t state = switches->own.value[0];
+    const struct peer *gone = (const struct peer *)job->found.data;
     switches->is_running = false;
-    switches->round_us = kv_now_us() + ROUND_PAUSE_US;
-    if (switches->has_failed) {
-        switches->is_wanted = switches->is_wanted || state == STATE_IDLE;
-        for (uint32_t i = 0; i < switches->peer_count; i++) {
-            switches->peers[i].silent_rounds = 0;
-        }
-    } else if (state == STATE_IDLE) {
-        forget_unannounced(switches);
-    } else if (state == STATE_LIVE && !job->gate->draining) {
-        judge_peers(switches, &job->found);
+    for (size_t i = 0; i < job->found.size / sizeof *gone && !job->gate->draining; i++) {
+        announce(switches->server, gone[i].address);
     }
 }
 
-/* ---- Turns ---- */
-
-static const struct server_connection *find_subscriber(const struct server *server)
+static bool has_subscriber(const struct server *server, bool by_pattern)
 {
+    const kv_slice channel = kv_slice_of_text(SERVER_SWITCH_CHANNEL);
     const struct server_tenant *tenant;
     const struct server_connection *connection;
     LIST_FOREACH(tenant, &server->tenants, in_server)
     {
         LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
         {
-            if (server_channels_has(connection, kv_slice_of_text(SERVER_SWITCH_CHANNEL))) {
-                return connection;
+            if (server_channels_has(connection, channel, by_pattern)) {
+                return true;
             }
         }
     }
-    return NULL;
+    return false;
+}
+
+/* A pattern alone is no sign of a Sentinel client. So applications that do not use Sentinel get no
+ * event through theirs. */
+static enum state next_state(const struct server_switches *switches)
+{
+    const struct server *server = switches->server;
+    const bool was_watched = switches->watch.state == STATE_WATCHED;
+    if (server->gate->draining) {
+        return was_watched ? STATE_STOPPED : STATE_IDLE;
+    }
+    const bool was_asked = server->sentinel.contact != SERVER_CONTACT_UNKNOWN;
+    return has_subscriber(server, /* by_pattern */ was_asked) ||
+                   (was_watched && switches->is_wanted)
+               ? STATE_WATCHED
+               : STATE_IDLE;
 }
 
 void server_switches_turn(struct server_switches *switches)
@@ -252,18 +310,20 @@ void server_switches_turn(struct server_switches *switches)
         (!is_draining && kv_now_us() < switches->round_us)) {
         return;
     }
-    const struct server_connection *subscriber = find_subscriber(server);
-    /* The address stays, because a record under an earlier one would fall silent. */
-    if (subscriber != NULL && switches->own.address[0] == '\0') {
-        server_sentinel_address(subscriber, switches->own.address);
+    const uint64_t now_us = kv_now_us();
+    if (has_subscriber(server, /* by_pattern */ true)) {
+        switches->linger_end_us = now_us + LINGER_US;
     }
-    const enum state state = subscriber == NULL ? STATE_IDLE : STATE_LIVE;
-    switches->own.value[0] = (uint8_t)(is_draining ? STATE_STOPPED : state);
-    switches->is_wanted = switches->own.value[0] == STATE_LIVE;
-    if (switches->own.address[0] == '\0') {
+    switches->is_wanted = !is_draining && now_us < switches->linger_end_us;
+    if (!switches->is_wanted) {
+        switches->watch.peer_count = 0; /* Without rounds, what is known of them would go stale. */
+    }
+    switches->watch.state = next_state(switches);
+    if (is_draining && switches->watch.state == STATE_IDLE) {
         return;
     }
-    randombytes_buf(switches->own.value + 1, sizeof switches->own.value - 1);
+    memcpy(switches->watch.address, switches->address, sizeof switches->address);
+    switches->round_us = MAX(switches->round_us, now_us - ROUND_US / 2) + ROUND_US;
     switches->is_running = true;
     server_jobs_start(server->jobs, (struct server_job){.pool = SERVER_POOL_BRIEF,
                                                         .work = run_round,
@@ -271,8 +331,19 @@ void server_switches_turn(struct server_switches *switches)
                                                         .context = switches});
 }
 
-void server_switches_note(struct server_switches *switches)
+void server_switches_note(struct server_switches *switches,
+                          const struct server_connection *connection)
 {
+    char address[SERVER_SENTINEL_ADDRESS_BYTES];
+    if (switches->server->gate->listeners == NULL || connection->stream.socket < 0) {
+        return;
+    }
+    server_sentinel_address(connection, address);
+    /* A local tool must not replace the address by which remote clients know this gateway. */
+    if (switches->address[0] == '\0' || gate_is_loopback(switches->address) ||
+        !gate_is_loopback(address)) {
+        memcpy(switches->address, address, sizeof address);
+    }
     switches->is_wanted = true;
 }
 
