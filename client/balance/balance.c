@@ -258,7 +258,9 @@ static enum balance_verdict even_out(const struct balance_facts *facts,
     if (!is_even) {
         spread_plan(spread, &planned);
         const struct peaks after = peaks_of(spread, trial, &planned);
-        if (is_worthwhile(before, after, moved_share(spread, homes, &planned))) {
+        /* An operator's choice of a measure, or a full partition, justifies any bytes. */
+        const double moved = spread->is_guarded ? moved_share(spread, homes, &planned) : 0;
+        if (is_worthwhile(before, after, moved)) {
             *homes = planned;
             return BALANCE_PLANNED;
         }
@@ -267,10 +269,10 @@ static enum balance_verdict even_out(const struct balance_facts *facts,
     return is_even ? BALANCE_EVEN : BALANCE_NO_GAIN;
 }
 
-struct balance_outcome balance_plan(const struct balance_facts *facts, enum balance_by by,
-                                    const struct wire_directory *map, struct wire_wanted *next)
+static struct balance_outcome plan_once(const struct balance_facts *facts, enum balance_by by,
+                                        bool is_full, const struct wire_directory *map,
+                                        struct wire_wanted *next)
 {
-    KV_ASSERT(by != BALANCE_BY_COUNT);
     const kv_group_set before = balance_serving(&map->wanted);
     struct spread *spread = kv_alloc_zero(1, sizeof *spread);
     struct balance_outcome outcome = {.verdict = BALANCE_PLANNED};
@@ -278,8 +280,6 @@ struct balance_outcome balance_plan(const struct balance_facts *facts, enum bala
     const struct wire_homes first = next->homes;
     spread->serving = balance_serving(next);
     spread->resizes = spread->serving.bits != before.bits;
-    /* [BA8] A partition that is about to reject writes matters more than any load. */
-    const bool is_full = by != BALANCE_BY_LOAD && has_full_partition(facts, before);
     outcome.is_full = is_full && !spread->resizes;
     set_weights(facts, outcome.is_full ? BALANCE_BY_SIZE : by, map, spread);
     spread->is_guarded = !is_full && (by == BALANCE_BY_DEFAULT || by == BALANCE_BY_BOTH);
@@ -305,6 +305,21 @@ struct balance_outcome balance_plan(const struct balance_facts *facts, enum bala
         KV_ASSERT(next->homes.of[bucket] == first.of[bucket]);
     }
     kv_free(spread);
+    return outcome;
+}
+
+/* [BA8] A partition that is about to reject writes matters more than any load. But if no plan
+ * relieves it, the others are still evened out. */
+struct balance_outcome balance_plan(const struct balance_facts *facts, enum balance_by by,
+                                    const struct wire_directory *map, struct wire_wanted *next)
+{
+    KV_ASSERT(by != BALANCE_BY_COUNT);
+    const bool is_full =
+        by != BALANCE_BY_LOAD && has_full_partition(facts, balance_serving(&map->wanted));
+    const struct balance_outcome outcome = plan_once(facts, by, is_full, map, next);
+    if (outcome.is_full && outcome.verdict != BALANCE_PLANNED) {
+        return plan_once(facts, by, /* is_full */ false, map, next);
+    }
     return outcome;
 }
 

@@ -8,8 +8,12 @@
 #include "multicast/base/assert.h"
 
 /* A round with the usual work replaces one such part of the average. A lighter round replaces less,
- * so that a quiet night does not erase the day. */
+ * so that a quiet hour does not erase the day. */
 #define PARTS 10
+
+/* A lighter round also lowers what is usual, at most by this factor. Otherwise the load after an
+ * import would never count. */
+#define FALL_TIMES_MIN 0.85
 
 /* A heavier round counts as if it had at most this many times the usual work. */
 #define WORK_TIMES_MAX 2
@@ -29,11 +33,12 @@ static void absorb_latest(struct balance_memory *memory)
     const double times = MAX(total_of(&memory->latest), 1) / MAX(total_of(&memory->earlier), 1);
     const double share = MIN(times, 1) / (double)MIN(memory->rounds + 1, PARTS);
     const double scale = MIN(WORK_TIMES_MAX / times, 1);
+    const double fall = MAX(MIN(times, 1), FALL_TIMES_MIN);
     KV_ASSERT(share > 0 && share <= 0.5); /* BA9 */
     for (uint32_t slot = 0; slot < WIRE_WEIGHT_SLOTS; slot++) {
         double *work = &memory->earlier.work[slot];
         double *samples = &memory->earlier.samples[slot];
-        *work = (1 - share) * *work + share * scale * memory->latest.work[slot];
+        *work = (1 - share) * fall * *work + share * scale * memory->latest.work[slot];
         *samples = (1 - share) * *samples + memory->latest.samples[slot];
     }
 }

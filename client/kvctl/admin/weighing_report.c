@@ -76,8 +76,8 @@ static void tell_verdict(const struct kvctl_elastic *elastic, const struct balan
         kvctl_note(options, "the plan moves %.1f of %.1f MiB", leaving / MIB, size->total / MIB);
         return;
     case BALANCE_EVEN:
-        kvctl_note(options, "%s, because no peak that counts is above %.2f", instead,
-                   BALANCE_PEAK_EVEN);
+        kvctl_note(options, "%s, because no peak that %s is above %.2f", instead,
+                   options->every_ms != 0 ? "has lasted" : "counts", BALANCE_PEAK_EVEN);
         return;
     case BALANCE_NO_GAIN:
         kvctl_note(options, "%s, because no plan lowers the peaks enough%s", instead,

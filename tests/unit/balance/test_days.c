@@ -15,10 +15,11 @@
 
 #include "tests/unit/balance/tenants.h"
 
-#define ROUNDS      72
-#define NIGHT_FROM  24 /* The night lasts from this round to the next one. */
-#define NIGHT_UNTIL 48
-#define SHIFT_AT    30
+#define ROUNDS       72
+#define NIGHT_FROM   24 /* The night lasts from this round to the next one. */
+#define NIGHT_UNTIL  48
+#define SHIFT_AT     30
+#define IMPORT_UNTIL 3
 
 /* The balancer's first plans make up for the hashes, so what they move is counted apart. */
 #define SETTLED_AT 12
@@ -37,6 +38,7 @@ enum event {
     RESTARTS = 1 << 3, /* A node restarts in one round of six, and the balancer in one of twenty. */
     GROWTH = 1 << 4,   /* Three tenants grow all day. */
     SHIFT = 1 << 5,    /* Other tenants become the busy ones, for good. */
+    IMPORT = 1 << 6,   /* The first rounds have twenty times the load, evenly spread. */
 };
 
 struct day {
@@ -55,6 +57,7 @@ static const struct day days[] = {
     {"an idle giant, a probed night", SIZES_GIANT, LOAD_EQUAL, PROBED | RESTARTS, 0.1},
     {"growth", SIZES_ZIPF, LOAD_LIKE_SIZES, GROWTH | IDLE, 0.6},
     {"a lasting shift", SIZES_EQUAL, LOAD_LIKE_SIZES, SHIFT, 0.6},
+    {"an import first", SIZES_EQUAL, LOAD_LIKE_SIZES, IMPORT, 0.6},
     {"all of these", SIZES_ZIPF, LOAD_UNLIKE_SIZES, BURSTS | PROBED | RESTARTS | GROWTH | SHIFT, 1},
 };
 
@@ -93,6 +96,10 @@ static double draw_demand(const struct day *day, uint32_t round)
         set_equal_demand(0);
         demand[tenant_buckets[1]] = (day->events & PROBED) != 0 ? 0.01 : 0;
         return demand[tenant_buckets[1]];
+    }
+    if ((day->events & IMPORT) != 0 && round < IMPORT_UNTIL) {
+        set_equal_demand(20);
+        return 1;
     }
     if (day->load == LOAD_EQUAL) {
         set_equal_demand(1);
@@ -215,7 +222,8 @@ static void judge(const struct day *day, uint32_t partitions)
     /* The load is known only by its samples, whose error is about this large. */
     check(sums.peak <= 1.01 * sums.peak_without, "load", count, sums.peak / sums.peak_without);
     check(part * sums.moved_later <= day->moved_max, "moved", count, part * sums.moved_later);
-    check(day->events != SHIFT || sums.last_peak <= 1.2 * sums.last_best, "the shift", count,
+    const bool must_follow = day->events == SHIFT || day->events == IMPORT;
+    check(!must_follow || sums.last_peak <= 1.2 * sums.last_best, "the shift", count,
           sums.last_peak / sums.last_best);
 }
 

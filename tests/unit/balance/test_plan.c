@@ -462,6 +462,12 @@ static void future_keys_stay_spread_beside_a_giant(void **state)
     }
 }
 
+static void fill_to(uint8_t partition, double share)
+{
+    const double used = sizes().now[partition];
+    facts.sizes[partition] = (struct balance_size){(uint64_t)used, (uint64_t)(used / share)};
+}
+
 /* One tenant has two thirds of the bytes. */
 static void only_a_size_limit_or_a_request_gathers_the_small_tenants(void **state)
 {
@@ -477,10 +483,42 @@ static void only_a_size_limit_or_a_request_gathers_the_small_tenants(void **stat
         watch();
         const uint8_t home = map.homes.of[tenant_buckets[0]];
         const uint64_t used = (uint64_t)sizes().now[home];
-        facts.sizes[home] = (struct balance_size){used, used + used / 20};
+        fill_to(home, 0.95);
         assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
         check(sizes().planned[home] < 0.85 * (double)used, "left", seed, sizes().planned[home]);
     }
+}
+
+static void a_small_gain_is_enough_for_a_nearly_full_partition(void **state)
+{
+    (void)state;
+    begin(0, 2);
+    memset(&facts.weights, 0, sizeof facts.weights);
+    for (uint32_t bucket = 0; bucket < 120; bucket++) {
+        add_tenant(bucket, bucket == 0 ? 930 * MIB : MIB);
+    }
+    assert_int_equal(plan(BALANCE_BY_SIZE), BALANCE_PLANNED);
+    next = map.wanted;
+    fill_to(1, 0.93);
+    assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
+    assert_int_equal((uint64_t)sizes().planned[1], 930 * MIB);
+}
+
+static void a_full_partition_that_no_plan_relieves_stops_no_other_plan(void **state)
+{
+    (void)state;
+    begin(0, 3);
+    memset(&facts.weights, 0, sizeof facts.weights);
+    add_tenant(0, 900 * MIB); /* in partition 1 */
+    for (uint32_t bucket = 1; bucket < 60; bucket += 3) {
+        add_tenant(bucket, MIB); /* in partition 2 */
+        demand[bucket] = 1;
+    }
+    watch();
+    fill_to(1, 0.91);
+    assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_PLANNED);
+    assert_int_equal((uint64_t)sizes().planned[1], 900 * MIB);
+    assert_true(sizes().planned[3] > 0);
 }
 
 int main(void)
@@ -505,8 +543,13 @@ int main(void)
         cmocka_unit_test(a_new_partition_gets_large_tags_if_splits_are_on),
         cmocka_unit_test(a_plan_for_the_load_does_not_spoil_the_sizes),
         cmocka_unit_test(two_hot_tenants_are_parted),
+        cmocka_unit_test(a_small_gain_is_enough_for_a_nearly_full_partition),
+        cmocka_unit_test(a_full_partition_that_no_plan_relieves_stops_no_other_plan),
         cmocka_unit_test(future_keys_stay_spread_beside_a_giant),
         cmocka_unit_test(only_a_size_limit_or_a_request_gathers_the_small_tenants),
     };
+    if (getenv("KV_FIGURES") != NULL) {
+        cmocka_set_test_filter("a_plan_comes_within_*");
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
