@@ -1,4 +1,5 @@
 """Each gateway is a sentinel that names itself while it can serve, so Redis libraries fail over without a balancer."""
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -307,6 +308,24 @@ class StoppedGroups(Listening):
             finally:
                 kvctl("cluster", "resume", node)
             self.assert_silent(observer)
+
+
+class BusyThreads(Listening):
+    cluster = StoppedGroups.cluster
+    leaders = StoppedGroups.leaders
+
+    def test_a_gateway_whose_jobs_all_wait_is_not_announced(self):
+        """The look-up of an unknown script takes a thread, for longer than a gateway may be silent."""
+        observer, busy = self.listen(), self.listen()
+        self.await_watch(observer, busy)
+        node = self.leaders()[1]
+        kvctl("cluster", "pause", node)
+        try:
+            with concurrent.futures.ThreadPoolExecutor(48) as pool:
+                list(pool.map(lambda number: Wire(busy.redis)("evalsha", f"{number * 7919:040x}", 0), range(48)))
+        finally:
+            kvctl("cluster", "resume", node)
+        self.assert_silent(observer)
 
 
 class Minority(Listening):

@@ -30,6 +30,12 @@ struct server_jobs {
     bool closing;
 };
 
+/* Only one heartbeat runs at a time. */
+static uint32_t threads_of(const struct pool *pool)
+{
+    return pool == &pool->jobs->pools[SERVER_POOL_ROUND] ? 1 : THREADS;
+}
+
 uint64_t server_job_left_ms(const struct server_job *job)
 {
     const uint64_t spent_ms = (kv_now_us() - job->arrived_us) / 1000;
@@ -148,7 +154,7 @@ struct server_jobs *server_jobs_new(struct server *server)
     for (struct pool *pool = jobs->pools; pool < jobs->pools + SERVER_POOLS; pool++) {
         *pool = (struct pool){.jobs = jobs, .changed = PTHREAD_COND_INITIALIZER};
         STAILQ_INIT(&pool->waiting);
-        for (uint32_t i = 0; i < THREADS; i++) {
+        for (uint32_t i = 0; i < threads_of(pool); i++) {
             const int failed = pthread_create(&pool->threads[i], &attributes, run_thread, pool);
             KV_ASSERT(failed == 0); /* a machine without room for a few threads */
         }
@@ -197,8 +203,10 @@ void server_jobs_destroy(struct server_jobs **jobs)
         pthread_cond_broadcast(&closed->pools[i].changed);
     }
     pthread_mutex_unlock(&closed->mutex);
-    for (uint32_t i = 0; i < SERVER_POOLS * THREADS; i++) {
-        pthread_join(closed->pools[i / THREADS].threads[i % THREADS], NULL);
+    for (struct pool *pool = closed->pools; pool < closed->pools + SERVER_POOLS; pool++) {
+        for (uint32_t i = 0; i < threads_of(pool); i++) {
+            pthread_join(pool->threads[i], NULL);
+        }
     }
     finish_done(closed);
     ev_async_stop(closed->server->loop, &closed->returned);

@@ -13,6 +13,7 @@ enum server_pool {
     SERVER_POOL_WIDE,   /* these need every partition */
     SERVER_POOL_BRIEF,  /* these give up early, or run one at a time */
     SERVER_POOL_LOGINS, /* these need the oracle */
+    SERVER_POOL_ROUND,  /* the heartbeat for Sentinel clients, which must not wait for any job */
     SERVER_POOLS
 };
 

@@ -286,8 +286,8 @@ static bool has_subscriber(const struct server *server, bool by_pattern)
     return false;
 }
 
-/* A pattern alone is no sign of a Sentinel client. So applications that do not use Sentinel get no
- * event through theirs. */
+/* A pattern alone is no sign of a Sentinel client. So no event names a gateway that has only such
+ * subscribers, and a deployment without Sentinel has no events. */
 static enum state next_state(const struct server_switches *switches)
 {
     const struct server *server = switches->server;
@@ -325,7 +325,7 @@ void server_switches_turn(struct server_switches *switches)
     memcpy(switches->watch.address, switches->address, sizeof switches->address);
     switches->round_us = MAX(switches->round_us, now_us - ROUND_US / 2) + ROUND_US;
     switches->is_running = true;
-    server_jobs_start(server->jobs, (struct server_job){.pool = SERVER_POOL_BRIEF,
+    server_jobs_start(server->jobs, (struct server_job){.pool = SERVER_POOL_ROUND,
                                                         .work = run_round,
                                                         .finish = on_round,
                                                         .context = switches});
