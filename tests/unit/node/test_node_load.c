@@ -35,7 +35,7 @@ static void a_window_without_large_batches_is_judged_by_itself(void **state)
         counts.syncs += windows[i].syncs;
         counts.records += windows[i].records;
         counts.reads += (uint64_t)windows[i].reads;
-        node_load_judge(&load, &counts, /* batch_records */ 1000);
+        node_load_judge(&load, &counts, /* batch_records */ 0);
         assert_int_equal(load.busy, windows[i].busy);
         assert_int_equal(load.reading, windows[i].reading);
     }
