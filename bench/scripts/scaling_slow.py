@@ -63,8 +63,8 @@ def measure(clusters: list[Cluster], single: Cluster, share: str, seed: int) -> 
     samples = []
     for cluster, began, run in zip(clusters, before, runs):
         groups = [[new - old for old, new in zip(*pair)] for pair in zip(began, cluster.busy_seconds())][1:]
-        samples.append(Sample(linear=run["throughput"] / PARTITIONS / baseline["throughput"], leaders_us=sum(map(max, groups)) * scale,
-                              nodes_us=sum(map(sum, groups)) * scale, p99_ms=run["all"]["p99_us"] / 1000))
+        samples.append(Sample(linear=run["throughput"] / PARTITIONS / baseline["throughput"], leaders_us=sum(max(group) for group in groups) * scale,
+                              nodes_us=sum(sum(group) for group in groups) * scale, p99_ms=run["all"]["p99_us"] / 1000))
     return samples
 
 

@@ -468,9 +468,9 @@ static void move_hot(struct plan *plan)
 /* [BA8] The numbers of buckets in use may differ about as much as hashing would make them. */
 static void search_guarded_change(struct plan *plan)
 {
-    const uint32_t mean = plan->count / (uint32_t)kv_group_set_count(plan->spread->serving);
-    uint32_t root = 1; /* A pure core cannot call sqrt. */
-    while ((root + 1) * (root + 1) <= mean) {
+    const uint32_t partitions = (uint32_t)kv_group_set_count(plan->spread->serving);
+    uint32_t root = 1; /* the square root of the mean, because a pure core cannot call sqrt */
+    while ((root + 1) * (root + 1) * partitions <= plan->count) {
         root++;
     }
     plan->caps[TENANTS] = TENANTS_WEIGHT * (1 + (double)TENANTS_DEVIATIONS / root);
