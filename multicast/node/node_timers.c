@@ -46,8 +46,8 @@ static void judge_load(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         counts.reads += node->members[i].reads_served;
     }
-    /* [multicast.md, rules 49 and 52] Without offers, an omitted ACK or a waiting PROPOSE would delay
-     * all commands of the other group. */
+    /* [multicast.md, rules 49 and 52] Without offers, an omitted ACK or a waiting PROPOSE would
+     * delay all commands of the other group. */
     const bool has_offers = node_directory_wants_offers(node);
     node_load_judge(&node->load, &counts, has_offers ? node->settings.batch_records : 0);
     for (uint32_t i = 0; i < node->member_count; i++) {

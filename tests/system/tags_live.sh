@@ -10,10 +10,10 @@ seq "$keys" | awk '{ printf "{\"key\":\"{t%d}/%d\",\"value\":\"1\"}\n", $1 % 300
 expect 0 kvctl import "$work/rows" --format json --timeout 60s
 
 say "a timeout does not say that the cluster continues"
+token="$(kvctl lock '{t3}/lock' --ttl 10m)" # Without it, a fast machine finishes in time.
 expect_soon 6 "before hash tags were enabled" kvctl move --tag '{t1}' --to 2 --yes --timeout 50ms
 
 say "a lock that stays holds up the writers only once"
-token="$(kvctl lock '{t3}/lock' --ttl 10m)"
 expect 4 kvctl move --tag '{t1}' --to 2 --yes
 same "the holds" 1 "$(grep -c 'writes to keys with a tag wait' <<<"$err")"
 expect 0 kvctl unlock "$token"
