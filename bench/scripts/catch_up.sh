@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What a node's return costs (docs/operations/catch-up.md). Needs root, for its own network namespaces.
+# What a node's return costs (docs/operations/recovery.md). Needs root, for its own network namespaces.
 # Nodes 1 and 2 are near. In `link` and `writes`, node 3 is 140 ms and 15 MB/s away.
 #
 # usage: bench/scripts/catch_up.sh [BIN [ROUNDS [absence | link | writes | memory | clients]...]]

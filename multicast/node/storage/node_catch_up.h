@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_catch_up: a leader's part in another replica's catching up. [docs/operations/catch-up.md]
+/* node_catch_up: a leader's part in another replica's catching up. [docs/operations/recovery.md]
  *
  * It reads the kept log (node_keep.h) when Raft asks for it, a bounded amount in each turn, and
  * measures each replica's progress for the status. node_transfer.h sends the snapshots. */

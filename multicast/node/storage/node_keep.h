@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_keep: how much log a node keeps on disk for other replicas. [docs/operations/catch-up.md]
+/* node_keep: how much log a node keeps on disk for other replicas. [docs/operations/recovery.md]
  *
  * 1. A replica keeps the entries that another one lacks, even when its checkpoint covers them.
  *    Followers do so too, because they may be elected. So each replica reports to the others how

@@ -44,7 +44,7 @@ mutate(multicast/node/storage/node_keep.c
   "node_retention_first(&member->storage->retention, PLANTED(PRUNE_AHEAD) ? member->storage->cut.point.index :
      PLANTED(PRUNE_KEPT) ? raft_snapshot_index(order_raft(member->order)) : member->storage->keep.entries.floor);")
 
-# Catching up (docs/operations/catch-up.md). Both Raft and the driver check a chunk's offset.
+# Catching up (docs/operations/recovery.md). Both Raft and the driver check a chunk's offset.
 mutate(multicast/raft/raft_on_snapshot_chunk.c
   "if (chunk->offset != raft->incoming.received) {"
   "if (chunk->offset != raft->incoming.received && !PLANTED(CHUNK_OUT_OF_ORDER)) {")
