@@ -165,6 +165,11 @@ static bool set_targets(enum balance_by by, kv_group_set before, const struct wi
     return has_zones;
 }
 
+static bool has_only_untagged(const struct wire_weight *weight)
+{
+    return weight->bytes > 0 && weight->tag_size == 0;
+}
+
 /* Return the number of tagged buckets that stay only because they would need splits. */
 static uint32_t set_stays(const struct wire_weights *weights, enum balance_by by,
                           const struct wire_wanted *next, struct spread *spread)
@@ -179,7 +184,7 @@ static uint32_t set_stays(const struct wire_weights *weights, enum balance_by by
     }
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         const struct wire_weight *weight = &weights->of[bucket];
-        const bool is_untagged = weight->bytes > 0 && weight->tag_size == 0;
+        const bool is_untagged = has_only_untagged(weight);
         const bool is_held = !moves_large && (double)weight->name_bytes > NAME_BYTES_MAX;
         large_tags += is_held && !is_untagged && !spread->stays[bucket];
         spread->stays[bucket] |= is_held || (is_untagged && !moves_untagged); /* [BA6] */
@@ -269,6 +274,40 @@ static enum balance_verdict even_out(const struct balance_facts *facts,
     return is_even ? BALANCE_EVEN : BALANCE_NO_GAIN;
 }
 
+/* Check a bucket that the plan moves although its partition goes on serving. */
+static void check_free_move(const struct balance_facts *facts, enum balance_by by,
+                            const struct spread *spread, enum balance_verdict verdict,
+                            uint32_t bucket)
+{
+    const bool is_default_even = by == BALANCE_BY_DEFAULT && !spread->resizes;
+    KV_ASSERT(!spread->stays[bucket]);                                             /* [BA4, BA6] */
+    KV_ASSERT(!is_default_even || !has_only_untagged(&facts->weights.of[bucket])); /* [BA6] */
+    KV_ASSERT(verdict == BALANCE_PLANNED || !spread_has_weight(spread, bucket));   /* [BA5] */
+}
+
+static void check_plan(const struct balance_facts *facts, enum balance_by by,
+                       const struct spread *spread, enum balance_verdict verdict,
+                       const struct wire_homes *first, const struct wire_wanted *next)
+{
+    const bool may_move =
+        verdict == BALANCE_PLANNED || verdict == BALANCE_EVEN || verdict == BALANCE_NO_GAIN;
+    for (uint32_t i = 0; i < next->placed.count; i++) { /* [BA4] */
+        const uint16_t bucket = next->placed.of[i].bucket;
+        KV_ASSERT(next->homes.of[bucket] == first->of[bucket]);
+    }
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        const kv_group_id from = {first->of[bucket]};
+        const kv_group_id to = {next->homes.of[bucket]};
+        if (kv_group_equal(from, to)) {
+            continue;
+        }
+        KV_ASSERT(may_move && kv_group_set_has(spread->serving, to));
+        if (kv_group_set_has(spread->serving, from)) {
+            check_free_move(facts, by, spread, verdict, bucket);
+        }
+    }
+}
+
 static struct balance_outcome plan_once(const struct balance_facts *facts, enum balance_by by,
                                         bool is_full, const struct wire_directory *map,
                                         struct wire_wanted *next)
@@ -300,10 +339,7 @@ static struct balance_outcome plan_once(const struct balance_facts *facts, enum 
     } else {
         spread_plan(spread, &next->homes);
     }
-    for (uint32_t i = 0; i < next->placed.count; i++) { /* [BA4] */
-        const uint16_t bucket = next->placed.of[i].bucket;
-        KV_ASSERT(next->homes.of[bucket] == first.of[bucket]);
-    }
+    check_plan(facts, by, spread, outcome.verdict, &first, next);
     kv_free(spread);
     return outcome;
 }

@@ -123,7 +123,7 @@ static bool serves(const struct spread *spread, uint8_t group)
     return kv_group_set_has(spread->serving, (kv_group_id){group});
 }
 
-static bool has_weight(const struct spread *spread, uint32_t bucket)
+bool spread_has_weight(const struct spread *spread, uint32_t bucket)
 {
     return spread->weights[SPREAD_SIZE][bucket] + spread->weights[SPREAD_LOAD][bucket] > 0;
 }
@@ -201,7 +201,7 @@ static void begin(struct plan *plan)
 {
     const struct spread *spread = plan->spread;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-        if (has_weight(spread, bucket)) {
+        if (spread_has_weight(spread, bucket)) {
             plan->items[plan->count++].bucket = bucket;
         }
     }
@@ -242,6 +242,10 @@ static void move(struct plan *plan, const struct item *item, uint8_t to)
     const double bytes = plan->spread->stored_bytes[item->bucket];
     uint8_t *home = &plan->now.homes.of[item->bucket];
     KV_ASSERT(serves(plan->spread, to) && to != *home);
+    if (to != first && serves(plan->spread, first)) {
+        KV_ASSERT(kv_group_set_has(plan->spread->targets[first], (kv_group_id){to})); /* [BA6] */
+        KV_ASSERT(plan->now.room_bytes[to] >= bytes);                                 /* [BA7] */
+    }
     for (uint32_t m = 0; m < MEASURES; m++) {
         plan->now.levels[m][*home] -= item->levels[m];
         plan->now.levels[m][to] += item->levels[m];
@@ -507,7 +511,7 @@ void spread_even_counts(const struct spread *spread, struct wire_homes *homes)
     }
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         uint8_t *home = &homes->of[bucket];
-        const bool is_free = !spread->stays[bucket] && !has_weight(spread, bucket);
+        const bool is_free = !spread->stays[bucket] && !spread_has_weight(spread, bucket);
         if (serves(spread, *home) && (excess[*home] <= 0 || !is_free)) {
             continue;
         }

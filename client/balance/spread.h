@@ -27,6 +27,9 @@ struct spread {
     double room_bytes[KV_GROUPS_MAX];
 };
 
+/* Return whether the bucket has any bytes or work. */
+bool spread_has_weight(const struct spread *spread, uint32_t bucket);
+
 /* Add up the weights of each group. */
 void spread_sums(const double weights[WIRE_WEIGHT_SLOTS], const struct wire_homes *homes,
                  double ret[KV_GROUPS_MAX]);

@@ -15,6 +15,7 @@
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_discovery.h"
 #include "client/survey/survey.h"
+#include "multicast/base/assert.h"
 
 /* From the start of one round to that of the next. */
 #define ROUND_US 500000
@@ -102,6 +103,7 @@ static void note_watch(const struct watch *watch, const char *known, const char 
 static void take_entry(struct watch *watch, const struct peer *heard, bool may_add)
 {
     bool is_known = false;
+    KV_ASSERT(watch->peer_count <= PEERS_MAX && heard->state != STATE_UNHEARD);
     for (uint32_t i = 0; i < watch->peer_count; i++) {
         struct peer *peer = &watch->peers[i];
         if (peer->name != heard->name && strcmp(peer->address, heard->address) != 0) {
@@ -182,14 +184,17 @@ static bool is_verdict_due(const struct watch *watch)
 }
 
 /* Move the peers that have gone to `gone`, and forget the idle ones. */
-static void judge_peers(struct watch *watch, struct kv_buffer *gone)
+static void judge_peers(struct watch *watch, bool was_due, struct kv_buffer *gone)
 {
     uint32_t kept = 0;
+    KV_ASSERT(watch->is_listed); /* [R78] Only successful rounds count. */
     for (uint32_t i = 0; i < watch->peer_count; i++) {
         struct peer peer = watch->peers[i];
         if (peer.state == STATE_UNHEARD) {
             peer.silent_rounds++;
         }
+        /* [R78] Silence becomes a verdict only in a round that began with a probe. */
+        KV_ASSERT(peer.silent_rounds < SILENT_ROUNDS_MAX || was_due);
         if (peer.state == STATE_STOPPED || peer.silent_rounds >= SILENT_ROUNDS_MAX) {
             kv_buffer_append(gone, &peer, sizeof peer);
         } else if (peer.state != STATE_IDLE) {
@@ -204,14 +209,17 @@ static void judge_peers(struct watch *watch, struct kv_buffer *gone)
 static void run_round(struct server_job *job)
 {
     struct watch *watch = &((struct server_switches *)job->context)->watch;
-    const bool is_cut_off = !job->gate->draining && is_verdict_due(watch) &&
+    KV_ASSERT(watch->state != STATE_UNHEARD);
+    KV_ASSERT(watch->state != STATE_STOPPED || job->gate->draining); /* [R78] */
+    const bool is_due = is_verdict_due(watch);
+    const bool is_cut_off = !job->gate->draining && is_due &&
                             server_sentinel_probe(job->gate, CONTACT_US) != SERVER_CONTACT_GOOD;
     const char *failure = exchange(job->gate, watch);
     if (failure == NULL && is_cut_off) {
         failure = "no group answers it; check the cluster with kvctl status";
     }
     if (failure == NULL) {
-        judge_peers(watch, &job->found);
+        judge_peers(watch, is_due, &job->found);
         return;
     }
     for (uint32_t i = 0; i < watch->peer_count; i++) {
@@ -263,6 +271,7 @@ static void on_round(struct server_job *job)
 {
     struct server_switches *switches = job->context;
     const struct peer *gone = (const struct peer *)job->found.data;
+    KV_ASSERT(switches->is_running && job->found.size % sizeof *gone == 0);
     switches->is_running = false;
     for (size_t i = 0; i < job->found.size / sizeof *gone && !job->gate->draining; i++) {
         announce(switches->server, gone[i].address);
