@@ -14,10 +14,11 @@ import time
 import types
 from unittest import mock
 
-from rig import PATIENCE_S, TIMED, Case, Gate, Wire, client, kvctl, ordered_commands, pack, place, program, until
+from rig import PATIENCE_S, TIMED, Case, Gate, Wire, client, kvctl, ordered_commands, pack, partition_metric, place, program, until
 
 MANUAL = pathlib.Path(__file__).parents[2] / "docs/operations/proxies.md"
 ASK = ("sentinel", "get-master-addr-by-name", "kv")
+REPORT_BYTES = 2000  # about the size of a small node's report
 
 # Each program keeps writing its gateway's process id to the key `app:NAME`.
 PYTHON = """import redis, sys, time
@@ -273,6 +274,25 @@ class Patterns(Listening):
         asked.close()
         self.assertEqual(wires[0].read()[3:], switch(asked, observer)[2:])
         self.assertNotIn(plain.redis, observer.log())
+
+
+class Unused(Listening):
+    def sent_bytes(self):
+        before = partition_metric("kv_network_sent_bytes_total")
+        time.sleep(2)  # A rate needs real time.
+        return partition_metric("kv_network_sent_bytes_total") - before
+
+    def test_a_pattern_hardly_loads_the_nodes_until_some_gateway_serves_sentinel_clients(self):
+        observer = self.start()
+        wire = Wire(observer.redis)
+        wire("psubscribe", "__key*")  # It opens the same watches as `*`.
+        idle = self.sent_bytes()
+        wire("psubscribe", "*")
+        until(lambda: self.sent_bytes() < idle + 2 * REPORT_BYTES)  # Polling would cost four.
+        used = self.listen()
+        self.await_watch(observer, used)
+        used.process.terminate()
+        self.assertEqual(wire.read()[3:], switch(used, observer)[2:])
 
 
 class Unwritten(Listening):

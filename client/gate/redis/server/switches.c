@@ -39,6 +39,10 @@
 /* Rounds go on this long without a subscriber, because libraries reconnect after each event. */
 #define LINGER_US 2000000
 
+/* The pause between rounds while no gateway is known to serve Sentinel clients. Each round costs
+ * every node a report, and applications subscribe to `*` for other reasons too. */
+#define LOOK_US 10000000
+
 /* The nodes list no more gateways. */
 #define PEERS_MAX     256
 
@@ -63,7 +67,8 @@ struct peer {
 struct watch {
     enum state state; /* this gateway's own */
     char address[SERVER_SENTINEL_ADDRESS_BYTES];
-    bool is_listed; /* a node has listed this gateway in the present round */
+    bool is_listed;         /* a node has listed this gateway in the present round */
+    bool has_heard_watched; /* a node has listed a watched gateway in the present round */
     _Atomic uint64_t logged_us;
     uint64_t round; /* the number of the present round */
     struct {
@@ -77,7 +82,8 @@ struct server_switches {
     struct server *server;
     bool is_wanted; /* there may be subscribers, or the nodes' lists may still say so */
     bool is_running;
-    uint64_t round_us, linger_end_us;            /* times from kv_now_us */
+    uint64_t round_us, linger_end_us; /* times from kv_now_us */
+    uint64_t alert_end_us, look_us;   /* after the first, a round also waits for the second */
     char address[SERVER_SENTINEL_ADDRESS_BYTES]; /* the address that subscribers have reached */
     struct watch watch;
 };
@@ -144,6 +150,7 @@ static void take_report(void *context, uint32_t node, kv_bytes answer)
                              .silent_rounds = (uint32_t)(MAX(age_us, 0) / ROUND_US)};
         (void)snprintf(heard.address, sizeof heard.address, "%s", survey_word(entry, "redis"));
         watch->is_listed = watch->is_listed || strcmp(heard.address, watch->address) == 0;
+        watch->has_heard_watched = watch->has_heard_watched || heard.state == STATE_WATCHED;
         take_entry(watch, &heard, /* may_add */ watch->round >= watch->nodes[node].trusted_round);
     }
     json_decref(report);
@@ -155,6 +162,7 @@ static const char *exchange(const struct gate *gate, struct watch *watch)
     kv_client *client = NULL;
     watch->round++;
     watch->is_listed = false;
+    watch->has_heard_watched = false;
     for (uint32_t i = 0; i < watch->peer_count; i++) {
         watch->peers[i].state = STATE_UNHEARD;
     }
@@ -311,6 +319,18 @@ static enum state next_state(const struct server_switches *switches)
                : STATE_IDLE;
 }
 
+/* Lettuce asks one gateway for the master, and subscribes to `*` at all. So a gateway that has only
+ * patterns must still look for watched ones, but rarely. The last round tells the nodes of the end,
+ * and is never skipped. */
+static bool may_skip_round(const struct server_switches *switches, uint64_t now_us)
+{
+    const struct watch *watch = &switches->watch;
+    const bool is_in_use =
+        watch->state == STATE_WATCHED || watch->has_heard_watched || watch->peer_count > 0;
+    return switches->is_wanted && !is_in_use && now_us >= switches->alert_end_us &&
+           now_us < switches->look_us;
+}
+
 void server_switches_turn(struct server_switches *switches)
 {
     struct server *server = switches->server;
@@ -333,6 +353,10 @@ void server_switches_turn(struct server_switches *switches)
     }
     memcpy(switches->watch.address, switches->address, sizeof switches->address);
     switches->round_us = MAX(switches->round_us, now_us - ROUND_US / 2) + ROUND_US;
+    if (may_skip_round(switches, now_us)) {
+        return;
+    }
+    switches->look_us = now_us + LOOK_US;
     switches->is_running = true;
     server_jobs_start(server->jobs, (struct server_job){.pool = SERVER_POOL_ROUND,
                                                         .work = run_round,
@@ -354,6 +378,8 @@ void server_switches_note(struct server_switches *switches,
         memcpy(switches->address, address, sizeof address);
     }
     switches->is_wanted = true;
+    /* A Sentinel client subscribes at the other gateways at about the same time. */
+    switches->alert_end_us = kv_now_us() + LINGER_US;
 }
 
 bool server_switches_have_ended(const struct server_switches *switches)
