@@ -1,6 +1,7 @@
 """CLIENT TRACKING keeps a client's cache correct, and looks as it does in Redis."""
 import json
 import os
+import pathlib
 import random
 import socket
 import threading
@@ -324,6 +325,22 @@ class Seeded(Tracked):
                         self.fail(f"seed {seed}, round {round}, mode {cache.mode}: {dict(cache.values.items() - truth.items())} stayed cached")
                     checked += len(cache.values) * (cache.mode != ("bcast",))
         self.assertGreater(checked, 100, "the caches kept nothing")
+
+
+class Costs(Tracked):
+    def cpu_ticks(self):
+        return sum(map(int, pathlib.Path(f"/proc/{self.tracking.process.pid}/stat").read_text().split()[13:15]))
+
+    def test_tracking_does_not_multiply_the_cost_of_a_script_with_many_keys(self):
+        script = "for i = 1, 24000 do redis.call('get', 'k' .. math.min(i, 6000)) end return 1"
+        wire, ticks = Wire(self.address), {}
+        wire("hello", 3)
+        for mode in ("off", "on"):
+            self.assertEqual(wire("client", "tracking", mode), b"+OK")
+            before = self.cpu_ticks()
+            self.assertEqual(wire("eval", script, 0), b":1")
+            ticks[mode] = self.cpu_ticks() - before
+        self.assertLess(ticks["on"], 2 * ticks["off"] + 5)
 
 
 class Faults(Tracked):

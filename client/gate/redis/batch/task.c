@@ -5,8 +5,13 @@
 #include <string.h>
 
 #include "client/gate/redis/batch/direct.h"
-#include "multicast/base/assert.h"
+#include "multicast/base/hash_table.h"
 #include "multicast/wire/packer.h"
+
+struct gate_traced {
+    UT_hash_handle hh;
+    uint8_t entry[]; /* as in script_keys */
+};
 
 void gate_task_survey(struct gate_task *task)
 {
@@ -39,6 +44,19 @@ void gate_task_survey(struct gate_task *task)
                      task->calls->next == NULL && redis_command_is_brief(task->calls->command);
 }
 
+static void free_trace(struct gate_trace *trace)
+{
+    struct gate_traced *traced = trace->traced;
+    HASH_CLEAR(hh, trace->traced);
+    while (traced != NULL) {
+        struct gate_traced *next = traced->hh.next;
+        kv_free(traced);
+        traced = next;
+    }
+    kv_buffer_close(&trace->script_keys);
+    kv_free(trace);
+}
+
 void gate_task_destroy(struct gate_task **task)
 {
     if (*task == NULL) {
@@ -49,8 +67,7 @@ void gate_task_destroy(struct gate_task **task)
     kv_buffer_close(&(*task)->instead.bytes);
     kv_buffer_close(&(*task)->messages);
     if ((*task)->trace != NULL) {
-        kv_buffer_close(&(*task)->trace->script_keys);
-        kv_free((*task)->trace);
+        free_trace((*task)->trace);
     }
     kv_free(*task);
     *task = NULL;
@@ -70,18 +87,23 @@ void gate_task_each_key(const struct gate_task *task, void (*visit)(void *contex
     }
 }
 
-static bool is_traced(const struct kv_buffer *keys, bool is_written, kv_slice key)
+static void trace_key(struct gate_trace *trace, bool is_written, kv_slice key)
 {
-    struct wire_reader reader = wire_reader_of(kv_buffer_slice(keys));
-    while (wire_reader_rest(&reader) > 0) {
-        const bool was_written = wire_read_bool(&reader);
-        const kv_slice traced = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
-        KV_ASSERT(reader.status == STATUS_OK);
-        if (was_written == is_written && kv_slice_equal(traced, key)) {
-            return true;
-        }
+    struct kv_buffer *keys = &trace->script_keys;
+    const size_t start = keys->size;
+    struct gate_traced *traced = NULL;
+    wire_pack_bool(keys, is_written);
+    wire_pack_bytes(keys, key);
+    const size_t size = keys->size - start;
+    HASH_FIND(hh, trace->traced, keys->data + start, size, traced);
+    if (traced != NULL) {
+        keys->size = start;
+        return;
     }
-    return false;
+    traced = kv_alloc(sizeof *traced + size);
+    memcpy(traced->entry, keys->data + start, size);
+    HASH_ADD_KEYPTR(hh, trace->traced, traced->entry, size, traced);
+    trace->traced_bytes += sizeof *traced + size;
 }
 
 void gate_task_trace(struct gate_task *task, const struct redis_call *call)
@@ -89,13 +111,9 @@ void gate_task_trace(struct gate_task *task, const struct redis_call *call)
     if (task->trace == NULL || !(task->trace->remembers || redis_command_writes(call->command))) {
         return;
     }
-    struct kv_buffer *keys = &task->trace->script_keys;
+    const struct kv_buffer *keys = &task->trace->script_keys;
     for (uint32_t i = 0; i < redis_key_count(call) && keys->size <= GATE_TRACE_BYTES_MAX; i++) {
-        const bool is_written = redis_command_writes(call->command);
-        if (!is_traced(keys, is_written, redis_key(call, i))) {
-            wire_pack_bool(keys, is_written);
-            wire_pack_bytes(keys, redis_key(call, i));
-        }
+        trace_key(task->trace, redis_command_writes(call->command), redis_key(call, i));
     }
 }
 
@@ -112,7 +130,7 @@ size_t gate_task_reply_bytes(const struct gate_task *task)
 {
     size_t bytes = task->instead.bytes.size + task->messages.size;
     if (task->trace != NULL) {
-        bytes += task->trace->script_keys.size;
+        bytes += task->trace->script_keys.size + task->trace->traced_bytes;
     }
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
         bytes += call->reply.bytes.size;
