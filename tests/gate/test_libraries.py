@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 import types
 import unittest
@@ -22,6 +23,8 @@ HERE = pathlib.Path(__file__).parent
 ROWS = {"redis-py": "redis-py", "celery": "Celery", "jedis": "Jedis", "go-redis": "go-redis", "rueidis": "rueidis",
         "ioredis": r"ioredis \S+ \| `socketTimeout", "ioredis-detector": r"ioredis \S+ \| `failoverDetector", "node-redis": "node-redis",
         "bullmq": r"BullMQ \S+ \| `socketTimeout", "bullmq-detector": r"BullMQ \S+ \| `failoverDetector"}
+# These clients subscribe to +switch-master at every gateway, with so many connections.
+SUBSCRIPTIONS = {"jedis": 1, "ioredis-detector": 1, "bullmq-detector": 2}
 # A pause may exceed the manual's by this much.
 MARGIN_S = 3
 LONGEST_S = 3 * PATIENCE_S
@@ -38,10 +41,18 @@ class Clients(Case):
         self.addCleanup(os.killpg, process.pid, signal.SIGKILL)
 
     def gates(self, count):
-        gates = [Gate(listeners=self.listeners) for _ in range(count)]
-        for gate in gates:
+        logs = [self.enterContext(tempfile.NamedTemporaryFile()) for _ in range(count)]
+        gates = [Gate(listeners=self.listeners, stderr=log) for log in logs]
+        for gate, log in zip(gates, logs):
             self.addCleanup(gate.process.kill)
+            gate.log = pathlib.Path(log.name).read_text
         return gates
+
+    def await_subscriptions(self, names, observer, watched):
+        """Libraries subscribe after their first command, and the gateways learn of each other after that."""
+        wire, count = Wire(observer.redis), sum(SUBSCRIPTIONS.get(name, 0) for name in names)
+        until(lambda: wire("client", "list").count(b" sub=1 ") >= count)
+        until(lambda: count == 0 or f"watching the gateway {watched.redis} " in observer.log())
 
     def arrival(self, name, gate):
         own = client(self.gate.redis)
@@ -54,7 +65,7 @@ class Clients(Case):
         for name in names:
             self.start(name, place(first.redis)[1], place(second.redis)[1])
             self.arrival(name, first)
-        time.sleep(1)  # Subscriptions follow the first command.
+        self.await_subscriptions(names, second, first)
         began = time.monotonic()
         first.process.send_signal(fault)
 
@@ -100,9 +111,9 @@ class Bystanders(Clients):
         for name in names:
             self.start(name, place(used.redis)[1], place(other.redis)[1])
             self.arrival(name, used)
+        self.await_subscriptions(names, used, other)
         events = Wire(used.redis)
         events("subscribe", "+switch-master")
-        time.sleep(1)
         other.process.send_signal(signal.SIGSTOP)
         events.read()
         for _ in range(10):

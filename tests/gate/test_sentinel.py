@@ -218,7 +218,7 @@ class Calm(Listening):
         self.await_watch(other, observer, deserted)
         deserted.events("quit")
         kvctl("cluster", "pause", 1)
-        time.sleep(6)
+        time.sleep(6)  # The outage must last longer than the 4 s of silence that end a gateway.
         kvctl("cluster", "resume", 1)
         self.assertEqual(observer.log().count("cannot send +switch-master, because no node lists it"), 1)
         self.assert_silent(observer, other)
@@ -305,7 +305,7 @@ class Unwritten(Listening):
         self.assert_announces(observer, killed, signal.SIGKILL)
         kvctl("freeze", "", "--off")
         before = ordered_commands()
-        time.sleep(2)
+        time.sleep(2)  # Four rounds pass, which leave no trace to wait for.
         self.assertLess(ordered_commands() - before, 4)
 
 

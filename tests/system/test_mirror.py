@@ -272,7 +272,7 @@ class Refusals(Case):
         target(f"mirror {source} --once")
         source("put missed 1")
         source("keep-history '' --forget")
-        time.sleep(HANDOVER_S)
+        time.sleep(HANDOVER_S)  # No mirror can probe for the end: one that came earlier would catch up.
         self.exits(8, target, f"mirror {source}", "--again")
         self.assertIsNone(json.loads(target("mirror -o json --lag 1h"))["result"][0]["covers_ms"])
         source("keep-history '' --off")
@@ -419,14 +419,19 @@ class Switches(Case):
         target(f"mirror {source} --once --again")
         self.exits(4, target, "promote --prefix a/", "promoted earlier")
 
-    def test_a_promotion_on_a_full_disk_names_a_way_out(self) -> None:
+    def full_standby(self, reserve_times_free: float) -> Cluster:
+        """Return a standby that has `key`, and whose reserve is larger than its disk's free space."""
         source, target = self.pair()
         source("put key 1")
         target(f"mirror {source} --once")
         target("cluster stop")
-        # With a third of the reserve free, only deletes and changes of the cluster map pass.
-        target.start(KVD_OPTIONS=f"--unsafe-no-sync --reserve-mib {3 * shutil.disk_usage('.').free >> 20}")
+        target.start(KVD_OPTIONS=f"--unsafe-no-sync --reserve-mib {int(reserve_times_free * shutil.disk_usage('.').free) >> 20}")
         until(lambda: json.loads(run("kvctl status -o json", KV_CLUSTER=target.dir).stdout)["nodes"][0].get("no_space"))
+        return target
+
+    def test_a_promotion_on_a_full_disk_names_a_way_out(self) -> None:
+        # With a third of the reserve free, only deletes and changes of the cluster map pass.
+        target = self.full_standby(3)
         self.exits(8, target, "promote", "kvctl freeze '' --off")
         self.exits(0, target, "freeze '' --off", "its copy was whole")
         self.assertEqual(target.state(), "")
@@ -434,12 +439,7 @@ class Switches(Case):
         self.exits(8, target, "put key 2")
 
     def test_a_promotion_works_on_a_disk_that_has_just_filled_up(self) -> None:
-        source, target = self.pair()
-        source("put key 1")
-        target(f"mirror {source} --once")
-        target("cluster stop")
-        target.start(KVD_OPTIONS=f"--unsafe-no-sync --reserve-mib {int(1.4 * shutil.disk_usage('.').free) >> 20}")
-        until(lambda: json.loads(run("kvctl status -o json", KV_CLUSTER=target.dir).stdout)["nodes"][0].get("no_space"))
+        target = self.full_standby(1.4)
         target("promote")
         target("delete key")
 

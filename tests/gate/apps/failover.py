@@ -40,7 +40,7 @@ def repeat(step, pause_s):
     while True:
         with contextlib.suppress(OSError, redis.RedisError):
             step()
-        time.sleep(pause_s)
+        time.sleep(pause_s)  # The application's own pace, or its library's pause before a retry.
 
 
 def in_background(step, pause_s):
