@@ -9,14 +9,31 @@
 #include "multicast/wire/zones.h"
 #include "oracle/core/oracle_internal.h"
 
+static bool is_above_level(const struct oracle_machine *machine, const struct wire_directory *map)
+{
+    const uint16_t level = wire_wanted_level(&map->wanted);
+    return level != WIRE_LEVEL_FIRST && level > machine->context.level;
+}
+
+/* [N2] The delivery must decide this. A member runs the command later if a backup or a scan has
+ * closed its gate, and a LEVEL may pass it meanwhile. */
+bool oracle_directory_is_above_level(const struct oracle_machine *machine)
+{
+    struct wire_directory *next = kv_alloc(sizeof *next);
+    const bool is_above = wire_directory_decode(machine->command.values[0], next) == STATUS_OK &&
+                          is_above_level(machine, next);
+    kv_free(next);
+    return is_above;
+}
+
 enum wire_verdict oracle_directory_change(struct oracle_machine *machine)
 {
     struct wire_wanted *wanted = &machine->directory.wanted;
     struct wire_directory *next = kv_alloc(sizeof *next);
     enum wire_verdict verdict = WIRE_VERDICT_UNSUPPORTED;
+    /* A checkpoint of 0.9 or earlier may hold a waiting map that is above the level. */
     const bool sound = wire_directory_decode(machine->command.values[0], next) == STATUS_OK &&
-                       (wire_wanted_level(&next->wanted) == WIRE_LEVEL_FIRST ||
-                        wire_wanted_level(&next->wanted) <= machine->context.level);
+                       !is_above_level(machine, next);
     if (sound &&
         (next->wanted.version != wanted->version + 1 || next->founded != machine->partitions)) {
         verdict = WIRE_VERDICT_MISMATCH;

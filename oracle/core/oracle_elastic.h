@@ -36,6 +36,7 @@ struct oracle_drive {
 };
 
 /* oracle_directory.c: DIRECTORY, HANDOVER and BIRTH; slots of machine.h. */
+bool oracle_directory_is_above_level(const struct oracle_machine *machine);
 enum wire_verdict oracle_directory_change(struct oracle_machine *machine);
 enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret);
 enum wire_verdict oracle_passage_vote(const struct oracle_machine *machine);

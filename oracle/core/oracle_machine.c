@@ -102,6 +102,10 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     if (registers != kv_session_is_none(context->id.session)) {
         return false; /* only a registration comes without a session */
     }
+    if (command->op == WIRE_OP_DIRECTORY && context->delivering &&
+        oracle_directory_is_above_level(machine)) {
+        return false;
+    }
     if (command->op == WIRE_OP_TAGS) {
         placement_tags(context, ret);
         return true;

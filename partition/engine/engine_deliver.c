@@ -311,6 +311,7 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         .position = event->position,
         .own_position = event->position,
         .serial = engine->serial,
+        .delivering = true,
         .after_birth = !kv_session_is_none(engine->sessions.floor),
         .time_us = engine->clock.now_us,
         .lined = engine->level.number >= WIRE_LEVEL_LINE,

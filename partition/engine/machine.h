@@ -46,7 +46,7 @@ struct machine_context {
     uint64_t own_position;
     kv_timestamp serial; /* [isolation.md, I16] */
     uint64_t time_us;    /* ordered time at its delivery: the same at every member [locks.md, K4] */
-    uint16_t level;      /* the member's, of now: nothing that is replicated may depend on it */
+    uint16_t level;      /* the member's, of now: the same at all members only while `delivering` */
     kv_timestamp arrived;  /* of a read: all rows that messages up to this one bring are here */
     kv_timestamp latest;   /* of a read: no delivered message has a higher timestamp */
     kv_timestamp finished; /* of a read: every message up to this one has been executed here */
@@ -56,6 +56,7 @@ struct machine_context {
     bool after_birth; /* at its delivery, in an added partition: a BIRTH has come before it */
     bool again;       /* `open` has accepted this command before, and need not check it */
     bool admitting;   /* it is not ordered yet, so `open` may refuse more than at a delivery */
+    bool delivering;  /* this is its delivery, and not its admission, its turn or its loading */
     bool plain;       /* this replica is known to have voted OK on it, without a payload */
 };
 

@@ -90,14 +90,13 @@ static void a_resent_registration_gets_the_first_id(void **state)
 }
 
 /* The fixture's engine follows; `leader` is given the same. */
-static void deliver_to_both(struct fixture *fixture, struct engine *leader, enum wire_op op,
-                            kv_message_id id)
+static void deliver_body_to_both(struct fixture *fixture, struct engine *leader, kv_slice body,
+                                 kv_message_id id, uint32_t last_group)
 {
     struct engine_effects effects = {0};
-    fixture_plain(fixture, op);
-    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, fixture_body(fixture));
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, body);
     entry->id = id;
-    entry->destinations = kv_group_set_up_to(op == WIRE_OP_MARK ? PARTITIONS : 0);
+    entry->destinations = kv_group_set_up_to(last_group);
     struct engine_event event = {
         .kind = ENGINE_EVENT_DELIVER, .entry = entry, .timestamp.clock = {++fixture->clock}};
     engine_step(fixture->engine, &event, &effects);
@@ -105,6 +104,62 @@ static void deliver_to_both(struct fixture *fixture, struct engine *leader, enum
     engine_step(leader, &event, &effects);
     engine_effects_close(&effects);
     wire_entry_drop(&entry);
+}
+
+static void deliver_to_both(struct fixture *fixture, struct engine *leader, enum wire_op op,
+                            kv_message_id id)
+{
+    fixture_plain(fixture, op);
+    deliver_body_to_both(fixture, leader, fixture_body(fixture), id,
+                         op == WIRE_OP_MARK ? PARTITIONS : 0);
+}
+
+/* Deliver the first map, which turns splits on. */
+static void deliver_map_to_both(struct fixture *fixture, struct engine *leader, uint64_t sequence)
+{
+    static struct wire_directory map;
+    static struct wire_command command;
+    struct kv_buffer room = {0};
+    struct kv_buffer body = {0};
+    wire_directory_found(&map, PARTITIONS);
+    map.wanted.version = 1;
+    map.wanted.splits = WIRE_SPLITS_ON;
+    map.wanted.nodes[1].state = WIRE_NODE_IN;
+    strcpy(map.wanted.nodes[1].endpoint, "tcp://node:1");
+    for (uint32_t g = 0; g <= PARTITIONS; g++) {
+        map.wanted.voters[g] = (struct wire_config){.count = 1, .members = {{{1}, true}}};
+        map.wanted.founders[g] = map.wanted.voters[g];
+    }
+    wire_command_begin_directory(&command, &map, &room);
+    wire_command_encode(&command, &body);
+    deliver_body_to_both(fixture, leader, kv_buffer_slice(&body),
+                         fixture_id(1, sequence, KV_ATTEMPT_OWN), 0);
+    kv_buffer_close(&body);
+    kv_buffer_close(&room);
+}
+
+static void a_map_is_judged_by_the_level_at_its_delivery_behind_a_gate_too(void **state)
+{
+    struct fixture *fixture = *state;
+    const struct machine machine = oracle_machine_new(PARTITIONS, SESSIONS_MAX);
+    struct engine *leader = engine_new(KV_GROUP_ORACLE, machine, 0);
+    struct kv_buffer level = {0};
+    wire_level_encode((struct wire_level){.number = WIRE_LEVEL_SPLITS, .epoch = {1}}, &level);
+    deliver_to_both(fixture, leader, WIRE_OP_MARK, fixture_id(1, 1, 0));
+    deliver_map_to_both(fixture, leader, 2);
+    deliver_body_to_both(fixture, leader, kv_buffer_slice(&level), wire_level_id((kv_clock){1}),
+                         PARTITIONS);
+    /* Another command makes the leader open the map again at its turn. */
+    deliver_to_both(fixture, leader, WIRE_OP_SESSION_OPEN, (kv_message_id){.sequence = 7});
+    engine_cut_end(leader, true);
+    deliver_to_both(fixture, leader, WIRE_OP_SESSION_OPEN, (kv_message_id){.sequence = 8});
+    assert_int_equal(engine_unfinished(leader), 0);
+    assert_int_equal(oracle_machine_directory(&machine)->wanted.version, 0);
+    assert_int_equal(engine_digest(leader), engine_digest(fixture->engine));
+    deliver_map_to_both(fixture, leader, 3);
+    assert_int_equal(oracle_machine_directory(&machine)->wanted.version, 1);
+    kv_buffer_close(&level);
+    engine_destroy(&leader);
 }
 
 static void a_registration_counts_again_behind_a_gate_too(void **state)
@@ -670,6 +725,7 @@ int main(void)
         TEST(a_resent_registration_gets_the_first_id),
         TEST(an_ended_session_frees_its_nonce),
         TEST(a_registration_counts_again_behind_a_gate_too),
+        TEST(a_map_is_judged_by_the_level_at_its_delivery_behind_a_gate_too),
         TEST(beyond_the_maximum_the_session_opened_first_ends),
         TEST(the_map_names_its_version_and_the_partitions),
         TEST(keys_do_not_live_here),
