@@ -295,6 +295,22 @@ class Unused(Listening):
         self.assertEqual(wire.read()[3:], switch(used, observer)[2:])
 
 
+class Successor(Listening):
+    def test_a_pattern_hears_of_the_gateway_to_which_the_clients_have_just_failed_over(self):
+        observer, first, second = self.start(), self.listen(), self.start()
+        wire = Wire(observer.redis)
+        wire("psubscribe", "*")
+        self.await_watch(observer, first)
+        first.process.kill()
+        self.assertEqual(wire.read()[3:], switch(first, observer)[2:])
+        began, events = time.monotonic(), Wire(second.redis)
+        events("subscribe", "+switch-master")
+        self.await_watch(observer, second)
+        self.assertLess(time.monotonic() - began, 7)  # Rare rounds take 10 s, and miss an end in between.
+        second.process.terminate()
+        self.assertEqual(wire.read()[3:], switch(second, observer)[2:])
+
+
 class Unwritten(Listening):
     def test_announcements_need_no_writes(self):
         """So they also work on a standby and with a full disk, and add nothing to a history."""

@@ -68,7 +68,7 @@ struct watch {
     enum state state; /* this gateway's own */
     char address[SERVER_SENTINEL_ADDRESS_BYTES];
     bool is_listed;         /* a node has listed this gateway in the present round */
-    bool has_heard_watched; /* a node has listed a watched gateway in the present round */
+    bool has_heard_watched; /* a node has listed a watched gateway in any round */
     _Atomic uint64_t logged_us;
     uint64_t round; /* the number of the present round */
     struct {
@@ -162,7 +162,6 @@ static const char *exchange(const struct gate *gate, struct watch *watch)
     kv_client *client = NULL;
     watch->round++;
     watch->is_listed = false;
-    watch->has_heard_watched = false;
     for (uint32_t i = 0; i < watch->peer_count; i++) {
         watch->peers[i].state = STATE_UNHEARD;
     }
@@ -320,13 +319,13 @@ static enum state next_state(const struct server_switches *switches)
 }
 
 /* Lettuce asks one gateway for the master, and subscribes to `*` at all. So a gateway that has only
- * patterns must still look for watched ones, but rarely. The last round tells the nodes of the end,
- * and is never skipped. */
+ * patterns must still look for watched ones, but rarely. Once it has seen one, it keeps the full
+ * rate, because the clients of a gateway that goes soon make another one watched. The last round
+ * tells the nodes of the end, and is never skipped. */
 static bool may_skip_round(const struct server_switches *switches, uint64_t now_us)
 {
     const struct watch *watch = &switches->watch;
-    const bool is_in_use =
-        watch->state == STATE_WATCHED || watch->has_heard_watched || watch->peer_count > 0;
+    const bool is_in_use = watch->state == STATE_WATCHED || watch->has_heard_watched;
     return switches->is_wanted && !is_in_use && now_us >= switches->alert_end_us &&
            now_us < switches->look_us;
 }
