@@ -22,6 +22,10 @@
 
 #define PIPED                      200
 
+/* A healthy node answers within this time, at least once in this many tries. */
+#define ANSWER_MS  200
+#define LATE_TRIES 10
+
 static const char *endpoints;
 static kv_client *client, *other;
 static kv_bytes key;
@@ -327,6 +331,56 @@ static void cancelling_ends_one_operation_at_once_and_no_other(void **state)
     }
 }
 
+struct late_read {
+    uint64_t timeout_us;
+    bool is_submitted;
+    struct outcome outcome;
+};
+
+static void submit_late_read(void *context, kv_status status, kv_result *result)
+{
+    struct late_read *read = context;
+    const kv_op get = {KV_OP_GET, .key = key, .deadline_us = kv_now_us() + read->timeout_us};
+    (void)result;
+    OK(status);
+    OK(kv_submit(client, &get, note, &read->outcome));
+    read->is_submitted = true;
+}
+
+/* A read that a callback submits is sent at the end of that turn, so its answer stays unread. */
+static void let_answer_arrive(struct late_read *read)
+{
+    struct pollfd readable = {kv_client_fd(client), POLLIN, 0};
+    OK(kv_submit(client, &(kv_op){KV_OP_GET, .key = key}, submit_late_read, read));
+    while (!read->is_submitted) {
+        (void)kv_client_run(client, -1);
+    }
+    (void)poll(&readable, 1, ANSWER_MS);
+}
+
+static void a_cancelled_read_is_interrupted_although_its_answer_has_arrived(void **state)
+{
+    (void)state;
+    struct late_read read = {.timeout_us = 60000000};
+    let_answer_arrive(&read);
+    OK(kv_cancel(client, note, &read.outcome));
+    assert_int_equal(await(&read.outcome), KV_INTERRUPTED);
+}
+
+/* A stalled node may really be too late, so the test has several tries. */
+static void a_program_that_runs_late_gets_an_answer_that_came_in_time(void **state)
+{
+    (void)state;
+    kv_status status = KV_UNAVAILABLE;
+    for (int i = 0; i < LATE_TRIES && status != KV_OK; i++) {
+        struct late_read read = {.timeout_us = ANSWER_MS * UINT64_C(1000)};
+        let_answer_arrive(&read);
+        (void)poll(NULL, 0, ANSWER_MS);
+        status = await(&read.outcome);
+    }
+    OK(status);
+}
+
 /* ---- Order ---- */
 
 static void operations_keep_their_order_beside_a_lock(void **state)
@@ -352,6 +406,26 @@ static void operations_keep_their_order_beside_a_lock(void **state)
     OK(await(&listing));
     assert_int_equal(removal.number, 1);
     assert_int_equal(listing.rows, 0);
+}
+
+/* The write is left in doubt, which fails exactly those operations that wait for it. */
+static void a_range_waits_for_an_earlier_write_to_any_key_in_it(void **state)
+{
+    (void)state;
+    const kv_bytes keys[] = {TEXT("middle"), TEXT("least"), TEXT("most")};
+    const kv_op put = {KV_OP_MPUT, .keys = keys, .values = keys, .count = 3};
+    OK(kv_client_keep_order(client, true));
+    for (size_t i = 0; i < put.count; i++) {
+        struct outcome write = {0}, listing = {0};
+        char room[sizeof "middle"];
+        const kv_op scan = {KV_OP_SCAN, .from = keys[i], .to = kv_prefix_end(keys[i], room)};
+        OK(kv_execute(client, &put, NULL)); /* The client then has all that it needs to send. */
+        OK(kv_submit(client, &put, note, &write));
+        OK(kv_submit(client, &scan, note, &listing));
+        OK(kv_cancel(client, note, &write));
+        assert_int_equal(await(&write), KV_IN_DOUBT);
+        assert_int_equal(await(&listing), KV_UNAVAILABLE);
+    }
 }
 
 /* This callback imitates a program that is slow to use each answer. */
@@ -454,7 +528,10 @@ int main(int count, char **words)
         TEST(a_submitted_lease_is_held_until_it_is_closed),
         TEST(a_cancelled_request_for_a_lock_holds_nothing),
         TEST(cancelling_ends_one_operation_at_once_and_no_other),
+        TEST(a_cancelled_read_is_interrupted_although_its_answer_has_arrived),
+        TEST(a_program_that_runs_late_gets_an_answer_that_came_in_time),
         TEST(operations_keep_their_order_beside_a_lock),
+        TEST(a_range_waits_for_an_earlier_write_to_any_key_in_it),
         TEST(a_chain_that_makes_progress_does_not_time_out),
         TEST(a_transaction_reads_what_was_submitted_before_it),
         TEST(a_holder_never_waits_for_what_waits_for_its_lock),

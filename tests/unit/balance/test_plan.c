@@ -414,6 +414,24 @@ static void a_plan_for_the_load_does_not_spoil_the_sizes(void **state)
     }
 }
 
+/* [BA8] Only bucket 0 may move. That evens the load, but makes the sizes more uneven than the load
+ * was. */
+static void the_load_comes_before_the_sizes_within_their_slack(void **state)
+{
+    static struct spread spread = {
+        .weights = {[SPREAD_SIZE] = {12, 88, 100}, [SPREAD_LOAD] = {10, 100, 90}},
+        .counts = {true, true},
+        .is_guarded = true,
+        .stays = {false, true, true}};
+    struct wire_homes homes = {.of = {1, 1, 2}};
+    (void)state;
+    memset(homes.of + 3, 1, KV_BUCKETS - 3);
+    spread.serving = kv_group_set_without(kv_group_set_up_to(2), KV_GROUP_ORACLE);
+    spread.targets[1] = spread.serving;
+    spread_plan(&spread, &homes);
+    assert_int_equal(homes.of[0], 2);
+}
+
 /* Two tenants in one of eight partitions have 30 % of the load each. */
 static void two_hot_tenants_are_parted(void **state)
 {
@@ -542,6 +560,7 @@ int main(void)
         cmocka_unit_test(with_little_data_a_hot_key_does_not_decide_where_future_keys_go),
         cmocka_unit_test(a_new_partition_gets_large_tags_if_splits_are_on),
         cmocka_unit_test(a_plan_for_the_load_does_not_spoil_the_sizes),
+        cmocka_unit_test(the_load_comes_before_the_sizes_within_their_slack),
         cmocka_unit_test(two_hot_tenants_are_parted),
         cmocka_unit_test(a_small_gain_is_enough_for_a_nearly_full_partition),
         cmocka_unit_test(a_full_partition_that_no_plan_relieves_stops_no_other_plan),

@@ -7,3 +7,6 @@ kv_test(unit gate_slot test_slot.c LIBS kv_request kv_client)
 target_link_options(test_unit_gate_slot PRIVATE -Wl,--wrap=wire_bucket_of)
 kv_test(unit gate_tracking test_tracking.c ${PROJECT_SOURCE_DIR}/client/gate/redis/server/tracking.c
   ${PROJECT_SOURCE_DIR}/client/gate/redis/server/tracking_own.c ${PROJECT_SOURCE_DIR}/client/gate/redis/server/read_keys.c LIBS gate_redis)
+kv_test(unit gate_idle test_idle.c ${PROJECT_SOURCE_DIR}/client/gate/redis/server/closing.c LIBS gate_redis)
+kv_test(unit gate_switches test_switches.c ${PROJECT_SOURCE_DIR}/client/gate/redis/server/switches.c
+  LIBS kv_base PkgConfig::JANSSON PkgConfig::XXHASH)
