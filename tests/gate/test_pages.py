@@ -78,6 +78,12 @@ class Pages(Case):
             for command in commands:
                 self.assertTrue(real.read() == gate.read(), f"step {step}: {str(command)[:200]}")
         self.assertGreater(len(names(b"P")), 300)
+        # The random commands may have left a collection empty or small, and so without pages.
+        many = [b"f" * 300 + b"%d" % number for number in range(100)]
+        scored = [part for name in many for part in (1, name)]
+        for command in [("rpush", "l", *many), ("hset", "h", *many), ("sadd", "s", *many), ("zadd", "z", *scored),
+                        *(("xadd", "x", "2-*", "f", name) for name in many)]:
+            self.assertEqual(real(*command), gates[0](*command))
         self.redis.delete("moved", "i")
         until(lambda: len(names(b"G")) == 5)
         gate = Wire(self.fresh())
