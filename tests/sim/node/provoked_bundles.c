@@ -5,6 +5,7 @@
  * Each operation has one pair of keys. Odd pairs span both partitions. */
 #include <inttypes.h>
 
+#include "partition/engine/waits/engine_stuck.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/outage.h"
@@ -12,6 +13,7 @@
 #include "tests/sim/node/provoked.h"
 
 #define TIMEOUT_MS (HEAL_US / OS_MS)
+#define TRIES_MAX  8
 #define PAIRS      16
 #define KEYS       (2 * PAIRS)
 #define OPERATIONS (PAIRS + 6)
@@ -166,17 +168,24 @@ static void compare(kv_client *other, enum obstacle obstacle)
     }
 }
 
-/* [BU12] Partition 2 fails amid commands that share a key with pair 2. The bundle comes before the
- * failure is noticed. */
-static void pass_stuck_key(kv_client *other)
+/* Delivered commands that waited at the leader which admitted the latest request. */
+static uint32_t unfinished;
+
+OS_WRAP(engine_stuck_would_queue, bool, (const struct engine *engine), (engine))
 {
-    static struct operation operations[PAIRS];
+    unfinished = engine_unfinished(engine);
+    return __real_engine_stuck_would_queue(engine);
+}
+
+/* Let partition 2 fail amid commands that share a key with pair 2, and send a bundle before the
+ * failure is noticed. Return whether one of the commands was delivered, as BU12 requires. */
+static bool meet_stuck_key(kv_client *client, kv_client *other, uint64_t far,
+                           struct operation operations[PAIRS])
+{
     const kv_bytes spanning[] = {keys[4], keys[3]};
     const kv_step steps[] = {kv_step_number(KV_STEP_INCR, spanning[0], 1),
                              kv_step_number(KV_STEP_INCR, spanning[1], 1)};
     const kv_op txn = {KV_OP_TXN, .steps = steps, .step_count = 2};
-    const uint64_t far = outage_machines_of((kv_group_id){2});
-    kv_client *client = open_client(/* bundles */ true);
     for (uint32_t i = 0; i < PAIRS; i++) {
         provoked_expect_ok(other, kv_submit(other, &txn, NULL, NULL));
     }
@@ -187,6 +196,27 @@ static void pass_stuck_key(kv_client *other)
     for (uint32_t pair = 0; pair < PAIRS; pair += 2) {
         operations[pair] = (struct operation){.pair = pair};
         submit(client, &operations[pair]);
+    }
+    unfinished = UINT32_MAX;
+    while (unfinished == UINT32_MAX && kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, 1);
+    }
+    return unfinished > 0;
+}
+
+/* [BU12] Only the member with the stuck key waits. */
+static void pass_stuck_key(kv_client *other)
+{
+    static struct operation operations[PAIRS];
+    const uint64_t far = outage_machines_of((kv_group_id){2});
+    kv_client *client = open_client(/* bundles */ true);
+    for (uint32_t tries = 1; !meet_stuck_key(client, other, far, operations); tries++) {
+        if (tries == TRIES_MAX) {
+            os_fail("bundles", "no command was delivered and unfinished when its partition failed");
+        }
+        outage_cut_routes(far, /* cut */ false);
+        await_all_but(client, 0, "a reason");
+        await_all_but(other, 0, "a reason");
     }
     await_all_but(client, 1, "a stuck key");
     os_sleep(OS_SECOND); /* [BU4] Now the bundle for both partitions gets no answer. */
