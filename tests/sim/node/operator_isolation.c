@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "client/lib/kv.h"
+#include "multicast/node/base/node_internal.h"
 #include "partition/command/call.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/outage.h"
@@ -245,6 +246,35 @@ static bool can_stop(kv_group_id group)
            outage_spares_others(group, outage_machines_of(group));
 }
 
+/* A node can learn the new level from its peers before its groups have delivered the LEVEL. */
+static bool is_level_rising(void)
+{
+    EACH_HOST(host)
+    {
+        for (uint32_t i = 0; host->open != NULL && i < host->open->member_count; i++) {
+            const struct node_member *member = &host->open->members[i];
+            if (order_can_serve(member->order) &&
+                member->application.ops->status(member->application.state).level.number <
+                    node_level(host->open)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Nothing is isolated while the level rises (guarantees.md). */
+static void finish_raising_level(void)
+{
+    operator_raise_level();
+    for (const uint64_t until = os.now + PROBE_MS * OS_MS; is_level_rising();) {
+        if (os.now > until) {
+            os_fail("liveness", "all is repaired, but a leader does not deliver the LEVEL");
+        }
+        os_sleep(100 * OS_MS);
+    }
+}
+
 bool operator_stop_partition(void)
 {
     static const char *const attempts[] = {"backup attempt.kvb", "scan --prefix probe", "status"};
@@ -254,7 +284,7 @@ bool operator_stop_partition(void)
     }
     operator_settle();
     if (world.level_held == 0) {
-        operator_raise_level(); /* nothing is isolated while the level rises (guarantees.md) */
+        finish_raising_level();
     }
     if (!can_stop(isolation.stopped)) {
         return false;
