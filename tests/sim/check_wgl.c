@@ -98,8 +98,8 @@ enum wgl_verdict wgl_check(struct model *model, const struct wgl_operation *oper
             .only_reads = wire_op_is_read_only(operation->step.op),
             .effect = in_doubt ? effect_of(&history, &operation->step) : 0};
     }
-    const struct search_result result =
-        search_order((struct search_model){apply, &history, NULL}, searched, count, states_max);
+    const struct search_result result = search_order(
+        (struct search_model){.apply = apply, .context = &history}, searched, count, states_max);
     kv_free(searched);
     return verdicts[result.verdict];
 }

@@ -112,6 +112,22 @@ static void toggle(struct search *search, uint32_t i)
     }
 }
 
+/* Return whether operation i leaves an answered one that can never be taken. */
+static bool strands(const struct search *search, uint32_t due, uint32_t i,
+                    const struct point *before, const struct point *after)
+{
+    const struct search_model *model = &search->model;
+    for (uint32_t other = due; model->is_stranded != NULL && other < search->answered_count;
+         other++) {
+        if (other != i && !search->taken[other] &&
+            model->is_stranded(model->context, search->operations[other].number, &before->state,
+                               &after->state)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return whether operation i can come next, and if so, set *ret to the point after it. */
 static bool fits(const struct search *search, uint32_t due, uint32_t i, const struct point *point,
                  struct point *ret)
@@ -130,7 +146,8 @@ static bool fits(const struct search *search, uint32_t due, uint32_t i, const st
                                        search->operations[due].ended)) {
         return false;
     }
-    return search->model.apply(search->model.context, operation->number, &ret->state);
+    return search->model.apply(search->model.context, operation->number, &ret->state) &&
+           !strands(search, due, i, point, ret);
 }
 
 static bool can_finish_after(struct search *search, uint32_t due, uint32_t i,
@@ -217,8 +234,11 @@ static struct search_result attempt(struct search_model model, struct search_ope
 struct search_result search_order(struct search_model model, struct search_operation *operations,
                                   uint32_t count, uint32_t states_max)
 {
+    /* Without is_stranded, a failed search names the stranded operation and not the writer. */
+    struct search_model plain = model;
+    plain.is_stranded = NULL;
     struct search_result result =
-        attempt(model, operations, count, MIN(states_max, ATTEMPT_STATES), count);
+        attempt(plain, operations, count, MIN(states_max, ATTEMPT_STATES), count);
     if (result.verdict != SEARCH_GAVE_UP || states_max <= ATTEMPT_STATES) {
         return result;
     }

@@ -38,6 +38,9 @@ struct search_model {
      * operations that ended before `now`, and before all that began later. */
     bool (*can_help)(void *context, uint32_t number, const struct search_state *state,
                      uint64_t now);
+    /* May be NULL. True: this operation needs a value that this step destroys for good. */
+    bool (*is_stranded)(void *context, uint32_t number, const struct search_state *before,
+                        const struct search_state *after);
 };
 
 struct search_result {

@@ -71,6 +71,31 @@ static bool can_help(void *context, uint32_t number, const struct search_state *
     return false;
 }
 
+static bool has_one_writer(const struct transactions *all, uint32_t key, uint32_t value)
+{
+    uint32_t count = 0;
+    for (const struct serial_operation *other = all->of; other < all->of + all->count; other++) {
+        count += has_key(other->writes, key) && other->written[key] == value;
+    }
+    return value != 0 && count == 1;
+}
+
+/* This finds a wrong step at once, and not only when a read as long as a backup ends. */
+static bool is_stranded(void *context, uint32_t number, const struct search_state *before,
+                        const struct search_state *after)
+{
+    const struct transactions *all = context;
+    const struct serial_operation *operation = &all->of[number];
+    for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+        const uint32_t value = before->values[key];
+        if (after->values[key] != value && has_key(operation->reads, key) &&
+            operation->read[key] == value && has_one_writer(all, key, value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool apply(void *context, uint32_t number, struct search_state *state)
 {
     const struct transactions *all = context;
@@ -129,8 +154,8 @@ struct search_result serial_search(const struct serial_operation *history, uint3
                                                   .effect = effect_of(&merged[i])};
     }
     struct transactions all = {merged, count};
-    const struct search_result result =
-        search_order((struct search_model){apply, &all, can_help}, operations, count, STATES_MAX);
+    const struct search_model model = {apply, &all, can_help, is_stranded};
+    const struct search_result result = search_order(model, operations, count, STATES_MAX);
     kv_free(operations);
     kv_free(merged);
     return result;

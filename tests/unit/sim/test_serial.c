@@ -59,6 +59,33 @@ static void writes_in_doubt_that_nobody_observes_cost_nothing(void **state)
     assert_int_equal(result.states, 1);
 }
 
+/* The read must come before the second put. A search that notices this only at the read's end
+ * first tries all sets of the deletes, each of which does something else to three other keys. */
+static void a_long_read_is_placed_without_trying_all_writes_in_doubt(void **state)
+{
+    (void)state;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < 27; i++, count++) {
+        history[count] = put(0, SERIAL_UNKNOWN, 2, 0);
+        for (uint32_t key = 3, digits = i; key < SERIAL_KEYS; key++, digits /= 3) {
+            history[count].writes |= (unsigned)(digits % 3 != 0) << key;
+            history[count].written[key] = digits % 3 == 2;
+        }
+    }
+    history[count++] = put(0, 1, 0, 1);
+    history[count++] = put(0, SERIAL_UNKNOWN, 1, 7);
+    history[count++] =
+        (struct serial_operation){.began = 2, .ended = 1000, .reads = 3, .read = {1, 7}};
+    history[count++] = put(3, 4, 0, 2);
+    for (uint64_t at = 10; at < 130; at += 10) {
+        history[count++] = put(at, at + 1, 2, 1);
+        history[count++] = (struct serial_operation){.began = at + 2, .ended = at + 3, .reads = 4};
+    }
+    const struct search_result result = serial_search(history, count);
+    assert_int_equal(result.verdict, SEARCH_FOUND);
+    assert_true(result.states < 1000);
+}
+
 static bool has_any_order(unsigned left, struct search_state state)
 {
     uint64_t due = SERIAL_UNKNOWN;
@@ -136,6 +163,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stale_read_is_found_after_many_writes_in_doubt),
         cmocka_unit_test(writes_in_doubt_that_nobody_observes_cost_nothing),
+        cmocka_unit_test(a_long_read_is_placed_without_trying_all_writes_in_doubt),
         cmocka_unit_test(the_search_agrees_with_trying_every_order),
         cmocka_unit_test(giving_up_on_more_than_one_history_in_a_hundred_fails),
     };
