@@ -29,6 +29,13 @@ class Link(Wire):
             raise ConnectionError(reply)
         return reply
 
+    def __call__(self, *words):
+        """In RESP3, a published message can arrive before any reply."""
+        reply = super().__call__(*words)
+        while reply[:2] == [b">", b"$message"]:
+            reply = self.read()
+        return reply
+
     def master(self):
         return b":".join(word[1:] for word in self("sentinel", "get-master-addr-by-name", "kv")[1:]).decode()
 
