@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "client/lib/admin/kv_inspect.h"
 #include "tests/sim/check_lives.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/workload.h"
@@ -145,12 +146,15 @@ void expiry_run_client_end(kv_client *client)
     }
     const kv_op end = {.code = KV_OP_CLIENT_END,
                        .token = {session.clock.value, session.group.value}};
+    /* [locks.md, K8] Below this level, the answer does not wait for the partitions. */
+    const bool is_confirmed = kv_client_level(client) >= WIRE_LEVEL_CONFIRMED;
     kv_client *other = clients_open(os_spread(500, 4000));
     const kv_status status = kv_execute(other, &end, NULL);
     kv_client_close(&other);
     if (status == KV_OK) {
         os_count(COUNT_CLIENT_ENDED);
-        if (kv_timestamp_compare(session_of_a_write(client), session) == 0 && !world.mistaken) {
+        const bool is_same = kv_timestamp_compare(session_of_a_write(client), session) == 0;
+        if (is_same && is_confirmed && !world.mistaken) {
             os_fail("session", "a write executes in a client session that has been ended");
         }
     }
