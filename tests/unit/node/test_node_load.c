@@ -46,7 +46,7 @@ static void large_batches_make_a_sleeping_node_busy_for_a_while(void **state)
     (void)state;
     for (uint64_t records = NODE_BATCH_RECORDS - 1; records <= NODE_BATCH_RECORDS; records++) {
         struct node_load load = {0};
-        struct node_load_counts counts = {.syncs = 1, .records = records};
+        struct node_load_counts counts = {.syncs = 2, .records = 2 * records};
         for (uint64_t since_us = 0; since_us <= NODE_LOAD_MEMORY_US;
              since_us += NODE_LOAD_WINDOW_US) {
             counts.now.us += NODE_LOAD_WINDOW_US;
@@ -56,6 +56,16 @@ static void large_batches_make_a_sleeping_node_busy_for_a_while(void **state)
                              records == NODE_BATCH_RECORDS && since_us < NODE_LOAD_MEMORY_US);
         }
     }
+}
+
+static void large_batches_of_slow_rounds_leave_a_sleeping_node_idle(void **state)
+{
+    (void)state;
+    struct node_load load = {0};
+    const struct node_load_counts counts = {
+        .now = {NODE_LOAD_WINDOW_US}, .slept_us = NODE_LOAD_WINDOW_US, .syncs = 1, .records = 1000};
+    node_load_judge(&load, &counts, NODE_BATCH_RECORDS);
+    assert_false(load.busy);
 }
 
 static struct node_gather gather;
@@ -114,6 +124,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_window_without_large_batches_is_judged_by_itself),
         cmocka_unit_test(large_batches_make_a_sleeping_node_busy_for_a_while),
+        cmocka_unit_test(large_batches_of_slow_rounds_leave_a_sleeping_node_idle),
         cmocka_unit_test(only_a_few_entries_after_a_large_batch_wait),
         cmocka_unit_test(a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows),
         cmocka_unit_test(the_expected_batch_follows_a_falling_load),
