@@ -28,6 +28,7 @@ class Closing(Case):
             blocked.send(pack("blpop", "nothing", 0))
             until(lambda: b"flags=b" in admin("client", "list"))
             for words in ("nowhere:1", "id 0", "id x", "id 99999", "type odd", "type master", "skipme maybe", "id 1 addr", "colour red",
+                          "user nobody", "user DEFAULT", "type normal user nobody", "user default id 99999",
                           "addr nowhere:1", "type pubsub", f"id {int(by_id('client', 'id')[1:])} type pubsub", f"id {int(by_id('client', 'id')[1:])}"):
                 yield admin("client", "kill", *words.split())
             yield is_closed(subscriber), is_closed(by_id), kept("ping")
@@ -50,6 +51,19 @@ class Closing(Case):
         self.assertEqual((is_closed(first), second("ping")), (True, b"+PONG"))
         until(lambda: admin("client", "kill", "laddr", address, "user", "ann", "maxage", 1) == b":1", pause_s=0.1)
         self.assertTrue(is_closed(second))
+
+    def test_only_a_name_that_no_user_ever_had_is_an_error(self):
+        kvctl("user", "add", "bob", "--role=writer", "--password", input="a long secret\n")
+        address = self.own_gate()
+        admin, bob = Wire(address), Wire(address)
+        self.assertEqual(admin("client", "kill", "user", "bob"), b":0")
+        self.assertEqual(admin("client", "kill", "user", "bbo"), b"-ERR No such user 'bbo'")
+        bob("auth", "bob", "a long secret")
+        self.assertRegex(bob("client", "kill", "user", "bbo"), b"^-NOPERM CLIENT KILL")
+        kvctl("user", "remove", "bob")
+        self.assertIn(admin("client", "kill", "user", "bob"), (b":0", b":1"))  # The gateway closes it by itself too.
+        self.assertTrue(is_closed(bob))
+        self.assertEqual(admin("client", "kill", "user", "bob"), b":0")
 
     def test_the_idle_timeout_spares_blocked_clients_and_subscribers(self):
         address = self.own_gate("--idle-timeout=1s")

@@ -571,6 +571,22 @@ static bool has_idle_room(const struct gate *gate)
            count * gate->client_descriptors <= (size_t)sysconf(_SC_OPEN_MAX) / IDLE_FILES_PARTS;
 }
 
+kv_status gate_account_find_user(struct gate_account *account, kv_slice name)
+{
+    struct wire_users users = {0};
+    kv_client *client = NULL;
+    kv_status status = gate_account_take(account, &client);
+    if (status == KV_OK) {
+        status = kv_users_fetch(client, &users);
+    }
+    if (status == KV_OK && wire_users_at(&users, wire_users_find(&users, name)) == NULL) {
+        status = KV_NOT_FOUND;
+    }
+    wire_users_close(&users);
+    gate_account_give(account, &client);
+    return status;
+}
+
 uint64_t gate_accounts_opened(const struct gate *gate)
 {
     return gate->accounts->opened;

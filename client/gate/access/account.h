@@ -103,6 +103,10 @@ const char *gate_account_name(const struct gate_account *account);
  * waits. KV_REFUSED: the account is not valid. Statuses of kv_client_open. */
 kv_status gate_account_take(struct gate_account *account, kv_client **ret);
 
+/* Ask the cluster, as this admin, whether it has or once had a user of that name. This blocks.
+ * KV_NOT_FOUND: no. Any other status but KV_OK is a failure of the store. */
+kv_status gate_account_find_user(struct gate_account *account, kv_slice name);
+
 /* Return the number of clients that have been opened for lending. */
 uint64_t gate_accounts_opened(const struct gate *gate);
 

@@ -33,6 +33,11 @@ void gate_address_of(int socket, bool peer, char ret[GATE_ADDRESS_BYTES])
     ret[0] = '\0';
 }
 
+kv_status gate_account_find_user(struct gate_account *account, kv_slice name)
+{
+    return KV_OK;
+}
+
 bool server_admit_admin(struct redis_call *call, const char *command)
 {
     return false;

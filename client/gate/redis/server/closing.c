@@ -143,6 +143,46 @@ void server_closing_kill(struct redis_call *call)
     }
 }
 
+/* A job. The user had no connection, so 0 is true also if the cluster does not answer. */
+static void run_look_up(struct redis_call *call)
+{
+    const struct server_job *job = call->context;
+    struct filter filter;
+    (void)read_filter(call, &filter);
+    if (gate_account_find_user(job->account, call->words[filter.user_at]) == KV_NOT_FOUND) {
+        redis_error(&call->reply, "ERR No such user '%.128s'", redis_word(call, filter.user_at));
+    } else {
+        redis_integer(&call->reply, 0);
+    }
+}
+
+void server_closing_maybe_look_up(struct redis_call *call)
+{
+    static const struct redis_command look_up = {"client",      -2,          REDIS_KEYS_NONE,
+                                                 REDIS_WAY_JOB, run_look_up, 0};
+    const struct server_connection *own = call->context, *other;
+    struct filter filter;
+    if (call->count <= 3 || !redis_word_is(call, 0, "client") || !redis_word_is(call, 1, "kill")) {
+        return;
+    }
+    if (!read_filter(call, &filter) || !server_admit_admin(call, "CLIENT KILL")) {
+        call->command = NULL;
+        return;
+    }
+    if (filter.user_at == 0 ||
+        kv_slice_equal(call->words[filter.user_at], kv_slice_of_text("default"))) {
+        return;
+    }
+    const struct filter of_user = {.user_at = filter.user_at, .includes_caller = true};
+    LIST_FOREACH(other, &own->server->connections, in_server)
+    {
+        if (matches(call, &of_user, other)) {
+            return;
+        }
+    }
+    call->command = &look_up;
+}
+
 /* ---- The idle timeout ---- */
 
 /* A blocked command is a task. Unsent replies have a limit of their own. */

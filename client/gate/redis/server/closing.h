@@ -11,6 +11,10 @@ struct server;
 /* Answer CLIENT KILL, which has at least three words. */
 void server_closing_kill(struct redis_call *call);
 
+/* If a CLIENT KILL names a user without connections, make it a job that asks the cluster whether
+ * the name is mistyped. A CLIENT KILL that is refused gets its error, and loses its command. */
+void server_closing_maybe_look_up(struct redis_call *call);
+
 /* Close the idle connections, if there is a timeout and a search is due. */
 void server_closing_turn(struct server *server);
 
