@@ -10,6 +10,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
+#include "multicast/node/node_loop.h"
 
 void node_rig_open(struct node_rig *rig, uint32_t partitions, struct node_settings settings)
 {
@@ -26,6 +27,23 @@ void node_rig_open(struct node_rig *rig, uint32_t partitions, struct node_settin
     settings.segment_bytes = 1024 * 1024;
     const enum status status = node_open(&settings, &rig->node, &error);
     KV_ASSERT(status == STATUS_OK);
+}
+
+static void ignore(const char *line, void *context)
+{
+    (void)line, (void)context;
+}
+
+void node_rig_open_leader(struct node_rig *rig, uint32_t partitions, struct node_settings settings)
+{
+    settings.report = ignore;
+    settings.election_timeout_us = 10000;
+    node_rig_open(rig, partitions, settings);
+    for (uint32_t i = 0; i < rig->node->member_count; i++) {
+        while (!raft_can_serve(order_raft(rig->node->members[i].order))) {
+            (void)node_turn(rig->node);
+        }
+    }
 }
 
 void node_rig_stop(struct node_rig *rig)

@@ -15,6 +15,9 @@ struct node_rig {
 /* Open a node of so many partitions. The settings say what is special: applications, reports, workers. */
 void node_rig_open(struct node_rig *rig, uint32_t partitions, struct node_settings settings);
 
+/* As node_rig_open, without reports. Turn the node until it leads all groups, and can serve. */
+void node_rig_open_leader(struct node_rig *rig, uint32_t partitions, struct node_settings settings);
+
 /* [any thread] The node that runs is to end. */
 void node_rig_stop(struct node_rig *rig);
 

@@ -53,11 +53,6 @@ static struct node_application application_new(kv_group_id group, void *context)
     return (struct node_application){.ops = &ops};
 }
 
-static void ignore(const char *line, void *context)
-{
-    (void)line, (void)context;
-}
-
 static void only_the_applications_own_refusal_is_final(void **state)
 {
     static const enum node_admission rows[] = {NODE_ADMIT, NODE_PAUSED,    NODE_HELD,   NODE_QUEUED,
@@ -65,14 +60,8 @@ static void only_the_applications_own_refusal_is_final(void **state)
     static struct node_rig rig;
     const struct node_offer offer = {.route = &(struct net_route){0}, .request = &request};
     (void)state;
-    node_rig_open(&rig, 1,
-                  (struct node_settings){.application = application_new,
-                                         .report = ignore,
-                                         .election_timeout_us = 10000});
+    node_rig_open_leader(&rig, 1, (struct node_settings){.application = application_new});
     struct node_member *member = &rig.node->members[0];
-    while (!raft_can_serve(order_raft(member->order))) {
-        (void)node_turn(rig.node);
-    }
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         will_return(admit, NODE_ADMIT);
         will_return(admit, rows[i]);

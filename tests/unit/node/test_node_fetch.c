@@ -21,11 +21,6 @@ static bool is_backed_up; /* the connection of client 1 */
 static uint32_t budget_ms;
 static uint64_t first_session; /* 0: the clients have none */
 
-static void ignore(const char *line, void *context)
-{
-    (void)line, (void)context;
-}
-
 /* The clients have no sockets. */
 bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
 bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route)
@@ -110,13 +105,7 @@ static int setup(void **state)
     first_session = 0;
     memset(reads, 0, sizeof reads);
     served = 0;
-    node_rig_open(&rig, 1,
-                  (struct node_settings){.application = application_new,
-                                         .report = ignore,
-                                         .election_timeout_us = 10000});
-    while (!raft_can_serve(order_raft(node_member_of(rig.node, (kv_group_id){1})->order))) {
-        (void)node_turn(rig.node);
-    }
+    node_rig_open_leader(&rig, 1, (struct node_settings){.application = application_new});
     return 0;
 }
 

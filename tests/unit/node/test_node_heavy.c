@@ -51,11 +51,6 @@ void __wrap_node_storage_member_facts(const struct node_member *member,
     ret->state_bytes = state_bytes;
 }
 
-static void ignore(const char *line, void *context)
-{
-    (void)line, (void)context;
-}
-
 static struct node_verdict admit(void *state, const struct wire_request *request,
                                  struct node_answer *ret)
 {
@@ -107,17 +102,10 @@ static int open_node(void **state)
     behind.value = 0;
     last_partition = PARTITIONS;
     pending = 0;
-    node_rig_open(&rig, PARTITIONS,
-                  (struct node_settings){.application = application_new,
-                                         .report = ignore,
-                                         .election_timeout_us = 10000,
-                                         .window_work = MIB,
-                                         .memory_bytes = 32 * MIB});
-    for (uint32_t i = 0; i < rig.node->member_count; i++) {
-        while (!raft_can_serve(order_raft(rig.node->members[i].order))) {
-            (void)node_turn(rig.node);
-        }
-    }
+    node_rig_open_leader(&rig, PARTITIONS,
+                         (struct node_settings){.application = application_new,
+                                                .window_work = MIB,
+                                                .memory_bytes = 32 * MIB});
     return 0;
 }
 

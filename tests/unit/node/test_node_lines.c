@@ -29,11 +29,6 @@ bool __wrap_net_server_has_lost(const struct net_server *server, const struct ne
     return route->bytes[0] < lost_below;
 }
 
-static void ignore(const char *line, void *context)
-{
-    (void)line, (void)context;
-}
-
 /* The body is the number of a line. All lines need the same room, and line 0 needs none. */
 static struct node_verdict admit(void *state, const struct wire_request *request,
                                  struct node_answer *ret)
@@ -64,15 +59,7 @@ static struct node_application application_new(kv_group_id group, void *context)
 static int open_node(void **state)
 {
     (void)state;
-    node_rig_open(&rig, 1,
-                  (struct node_settings){.application = application_new,
-                                         .report = ignore,
-                                         .election_timeout_us = 10000});
-    for (uint32_t i = 0; i < rig.node->member_count; i++) {
-        while (!raft_can_serve(order_raft(rig.node->members[i].order))) {
-            (void)node_turn(rig.node);
-        }
-    }
+    node_rig_open_leader(&rig, 1, (struct node_settings){.application = application_new});
     room = 0;
     sent = taken = 0;
     lost_below = 0;

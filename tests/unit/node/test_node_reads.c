@@ -20,11 +20,6 @@ bool __wrap_net_server_has_lost(const struct net_server *server, const struct ne
     return false;
 }
 
-static void ignore(const char *line, void *context)
-{
-    (void)line, (void)context;
-}
-
 static uint64_t park(void *state, const struct node_port *port, uint64_t token, kv_slice body)
 {
     (void)port, (void)body;
@@ -58,15 +53,8 @@ static void read_once(struct node *node, struct node_member *member, bool after_
 
 static struct node_member *open_leader(struct node_rig *rig)
 {
-    node_rig_open(rig, 1,
-                  (struct node_settings){.application = application_new,
-                                         .report = ignore,
-                                         .election_timeout_us = 10000});
-    struct node_member *member = node_member_of(rig->node, (kv_group_id){1});
-    while (!raft_can_serve(order_raft(member->order))) {
-        (void)node_turn(rig->node);
-    }
-    return member;
+    node_rig_open_leader(rig, 1, (struct node_settings){.application = application_new});
+    return node_member_of(rig->node, (kv_group_id){1});
 }
 
 static void depose(struct node *node, struct node_member *member)

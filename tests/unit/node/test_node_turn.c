@@ -31,24 +31,11 @@ static struct node_application application_new(kv_group_id group, void *context)
     return (struct node_application){.ops = &ops};
 }
 
-static void ignore(const char *line, void *context)
-{
-    (void)line, (void)context;
-}
-
 static int setup(void **state)
 {
     (void)state;
     proposed_count = 0;
-    node_rig_open(&rig, 1,
-                  (struct node_settings){.application = application_new,
-                                         .report = ignore,
-                                         .election_timeout_us = 10000});
-    for (uint32_t i = 0; i < rig.node->member_count; i++) {
-        while (!raft_can_serve(order_raft(rig.node->members[i].order))) {
-            (void)node_turn(rig.node);
-        }
-    }
+    node_rig_open_leader(&rig, 1, (struct node_settings){.application = application_new});
     return 0;
 }
 
