@@ -7,8 +7,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/membership/node_membership.h"
-#include "multicast/node/node_loop.h"
+#include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
 #define HOUR_US UINT64_C(3600000000)
@@ -107,6 +106,19 @@ static void two_peers_outvote_the_own_clock_as_soon_as_they_are_heard(void **sta
     assert_true(node_wall_time(rig.node).value >= wall_us - NODE_MEDIAN_TOLERANCE_US);
 }
 
+/* [clocks.md, CK1] */
+static void a_peer_is_told_the_clock_even_before_the_first_round_of_pings(void **state)
+{
+    (void)state;
+    struct node_membership *membership = rig.node->membership;
+    rig.node->level.number = WIRE_LEVEL_ZONES;
+    membership->links.last = 2;
+    membership->links.of[2] = (struct node_link){.endpoint = "never dialled"};
+    membership->pings.mesh.pings = false;
+    node_pings_tell_clock(rig.node, (kv_node_id){2});
+    assert_int_equal(rig.node->outbox.at_once[2].count, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -116,6 +128,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(two_peers_outvote_the_own_clock_as_soon_as_they_are_heard,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            a_peer_is_told_the_clock_even_before_the_first_round_of_pings, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
