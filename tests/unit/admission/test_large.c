@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The limit on the number of large commands (docs/internals/protocol/admission.md, A33). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "multicast/admission/admission_internal.h"
+
+#define MS        UINT64_C(1000)
+#define PROMPT_US (100 * MS)
+#define SLOW_US   (700 * MS) /* neither prompt nor late */
+#define FLOOD     20         /* Another group begins this many at once. */
+
+static const kv_group_id group = {1};
+static struct admit *admit;
+static kv_instant now;
+
+static void begin(uint32_t count)
+{
+    static uint64_t sequence;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct wire_request request = {.id.sequence = ++sequence, .budget_ms = 5000};
+        const struct admit_cost cost = {.request = &request, .large_bytes = 1};
+        admit_large_take(admit, (struct admit_command){.id = request.id, .group = group}, &cost, MS,
+                         now);
+    }
+}
+
+static void end_all_after(uint64_t us)
+{
+    bool has_ended[ADMIT_LARGE_MAX];
+    memset(has_ended, true, sizeof has_ended);
+    now.us += us;
+    admit_large_prune(admit, has_ended, now);
+}
+
+/* Two commands run, and slow links have limited the node to those. */
+static int open_limited(void **state)
+{
+    (void)state;
+    admit = admit_new((struct admit_settings){.window_work = 2048});
+    admit_open_group(admit, group);
+    now.us = 10000 * MS;
+    begin(2);
+    admit_large_note_slow_links(admit, group, now);
+    assert_int_equal(admit->large.count_max, 2);
+    return 0;
+}
+
+static int close_core(void **state)
+{
+    (void)state;
+    admit_destroy(&admit);
+    return 0;
+}
+
+static void prompt_commands_at_the_limit_raise_it(void **state)
+{
+    (void)state;
+    for (uint32_t limit = 3; limit < 10; limit++) {
+        end_all_after(PROMPT_US);
+        assert_int_equal(admit->large.count_max, limit);
+        begin(limit);
+    }
+}
+
+static void a_flood_that_begins_promptly_raises_the_limit_by_one(void **state)
+{
+    (void)state;
+    begin(FLOOD);
+    end_all_after(PROMPT_US);
+    assert_int_equal(admit->large.count_max, 3);
+}
+
+/* Each step ends the oldest command after `each_us`, and begins another. */
+static void keep_four_running(uint64_t each_us, uint64_t for_us)
+{
+    for (const uint64_t ends_us = now.us + for_us; now.us < ends_us;) {
+        bool has_ended[ADMIT_LARGE_MAX] = {false};
+        begin(4 - admit_large_count(admit));
+        now.us += each_us / 4;
+        uint32_t oldest = 0;
+        for (uint32_t i = 1; i < 4; i++) {
+            const struct admit_running *running = admit->large.running;
+            oldest = running[i].began.us < running[oldest].began.us ? i : oldest;
+        }
+        has_ended[oldest] = true;
+        admit_large_prune(admit, has_ended, now);
+    }
+}
+
+/* Otherwise the commands of other groups would keep this node's own waiting for good. */
+static void an_exceeded_limit_grows_once_commands_stay_prompt(void **state)
+{
+    (void)state;
+    keep_four_running(SLOW_US, 5000 * MS);
+    keep_four_running(PROMPT_US, 1500 * MS);
+    assert_int_equal(admit->large.count_max, 2);
+    keep_four_running(PROMPT_US, 1500 * MS);
+    assert_int_equal(admit->large.count_max, 5);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_limited, close_core)
+    const struct CMUnitTest tests[] = {
+        TEST(prompt_commands_at_the_limit_raise_it),
+        TEST(a_flood_that_begins_promptly_raises_the_limit_by_one),
+        TEST(an_exceeded_limit_grows_once_commands_stay_prompt),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
