@@ -234,11 +234,15 @@ static struct search_result attempt(struct search_model model, struct search_ope
 struct search_result search_order(struct search_model model, struct search_operation *operations,
                                   uint32_t count, uint32_t states_max)
 {
-    /* Without is_stranded, a failed search names the stranded operation and not the writer. */
-    struct search_model plain = model;
-    plain.is_stranded = NULL;
-    struct search_result result =
-        attempt(plain, operations, count, MIN(states_max, ATTEMPT_STATES), count);
+    const uint32_t first_states = MIN(states_max, ATTEMPT_STATES);
+    struct search_result result = attempt(model, operations, count, first_states, count);
+    if (result.verdict == SEARCH_IMPOSSIBLE && model.is_stranded != NULL) {
+        /* Without is_stranded, a failed search names the stranded operation and not the writer. */
+        model.is_stranded = NULL;
+        const struct search_result plain = attempt(model, operations, count, first_states, count);
+        KV_ASSERT(plain.verdict != SEARCH_FOUND);
+        return plain.verdict == SEARCH_IMPOSSIBLE ? plain : result;
+    }
     if (result.verdict != SEARCH_GAVE_UP || states_max <= ATTEMPT_STATES) {
         return result;
     }
