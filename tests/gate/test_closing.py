@@ -52,6 +52,18 @@ class Closing(Case):
         until(lambda: admin("client", "kill", "laddr", address, "user", "ann", "maxage", 1) == b":1", pause_s=0.1)
         self.assertTrue(is_closed(second))
 
+    def test_a_pipelined_kill_finds_the_connections_of_its_own_turn(self):
+        kvctl("user", "add", "late", "--role=writer", "--password", input="a long secret\n")
+        address = self.own_gate()
+        admin, late = Wire(address), Wire(address)
+        token = kvctl("lock", "turn", "--ttl=1h", "-q")
+        admin.send(pack("ping") + pack("set", "turn", "1") + pack("client", "kill", "user", "late"))
+        self.assertEqual(admin.read(), b"+PONG")
+        late("auth", "late", "a long secret")
+        kvctl("unlock", token)
+        self.assertEqual((admin.read(), admin.read()), (b"+OK", b":1"))
+        self.assertTrue(is_closed(late))
+
     def test_only_a_name_that_no_user_ever_had_is_an_error(self):
         kvctl("user", "add", "bob", "--role=writer", "--password", input="a long secret\n")
         address = self.own_gate()

@@ -143,16 +143,22 @@ void server_closing_kill(struct redis_call *call)
     }
 }
 
-/* A job. The user had no connection, so 0 is true also if the cluster does not answer. */
+/* The user may have connected since the command was read. */
+static void finish_look_up(struct server_job *job)
+{
+    server_closing_kill(job->task->calls);
+}
+
+/* A job. If the cluster does not answer, the name counts as right. */
 static void run_look_up(struct redis_call *call)
 {
-    const struct server_job *job = call->context;
+    struct server_job *job = call->context;
     struct filter filter;
     (void)read_filter(call, &filter);
     if (gate_account_find_user(job->account, call->words[filter.user_at]) == KV_NOT_FOUND) {
         redis_error(&call->reply, "ERR No such user '%.128s'", redis_word(call, filter.user_at));
     } else {
-        redis_integer(&call->reply, 0);
+        job->finish = finish_look_up;
     }
 }
 
