@@ -31,7 +31,7 @@ struct admit_large {
     uint32_t late_count;     /* This many in a row have ended after their target time. */
     uint32_t count_max;      /* This limit follows from that; 0 if there is none. */
     kv_instant limited;      /* `count` was last at that limit then. */
-    kv_instant slow;         /* The limit began, or a command was last not prompt, then. */
+    kv_instant grown;        /* The limit began or last grew then. */
     kv_instant newest_until; /* The newest request goes first until then. */
     struct admit_running {
         struct admit_command command;

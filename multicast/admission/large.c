@@ -68,7 +68,7 @@ static void begin_limit(struct admit_large *large, kv_instant now)
     KV_ASSERT(large->count_max == 0);
     large->count_max = COUNT_MIN;
     large->limited = now;
-    large->slow = now;
+    large->grown = now;
 }
 
 bool admit_large_watches_links(const struct admit *admit)
@@ -85,26 +85,25 @@ void admit_large_note_slow_links(struct admit *admit, kv_group_id group, kv_inst
 }
 
 /* Commands that other groups have begun can exceed the limit (A5). The first of those are prompt
- * even if they overload the links, so only a longer time of prompt ones shows room. */
+ * even if they overload the links, so an exceeded limit grows only slowly. */
 static bool may_grow(const struct admit_large *large, kv_instant now)
 {
     return is_at_limit(large) &&
-           (large->count == large->count_max || now.us - large->slow.us > CALM_US);
+           (large->count == large->count_max || now.us - large->grown.us > CALM_US);
 }
 
 /* A stuck command does not come here, because it says nothing about the load. */
 static void adapt(struct admit_large *large, uint64_t target_us, kv_instant now)
 {
     const bool is_late = large->took_us > target_us;
-    const bool is_prompt = large->took_us < target_us / 2;
-    large->slow = is_prompt ? large->slow : now;
     large->late_count = is_late ? large->late_count + 1 : 0;
     if (large->count_max == 0 && large->late_count >= LATE_COUNT) {
         begin_limit(large, now);
     } else if (is_late && large->count_max > COUNT_MIN) {
         large->count_max--;
-    } else if (is_prompt && may_grow(large, now)) {
+    } else if (large->took_us < target_us / 2 && may_grow(large, now)) {
         large->count_max++;
+        large->grown = now;
     }
     KV_ASSERT(large->count_max == 0 || large->count_max >= COUNT_MIN);
 }

@@ -74,6 +74,12 @@ static void a_flood_that_begins_promptly_raises_the_limit_by_one(void **state)
     begin(FLOOD);
     end_all_after(PROMPT_US);
     assert_int_equal(admit->large.count_max, 3);
+
+    begin(3);
+    now.us += 3000 * MS; /* Those wait for another group. */
+    begin(FLOOD);
+    end_all_after(PROMPT_US);
+    assert_in_range(admit->large.count_max, 2, 4);
 }
 
 /* Each step ends the oldest command after `each_us`, and begins another. */
@@ -94,14 +100,16 @@ static void keep_four_running(uint64_t each_us, uint64_t for_us)
 }
 
 /* Otherwise the commands of other groups would keep this node's own waiting for good. */
-static void an_exceeded_limit_grows_once_commands_stay_prompt(void **state)
+static void an_exceeded_limit_ends_although_some_commands_are_slow(void **state)
 {
     (void)state;
-    keep_four_running(SLOW_US, 5000 * MS);
     keep_four_running(PROMPT_US, 1500 * MS);
     assert_int_equal(admit->large.count_max, 2);
-    keep_four_running(PROMPT_US, 1500 * MS);
-    assert_int_equal(admit->large.count_max, 5);
+    for (uint32_t i = 0; i < 6; i++) {
+        keep_four_running(SLOW_US, 1000 * MS);
+        keep_four_running(PROMPT_US, 1000 * MS);
+    }
+    assert_int_equal(admit->large.count_max, 0);
 }
 
 int main(void)
@@ -110,7 +118,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(prompt_commands_at_the_limit_raise_it),
         TEST(a_flood_that_begins_promptly_raises_the_limit_by_one),
-        TEST(an_exceeded_limit_grows_once_commands_stay_prompt),
+        TEST(an_exceeded_limit_ends_although_some_commands_are_slow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
