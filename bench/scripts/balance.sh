@@ -5,8 +5,8 @@ build="$1"
 shift
 [ $# -gt 0 ] || set -- 4 8
 
-KV_SEEDS=500 KV_FIGURES=1 "$build/tests/unit/test_unit_balance_plan" 2>&1 | grep 'partitions: acts'
-KV_SEEDS=96 KV_FIGURES=1 "$build/tests/unit/test_unit_balance_days" 2>&1 | grep '^|'
+KV_SEEDS=500 KV_FIGURES=1 "$build/tests/unit/test_unit_balance_plan" 2>&1 | grep -E 'partitions: acts|ERROR'
+KV_SEEDS=96 KV_FIGURES=1 "$build/tests/unit/test_unit_balance_days" 2>&1 | grep -E '^\||ERROR'
 
 # simulate PARTITIONS SEED EVEN
 simulate() {

@@ -27,6 +27,16 @@
 /* A day takes as long as the single plans of this many clusters. */
 #define SEEDS_PER_DAY 12
 
+/* The mean peak of the load is at most this many times that without the balancer. The load is known
+ * only by its samples, whose error is about this large. */
+#define PEAK_TIMES_MAX 1.01
+
+/* Single clusters differ by a tenth either way, by the luck of their hashes and bursts, which hides
+ * a tie. So a run of several clusters goes on while its mean is within this many
+ * standard errors of the bound, on either side, up to this many clusters. */
+#define ERRORS_MIN   2
+#define CLUSTERS_MAX 1000
+
 enum sizes { SIZES_ZIPF, SIZES_EQUAL, SIZES_GIANT /* two thirds of the bytes, and no more load */ };
 enum load { LOAD_EQUAL, LOAD_LIKE_SIZES, LOAD_UNLIKE_SIZES };
 
@@ -64,6 +74,7 @@ static const struct day days[] = {
 /* The peaks are means, in which each round counts by its load without a burst. */
 struct result {
     double peak, peak_without; /* the load's, with the balancer and without */
+    double excess_squares;     /* the excess is `peak` less its bound */
     double last_peak, last_best;
     double last_size, last_size_without;
     double moved_first, moved_later;
@@ -197,30 +208,41 @@ static void run_day(const struct day *day, uint64_t seed, uint32_t partitions, s
     get_bytes(bytes);
     sums->peak += peak / load;
     sums->peak_without += peak_without / load;
+    const double excess = (peak - PEAK_TIMES_MAX * peak_without) / load;
+    sums->excess_squares += excess * excess;
     sums->last_peak += peak_of(demand, &map.homes);
     sums->last_best += MAX(heaviest * partitions / sum_of(demand), 1);
     sums->last_size += peak_of(bytes, &map.homes);
     sums->last_size_without += peak_of(bytes, &first);
 }
 
+/* Return whether chance may have put the mean peak on its side of the bound. */
+static bool is_undecided(const struct result *sums, double count)
+{
+    const double mean = (sums->peak - PEAK_TIMES_MAX * sums->peak_without) / count;
+    const double variance = sums->excess_squares / count - mean * mean;
+    return count > 1 && (count - 1) * mean * mean < ERRORS_MIN * ERRORS_MIN * variance;
+}
+
 static void judge(const struct day *day, uint32_t partitions)
 {
-    const uint64_t count = howmany(seeds(), SEEDS_PER_DAY);
-    const double part = 1 / (double)count;
+    const uint64_t count_min = howmany(seeds(), SEEDS_PER_DAY);
+    uint64_t count = 0;
     struct result sums = {0};
-    for (uint64_t seed = 0; seed < count; seed++) {
-        run_day(day, seed, partitions, &sums);
+    while (count < count_min || (count < CLUSTERS_MAX && is_undecided(&sums, (double)count))) {
+        run_day(day, count, partitions, &sums);
+        count++;
     }
+    const double part = 1 / (double)count;
     if (getenv("KV_FIGURES") != NULL) {
-        printf("| %s | %u | %.2f | %.2f | %.2f | %.2f | %.0f %% | %.0f %% |\n", day->name,
-               partitions, part * sums.peak_without, part * sums.peak,
+        printf("| %s | %u | %.2f | %.2f | %.2f | %.2f | %.0f %% | %.0f %% | %.0f clusters |\n",
+               day->name, partitions, part * sums.peak_without, part * sums.peak,
                part * sums.last_size_without, part * sums.last_size, 100 * part * sums.moved_first,
-               100 * part * sums.moved_later);
-        return;
+               100 * part * sums.moved_later, (double)count);
     }
     print_message("%s\n", day->name);
-    /* The load is known only by its samples, whose error is about this large. */
-    check(sums.peak <= 1.01 * sums.peak_without, "load", count, sums.peak / sums.peak_without);
+    check(sums.peak <= PEAK_TIMES_MAX * sums.peak_without, "load", count,
+          sums.peak / sums.peak_without);
     check(part * sums.moved_later <= day->moved_max, "moved", count, part * sums.moved_later);
     const bool must_follow = day->events == SHIFT || day->events == IMPORT;
     check(!must_follow || sums.last_peak <= 1.2 * sums.last_best, "the shift", count,

@@ -26,6 +26,37 @@ static double above_best(const struct balance_forecast *forecast)
     return forecast->peak_planned / MAX(1, forecast->heaviest_level);
 }
 
+static int smallest_first(const void *left, const void *right)
+{
+    const uint64_t a = *(const uint64_t *)left;
+    const uint64_t b = *(const uint64_t *)right;
+    return (a > b) - (a < b);
+}
+
+/* [BA8] If all tenants are equally busy, a partition with more of them than any has now raises the
+ * peak of the load. So the largest tenant keeps the neighbours for which the other partitions have
+ * no place, at best the smallest ones. Return the planned peak, divided by that lower bound. */
+static double above_best_allowed(const struct balance_forecast *forecast)
+{
+    uint64_t bytes[TENANTS];
+    uint32_t counts[KV_GROUPS_MAX] = {0};
+    uint32_t count = 0, most = 0;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        if (facts.weights.of[bucket].bytes > 0) {
+            bytes[count++] = facts.weights.of[bucket].bytes;
+            counts[map.homes.of[bucket]]++;
+            most = MAX(most, counts[map.homes.of[bucket]]);
+        }
+    }
+    qsort(bytes, count, sizeof *bytes, smallest_first);
+    const uint32_t places = (map.partitions - 1) * most;
+    uint64_t kept = bytes[count - 1];
+    for (uint32_t i = 0; places + 1 + i < count; i++) {
+        kept += bytes[i];
+    }
+    return forecast->peak_planned / MAX(1, (double)kept * map.partitions / forecast->total);
+}
+
 static double moved_share(const struct balance_forecast *forecast)
 {
     double bytes = 0;
@@ -49,8 +80,9 @@ static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
             begin(seed, partitions);
             if (plan(BALANCE_BY_DEFAULT) == BALANCE_PLANNED) {
                 const struct balance_forecast size = sizes();
+                const double above = above_best_allowed(&size);
+                check(above <= 1.05, "above the best", seed, above);
                 if (getenv("KV_FIGURES") == NULL) {
-                    check(above_best(&size) <= 1.05, "above the best", seed, above_best(&size));
                     check(moved_share(&size) <= 0.5, "moved", seed, moved_share(&size));
                 }
                 before += size.peak_now;
@@ -65,6 +97,22 @@ static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
             printf("%u partitions: acts on %.0f; mean peak %.2f, then %.2f; at most %.3f times the "
                    "best; moves %.0f %%\n",
                    partitions, acted, before / acted, after / acted, worst, 100 * moved / acted);
+        }
+    }
+}
+
+/* This plan may gather tenants, so only the largest one bounds its peak. */
+static void a_plan_comes_within_five_percent_of_any_peak_by_size_alone(void **state)
+{
+    (void)state;
+    for (uint32_t partitions = 4; partitions <= 16; partitions *= 2) {
+        for (uint64_t seed = 0; seed < seeds(); seed++) {
+            begin(seed, partitions);
+            if (plan(BALANCE_BY_SIZE) == BALANCE_PLANNED) {
+                const struct balance_forecast size = sizes();
+                check(above_best(&size) <= 1.05, "above the best", seed, above_best(&size));
+                check(moved_share(&size) <= 0.5, "moved", seed, moved_share(&size));
+            }
         }
     }
 }
@@ -543,6 +591,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_plan_comes_within_five_percent_of_the_best_peak),
+        cmocka_unit_test(a_plan_comes_within_five_percent_of_any_peak_by_size_alone),
         cmocka_unit_test(so_does_a_plan_for_few_tenants),
         cmocka_unit_test(under_a_steady_load_the_plans_end),
         cmocka_unit_test(a_hot_partition_is_relieved_although_the_sizes_are_even),
