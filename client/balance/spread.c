@@ -481,6 +481,28 @@ static void search_guarded_change(struct plan *plan)
     search(plan);
 }
 
+/* [BA8] Under the cap of the tenants, small buckets take the few free places, and large ones must
+ * then trade, which moves many bytes. A search that meets the cap only afterwards avoids that, but
+ * can get stuck at a higher peak. So both run, and the cheaper result is kept. */
+static void search_from_two_starts(struct plan *plan)
+{
+    const struct layout start = plan->now;
+    const double cap = plan->caps[TENANTS];
+    plan->caps[TENANTS] = UNBOUNDED;
+    search(plan);
+    plan->caps[TENANTS] = cap;
+    search(plan);
+    undo_needless(plan);
+    const struct layout capped_late = plan->now;
+    const double cost = cost_of(plan);
+    plan->now = start;
+    search(plan);
+    undo_needless(plan);
+    if (cost < cost_of(plan)) {
+        plan->now = capped_late;
+    }
+}
+
 /* [BA8] The first search is for the load, and the second one for the sizes. */
 static void search_guarded(struct plan *plan)
 {
@@ -494,7 +516,11 @@ static void search_guarded(struct plan *plan)
     }
     plan->caps[SPREAD_LOAD] = peak_of(plan, SPREAD_LOAD);
     plan->caps[TENANTS] = peak_of(plan, TENANTS);
-    search(plan);
+    if (plan->spread->counts[SPREAD_LOAD]) {
+        search(plan);
+    } else {
+        search_from_two_starts(plan);
+    }
 }
 
 void spread_even_counts(const struct spread *spread, struct wire_homes *homes)

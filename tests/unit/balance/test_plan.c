@@ -82,9 +82,7 @@ static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
                 const struct balance_forecast size = sizes();
                 const double above = above_best_allowed(&size);
                 check(above <= 1.05, "above the best", seed, above);
-                if (getenv("KV_FIGURES") == NULL) {
-                    check(moved_share(&size) <= 0.5, "moved", seed, moved_share(&size));
-                }
+                check(moved_share(&size) <= 0.5, "moved", seed, moved_share(&size));
                 before += size.peak_now;
                 after += size.peak_planned;
                 moved += moved_share(&size);
@@ -129,7 +127,8 @@ static void so_does_a_plan_for_few_tenants(void **state)
         }
         if (plan(BALANCE_BY_DEFAULT) == BALANCE_PLANNED) {
             const struct balance_forecast size = sizes();
-            check(above_best(&size) <= 1.05, "above the best", seed, above_best(&size));
+            const double above = above_best_allowed(&size);
+            check(above <= 1.05, "above the best", seed, above);
         }
     }
 }
@@ -616,8 +615,5 @@ int main(void)
         cmocka_unit_test(future_keys_stay_spread_beside_a_giant),
         cmocka_unit_test(only_a_size_limit_or_a_request_gathers_the_small_tenants),
     };
-    if (getenv("KV_FIGURES") != NULL) {
-        cmocka_set_test_filter("a_plan_comes_within_*");
-    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
