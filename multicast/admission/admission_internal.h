@@ -29,7 +29,8 @@ struct admit_large {
     uint64_t took_us;        /* The last command that has ended took this time. */
     uint64_t alone_us;       /* The last one that ran alone took about this time. */
     uint32_t late_count;     /* This many in a row have ended after their target time. */
-    uint32_t count_max;      /* This limit follows from that; 0 if there is none. */
+    uint32_t prompt_count;   /* This many in a row have ended promptly above `count_max`. */
+    uint32_t count_max;      /* This limit follows from those; 0 if there is none. */
     kv_instant limited;      /* `count` was last at that limit then. */
     kv_instant grown;        /* The limit began or last grew then. */
     kv_instant newest_until; /* The newest request goes first until then. */

@@ -35,6 +35,9 @@
 #define LATE_COUNT 2
 #define COUNT_MIN  2
 
+/* So many prompt commands in a row show that there is room above an exceeded limit. */
+#define PROMPT_COUNT 64
+
 /* Beyond this round trip, distance alone can make a link seem behind. */
 #define NEAR_US 100000
 
@@ -85,23 +88,27 @@ void admit_large_note_slow_links(struct admit *admit, kv_group_id group, kv_inst
 }
 
 /* Commands that other groups have begun can exceed the limit (A5). The first of those are prompt
- * even if they overload the links, so an exceeded limit grows only slowly. */
+ * even if they overload the links, so an exceeded limit grows slowly until many have been. */
 static bool may_grow(const struct admit_large *large, kv_instant now)
 {
     return is_at_limit(large) &&
-           (large->count == large->count_max || now.us - large->grown.us > CALM_US);
+           (large->count == large->count_max || large->prompt_count >= PROMPT_COUNT ||
+            now.us - large->grown.us > CALM_US);
 }
 
 /* A stuck command does not come here, because it says nothing about the load. */
 static void adapt(struct admit_large *large, uint64_t target_us, kv_instant now)
 {
     const bool is_late = large->took_us > target_us;
+    const bool is_prompt = large->took_us < target_us / 2;
+    const bool is_exceeded = large->count_max != 0 && large->count > large->count_max;
+    large->prompt_count = is_prompt && is_exceeded ? large->prompt_count + 1 : 0;
     large->late_count = is_late ? large->late_count + 1 : 0;
     if (large->count_max == 0 && large->late_count >= LATE_COUNT) {
         begin_limit(large, now);
     } else if (is_late && large->count_max > COUNT_MIN) {
         large->count_max--;
-    } else if (large->took_us < target_us / 2 && may_grow(large, now)) {
+    } else if (is_prompt && may_grow(large, now)) {
         large->count_max++;
         large->grown = now;
     }

@@ -82,15 +82,15 @@ static void a_flood_that_begins_promptly_raises_the_limit_by_one(void **state)
     assert_in_range(admit->large.count_max, 2, 4);
 }
 
-/* Each step ends the oldest command after `each_us`, and begins another. */
-static void keep_four_running(uint64_t each_us, uint64_t for_us)
+/* Each step ends the oldest of `count` commands after `each_us`, and begins another. */
+static void keep_running(uint32_t count, uint64_t each_us, uint64_t for_us)
 {
     for (const uint64_t ends_us = now.us + for_us; now.us < ends_us;) {
         bool has_ended[ADMIT_LARGE_MAX] = {false};
-        begin(4 - admit_large_count(admit));
-        now.us += each_us / 4;
+        begin(count - admit_large_count(admit));
+        now.us += each_us / count;
         uint32_t oldest = 0;
-        for (uint32_t i = 1; i < 4; i++) {
+        for (uint32_t i = 1; i < count; i++) {
             const struct admit_running *running = admit->large.running;
             oldest = running[i].began.us < running[oldest].began.us ? i : oldest;
         }
@@ -103,13 +103,20 @@ static void keep_four_running(uint64_t each_us, uint64_t for_us)
 static void an_exceeded_limit_ends_although_some_commands_are_slow(void **state)
 {
     (void)state;
-    keep_four_running(PROMPT_US, 1500 * MS);
+    keep_running(4, PROMPT_US, 1000 * MS);
     assert_int_equal(admit->large.count_max, 2);
     for (uint32_t i = 0; i < 6; i++) {
-        keep_four_running(SLOW_US, 1000 * MS);
-        keep_four_running(PROMPT_US, 1000 * MS);
+        keep_running(4, SLOW_US, 1000 * MS);
+        keep_running(4, PROMPT_US, 1000 * MS);
     }
     assert_int_equal(admit->large.count_max, 0);
+}
+
+static void a_stream_of_prompt_commands_soon_raises_the_limit_above_it(void **state)
+{
+    (void)state;
+    keep_running(FLOOD, PROMPT_US, 1000 * MS);
+    assert_int_equal(admit->large.count_max, FLOOD + 1);
 }
 
 int main(void)
@@ -119,6 +126,7 @@ int main(void)
         TEST(prompt_commands_at_the_limit_raise_it),
         TEST(a_flood_that_begins_promptly_raises_the_limit_by_one),
         TEST(an_exceeded_limit_ends_although_some_commands_are_slow),
+        TEST(a_stream_of_prompt_commands_soon_raises_the_limit_above_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
