@@ -149,7 +149,7 @@ static void finish_look_up(struct server_job *job)
     server_closing_kill(job->task->calls);
 }
 
-/* A job. If the cluster does not answer, the name counts as right. */
+/* A job. Only the cluster can say that the name is wrong. */
 static void run_look_up(struct redis_call *call)
 {
     struct server_job *job = call->context;
