@@ -57,6 +57,12 @@ static double above_best_allowed(const struct balance_forecast *forecast)
     return forecast->peak_planned / MAX(1, (double)kept * map.partitions / forecast->total);
 }
 
+/* The cap hardly binds in the default seeds, so those must meet the bound without it. */
+static double above_bound(const struct balance_forecast *forecast)
+{
+    return getenv("KV_SEEDS") == NULL ? above_best(forecast) : above_best_allowed(forecast);
+}
+
 static double moved_share(const struct balance_forecast *forecast)
 {
     double bytes = 0;
@@ -80,7 +86,7 @@ static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
             begin(seed, partitions);
             if (plan(BALANCE_BY_DEFAULT) == BALANCE_PLANNED) {
                 const struct balance_forecast size = sizes();
-                const double above = above_best_allowed(&size);
+                const double above = above_bound(&size);
                 check(above <= 1.05, "above the best", seed, above);
                 check(moved_share(&size) <= 0.5, "moved", seed, moved_share(&size));
                 before += size.peak_now;
@@ -127,7 +133,7 @@ static void so_does_a_plan_for_few_tenants(void **state)
         }
         if (plan(BALANCE_BY_DEFAULT) == BALANCE_PLANNED) {
             const struct balance_forecast size = sizes();
-            const double above = above_best_allowed(&size);
+            const double above = above_bound(&size);
             check(above <= 1.05, "above the best", seed, above);
         }
     }
