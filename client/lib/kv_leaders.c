@@ -63,6 +63,9 @@ kv_status kv_prefer_leaders(kv_client *client, uint32_t group, const char *place
             status = kv_directory_set(client, map);
         }
     }
+    if (status == KV_OK) {
+        kv_directory_await(client, map);
+    }
     kv_free(map);
     if (status == KV_MISMATCH) {
         kv_set_error(client, "the cluster map kept changing; try again");

@@ -86,4 +86,14 @@ expect 0 kvctl partition retire 2 --timeout 120s
 has "the displaced tag" "{acme}" "$out$err"
 expect 0 is_placed ""
 same "its keys" 60 "$(kvctl scan --prefix '{acme}' | wc -l)"
+
+say "the next command sees a change for which nothing had to move"
+expect 0 kvctl cluster destroy --yes
+start --nodes 1 --partitions 1 # Without TLS, the next command comes soon enough.
+for _ in $(seq 10); do
+    kvctl move --tag '{acme}' --to 1 --yes >/dev/null 2>&1
+    same "placed" $'{acme}\t1' "$(kvctl where --tags)"
+    kvctl move --tag '{acme}' --home >/dev/null
+    same "at home" "" "$(kvctl where --tags)"
+done
 done_

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/lib/kv_internal.h"
 #include "partition/command/footprint.h"
@@ -11,6 +12,10 @@
 /* A change fails if another one came first, or if the node's copy of the map was a moment old. */
 #define CHANGES_MAX     50
 #define CHANGE_PAUSE_US 100000
+
+/* A node takes over the oracle's map at this interval, and one that is cut off never does. */
+#define SPREAD_PAUSE_US 10000
+#define SPREAD_US_MAX   5000000
 
 kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
 {
@@ -47,6 +52,16 @@ kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
 {
     return kv_try(client, prepare, &next) ? kv_execute_command(client, (struct kv_sending){0}, NULL)
                                           : KV_CLOSED;
+}
+
+void kv_directory_await(kv_client *client, struct wire_directory *map)
+{
+    const uint64_t version = map->wanted.version;
+    const uint64_t until_us = kv_now_us() + MIN(client->timeout_ms * 1000, SPREAD_US_MAX);
+    while (kv_directory_get(client, map) == KV_OK && map->wanted.version < version &&
+           kv_now_us() < until_us) {
+        kv_run_for(client, SPREAD_PAUSE_US);
+    }
 }
 
 uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
@@ -181,13 +196,8 @@ static kv_status change(kv_client *client, const kv_slice *tag, uint32_t partiti
         kv_run_for(client, CHANGE_PAUSE_US);
         status = try_change(client, map, tag, partition);
     }
-    /* The caller's next read of the map must show its own change, which spreads by gossip. */
-    const uint64_t version = status == KV_OK ? map->wanted.version : 0;
-    for (uint32_t tries = 0;
-         status == KV_OK && tries < CHANGES_MAX && kv_directory_get(client, map) == KV_OK &&
-         map->wanted.version < version;
-         tries++) {
-        kv_run_for(client, CHANGE_PAUSE_US);
+    if (status == KV_OK) {
+        kv_directory_await(client, map);
     }
     kv_free(map);
     return status;

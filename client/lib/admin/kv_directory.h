@@ -15,6 +15,10 @@ kv_status kv_directory_get(kv_client *client, struct wire_directory *ret);
 /* Want what `next` wants. KV_MISMATCH: its version is not the one behind the oracle's. */
 kv_status kv_directory_set(kv_client *client, const struct wire_directory *next);
 
+/* After `map` was set, wait for up to 5 s until a node's copy has that change, so that the caller's
+ * next read shows it. This overwrites `map`. */
+void kv_directory_await(kv_client *client, struct wire_directory *map);
+
 /* Partitions that have been added since the store began, of so many. */
 uint32_t kv_directory_added(const kv_client *client, uint32_t partitions);
 
