@@ -17,9 +17,8 @@
 #define SPREAD_PAUSE_US 10000
 #define SPREAD_US_MAX   5000000
 
-kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
+static kv_status get_until(kv_client *client, uint64_t until_us, struct wire_directory *ret)
 {
-    const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
     const bool had_map = client_partitions(client->core) > 0;
     if (!kv_find_cluster(client, until_us)) {
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
@@ -42,6 +41,11 @@ kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
     return KV_OK;
 }
 
+kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
+{
+    return get_until(client, kv_now_us() + client->timeout_ms * 1000, ret);
+}
+
 static void prepare(kv_client *client, void *context)
 {
     const struct wire_directory *const *next = context;
@@ -58,7 +62,7 @@ void kv_directory_await(kv_client *client, struct wire_directory *map)
 {
     const uint64_t version = map->wanted.version;
     const uint64_t until_us = kv_now_us() + MIN(client->timeout_ms * 1000, SPREAD_US_MAX);
-    while (kv_directory_get(client, map) == KV_OK && map->wanted.version < version &&
+    while (get_until(client, until_us, map) == KV_OK && map->wanted.version < version &&
            kv_now_us() < until_us) {
         kv_run_for(client, SPREAD_PAUSE_US);
     }
