@@ -12,6 +12,9 @@
 #define TIMEOUT_MS (HEAL_US / OS_MS)
 #define ROUNDS     3
 
+/* With this many under way, a write is often admitted before a freeze and delivered after it. */
+#define WRITES_MAX 4
+
 /* A wait of this length lets a write that was let through take effect. */
 #define SETTLE_US (300 * OS_MS)
 
@@ -68,10 +71,12 @@ static int write_keys(void *context)
     struct writer *writer = context;
     kv_client *client = clients_open(TIMEOUT_MS);
     while (!writer->stops) {
-        submit_write(client, os_one_in(2), &writer->tally);
-        await_all(client);
-        os_sleep(os_between(0, 20 * OS_MS));
+        if (kv_client_outstanding(client) < WRITES_MAX) {
+            submit_write(client, os_one_in(2), &writer->tally);
+        }
+        clients_let_run(client, os_between(0, 4 * OS_MS));
     }
+    await_all(client);
     kv_client_close(&client);
     return 0;
 }
