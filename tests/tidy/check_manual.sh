@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The manual stays short and ordered, and describes this version. Each link to a heading finds it,
-# each version in the changelog has highlights, and the tables of docs/limits.md say what the
-# compiler makes of the sources.
+# each released version in the changelog has highlights, and the tables of docs/limits.md say what
+# the compiler makes of the sources.
 set -euo pipefail
 cd "$(dirname "$0")/../../docs"
 status=0
@@ -39,8 +39,8 @@ done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../{README,CONTRIBUTING,CHA
 
 while read -r version; do
     complain "CHANGELOG.md: $version must begin with one to ten highlights"
-done < <(awk 'function finish() { if (version != "" && (count < 1 || count > 10)) print version }
-              /^## / { finish(); version = $2; count = sections = 0 }
+done < <(awk 'function finish() { if (version != "" && (count < released || count > 10)) print version }
+              /^## / { finish(); version = $2; released = !/\(not released\)/; count = sections = 0 }
               /^### / { counting = ++sections == 1 && $2 == "Highlights" }
               /^\* / && sections > 0 && counting { count++ }
               END { finish() }' ../CHANGELOG.md)
