@@ -2,15 +2,9 @@
 /* Offers, vetoes and passing (docs/internals/protocol/isolation.md), each rule as a short script.
  *
  * Nodes 11, 12, 13 are group 1, and so on; 11, 21, 31 lead. Times are in message delays. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/wire/level.h"
 #include "tests/protocol/order_cluster.h"
+#include "tests/support/cases.h"
 
 #define PATIENCE 30
 
@@ -51,9 +45,8 @@ static void submit_passing(struct cluster *cluster, char name, const char *desti
 
 /* ---- Offers ---- */
 
-static void an_offer_costs_one_more_entry_and_commit(void **state)
+CASE(an_offer_costs_one_more_entry_and_commit)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     cluster_show(cluster, CLUSTER_SHOW_DELIVERIES | CLUSTER_SHOW_LOG);
     cluster_submit(cluster, 'a', "12");
@@ -80,9 +73,8 @@ static void an_offer_costs_one_more_entry_and_commit(void **state)
     cluster_free(&cluster);
 }
 
-static void one_group_may_offer_what_another_proposes(void **state)
+CASE(one_group_may_offer_what_another_proposes)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "1");
     cluster_submit(cluster, 'a', "12");
     cluster_run(cluster, 10);
@@ -93,9 +85,8 @@ static void one_group_may_offer_what_another_proposes(void **state)
     cluster_free(&cluster);
 }
 
-static void no_offer_is_logged_below_its_feature_level(void **state)
+CASE(no_offer_is_logged_below_its_feature_level)
 {
-    (void)state;
     struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
     order_set_level(cluster_order(cluster, 11), WIRE_LEVEL_OFFERS - 1);
     order_set_offers(cluster_order(cluster, 11), true);
@@ -105,9 +96,8 @@ static void no_offer_is_logged_below_its_feature_level(void **state)
     cluster_free(&cluster);
 }
 
-static void a_change_of_level_is_never_offered(void **state)
+CASE(a_change_of_level_is_never_offered)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     struct order *leader = cluster_order(cluster, 11);
     const struct order_event event = {
@@ -127,9 +117,8 @@ static void a_change_of_level_is_never_offered(void **state)
     cluster_free(&cluster);
 }
 
-static void a_read_does_not_wait_for_an_offer(void **state)
+CASE(a_read_does_not_wait_for_an_offer)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     hold_group_2(cluster);
     cluster_submit(cluster, 'a', "12");
@@ -141,9 +130,8 @@ static void a_read_does_not_wait_for_an_offer(void **state)
 }
 
 /* The leader has delivered a, and a client may have its answer. A follower has not. */
-static void a_read_waits_for_a_proposal_that_the_log_has_not_resolved(void **state)
+CASE(a_read_waits_for_a_proposal_that_the_log_has_not_resolved)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "2");
     cluster_rule(cluster, CLUSTER_HOLD, 0, 2, 1);
     cluster_submit(cluster, 'a', "12");
@@ -159,9 +147,8 @@ static void a_read_waits_for_a_proposal_that_the_log_has_not_resolved(void **sta
 
 /* ---- Vetoes ---- */
 
-static void an_offer_to_a_silent_group_is_vetoed_and_resolved_after_its_return(void **state)
+CASE(an_offer_to_a_silent_group_is_vetoed_and_resolved_after_its_return)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     cluster_show(cluster, CLUSTER_SHOW_DELIVERIES | CLUSTER_SHOW_LOG);
     hold_group_2(cluster);
@@ -194,9 +181,8 @@ static void an_offer_to_a_silent_group_is_vetoed_and_resolved_after_its_return(v
     cluster_free(&cluster);
 }
 
-static void a_proposal_is_never_vetoed(void **state)
+CASE(a_proposal_is_never_vetoed)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "2");
     hold_group_2(cluster);
     cluster_submit(cluster, 'a', "12");
@@ -207,9 +193,8 @@ static void a_proposal_is_never_vetoed(void **state)
     cluster_free(&cluster);
 }
 
-static void a_silent_group_gets_no_new_message_until_it_sends_a_fact(void **state)
+CASE(a_silent_group_gets_no_new_message_until_it_sends_a_fact)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(3, "123");
     const struct order *leader = cluster_order(cluster, 11);
     hold_group_2(cluster);
@@ -232,9 +217,8 @@ static void a_silent_group_gets_no_new_message_until_it_sends_a_fact(void **stat
 }
 
 /* The slow group's facts are late by more than the patience, but they keep coming. */
-static void a_slow_group_is_not_vetoed(void **state)
+CASE(a_slow_group_is_not_vetoed)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     for (int i = 0; i < 3; i++) {
         const char name = (char)('a' + i);
@@ -249,9 +233,8 @@ static void a_slow_group_is_not_vetoed(void **state)
     cluster_free(&cluster);
 }
 
-static void a_group_that_was_slow_and_is_unreached_gets_the_least_patience(void **state)
+CASE(a_group_that_was_slow_and_is_unreached_gets_the_least_patience)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     cluster_rule(cluster, CLUSTER_HOLD, 0, 2, 1);
     cluster_submit(cluster, 'a', "12");
@@ -268,9 +251,8 @@ static void a_group_that_was_slow_and_is_unreached_gets_the_least_patience(void 
     cluster_free(&cluster);
 }
 
-static void a_new_leader_vetoes_the_offer_of_its_predecessor(void **state)
+CASE(a_new_leader_vetoes_the_offer_of_its_predecessor)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     hold_group_2(cluster);
     cluster_submit(cluster, 'a', "12");
@@ -285,9 +267,8 @@ static void a_new_leader_vetoes_the_offer_of_its_predecessor(void **state)
 }
 
 /* The snapshot holds a vetoed message, an open offer, and a message that has passed it. */
-static void a_snapshot_keeps_vetoes_and_what_has_passed(void **state)
+CASE(a_snapshot_keeps_vetoes_and_what_has_passed)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(3, "123");
     hold_group_2(cluster);
     cluster_submit(cluster, 'a', "12");
@@ -314,9 +295,8 @@ static void a_snapshot_keeps_vetoes_and_what_has_passed(void **state)
 
 /* ---- Passing ---- */
 
-static void a_message_passes_an_offer_unless_keys_connect_them(void **state)
+CASE(a_message_passes_an_offer_unless_keys_connect_them)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     hold_group_2(cluster);
     const kv_timestamp cursor = order_cursor(cluster_order(cluster, 11));
@@ -339,9 +319,8 @@ static void a_message_passes_an_offer_unless_keys_connect_them(void **state)
     cluster_free(&cluster);
 }
 
-static void nothing_passes_a_blocking_message(void **state)
+CASE(nothing_passes_a_blocking_message)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(2, "12");
     hold_group_2(cluster);
     submit_passing(cluster, 'a', "12", "x");
@@ -355,9 +334,8 @@ static void nothing_passes_a_blocking_message(void **state)
 }
 
 /* Replicas may know different things about a PROPOSE, so they could not agree on what passes. */
-static void nothing_passes_while_a_proposal_is_unresolved(void **state)
+CASE(nothing_passes_while_a_proposal_is_unresolved)
 {
-    (void)state;
     struct cluster *cluster = cluster_of(3, "123");
     hold_group_2(cluster);
     submit_passing(cluster, 'a', "12", "x");
@@ -371,25 +349,4 @@ static void nothing_passes_while_a_proposal_is_unresolved(void **state)
     cluster_free(&cluster);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_offer_costs_one_more_entry_and_commit),
-        cmocka_unit_test(one_group_may_offer_what_another_proposes),
-        cmocka_unit_test(no_offer_is_logged_below_its_feature_level),
-        cmocka_unit_test(a_change_of_level_is_never_offered),
-        cmocka_unit_test(a_read_does_not_wait_for_an_offer),
-        cmocka_unit_test(a_read_waits_for_a_proposal_that_the_log_has_not_resolved),
-        cmocka_unit_test(an_offer_to_a_silent_group_is_vetoed_and_resolved_after_its_return),
-        cmocka_unit_test(a_proposal_is_never_vetoed),
-        cmocka_unit_test(a_silent_group_gets_no_new_message_until_it_sends_a_fact),
-        cmocka_unit_test(a_slow_group_is_not_vetoed),
-        cmocka_unit_test(a_group_that_was_slow_and_is_unreached_gets_the_least_patience),
-        cmocka_unit_test(a_new_leader_vetoes_the_offer_of_its_predecessor),
-        cmocka_unit_test(a_snapshot_keeps_vetoes_and_what_has_passed),
-        cmocka_unit_test(a_message_passes_an_offer_unless_keys_connect_them),
-        cmocka_unit_test(nothing_passes_a_blocking_message),
-        cmocka_unit_test(nothing_passes_while_a_proposal_is_unresolved),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

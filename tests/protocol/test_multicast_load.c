@@ -2,15 +2,9 @@
 /* A busy node's omissions cause neither a retry nor a veto. [multicast.md, rules 49 and 50]
  *
  * Nodes 11, 12, 13 are group 1, and 21, 22, 23 group 2. Times are in message delays. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/wire/level.h"
 #include "tests/protocol/order_cluster.h"
+#include "tests/support/cases.h"
 
 #define RETRY 20
 
@@ -41,9 +35,8 @@ static void expect_both_delivered(struct cluster *cluster)
     cluster_free(&cluster);
 }
 
-static void an_offer_needs_neither_soft_nor_ack(void **state)
+CASE(an_offer_needs_neither_soft_nor_ack)
 {
-    (void)state;
     struct cluster *cluster = busy_cluster(100);
     const uint64_t softs = cluster_sent(cluster, WIRE_MESSAGE_SOFT);
     cluster_submit(cluster, 'b', "12");
@@ -53,9 +46,8 @@ static void an_offer_needs_neither_soft_nor_ack(void **state)
     expect_both_delivered(cluster);
 }
 
-static void a_fix_that_overtakes_the_request_is_asked_for_again(void **state)
+CASE(a_fix_that_overtakes_the_request_is_asked_for_again)
 {
-    (void)state;
     struct cluster *cluster = busy_cluster(100);
     cluster_submit_to(cluster, 'b', "12", "1");
     cluster_run(cluster, 5);
@@ -64,9 +56,8 @@ static void a_fix_that_overtakes_the_request_is_asked_for_again(void **state)
     expect_both_delivered(cluster);
 }
 
-static void a_group_that_the_client_did_not_reach_costs_one_retry_at_most(void **state)
+CASE(a_group_that_the_client_did_not_reach_costs_one_retry_at_most)
 {
-    (void)state;
     for (uint64_t patience = 10; patience <= 100; patience += 10) {
         struct cluster *cluster = busy_cluster(patience);
         cluster_submit_to(cluster, 'b', "12", "1");
@@ -75,9 +66,8 @@ static void a_group_that_the_client_did_not_reach_costs_one_retry_at_most(void *
     }
 }
 
-static void one_forget_serves_all_messages_of_a_turn_from_level_19(void **state)
+CASE(one_forget_serves_all_messages_of_a_turn_from_level_19)
 {
-    (void)state;
     for (int level = WIRE_LEVEL_PARKING; level <= WIRE_LEVEL_SCALE; level++) {
         struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
         order_set_level(cluster_order(cluster, 11), (uint16_t)level);
@@ -93,9 +83,8 @@ static void one_forget_serves_all_messages_of_a_turn_from_level_19(void **state)
     }
 }
 
-static void a_proposal_keeps_its_acks_only_between_distant_nodes(void **state)
+CASE(a_proposal_keeps_its_acks_only_between_distant_nodes)
 {
-    (void)state;
     for (uint64_t distance = 0; distance <= 1; distance++) {
         struct cluster *cluster =
             cluster_new(&(struct cluster_settings){.groups = 2, .company_us = CLUSTER_UNIT_US});
@@ -112,14 +101,4 @@ static void a_proposal_keeps_its_acks_only_between_distant_nodes(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_offer_needs_neither_soft_nor_ack),
-        cmocka_unit_test(a_proposal_keeps_its_acks_only_between_distant_nodes),
-        cmocka_unit_test(a_fix_that_overtakes_the_request_is_asked_for_again),
-        cmocka_unit_test(a_group_that_the_client_did_not_reach_costs_one_retry_at_most),
-        cmocka_unit_test(one_forget_serves_all_messages_of_a_turn_from_level_19),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

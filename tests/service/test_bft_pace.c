@@ -1,14 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A follower finds a leader slow only if it steadily delays packets beyond what the follower's own
  * disk and work explain [rules 26, 27]. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/bft/core/bft_pace.h"
+#include "tests/support/cases.h"
 
 #define MS UINT64_C(1000)
 
@@ -38,23 +32,20 @@ static int reset(void **unused)
     return 0;
 }
 
-static void a_steady_delay_is_found_in_eight_seconds_and_not_before(void **unused)
+CASE(a_steady_delay_is_found_in_eight_seconds_and_not_before)
 {
-    (void)unused;
     assert_in_range(run(300, 230, 2, 10), 6000, 8300);
 }
 
-static void load_slow_disks_and_rare_stalls_are_no_reason(void **unused)
+CASE(load_slow_disks_and_rare_stalls_are_no_reason)
 {
-    (void)unused;
     assert_int_equal(run(10, 800, 400, 1), 0);
     assert_int_equal(run(100, 280, 0, 50), 0);
     assert_int_equal(run(11000, 900, 0, 1), 0);
 }
 
-static void after_more_slow_leaders_than_faults_the_delay_doubles_for_a_day(void **unused)
+CASE(after_more_slow_leaders_than_faults_the_delay_doubles_for_a_day)
 {
-    (void)unused;
     for (int leader = 0; leader < 2; leader++) {
         assert_int_not_equal(run(100, 150, 0, 1), 0);
         bft_pace_on_term(&pace, now, 1);
@@ -65,12 +56,4 @@ static void after_more_slow_leaders_than_faults_the_delay_doubles_for_a_day(void
     assert_int_not_equal(run(100, 150, 0, 1), 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_steady_delay_is_found_in_eight_seconds_and_not_before, reset),
-        cmocka_unit_test_setup(load_slow_disks_and_rare_stalls_are_no_reason, reset),
-        cmocka_unit_test_setup(after_more_slow_leaders_than_faults_the_delay_doubles_for_a_day,
-                               reset)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(reset, NULL)

@@ -1,16 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The admission core, without a node: it accounts for every copy of a request under random events,
  * and names the reason that has taken most of a wait. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/admission/large.h"
 #include "multicast/admission/lines.h"
 #include "multicast/base/prng.h"
+#include "tests/support/cases.h"
 
 #define GROUPS 3
 #define KEYS   3 /* Locks and lines have this many keys. */
@@ -180,9 +174,8 @@ static void turn(void)
 }
 
 /* [AD1] Some requests have no deadline, so one that the core forgets would stay for good. */
-static void every_copy_is_begun_or_refused_once(void **state)
+CASE(every_copy_is_begun_or_refused_once)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         kv_prng_init(&prng, seed);
         open_core();
@@ -235,18 +228,16 @@ static enum admit_reason main_reason(uint64_t lock_ms, uint64_t checkpoint_ms,
     return reason;
 }
 
-static void the_longest_wait_gives_the_reason(void **state)
+CASE(the_longest_wait_gives_the_reason)
 {
-    (void)state;
     assert_int_equal(main_reason(500, 100, 100), ADMIT_LOCK);
     assert_int_equal(main_reason(100, 500, 100), ADMIT_CHECKPOINT);
     assert_int_equal(main_reason(100, 100, 500), ADMIT_EXECUTION);
 }
 
 /* [A13] A read that enters the queue after its confirmation has no destinations. */
-static void a_confirmed_read_may_wait_for_most_of_its_time(void **state)
+CASE(a_confirmed_read_may_wait_for_most_of_its_time)
 {
-    (void)state;
     open_core();
     const struct admit_arrival read = {
         .request = {.mode = WIRE_REQUEST_READ, .budget_ms = 5000, .body = kv_slice_of_text("get")},
@@ -256,12 +247,4 @@ static void a_confirmed_read_may_wait_for_most_of_its_time(void **state)
     admit_destroy(&admit);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_copy_is_begun_or_refused_once),
-        cmocka_unit_test(the_longest_wait_gives_the_reason),
-        cmocka_unit_test(a_confirmed_read_may_wait_for_most_of_its_time),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,14 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The limit on the number of large commands (docs/internals/protocol/admission.md, A33). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "multicast/admission/admission_internal.h"
+#include "tests/support/cases.h"
 
 #define MS        UINT64_C(1000)
 #define PROMPT_US (100 * MS)
@@ -58,9 +53,8 @@ static int close_core(void **state)
     return 0;
 }
 
-static void prompt_commands_at_the_limit_raise_it(void **state)
+CASE(prompt_commands_at_the_limit_raise_it)
 {
-    (void)state;
     for (uint32_t limit = 3; limit < 10; limit++) {
         end_all_after(PROMPT_US);
         assert_int_equal(admit->large.count_max, limit);
@@ -68,9 +62,8 @@ static void prompt_commands_at_the_limit_raise_it(void **state)
     }
 }
 
-static void a_flood_that_begins_promptly_raises_the_limit_by_one(void **state)
+CASE(a_flood_that_begins_promptly_raises_the_limit_by_one)
 {
-    (void)state;
     begin(FLOOD);
     end_all_after(PROMPT_US);
     assert_int_equal(admit->large.count_max, 3);
@@ -100,9 +93,8 @@ static void keep_running(uint32_t count, uint64_t each_us, uint64_t for_us)
 }
 
 /* Otherwise the commands of other groups would keep this node's own waiting for good. */
-static void an_exceeded_limit_ends_although_some_commands_are_slow(void **state)
+CASE(an_exceeded_limit_ends_although_some_commands_are_slow)
 {
-    (void)state;
     keep_running(4, PROMPT_US, 1000 * MS);
     assert_int_equal(admit->large.count_max, 2);
     for (uint32_t i = 0; i < 6; i++) {
@@ -112,21 +104,10 @@ static void an_exceeded_limit_ends_although_some_commands_are_slow(void **state)
     assert_int_equal(admit->large.count_max, 0);
 }
 
-static void a_stream_of_prompt_commands_soon_raises_the_limit_above_it(void **state)
+CASE(a_stream_of_prompt_commands_soon_raises_the_limit_above_it)
 {
-    (void)state;
     keep_running(FLOOD, PROMPT_US, 1000 * MS);
     assert_int_equal(admit->large.count_max, FLOOD + 1);
 }
 
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_limited, close_core)
-    const struct CMUnitTest tests[] = {
-        TEST(prompt_commands_at_the_limit_raise_it),
-        TEST(a_flood_that_begins_promptly_raises_the_limit_by_one),
-        TEST(an_exceeded_limit_ends_although_some_commands_are_slow),
-        TEST(a_stream_of_prompt_commands_soon_raises_the_limit_above_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(open_limited, close_core)

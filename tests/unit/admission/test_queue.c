@@ -1,16 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The admission queue shares work fairly and refuses in time, and the window follows the
  * commits. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-#include "multicast/base/prng.h"
 #include "multicast/admission/queue.h"
 #include "multicast/admission/window.h"
+#include "multicast/base/prng.h"
+#include "tests/support/cases.h"
 
 #define LANE 1
 #define MS   UINT64_C(1000)
@@ -60,7 +54,7 @@ static int close_queue(void **state)
 }
 
 /* [AQ3] User 1 has one connection with small requests; user 2 has eight, one with large ones. */
-static void neither_connections_nor_sizes_buy_a_larger_share(void **state)
+CASE(neither_connections_nor_sizes_buy_a_larger_share)
 {
     const uint64_t large = UINT64_C(5) * ADMIT_QUANTUM_WORK;
     uint64_t of_user[3] = {0};
@@ -82,7 +76,7 @@ static void neither_connections_nor_sizes_buy_a_larger_share(void **state)
     }
 }
 
-static void a_light_connection_goes_first_but_many_starve_nobody(void **state)
+CASE(a_light_connection_goes_first_but_many_starve_nobody)
 {
     for (uint64_t sequence = 1; sequence <= 1000; sequence++) {
         add(*state, 1, 0, sequence);
@@ -101,7 +95,7 @@ static void a_light_connection_goes_first_but_many_starve_nobody(void **state)
     assert_true(heavy > 200);
 }
 
-static void requests_are_served_by_their_ids_however_they_arrive(void **state)
+CASE(requests_are_served_by_their_ids_however_they_arrive)
 {
     uint64_t sequences[500];
     struct kv_prng prng;
@@ -120,7 +114,7 @@ static void requests_are_served_by_their_ids_however_they_arrive(void **state)
 }
 
 /* [AQ1] */
-static void a_copy_is_counted_and_one_of_a_kept_request_waits_again(void **state)
+CASE(a_copy_is_counted_and_one_of_a_kept_request_waits_again)
 {
     struct admit_request *queued = add(*state, 1, 0, 1);
     const uint64_t bytes = admit_queue_counts(*state)->bytes;
@@ -135,7 +129,7 @@ static void a_copy_is_counted_and_one_of_a_kept_request_waits_again(void **state
     assert_non_null(admit_queue_next(*state, LANE));
 }
 
-static void what_is_held_or_paused_holds_back_nobody(void **state)
+CASE(what_is_held_or_paused_holds_back_nobody)
 {
     admit_queue_hold(*state, add(*state, 1, 0, 1), lock_of(7));
     add(*state, 1, 0, 2);
@@ -149,7 +143,7 @@ static void what_is_held_or_paused_holds_back_nobody(void **state)
     assert_int_equal(serve(*state, 1).request.id.sequence, 1);
 }
 
-static void a_resumed_request_can_rejoin_its_connection(void **state)
+CASE(a_resumed_request_can_rejoin_its_connection)
 {
     admit_queue_hold(*state, add(*state, 1, 0, 1), lock_of(7));
     admit_queue_hold(*state, add(*state, 1, 1, 2), lock_of(7));
@@ -162,7 +156,7 @@ static void a_resumed_request_can_rejoin_its_connection(void **state)
     assert_false(admit_queue_rejoin(*state, admit_queue_next(*state, LANE)));
 }
 
-static void a_wait_resumes_its_own_requests_first_and_in_their_order(void **state)
+CASE(a_wait_resumes_its_own_requests_first_and_in_their_order)
 {
     for (uint8_t connection = 1; connection <= 20; connection++) {
         admit_queue_hold(*state, add(*state, 1, connection, 1), lock_of(1 + connection % 2));
@@ -179,7 +173,7 @@ static void a_wait_resumes_its_own_requests_first_and_in_their_order(void **stat
 }
 
 /* Also beyond one turn of the wheel. */
-static void each_request_expires_within_a_tick_of_its_time(void **state)
+CASE(each_request_expires_within_a_tick_of_its_time)
 {
     for (uint64_t i = 1; i <= 1000; i++) {
         struct admit_arrival arrival = arrival_of(1, (uint8_t)i, i);
@@ -194,7 +188,7 @@ static void each_request_expires_within_a_tick_of_its_time(void **state)
     }
 }
 
-static void a_changed_user_loses_only_its_own_requests(void **state)
+CASE(a_changed_user_loses_only_its_own_requests)
 {
     add(*state, 1, 0, 1);
     struct admit_request *changed = add(*state, 2, 1, 1);
@@ -204,7 +198,7 @@ static void a_changed_user_loses_only_its_own_requests(void **state)
     assert_null(admit_queue_expired(*state, (kv_instant){1}));
 }
 
-static void the_heaviest_connection_loses_its_newest_requests(void **state)
+CASE(the_heaviest_connection_loses_its_newest_requests)
 {
     for (uint64_t sequence = 1; sequence <= 100; sequence++) {
         add(*state, 1, sequence % 10 == 0, sequence);
@@ -247,9 +241,8 @@ static uint64_t settled_us(uint64_t per_us, uint64_t distance_us, bool sleeps, b
     return took_us;
 }
 
-static void the_window_follows_distance_but_not_load(void **state)
+CASE(the_window_follows_distance_but_not_load)
 {
-    (void)state;
     assert_in_range(settled_us(100, 0, true, false), 10 * MS, 30 * MS);
     assert_in_range(settled_us(100, 60 * MS, true, false), 120 * MS, 260 * MS);
     assert_in_range(settled_us(100, 60 * MS, false, false), 60 * MS, 65 * MS);
@@ -277,26 +270,26 @@ static void expect_turns_after(struct admit_wait before, struct admit_wait wait,
     }
 }
 
-static void a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order(void **state)
+CASE(a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order)
 {
     const struct admit_wait pages = {.reason = ADMIT_PAGES};
     expect_turns_after(pages, pages, state);
 }
 
 /* [A6] */
-static void a_backlog_that_was_paused_takes_turns_again_in_its_order(void **state)
+CASE(a_backlog_that_was_paused_takes_turns_again_in_its_order)
 {
     const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
     expect_turns_after(pause, pause, state);
 }
 
-static void a_backlog_that_was_paused_and_cold_takes_turns_again_in_its_order(void **state)
+CASE(a_backlog_that_was_paused_and_cold_takes_turns_again_in_its_order)
 {
     const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
     expect_turns_after(pause, (struct admit_wait){.reason = ADMIT_PAGES}, state);
 }
 
-static void a_write_that_comes_from_a_lock_stays_behind_its_own_backlog(void **state)
+CASE(a_write_that_comes_from_a_lock_stays_behind_its_own_backlog)
 {
     const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
     admit_queue_hold(*state, add(*state, 1, 0, 1), pause);
@@ -309,7 +302,7 @@ static void a_write_that_comes_from_a_lock_stays_behind_its_own_backlog(void **s
 }
 
 /* [A6, LW6] Write 2 met a lock and then the pause, and write 3 met them in the other order. */
-static void the_last_wait_decides_whether_a_write_stays_first(void **state)
+CASE(the_last_wait_decides_whether_a_write_stays_first)
 {
     const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
     const struct admit_wait waits[][2] = {{pause, pause}, {lock_of(1), pause}, {pause, lock_of(1)}};
@@ -326,26 +319,4 @@ static void the_last_wait_decides_whether_a_write_stays_first(void **state)
     assert_int_equal(serve(*state, 1024).request.id.sequence, 2);
 }
 
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_queue, close_queue)
-    const struct CMUnitTest tests[] = {
-        TEST(neither_connections_nor_sizes_buy_a_larger_share),
-        TEST(a_light_connection_goes_first_but_many_starve_nobody),
-        TEST(requests_are_served_by_their_ids_however_they_arrive),
-        TEST(a_copy_is_counted_and_one_of_a_kept_request_waits_again),
-        TEST(what_is_held_or_paused_holds_back_nobody),
-        TEST(a_resumed_request_can_rejoin_its_connection),
-        TEST(a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order),
-        TEST(a_backlog_that_was_paused_takes_turns_again_in_its_order),
-        TEST(a_backlog_that_was_paused_and_cold_takes_turns_again_in_its_order),
-        TEST(a_write_that_comes_from_a_lock_stays_behind_its_own_backlog),
-        TEST(the_last_wait_decides_whether_a_write_stays_first),
-        TEST(a_wait_resumes_its_own_requests_first_and_in_their_order),
-        TEST(each_request_expires_within_a_tick_of_its_time),
-        TEST(a_changed_user_loses_only_its_own_requests),
-        TEST(the_heaviest_connection_loses_its_newest_requests),
-        TEST(the_window_follows_distance_but_not_load),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(open_queue, close_queue)

@@ -1,15 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Requests of different sessions keep their order only if they came over the same connection. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/admission/queue.h"
+#include "tests/support/cases.h"
 
-static void a_route_that_only_begins_like_another_is_another_client(void **state)
+CASE(a_route_that_only_begins_like_another_is_another_client)
 {
     static const struct net_route routes[] = {{.size = 1, .bytes = {7}},
                                               {.size = 2, .bytes = {7}},
@@ -25,10 +19,4 @@ static void a_route_that_only_begins_like_another_is_another_client(void **state
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_route_that_only_begins_like_another_is_another_client),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

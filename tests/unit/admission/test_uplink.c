@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Large replies are held only after several have failed, and only for a while. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/admission/uplink.h"
+#include "tests/support/cases.h"
 
 #define SECOND UINT64_C(1000000)
 
@@ -53,25 +47,22 @@ static int reset(void **state)
     return 0;
 }
 
-static void callers_that_leave_show_congestion_for_a_while(void **state)
+CASE(callers_that_leave_show_congestion_for_a_while)
 {
-    (void)state;
     end_slowly(ADMIT_UPLINK_FAILURES, ADMIT_LINK_LOST);
     assert_false(holds_beside(ADMIT_UPLINK_LEAVING_MAX - 1));
     assert_true(holds_beside(1));
     assert_false(admit_uplink_holds(&uplink, kv_instant_add(now, ADMIT_UPLINK_US)));
 }
 
-static void so_do_replies_that_miss_their_deadlines(void **state)
+CASE(so_do_replies_that_miss_their_deadlines)
 {
-    (void)state;
     end_slowly(ADMIT_UPLINK_FAILURES, ADMIT_LINK_BACKED_UP);
     assert_true(holds_beside(ADMIT_UPLINK_LEAVING_MAX));
 }
 
-static void slow_clients_of_which_some_fail_are_no_congestion(void **state)
+CASE(slow_clients_of_which_some_fail_are_no_congestion)
 {
-    (void)state;
     for (uint32_t round = 0; round < 10; round++) {
         end_slowly(ADMIT_UPLINK_FAILURES - 1, ADMIT_LINK_LOST);
         end_slowly(ADMIT_UPLINK_FAILURES, ADMIT_LINK_FREE);
@@ -79,9 +70,8 @@ static void slow_clients_of_which_some_fail_are_no_congestion(void **state)
     assert_false(holds_beside(ADMIT_UPLINK_WATCHED_MAX + 1));
 }
 
-static void one_prompt_reply_shows_that_the_link_has_room(void **state)
+CASE(one_prompt_reply_shows_that_the_link_has_room)
 {
-    (void)state;
     end_slowly(ADMIT_UPLINK_FAILURES - 1, ADMIT_LINK_LOST);
     send_replies(1);
     tick_after(1, ADMIT_LINK_FREE);
@@ -89,17 +79,15 @@ static void one_prompt_reply_shows_that_the_link_has_room(void **state)
     assert_false(holds_beside(ADMIT_UPLINK_LEAVING_MAX));
 }
 
-static void callers_that_close_after_a_prompt_reply_are_no_congestion(void **state)
+CASE(callers_that_close_after_a_prompt_reply_are_no_congestion)
 {
-    (void)state;
     send_replies(ADMIT_UPLINK_WATCHED_MAX);
     tick_after(SECOND, ADMIT_LINK_LOST);
     assert_false(holds_beside(ADMIT_UPLINK_LEAVING_MAX));
 }
 
-static void slow_replies_keep_others_out_only_briefly(void **state)
+CASE(slow_replies_keep_others_out_only_briefly)
 {
-    (void)state;
     end_slowly(ADMIT_UPLINK_FAILURES, ADMIT_LINK_LOST);
     const kv_instant ends = uplink.limits_until;
     assert_true(holds_beside(ADMIT_UPLINK_WATCHED_MAX));
@@ -109,9 +97,8 @@ static void slow_replies_keep_others_out_only_briefly(void **state)
     assert_int_equal(uplink.limits_until.us, ends.us);
 }
 
-static void patient_callers_have_not_failed_however_slow_they_are(void **state)
+CASE(patient_callers_have_not_failed_however_slow_they_are)
 {
-    (void)state;
     send_replies(ADMIT_UPLINK_FAILURES);
     for (uint32_t i = 0; i < uplink.count; i++) {
         uplink.replies[i].deadline = KV_INSTANT_NEVER;
@@ -121,26 +108,11 @@ static void patient_callers_have_not_failed_however_slow_they_are(void **state)
     assert_false(holds_beside(ADMIT_UPLINK_LEAVING_MAX));
 }
 
-static void a_reply_is_not_judged_before_its_link_has_it(void **state)
+CASE(a_reply_is_not_judged_before_its_link_has_it)
 {
-    (void)state;
     send_replies(1);
     tick_after(0, ADMIT_LINK_FREE);
     assert_int_equal(uplink.count, 1);
 }
 
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup(name, reset)
-    const struct CMUnitTest tests[] = {
-        TEST(callers_that_leave_show_congestion_for_a_while),
-        TEST(so_do_replies_that_miss_their_deadlines),
-        TEST(slow_clients_of_which_some_fail_are_no_congestion),
-        TEST(one_prompt_reply_shows_that_the_link_has_room),
-        TEST(callers_that_close_after_a_prompt_reply_are_no_congestion),
-        TEST(slow_replies_keep_others_out_only_briefly),
-        TEST(patient_callers_have_not_failed_however_slow_they_are),
-        TEST(a_reply_is_not_judged_before_its_link_has_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(reset, NULL)

@@ -3,16 +3,11 @@
  * homes that the rounds before it have chosen, and is compared with the homes of the start.
  * More KV_SEEDS make more clusters. With KV_FIGURES, this prints the table of
  * docs/bench/placement.md. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "tests/support/cases.h"
 #include "tests/unit/balance/tenants.h"
 
 #define ROUNDS       72
@@ -249,9 +244,8 @@ static void judge(const struct day *day, uint32_t partitions)
           sums.last_peak / sums.last_best);
 }
 
-static void a_day_with_the_balancer_is_no_worse_than_one_without(void **state)
+CASE(a_day_with_the_balancer_is_no_worse_than_one_without)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof days / sizeof *days; i++) {
         for (uint32_t partitions = 2; partitions <= 16; partitions *= 2) {
             judge(&days[i], partitions);
@@ -259,9 +253,4 @@ static void a_day_with_the_balancer_is_no_worse_than_one_without(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_day_with_the_balancer_is_no_worse_than_one_without)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -2,16 +2,11 @@
 /* Properties of balance_plan, on seeded clusters of tenants whose sizes follow Zipf's law.
  * KV_SEEDS sets the number of clusters for each property. With KV_FIGURES, the first test prints
  * the table of docs/bench/placement.md. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "tests/support/cases.h"
 #include "tests/unit/balance/tenants.h"
 
 static struct balance_forecast sizes(void)
@@ -77,9 +72,8 @@ static bool moves_data(uint32_t bucket)
     return facts.weights.of[bucket].bytes > 0 && next.homes.of[bucket] != map.homes.of[bucket];
 }
 
-static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
+CASE(a_plan_comes_within_five_percent_of_the_best_peak)
 {
-    (void)state;
     for (uint32_t partitions = 4; partitions <= 16; partitions *= 2) {
         double before = 0, after = 0, moved = 0, worst = 0, acted = 0;
         for (uint64_t seed = 0; seed < seeds(); seed++) {
@@ -106,9 +100,8 @@ static void a_plan_comes_within_five_percent_of_the_best_peak(void **state)
 }
 
 /* This plan may gather tenants, so only the largest one bounds its peak. */
-static void a_plan_comes_within_five_percent_of_any_peak_by_size_alone(void **state)
+CASE(a_plan_comes_within_five_percent_of_any_peak_by_size_alone)
 {
-    (void)state;
     for (uint32_t partitions = 4; partitions <= 16; partitions *= 2) {
         for (uint64_t seed = 0; seed < seeds(); seed++) {
             begin(seed, partitions);
@@ -122,9 +115,8 @@ static void a_plan_comes_within_five_percent_of_any_peak_by_size_alone(void **st
 }
 
 /* Few tenants leave few ways to fill a gap, so that single moves get stuck. */
-static void so_does_a_plan_for_few_tenants(void **state)
+CASE(so_does_a_plan_for_few_tenants)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 4 * seeds(); seed++) {
         begin(seed, 3 + (uint32_t)seed % 2);
         memset(&facts.weights, 0, sizeof facts.weights);
@@ -140,9 +132,8 @@ static void so_does_a_plan_for_few_tenants(void **state)
 }
 
 /* The load is known only by its samples, so each round sees other figures. */
-static void under_a_steady_load_the_plans_end(void **state)
+CASE(under_a_steady_load_the_plans_end)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         uint32_t plans = 0;
         begin(seed, 4u << seed % 3);
@@ -174,9 +165,8 @@ static void heat_one_partition(void)
     }
 }
 
-static void a_hot_partition_is_relieved_although_the_sizes_are_even(void **state)
+CASE(a_hot_partition_is_relieved_although_the_sizes_are_even)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         struct balance_forecast load;
         begin(seed, 4);
@@ -191,9 +181,8 @@ static void a_hot_partition_is_relieved_although_the_sizes_are_even(void **state
     }
 }
 
-static void a_load_that_only_one_period_shows_moves_nothing(void **state)
+CASE(a_load_that_only_one_period_shows_moves_nothing)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         begin(seed, 4);
         heat_one_partition();
@@ -208,9 +197,8 @@ static void a_load_that_only_one_period_shows_moves_nothing(void **state)
     }
 }
 
-static void spreading_by_number_leaves_a_plan_alone(void **state)
+CASE(spreading_by_number_leaves_a_plan_alone)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         begin(seed, 3 + (uint32_t)seed % 14);
         (void)plan(BALANCE_BY_DEFAULT);
@@ -220,9 +208,8 @@ static void spreading_by_number_leaves_a_plan_alone(void **state)
     }
 }
 
-static void placed_large_and_untagged_buckets_stay(void **state)
+CASE(placed_large_and_untagged_buckets_stay)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         bool stays[KV_BUCKETS];
         begin(seed, 8);
@@ -246,9 +233,8 @@ static void placed_large_and_untagged_buckets_stay(void **state)
     }
 }
 
-static void untagged_keys_are_weighed_only_on_request_and_not_beside_the_planner(void **state)
+CASE(untagged_keys_are_weighed_only_on_request_and_not_beside_the_planner)
 {
-    (void)state;
     begin(0, 4);
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         facts.weights.of[bucket].tag_size = 0;
@@ -293,7 +279,7 @@ static uint32_t count_zone_changes(void)
     return count;
 }
 
-static void a_tenant_changes_its_zones_or_leaders_only_on_request(void **state)
+CASE(a_tenant_changes_its_zones_or_leaders_only_on_request)
 {
     uint32_t on_request = 0;
     (void)state;
@@ -312,9 +298,8 @@ static void a_tenant_changes_its_zones_or_leaders_only_on_request(void **state)
     assert_true(on_request > 0);
 }
 
-static void a_new_partition_gets_its_share_and_without_load_nothing_else_moves(void **state)
+CASE(a_new_partition_gets_its_share_and_without_load_nothing_else_moves)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         const uint32_t added = 2 + (uint32_t)(seed * 17 % (KV_GROUPS_MAX - 2));
         begin(seed, added - 1);
@@ -330,9 +315,8 @@ static void a_new_partition_gets_its_share_and_without_load_nothing_else_moves(v
     }
 }
 
-static void a_retired_partition_keeps_nothing_and_without_load_nothing_else_moves(void **state)
+CASE(a_retired_partition_keeps_nothing_and_without_load_nothing_else_moves)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         begin(seed, 2 + (uint32_t)seed % 15);
         const uint8_t retired = map.homes.of[tenant_buckets[seed % 2]];
@@ -346,7 +330,7 @@ static void a_retired_partition_keeps_nothing_and_without_load_nothing_else_move
     }
 }
 
-static void the_scans_of_a_resting_partition_hide_no_peak(void **state)
+CASE(the_scans_of_a_resting_partition_hide_no_peak)
 {
     struct balance_forecast load;
     (void)state;
@@ -362,9 +346,8 @@ static void the_scans_of_a_resting_partition_hide_no_peak(void **state)
     assert_true(load.peak_now > 1.5 && load.peak_planned >= 1);
 }
 
-static void a_plan_fills_no_partition_beyond_its_room(void **state)
+CASE(a_plan_fills_no_partition_beyond_its_room)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         begin(seed, 4);
         const struct balance_forecast before = sizes();
@@ -377,9 +360,8 @@ static void a_plan_fills_no_partition_beyond_its_room(void **state)
     }
 }
 
-static void a_bucket_takes_its_share_of_the_checkpoint_to_its_target(void **state)
+CASE(a_bucket_takes_its_share_of_the_checkpoint_to_its_target)
 {
-    (void)state;
     begin(0, 2);
     memset(&facts.weights, 0, sizeof facts.weights);
     add_tenant(0, 400 * MIB); /* in partition 1 */
@@ -399,9 +381,8 @@ static void a_bucket_takes_its_share_of_the_checkpoint_to_its_target(void **stat
     assert_int_equal(balance_fullest(&facts, &map, &next).partition, 0);
 }
 
-static void the_placed_keys_of_a_retiring_partition_count_at_the_others(void **state)
+CASE(the_placed_keys_of_a_retiring_partition_count_at_the_others)
 {
-    (void)state;
     begin(0, 3);
     memset(&facts.weights, 0, sizeof facts.weights);
     add_tenant(0, 400 * MIB); /* in partition 1 */
@@ -416,9 +397,8 @@ static void the_placed_keys_of_a_retiring_partition_count_at_the_others(void **s
     assert_int_equal((uint64_t)balance_fullest(&facts, &map, &next).bytes, 1100 * MIB);
 }
 
-static void with_little_data_a_hot_key_does_not_decide_where_future_keys_go(void **state)
+CASE(with_little_data_a_hot_key_does_not_decide_where_future_keys_go)
 {
-    (void)state;
     for (uint32_t retires = 0; retires < 2; retires++) {
         begin(0, 4);
         memset(&facts.weights, 0, sizeof facts.weights);
@@ -433,9 +413,8 @@ static void with_little_data_a_hot_key_does_not_decide_where_future_keys_go(void
     }
 }
 
-static void a_new_partition_gets_large_tags_if_splits_are_on(void **state)
+CASE(a_new_partition_gets_large_tags_if_splits_are_on)
 {
-    (void)state;
     for (uint32_t has_splits = 0; has_splits < 2; has_splits++) {
         begin(0, 2);
         memset(&facts.weights, 0, sizeof facts.weights);
@@ -451,9 +430,8 @@ static void a_new_partition_gets_large_tags_if_splits_are_on(void **state)
 }
 
 /* Partition 1 has two busy tenants. Partition 2 is as large, and has nothing to give in return. */
-static void a_plan_for_the_load_does_not_spoil_the_sizes(void **state)
+CASE(a_plan_for_the_load_does_not_spoil_the_sizes)
 {
-    (void)state;
     for (uint64_t share = 2; share <= 50; share += 4) {
         begin(share, 2);
         memset(&facts.weights, 0, sizeof facts.weights);
@@ -469,7 +447,7 @@ static void a_plan_for_the_load_does_not_spoil_the_sizes(void **state)
 
 /* [BA8] Only bucket 0 may move. That evens the load, but makes the sizes more uneven than the load
  * was. */
-static void the_load_comes_before_the_sizes_within_their_slack(void **state)
+CASE(the_load_comes_before_the_sizes_within_their_slack)
 {
     static struct spread spread = {
         .weights = {[SPREAD_SIZE] = {12, 88, 100}, [SPREAD_LOAD] = {10, 100, 90}},
@@ -486,9 +464,8 @@ static void the_load_comes_before_the_sizes_within_their_slack(void **state)
 }
 
 /* Two tenants in one of eight partitions have 30 % of the load each. */
-static void two_hot_tenants_are_parted(void **state)
+CASE(two_hot_tenants_are_parted)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         struct balance_forecast load;
         begin(seed, 8);
@@ -513,9 +490,8 @@ static void two_hot_tenants_are_parted(void **state)
     }
 }
 
-static void future_keys_stay_spread_beside_a_giant(void **state)
+CASE(future_keys_stay_spread_beside_a_giant)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         const bool adds = seed % 2 == 0;
         const uint32_t partitions = 3 + (uint32_t)seed % 5;
@@ -540,9 +516,8 @@ static void fill_to(uint8_t partition, double share)
 }
 
 /* One tenant has two thirds of the bytes. */
-static void only_a_size_limit_or_a_request_gathers_the_small_tenants(void **state)
+CASE(only_a_size_limit_or_a_request_gathers_the_small_tenants)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < seeds(); seed++) {
         begin(seed, 2);
         set_equal_sizes();
@@ -560,9 +535,8 @@ static void only_a_size_limit_or_a_request_gathers_the_small_tenants(void **stat
     }
 }
 
-static void a_small_gain_is_enough_for_a_nearly_full_partition(void **state)
+CASE(a_small_gain_is_enough_for_a_nearly_full_partition)
 {
-    (void)state;
     begin(0, 2);
     memset(&facts.weights, 0, sizeof facts.weights);
     for (uint32_t bucket = 0; bucket < 120; bucket++) {
@@ -575,9 +549,8 @@ static void a_small_gain_is_enough_for_a_nearly_full_partition(void **state)
     assert_int_equal((uint64_t)sizes().planned[1], 930 * MIB);
 }
 
-static void a_full_partition_that_no_plan_relieves_stops_no_other_plan(void **state)
+CASE(a_full_partition_that_no_plan_relieves_stops_no_other_plan)
 {
-    (void)state;
     begin(0, 3);
     memset(&facts.weights, 0, sizeof facts.weights);
     add_tenant(0, 900 * MIB); /* in partition 1 */
@@ -592,34 +565,4 @@ static void a_full_partition_that_no_plan_relieves_stops_no_other_plan(void **st
     assert_true(sizes().planned[3] > 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_plan_comes_within_five_percent_of_the_best_peak),
-        cmocka_unit_test(a_plan_comes_within_five_percent_of_any_peak_by_size_alone),
-        cmocka_unit_test(so_does_a_plan_for_few_tenants),
-        cmocka_unit_test(under_a_steady_load_the_plans_end),
-        cmocka_unit_test(a_hot_partition_is_relieved_although_the_sizes_are_even),
-        cmocka_unit_test(a_load_that_only_one_period_shows_moves_nothing),
-        cmocka_unit_test(spreading_by_number_leaves_a_plan_alone),
-        cmocka_unit_test(placed_large_and_untagged_buckets_stay),
-        cmocka_unit_test(untagged_keys_are_weighed_only_on_request_and_not_beside_the_planner),
-        cmocka_unit_test(a_tenant_changes_its_zones_or_leaders_only_on_request),
-        cmocka_unit_test(a_new_partition_gets_its_share_and_without_load_nothing_else_moves),
-        cmocka_unit_test(a_retired_partition_keeps_nothing_and_without_load_nothing_else_moves),
-        cmocka_unit_test(the_scans_of_a_resting_partition_hide_no_peak),
-        cmocka_unit_test(a_plan_fills_no_partition_beyond_its_room),
-        cmocka_unit_test(a_bucket_takes_its_share_of_the_checkpoint_to_its_target),
-        cmocka_unit_test(the_placed_keys_of_a_retiring_partition_count_at_the_others),
-        cmocka_unit_test(with_little_data_a_hot_key_does_not_decide_where_future_keys_go),
-        cmocka_unit_test(a_new_partition_gets_large_tags_if_splits_are_on),
-        cmocka_unit_test(a_plan_for_the_load_does_not_spoil_the_sizes),
-        cmocka_unit_test(the_load_comes_before_the_sizes_within_their_slack),
-        cmocka_unit_test(two_hot_tenants_are_parted),
-        cmocka_unit_test(a_small_gain_is_enough_for_a_nearly_full_partition),
-        cmocka_unit_test(a_full_partition_that_no_plan_relieves_stops_no_other_plan),
-        cmocka_unit_test(future_keys_stay_spread_beside_a_giant),
-        cmocka_unit_test(only_a_size_limit_or_a_request_gathers_the_small_tenants),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

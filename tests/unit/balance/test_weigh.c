@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The sums of a WEIGH, and their way from the node to the client. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "partition/command/weigh.h"
+#include "tests/support/cases.h"
 
 #define TWIN "{t3066}" /* This tag has the bucket of {acme}. */
 
@@ -43,9 +37,8 @@ static const struct wire_weight *acme(void)
     return &all.of[wire_bucket_of(kv_slice_of_text("{acme}"))];
 }
 
-static void pages_add_up_in_the_bucket_of_the_tag(void **state)
+CASE(pages_add_up_in_the_bucket_of_the_tag)
 {
-    (void)state;
     add_row("{acme}1", 100);
     send_page();
     add_row("{acme}22", 1000);
@@ -54,7 +47,7 @@ static void pages_add_up_in_the_bucket_of_the_tag(void **state)
     assert_int_equal(acme()->name_bytes, 7 + 8 + 2 * WIRE_NAME_OVERHEAD_BYTES);
 }
 
-static void a_shared_bucket_is_named_after_its_larger_tag(void **state)
+CASE(a_shared_bucket_is_named_after_its_larger_tag)
 {
     for (int twin_is_first = 0; twin_is_first < 2; twin_is_first++) {
         setup(state);
@@ -69,7 +62,7 @@ static void a_shared_bucket_is_named_after_its_larger_tag(void **state)
     }
 }
 
-static void a_placed_key_counts_for_its_partition_and_not_for_its_bucket(void **state)
+CASE(a_placed_key_counts_for_its_partition_and_not_for_its_bucket)
 {
     const kv_slice key = kv_slice_of_text("placed");
     (void)state;
@@ -80,7 +73,7 @@ static void a_placed_key_counts_for_its_partition_and_not_for_its_bucket(void **
     assert_int_equal(all.of[KV_BUCKETS + 1].bytes, 6 + 10 + WIRE_ROW_OVERHEAD_BYTES);
 }
 
-static void a_truncated_page_is_refused(void **state)
+CASE(a_truncated_page_is_refused)
 {
     struct kv_buffer bytes = {0};
     (void)state;
@@ -92,15 +85,4 @@ static void a_truncated_page_is_refused(void **state)
     kv_buffer_close(&bytes);
 }
 
-#define TEST(name) cmocka_unit_test_setup(name, setup)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(pages_add_up_in_the_bucket_of_the_tag),
-        TEST(a_shared_bucket_is_named_after_its_larger_tag),
-        TEST(a_placed_key_counts_for_its_partition_and_not_for_its_bucket),
-        TEST(a_truncated_page_is_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, NULL)

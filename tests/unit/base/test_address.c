@@ -1,22 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The parser reports every difference between addresses on which one of its callers decides. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/base/address.h"
+#include "tests/support/cases.h"
 
 static void assert_text(kv_slice slice, const char *text)
 {
     assert_true(kv_slice_equal(slice, kv_slice_of_text(text)));
 }
 
-static void an_address_is_split_at_its_last_colon(void **state)
+CASE(an_address_is_split_at_its_last_colon)
 {
-    (void)state;
     static const struct {
         const char *text, *host, *name, *port;
         bool has_scheme;
@@ -42,9 +35,8 @@ static void an_address_is_split_at_its_last_colon(void **state)
     }
 }
 
-static void the_form_of_a_port_is_reported(void **state)
+CASE(the_form_of_a_port_is_reported)
 {
-    (void)state;
     static const struct {
         const char *text;
         enum kv_port_form form;
@@ -73,18 +65,11 @@ static void the_form_of_a_port_is_reported(void **state)
     }
 }
 
-static void an_item_of_a_list_needs_no_terminator(void **state)
+CASE(an_item_of_a_list_needs_no_terminator)
 {
-    (void)state;
     const struct kv_address address = kv_address_parse(kv_slice_of("tcp://a:12,b:3", 10));
     assert_text(address.text, "a:12");
     assert_int_equal(address.port, 12);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(an_address_is_split_at_its_last_colon),
-                                       cmocka_unit_test(the_form_of_a_port_is_reported),
-                                       cmocka_unit_test(an_item_of_a_list_needs_no_terminator)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

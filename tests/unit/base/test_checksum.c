@@ -1,16 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checksums are stored and sent, so they must not depend on the processor or on the library. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "multicast/base/checksum.h"
+#include "tests/support/cases.h"
 
-static void the_checksum_is_xxh3_at_every_size_and_alignment(void **state)
+CASE(the_checksum_is_xxh3_at_every_size_and_alignment)
 {
-    (void)state;
     static uint8_t bytes[5 * KV_CHECKSUM_WIDE_BYTES_MIN + 64];
     for (size_t i = 0; i < sizeof bytes; i++) {
         bytes[i] = (uint8_t)XXH3_64bits(&i, sizeof i);
@@ -22,10 +16,4 @@ static void the_checksum_is_xxh3_at_every_size_and_alignment(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_checksum_is_xxh3_at_every_size_and_alignment),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,19 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The bytes of numbers are fixed, and a reader never passes the end of its input. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/base/little_endian.h"
+#include "tests/support/cases.h"
 
 static const uint8_t bytes[] = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
 
-static void the_lowest_byte_comes_first(void **state)
+CASE(the_lowest_byte_comes_first)
 {
-    (void)state;
     struct kv_buffer buffer = {0};
     kv_le_write_u8(&buffer, 0x01);
     kv_le_write_u32(&buffer, 0x05040302);
@@ -24,9 +17,8 @@ static void the_lowest_byte_comes_first(void **state)
     kv_buffer_close(&buffer);
 }
 
-static void a_short_read_fails_all_later_ones(void **state)
+CASE(a_short_read_fails_all_later_ones)
 {
-    (void)state;
     struct kv_le_reader reader = {.rest = kv_slice_of(bytes, sizeof bytes)};
     assert_int_equal(kv_le_read_u64(&reader), 0x0807060504030201);
     uint64_t number = 0;
@@ -36,9 +28,4 @@ static void a_short_read_fails_all_later_ones(void **state)
     assert_false(kv_le_reader_is_done(&reader));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_lowest_byte_comes_first),
-                                       cmocka_unit_test(a_short_read_fails_all_later_ones)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A snapshot of several pieces travels between two BFT replicas, and a Byzantine sender gains
  * nothing. The linker's --wrap replaces their cores and links. [bft.md, rule 12] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "multicast/bft/replica/replica_internal.h"
+#include "tests/support/cases.h"
 
 #define PIECE_BYTES ((uint64_t)BFT_BYTES_WANTED)
 #define TOTAL_MAX   (2 * PIECE_BYTES + 1)
@@ -151,9 +147,8 @@ static bool takes(struct bft_piece piece)
     return pair->taker.taken.offset != before;
 }
 
-static void a_snapshot_arrives_whole_wherever_its_last_piece_ends(void **state)
+CASE(a_snapshot_arrives_whole_wherever_its_last_piece_ends)
 {
-    (void)state;
     for (uint64_t total = TOTAL_MAX; total >= TOTAL_MAX - 2; total--) {
         struct kv_buffer file = {0};
         dump(total);
@@ -173,9 +168,8 @@ static void a_snapshot_arrives_whole_wherever_its_last_piece_ends(void **state)
     }
 }
 
-static void a_piece_is_full_in_order_and_within_the_certified_size(void **state)
+CASE(a_piece_is_full_in_order_and_within_the_certified_size)
 {
-    (void)state;
     for (uint32_t number = 0; number < 2; number++) {
         assert_true(gives(pair->request.piece));
         const struct bft_piece good = pair->answer.piece;
@@ -194,9 +188,8 @@ static void a_piece_is_full_in_order_and_within_the_certified_size(void **state)
     }
 }
 
-static void a_snapshot_begins_only_if_it_is_wanted_and_certified(void **state)
+CASE(a_snapshot_begins_only_if_it_is_wanted_and_certified)
 {
-    (void)state;
     assert_true(gives(pair->request.piece));
     struct bft_piece cut_short = pair->answer.piece;
     cut_short.certificate.size--;
@@ -208,9 +201,8 @@ static void a_snapshot_begins_only_if_it_is_wanted_and_certified(void **state)
     assert_false(takes(pair->answer.piece));
 }
 
-static void a_slow_sender_is_left_for_the_next_one(void **state)
+CASE(a_slow_sender_is_left_for_the_next_one)
 {
-    (void)state;
     assert_true(gives(pair->request.piece));
     assert_true(takes(pair->answer.piece));
     pair->arrives = true;
@@ -224,9 +216,8 @@ static void a_slow_sender_is_left_for_the_next_one(void **state)
     assert_int_equal(pair->request.piece.offset, 0);
 }
 
-static void only_the_requested_snapshot_is_given_and_only_with_permission(void **state)
+CASE(only_the_requested_snapshot_is_given_and_only_with_permission)
 {
-    (void)state;
     assert_false(gives((struct bft_piece){.index = INDEX - 1, .offset = PIECE_BYTES}));
     assert_false(gives((struct bft_piece){.index = INDEX, .offset = TOTAL_MAX}));
     assert_false(gives((struct bft_piece){.total = INDEX + 1})); /* the least index of use */
@@ -243,9 +234,8 @@ static void expect_a_new_dump(void)
     dump(1);
 }
 
-static void a_lost_or_outdated_snapshot_is_written_again(void **state)
+CASE(a_lost_or_outdated_snapshot_is_written_again)
 {
-    (void)state;
     assert_int_equal(unlink(pair->giver.given.path.text), 0);
     expect_a_new_dump();
     pair->giver.saved.at.term++;
@@ -260,9 +250,8 @@ static void wait_seconds(uint64_t seconds)
     replica_expire_leases(&pair->giver, pair->giver.now);
 }
 
-static void a_backup_keeps_a_replaced_snapshot_until_it_is_silent_for_five_minutes(void **state)
+CASE(a_backup_keeps_a_replaced_snapshot_until_it_is_silent_for_five_minutes)
 {
-    (void)state;
     const struct bft_piece second = {.index = INDEX, .offset = PIECE_BYTES, .total = INDEX};
     assert_true(gives((struct bft_piece){.total = INDEX}));
     replica_drop_image(&pair->giver.given);
@@ -279,18 +268,4 @@ static void a_backup_keeps_a_replaced_snapshot_until_it_is_silent_for_five_minut
     assert_false(gives(second));
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_snapshot_arrives_whole_wherever_its_last_piece_ends),
-        TEST(a_piece_is_full_in_order_and_within_the_certified_size),
-        TEST(a_snapshot_begins_only_if_it_is_wanted_and_certified),
-        TEST(a_slow_sender_is_left_for_the_next_one),
-        TEST(only_the_requested_snapshot_is_given_and_only_with_permission),
-        TEST(a_lost_or_outdated_snapshot_is_written_again),
-        TEST(a_backup_keeps_a_replaced_snapshot_until_it_is_silent_for_five_minutes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, tear_down)

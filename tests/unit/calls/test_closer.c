@@ -1,18 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* No call stays open for want of a CLOSE. [docs/internals/protocol/calls.md, G3] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/wire/users.h"
 #include "partition/calls/calls_closer.h"
 #include "partition/engine/engine.h"
 #include "partition/kv/kv_machine.h"
+#include "tests/support/cases.h"
 
-static void a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated(void **state)
+CASE(a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated)
 {
     static struct calls_closer closer;
     static const struct wire_directory directory = {.homes.tags = true};
@@ -36,7 +30,7 @@ static void a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated(voi
 }
 
 /* [Q9] A session from before the first user may seem to belong to any user. */
-static void only_a_later_revocation_ends_a_call_from_before_a_restart(void **state)
+CASE(only_a_later_revocation_ends_a_call_from_before_a_restart)
 {
     struct wire_user user = {.role = WIRE_USER_READER};
     const struct wire_users users = {.version = 1, .count = 1, .at = &user};
@@ -58,11 +52,4 @@ static void only_a_later_revocation_ends_a_call_from_before_a_restart(void **sta
     calls_table_clear(&table);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated),
-        cmocka_unit_test(only_a_later_revocation_ends_a_call_from_before_a_restart),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

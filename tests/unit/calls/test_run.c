@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_run: the outcome of a batch in the mode `verify` fits into the value of a SETTLE. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "partition/calls/calls_run.h"
+#include "tests/support/cases.h"
 
 static char filler[KV_VALUE_BYTES_MAX];
 
@@ -45,7 +39,7 @@ static enum wire_verdict run_after_revoked_calls(size_t answer_bytes)
     return verdict;
 }
 
-static void signals_of_revoked_calls_count_against_the_outcome(void **state)
+CASE(signals_of_revoked_calls_count_against_the_outcome)
 {
     enum { STEP_BYTES = 256, SPAN_BYTES = 16 * 1024 };
     size_t bytes = CALLS_VERIFIED_BYTES_MAX - SPAN_BYTES;
@@ -57,10 +51,4 @@ static void signals_of_revoked_calls_count_against_the_outcome(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(signals_of_revoked_calls_count_against_the_outcome),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

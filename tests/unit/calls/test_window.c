@@ -1,14 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A leader orders calls by what they cost. [docs/internals/protocol/calls.md, CW1 to CW4] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "partition/calls/calls_window.h"
+#include "tests/support/cases.h"
 
 #define THREADS  8
 #define WIDTH    4
@@ -81,9 +76,8 @@ static void close_batch(void)
     tag->closing.batches++;
 }
 
-static void a_tag_takes_two_full_batches_of_slow_calls(void **state)
+CASE(a_tag_takes_two_full_batches_of_slow_calls)
 {
-    (void)state;
     assert_int_equal(flood("slow", 0), 2);
     close_batch();
     assert_int_equal(flood("slow", 0), 2 * WIDTH);
@@ -94,9 +88,8 @@ static void a_tag_takes_two_full_batches_of_slow_calls(void **state)
     assert_int_equal(flood("slow", 0), 2 * WIDTH);
 }
 
-static void cheap_calls_do_not_wait_and_keep_no_slow_one_out(void **state)
+CASE(cheap_calls_do_not_wait_and_keep_no_slow_one_out)
 {
-    (void)state;
     for (uint32_t i = 0; i < CALLS_BATCHES_AHEAD; i++) {
         assert_true(offer(0, "cheap"));
         close_batch();
@@ -106,15 +99,13 @@ static void cheap_calls_do_not_wait_and_keep_no_slow_one_out(void **state)
     assert_false(offer(0, "slow"));
 }
 
-static void an_unknown_procedure_counts_as_slow(void **state)
+CASE(an_unknown_procedure_counts_as_slow)
 {
-    (void)state;
     assert_int_equal(flood("new", 0), 2);
 }
 
-static void calls_that_are_open_already_take_room(void **state)
+CASE(calls_that_are_open_already_take_room)
 {
-    (void)state;
     for (uint64_t i = 1; i <= TURNS_CALLS_MAX; i++) {
         calls_table_add(&table, tag_of(0), (kv_message_id){.sequence = i}, (struct calls_call){0},
                         0);
@@ -122,9 +113,8 @@ static void calls_that_are_open_already_take_room(void **state)
     assert_false(offer(0, "slow"));
 }
 
-static void a_slow_procedure_has_two_batches_for_each_thread_and_stops_no_other(void **state)
+CASE(a_slow_procedure_has_two_batches_for_each_thread_and_stops_no_other)
 {
-    (void)state;
     assert_int_equal(flood("slow", 1), 2 * THREADS);
     assert_true(offer(100, "cheap"));
     begin_batch("slow", SLOW_NS);
@@ -133,25 +123,11 @@ static void a_slow_procedure_has_two_batches_for_each_thread_and_stops_no_other(
     assert_true(offer(101, "slow"));
 }
 
-static void batches_that_never_start_hold_back_no_other_tag(void **state)
+CASE(batches_that_never_start_hold_back_no_other_tag)
 {
-    (void)state;
     assert_int_equal(flood("slow", 1), 2 * THREADS);
     calls_window_sweep(&window);
     assert_true(offer(100, "slow"));
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_tag_takes_two_full_batches_of_slow_calls),
-        TEST(cheap_calls_do_not_wait_and_keep_no_slow_one_out),
-        TEST(an_unknown_procedure_counts_as_slow),
-        TEST(calls_that_are_open_already_take_room),
-        TEST(a_slow_procedure_has_two_batches_for_each_thread_and_stops_no_other),
-        TEST(batches_that_never_start_hold_back_no_other_tag),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, tear_down)

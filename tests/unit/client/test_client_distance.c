@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A client far from some nodes: its connections, its patience, and its choice of a replica. */
+#include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
 #include <string.h>
@@ -26,9 +27,8 @@ static uint32_t get_in(struct bench *bench, uintptr_t tag, uint64_t us)
     return bench_completion(bench, tag)->attempts;
 }
 
-static void the_first_connection_is_kept(void **state)
+CASE(the_first_connection_is_kept)
 {
-    (void)state;
     struct bench *bench = begin(0);
     const uint32_t connects = bench->connects;
     assert_int_equal(bench->takeovers, 1);
@@ -37,17 +37,15 @@ static void the_first_connection_is_kept(void **state)
     bench_destroy(&bench);
 }
 
-static void a_get_in_a_wide_cluster_is_sent_once(void **state)
+CASE(a_get_in_a_wide_cluster_is_sent_once)
 {
-    (void)state;
     struct bench *bench = begin(150 * MS);
     assert_int_equal(get_in(bench, 1, 300 * MS), 1);
     bench_destroy(&bench);
 }
 
-static void answers_that_are_always_slow_stop_the_resends(void **state)
+CASE(answers_that_are_always_slow_stop_the_resends)
 {
-    (void)state;
     struct bench *bench = begin(0);
     assert_int_equal(get_in(bench, 1, 300 * MS), 2);
     assert_int_equal(get_in(bench, 2, 300 * MS), 2); /* one slow answer proves nothing */
@@ -79,9 +77,8 @@ static uint16_t read_stale(struct bench *bench, uintptr_t tag, const uint64_t *d
     return send.to.value;
 }
 
-static void stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those(void **state)
+CASE(stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those)
 {
-    (void)state;
     static const uint64_t distances_us[] = {0, 70 * MS, 300, 500};
     uint32_t asked[BENCH_NODES + 1] = {0};
     struct bench *bench = bench_new(42, CLIENT_OUTSTANDING_MAX);
@@ -99,9 +96,8 @@ static void stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those(voi
     bench_destroy(&bench);
 }
 
-static void stale_reads_return_to_the_nearest_replica_after_its_restart(void **state)
+CASE(stale_reads_return_to_the_nearest_replica_after_its_restart)
 {
-    (void)state;
     static const uint64_t distances_us[] = {0, 70 * MS, 300, 140 * MS};
     struct bench *bench = bench_new(42, CLIENT_OUTSTANDING_MAX);
     struct wire_command *get = NULL;
@@ -124,9 +120,8 @@ static void stale_reads_return_to_the_nearest_replica_after_its_restart(void **s
     bench_destroy(&bench);
 }
 
-static void a_leader_that_only_this_client_cannot_reach_is_not_called_missing(void **state)
+CASE(a_leader_that_only_this_client_cannot_reach_is_not_called_missing)
 {
-    (void)state;
     struct bench *bench = begin(0);
     assert_int_equal(bench_submit(bench, 1, WIRE_OP_GET, "k", 3 * SECOND), STATUS_OK);
     while (bench_completion(bench, 1) == NULL) {
@@ -143,9 +138,8 @@ static void a_leader_that_only_this_client_cannot_reach_is_not_called_missing(vo
     bench_destroy(&bench);
 }
 
-static void a_stale_read_gets_past_two_recovering_replicas(void **state)
+CASE(a_stale_read_gets_past_two_recovering_replicas)
 {
-    (void)state;
     static const uint64_t distances_us[] = {0, 0, 70 * MS, 140 * MS};
     for (uint16_t leader = 0; leader <= 3; leader += 3) {
         struct bench *bench = begin(0);
@@ -164,16 +158,4 @@ static void a_stale_read_gets_past_two_recovering_replicas(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_first_connection_is_kept),
-        cmocka_unit_test(a_get_in_a_wide_cluster_is_sent_once),
-        cmocka_unit_test(answers_that_are_always_slow_stop_the_resends),
-        cmocka_unit_test(stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those),
-        cmocka_unit_test(stale_reads_return_to_the_nearest_replica_after_its_restart),
-        cmocka_unit_test(a_leader_that_only_this_client_cannot_reach_is_not_called_missing),
-        cmocka_unit_test(a_stale_read_gets_past_two_recovering_replicas),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,16 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_freeze says "done" only when each partition obeys, and tells its failures apart. The rest of
  * libkv is replaced by a cluster that behaves as one row of a table says. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <string.h>
 
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/kv_internal.h"
+#include "tests/support/cases.h"
 
 /* A fake ignores most of its arguments. NOLINTBEGIN(misc-unused-parameters) */
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -122,7 +117,7 @@ static void begin(struct row next)
     last_error = "";
 }
 
-static void each_outcome_says_whether_the_setting_stands(void **state)
+CASE(each_outcome_says_whether_the_setting_stands)
 {
     static const char stands[] = "the setting stands";
     static const struct row rows[] = {
@@ -152,7 +147,7 @@ static void each_outcome_says_whether_the_setting_stands(void **state)
 
 static void ignore(void *context, kv_bytes prefix, kv_freeze_kind kind) {}
 
-static void a_wrong_call_changes_nothing(void **state)
+CASE(a_wrong_call_changes_nothing)
 {
     static struct kv_thread other;
     const kv_bytes prefix = kv_bytes_of("a", 1);
@@ -171,13 +166,6 @@ static void a_wrong_call_changes_nothing(void **state)
     assert_int_equal(revision, 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_outcome_says_whether_the_setting_stands),
-        cmocka_unit_test(a_wrong_call_changes_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)
 
 /* NOLINTEND(misc-unused-parameters) */

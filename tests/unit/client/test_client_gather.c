@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An MGET of several partitions is two rounds of reads, and is ordered if they disagree.
  * [placement.md, R5 to R10] */
+#include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
 #define SECOND     UINT64_C(1000000)
@@ -84,7 +85,7 @@ static void expect_ordered(struct bench *bench)
     bench_assert_open(bench, 1);
 }
 
-static void equal_stamps_give_the_values_of_the_first_round(void **state)
+CASE(equal_stamps_give_the_values_of_the_first_round)
 {
     struct bench *bench = *state;
     struct bench_send first[PARTITIONS], second[PARTITIONS];
@@ -104,7 +105,7 @@ static void equal_stamps_give_the_values_of_the_first_round(void **state)
     assert_int_equal(completion->partitions, PARTITIONS);
 }
 
-static void another_stamp_has_the_read_ordered(void **state)
+CASE(another_stamp_has_the_read_ordered)
 {
     struct bench *bench = *state;
     struct bench_send sends[PARTITIONS];
@@ -114,7 +115,7 @@ static void another_stamp_has_the_read_ordered(void **state)
     expect_ordered(bench);
 }
 
-static void a_partition_that_gives_no_stamp_has_the_read_ordered(void **state)
+CASE(a_partition_that_gives_no_stamp_has_the_read_ordered)
 {
     struct bench *bench = *state;
     struct bench_send sends[PARTITIONS];
@@ -125,7 +126,7 @@ static void a_partition_that_gives_no_stamp_has_the_read_ordered(void **state)
     expect_ordered(bench);
 }
 
-static void only_the_silent_partition_is_asked_again(void **state)
+CASE(only_the_silent_partition_is_asked_again)
 {
     struct bench *bench = *state;
     struct bench_send sends[PARTITIONS];
@@ -139,7 +140,7 @@ static void only_the_silent_partition_is_asked_again(void **state)
     bench_assert_completed(bench, 1, CLIENT_UNAVAILABLE);
 }
 
-static void a_read_that_must_not_wait_for_locks_is_ordered(void **state)
+CASE(a_read_that_must_not_wait_for_locks_is_ordered)
 {
     struct bench *bench = *state;
     begin(bench);
@@ -149,7 +150,7 @@ static void a_read_that_must_not_wait_for_locks_is_ordered(void **state)
     expect_ordered(bench);
 }
 
-static void below_level_10_the_read_is_ordered(void **state)
+CASE(below_level_10_the_read_is_ordered)
 {
     struct bench *bench = *state;
     bench->version = WIRE_LEVEL_TRUST;
@@ -179,7 +180,7 @@ static void begin_dated(struct bench *bench, uint64_t token, struct bench_send r
 }
 
 /* [R10] Partition 1 says that it has finished up to 10, and partition 2 up to 20. */
-static void only_what_had_finished_before_an_mget_began_saves_its_second_round(void **state)
+CASE(only_what_had_finished_before_an_mget_began_saves_its_second_round)
 {
     struct bench *bench = *state;
     struct bench_send early[2][PARTITIONS], sends[PARTITIONS];
@@ -215,7 +216,7 @@ static void answer_expiring(struct bench *bench, const struct bench_send *send, 
 }
 
 /* [R11] A reply has the time at which it is given. */
-static void an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time(void **state)
+CASE(an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time)
 {
     struct bench *bench = *state;
     struct bench_send sends[PARTITIONS];
@@ -238,19 +239,4 @@ static void an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time(voi
     expect_ordered(bench);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(equal_stamps_give_the_values_of_the_first_round),
-        TEST(another_stamp_has_the_read_ordered),
-        TEST(a_partition_that_gives_no_stamp_has_the_read_ordered),
-        TEST(only_the_silent_partition_is_asked_again),
-        TEST(a_read_that_must_not_wait_for_locks_is_ordered),
-        TEST(only_what_had_finished_before_an_mget_began_saves_its_second_round),
-        TEST(an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time),
-        TEST(below_level_10_the_read_is_ordered),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(open_bench, close_bench)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A large command costs the cluster few copies: it goes in parts, waits for room, and is resent
  * late. */
+#include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
 #include <stdio.h>
@@ -109,13 +110,13 @@ static uint32_t count_sent(struct bench *bench, struct bench_send *ret_last)
     return count;
 }
 
-static void each_key_of_a_large_delete_is_sent_once(void **state)
+CASE(each_key_of_a_large_delete_is_sent_once)
 {
     submit(*state, 1, command_of(WIRE_OP_DELETE, KEYS));
     assert_int_equal(answer_parts(*state), KEYS);
 }
 
-static void a_user_sends_each_key_twice_and_all_of_them_first(void **state)
+CASE(a_user_sends_each_key_twice_and_all_of_them_first)
 {
     struct bench *bench = *state;
     client_parts_expect_rights(bench->client);
@@ -124,7 +125,7 @@ static void a_user_sends_each_key_twice_and_all_of_them_first(void **state)
     assert_in_range(answer_parts(bench), KEYS, 2 * KEYS);
 }
 
-static void a_forbidden_key_refuses_a_large_delete_as_a_whole(void **state)
+CASE(a_forbidden_key_refuses_a_large_delete_as_a_whole)
 {
     struct bench *bench = *state;
     client_parts_expect_rights(bench->client);
@@ -145,7 +146,7 @@ static void assert_whole(struct bench *bench, uintptr_t tag, const struct wire_c
     assert_true(kv_group_set_count(send.destinations) > PARTITIONS / 2);
 }
 
-static void a_small_delete_and_one_about_a_lock_stay_whole(void **state)
+CASE(a_small_delete_and_one_about_a_lock_stay_whole)
 {
     assert_whole(*state, 1, command_of(WIRE_OP_DELETE, 2 * PARTITIONS));
     struct wire_command *command = command_of(WIRE_OP_DELETE, KEYS / 2);
@@ -156,7 +157,7 @@ static void a_small_delete_and_one_about_a_lock_stay_whole(void **state)
     assert_whole(*state, 3, command);
 }
 
-static void a_delete_that_ends_between_its_parts_is_in_doubt(void **state)
+CASE(a_delete_that_ends_between_its_parts_is_in_doubt)
 {
     struct bench *bench = *state;
     submit(bench, 1, command_of(WIRE_OP_DELETE, KEYS));
@@ -167,7 +168,7 @@ static void a_delete_that_ends_between_its_parts_is_in_doubt(void **state)
     bench_assert_completed(bench, 1, CLIENT_IN_DOUBT);
 }
 
-static void a_distant_client_takes_several_partitions_at_once(void **state)
+CASE(a_distant_client_takes_several_partitions_at_once)
 {
     struct bench *bench = *state;
     bench->longest_us = 500 * MS;
@@ -176,7 +177,7 @@ static void a_distant_client_takes_several_partitions_at_once(void **state)
     assert_int_equal(kv_group_set_count(bench_next_request(bench, 0).destinations), 3);
 }
 
-static void few_wide_commands_are_in_flight_and_they_hold_back_no_small_one(void **state)
+CASE(few_wide_commands_are_in_flight_and_they_hold_back_no_small_one)
 {
     struct bench *bench = *state;
     struct bench_send last = {0};
@@ -195,7 +196,7 @@ static void few_wide_commands_are_in_flight_and_they_hold_back_no_small_one(void
     assert_int_equal(count_sent(bench, &last), 2);
 }
 
-static void a_wide_command_that_finds_no_room_is_not_executed(void **state)
+CASE(a_wide_command_that_finds_no_room_is_not_executed)
 {
     struct bench *bench = *state;
     submit(bench, 1, command_of(WIRE_OP_MPUT, KEYS));
@@ -207,7 +208,7 @@ static void a_wide_command_that_finds_no_room_is_not_executed(void **state)
     assert_non_null(strstr(bench_completion(bench, 3)->why, "large commands"));
 }
 
-static void a_wide_command_is_not_sent_when_its_answer_would_come_too_late(void **state)
+CASE(a_wide_command_is_not_sent_when_its_answer_would_come_too_late)
 {
     struct bench *bench = *state;
     struct bench_send last = {0};
@@ -223,7 +224,7 @@ static void a_wide_command_is_not_sent_when_its_answer_would_come_too_late(void 
     bench_assert_completed(bench, 3, CLIENT_UNAVAILABLE);
 }
 
-static void a_wide_command_is_resent_late_unless_its_leader_changes(void **state)
+CASE(a_wide_command_is_resent_late_unless_its_leader_changes)
 {
     struct bench *bench = *state;
     struct bench_send last = {0};
@@ -247,7 +248,7 @@ static void a_wide_command_is_resent_late_unless_its_leader_changes(void **state
     assert_int_equal(count_sent(bench, &last), 1);
 }
 
-static void a_large_request_pauses_longer_after_a_refusal(void **state)
+CASE(a_large_request_pauses_longer_after_a_refusal)
 {
     struct bench *bench = *state;
     struct bench_send last = {0};
@@ -260,7 +261,7 @@ static void a_large_request_pauses_longer_after_a_refusal(void **state)
     assert_int_equal(count_sent(bench, &last), 1);
 }
 
-static void a_wide_command_that_all_groups_refuse_rests_and_goes_to_all_at_once(void **state)
+CASE(a_wide_command_that_all_groups_refuse_rests_and_goes_to_all_at_once)
 {
     struct bench *bench = *state;
     submit(bench, 1, command_of(WIRE_OP_MPUT, KEYS));
@@ -276,23 +277,4 @@ static void a_wide_command_that_all_groups_refuse_rests_and_goes_to_all_at_once(
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(each_key_of_a_large_delete_is_sent_once),
-        TEST(a_user_sends_each_key_twice_and_all_of_them_first),
-        TEST(a_forbidden_key_refuses_a_large_delete_as_a_whole),
-        TEST(a_small_delete_and_one_about_a_lock_stay_whole),
-        TEST(a_delete_that_ends_between_its_parts_is_in_doubt),
-        TEST(a_distant_client_takes_several_partitions_at_once),
-        TEST(few_wide_commands_are_in_flight_and_they_hold_back_no_small_one),
-        TEST(a_wide_command_that_finds_no_room_is_not_executed),
-        TEST(a_wide_command_is_not_sent_when_its_answer_would_come_too_late),
-        TEST(a_wide_command_is_resent_late_unless_its_leader_changes),
-        TEST(a_large_request_pauses_longer_after_a_refusal),
-        TEST(a_wide_command_that_all_groups_refuse_rests_and_goes_to_all_at_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(open_bench, close_bench)

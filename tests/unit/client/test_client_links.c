@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A request waits in the client until its link has room, and is not in doubt meanwhile (A27,
  * A28). */
+#include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
 #include <string.h>
@@ -45,7 +46,7 @@ static void expect_key(struct bench *bench, const char *key)
     assert_string_equal(bench_next_request(bench, 0).keys[0], key);
 }
 
-static void held_requests_leave_in_their_order_as_the_link_has_room(void **state)
+CASE(held_requests_leave_in_their_order_as_the_link_has_room)
 {
     struct bench *bench = *state;
     put(bench, 1, "a", 9 * SECOND);
@@ -62,7 +63,7 @@ static void held_requests_leave_in_their_order_as_the_link_has_room(void **state
     assert_false(client_links_hold_any(bench->client));
 }
 
-static void a_held_write_ends_as_not_executed(void **state)
+CASE(a_held_write_ends_as_not_executed)
 {
     struct bench *bench = *state;
     put(bench, 1, "a", 2 * SECOND);
@@ -72,7 +73,7 @@ static void a_held_write_ends_as_not_executed(void **state)
     assert_false(client_links_hold_any(bench->client));
 }
 
-static void a_request_says_how_much_time_is_left_when_it_leaves(void **state)
+CASE(a_request_says_how_much_time_is_left_when_it_leaves)
 {
     struct bench *bench = *state;
     put(bench, 1, "a", 3 * SECOND);
@@ -81,7 +82,7 @@ static void a_request_says_how_much_time_is_left_when_it_leaves(void **state)
     assert_in_range(bench_next_request(bench, 0).budget_ms, 2000, 2001);
 }
 
-static void a_late_request_gets_only_what_the_others_leave(void **state)
+CASE(a_late_request_gets_only_what_the_others_leave)
 {
     struct bench *bench = *state;
     put(bench, 1, "late", 2 * SECOND);
@@ -94,7 +95,7 @@ static void a_late_request_gets_only_what_the_others_leave(void **state)
     expect_key(bench, "late");
 }
 
-static void a_link_on_which_nothing_moves_holds_no_request(void **state)
+CASE(a_link_on_which_nothing_moves_holds_no_request)
 {
     struct bench *bench = *state;
     bench->slow[LEADER.value] = false;
@@ -102,7 +103,7 @@ static void a_link_on_which_nothing_moves_holds_no_request(void **state)
     assert_int_not_equal(bench_next_request(bench, SECOND).to.value, LEADER.value);
 }
 
-static void a_held_request_goes_to_a_new_leader_that_has_refused_it_before(void **state)
+CASE(a_held_request_goes_to_a_new_leader_that_has_refused_it_before)
 {
     struct bench *bench = *state;
     const kv_node_id elected = {2};
@@ -113,7 +114,7 @@ static void a_held_request_goes_to_a_new_leader_that_has_refused_it_before(void 
     assert_int_equal(bench_next_request(bench, SECOND).to.value, elected.value);
 }
 
-static void an_unlock_is_not_held(void **state)
+CASE(an_unlock_is_not_held)
 {
     struct bench *bench = *state;
     struct wire_command *unlock = bench_command(WIRE_OP_UNLOCK, (const char *[]){NULL}, NULL);
@@ -122,7 +123,7 @@ static void an_unlock_is_not_held(void **state)
     assert_int_equal(bench_expect_send(bench).op, WIRE_OP_UNLOCK);
 }
 
-static void a_request_to_a_node_that_is_gone_goes_to_another_at_once(void **state)
+CASE(a_request_to_a_node_that_is_gone_goes_to_another_at_once)
 {
     struct bench *bench = *state;
     bench->slow[LEADER.value] = false;
@@ -135,19 +136,4 @@ static void a_request_to_a_node_that_is_gone_goes_to_another_at_once(void **stat
     assert_int_not_equal(again.to.value, LEADER.value);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(held_requests_leave_in_their_order_as_the_link_has_room),
-        TEST(a_held_write_ends_as_not_executed),
-        TEST(a_request_says_how_much_time_is_left_when_it_leaves),
-        TEST(a_late_request_gets_only_what_the_others_leave),
-        TEST(a_link_on_which_nothing_moves_holds_no_request),
-        TEST(a_held_request_goes_to_a_new_leader_that_has_refused_it_before),
-        TEST(an_unlock_is_not_held),
-        TEST(a_request_to_a_node_that_is_gone_goes_to_another_at_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(open_bench, close_bench)

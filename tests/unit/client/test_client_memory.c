@@ -1,15 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whichever allocation of the library fails, the program goes on, and is told the truth about its
  * operations. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "client/lib/kv_internal.h"
+#include "tests/support/cases.h"
 #include "tests/unit/client/fake_server.h"
 
 #define PATIENCE_MS  60000
@@ -134,7 +129,7 @@ static void call_the_rest(struct story *story, struct fake_server *server)
     kv_watch_close(&watch);
 }
 
-static void each_allocation_may_fail(void **state)
+CASE(each_allocation_may_fail)
 {
     const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = PATIENCE_MS};
     int round = 0;
@@ -158,7 +153,7 @@ static void each_allocation_may_fail(void **state)
     assert_true(round > 20);
 }
 
-static void an_error_that_quotes_a_node_has_no_control_characters(void **state)
+CASE(an_error_that_quotes_a_node_has_no_control_characters)
 {
     static kv_client client;
     (void)state;
@@ -166,7 +161,7 @@ static void an_error_that_quotes_a_node_has_no_control_characters(void **state)
     assert_string_equal(kv_client_error(&client), "refused: ?[2J???z\xc3\xa4");
 }
 
-static void a_client_with_small_commands_takes_less_than_a_mebibyte(void **state)
+CASE(a_client_with_small_commands_takes_less_than_a_mebibyte)
 {
     const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = PATIENCE_MS};
     struct fake_server *server = fake_server_start("tcp://127.0.0.1:*");
@@ -181,12 +176,4 @@ static void a_client_with_small_commands_takes_less_than_a_mebibyte(void **state
     fake_server_stop(&server);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_allocation_may_fail),
-        cmocka_unit_test(an_error_that_quotes_a_node_has_no_control_characters),
-        cmocka_unit_test(a_client_with_small_commands_takes_less_than_a_mebibyte),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

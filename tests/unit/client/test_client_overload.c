@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A client spares a group that is overloaded, and only such a group. */
+#include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
 #include <string.h>
@@ -43,7 +44,7 @@ static void refuse_after(struct bench *bench, uint64_t us)
     bench_refuse(bench, &send, WIRE_OUTCOME_BUSY, 0);
 }
 
-static void an_overloaded_group_gets_little_more_than_it_answers(void **state)
+CASE(an_overloaded_group_gets_little_more_than_it_answers)
 {
     struct bench *bench = *state;
     struct bench_send earlier[20];
@@ -65,13 +66,13 @@ static void an_overloaded_group_gets_little_more_than_it_answers(void **state)
     assert_int_equal(offer(bench, 1, 100), 100);
 }
 
-static void a_prompt_refusal_slows_only_its_own_operation(void **state)
+CASE(a_prompt_refusal_slows_only_its_own_operation)
 {
     refuse_after(*state, 20 * MS);
     assert_int_equal(offer(*state, 1, 100), 100);
 }
 
-static void a_read_is_not_sent_again_to_a_node_that_answers_slowly(void **state)
+CASE(a_read_is_not_sent_again_to_a_node_that_answers_slowly)
 {
     struct bench *bench = *state;
     uint32_t resent = 0;
@@ -106,7 +107,7 @@ static struct wire_command *lock_command(void)
     return lock;
 }
 
-static void an_overloaded_oracle_gets_fewer_locks_and_every_unlock(void **state)
+CASE(an_overloaded_oracle_gets_fewer_locks_and_every_unlock)
 {
     struct bench *bench = *state;
     uint32_t locks = 0;
@@ -143,7 +144,7 @@ static void overload_with_a_scan(struct bench *bench)
     bench_welcome(bench, 2, CLIENT_OUTSTANDING_MAX);
 }
 
-static void after_an_overload_two_scans_run_and_the_newest_go_first(void **state)
+CASE(after_an_overload_two_scans_run_and_the_newest_go_first)
 {
     struct bench *bench = *state;
     overload_with_a_scan(bench);
@@ -159,7 +160,7 @@ static void after_an_overload_two_scans_run_and_the_newest_go_first(void **state
     assert_non_null(strstr(bench_completion(bench, 1)->why, "overloaded"));
 }
 
-static void scans_without_an_answer_keep_others_out_only_briefly(void **state)
+CASE(scans_without_an_answer_keep_others_out_only_briefly)
 {
     struct bench *bench = *state;
     overload_with_a_scan(bench);
@@ -169,7 +170,7 @@ static void scans_without_an_answer_keep_others_out_only_briefly(void **state)
     assert_int_equal(bench_next_request(bench, 150 * MS).limit, 3);
 }
 
-static void the_limit_on_scans_ends_by_itself(void **state)
+CASE(the_limit_on_scans_ends_by_itself)
 {
     struct bench *bench = *state;
     overload_with_a_scan(bench);
@@ -179,17 +180,4 @@ static void the_limit_on_scans_ends_by_itself(void **state)
     }
 }
 
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
-    const struct CMUnitTest tests[] = {
-        TEST(an_overloaded_group_gets_little_more_than_it_answers),
-        TEST(a_prompt_refusal_slows_only_its_own_operation),
-        TEST(an_overloaded_oracle_gets_fewer_locks_and_every_unlock),
-        TEST(after_an_overload_two_scans_run_and_the_newest_go_first),
-        TEST(scans_without_an_answer_keep_others_out_only_briefly),
-        TEST(the_limit_on_scans_ends_by_itself),
-        TEST(a_read_is_not_sent_again_to_a_node_that_answers_slowly),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(open_bench, close_bench)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scan asks each partition for its share and refills: what it returns, and what it reads. */
+#include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
 #include <stdio.h>
@@ -95,7 +96,7 @@ static void scan(uint32_t partitions, uint32_t limit, bool reverse, uint32_t row
     bench_destroy(&bench);
 }
 
-static void a_page_reads_under_three_times_its_rows_and_a_few_per_partition(void **state)
+CASE(a_page_reads_under_three_times_its_rows_and_a_few_per_partition)
 {
     static const uint32_t limits[] = {1, 7, 50, 100, 1000};
     /* The cluster's partitions, those that hold the range, and the length of a run of keys. */
@@ -112,7 +113,7 @@ static void a_page_reads_under_three_times_its_rows_and_a_few_per_partition(void
     }
 }
 
-static void hashed_keys_seldom_need_a_refill(void **state)
+CASE(hashed_keys_seldom_need_a_refill)
 {
     uint32_t refilled = 0;
     (void)state;
@@ -124,9 +125,8 @@ static void hashed_keys_seldom_need_a_refill(void **state)
     assert_in_range(refilled, 1, 15);
 }
 
-static void a_page_is_full_after_three_refills_however_keys_are_placed(void **state)
+CASE(a_page_is_full_after_three_refills_however_keys_are_placed)
 {
-    (void)state;
     for (uint32_t run = 2; run < 400; run += 1 + run / 4) {
         const uint32_t limit = run % 2 == 0 ? 1000 : 100;
         struct bench *bench = bench_new(1, 4);
@@ -141,9 +141,8 @@ static void a_page_is_full_after_three_refills_however_keys_are_placed(void **st
     }
 }
 
-static void a_page_ends_where_the_bytes_of_a_partition_do(void **state)
+CASE(a_page_ends_where_the_bytes_of_a_partition_do)
 {
-    (void)state;
     place(1, 1, 1);
     rows_per_page_max = 3;
     scan(PARTITIONS, 100, false, 3);
@@ -154,7 +153,7 @@ static void a_page_ends_where_the_bytes_of_a_partition_do(void **state)
     assert_int_equal(requests, PARTITIONS + 1);
 }
 
-static void a_key_that_moves_before_a_refill_is_not_lost(void **state)
+CASE(a_key_that_moves_before_a_refill_is_not_lost)
 {
     struct bench *bench = bench_new(1, 4);
     (void)state;
@@ -179,7 +178,7 @@ static void a_key_that_moves_before_a_refill_is_not_lost(void **state)
     bench_destroy(&bench);
 }
 
-static void refills_wait_when_other_scans_have_taken_the_parts(void **state)
+CASE(refills_wait_when_other_scans_have_taken_the_parts)
 {
     struct bench *bench = bench_new(1, 64);
     (void)state;
@@ -197,15 +196,4 @@ static void refills_wait_when_other_scans_have_taken_the_parts(void **state)
     bench_destroy(&bench);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_page_reads_under_three_times_its_rows_and_a_few_per_partition),
-        cmocka_unit_test(hashed_keys_seldom_need_a_refill),
-        cmocka_unit_test(a_page_is_full_after_three_refills_however_keys_are_placed),
-        cmocka_unit_test(a_page_ends_where_the_bytes_of_a_partition_do),
-        cmocka_unit_test(a_key_that_moves_before_a_refill_is_not_lost),
-        cmocka_unit_test(refills_wait_when_other_scans_have_taken_the_parts),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

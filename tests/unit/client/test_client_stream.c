@@ -1,12 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A watcher's streams against the changes and barriers of partitions between which keys move. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "client/lib/watch/kv_stream.h"
@@ -14,6 +7,7 @@
 #include "multicast/wire/codec.h"
 #include "partition/kv/kv_barriers.h"
 #include "partition/kv/kv_changes.h"
+#include "tests/support/cases.h"
 
 #define PARTITIONS 4
 #define KEYS       6
@@ -223,9 +217,8 @@ static void step(struct world *world)
     }
 }
 
-static void each_key_is_in_order_however_keys_move_and_the_watch_is_resumed(void **state)
+CASE(each_key_is_in_order_however_keys_move_and_the_watch_is_resumed)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 300; seed++) {
         struct world world = {.clock = 0};
         kv_prng_init(&world.prng, seed);
@@ -238,7 +231,7 @@ static void each_key_is_in_order_however_keys_move_and_the_watch_is_resumed(void
     }
 }
 
-static void a_new_watch_waits_for_a_partition_whose_stream_is_held_back(void **state)
+CASE(a_new_watch_waits_for_a_partition_whose_stream_is_held_back)
 {
     struct world world = {.clock = 0};
     (void)state;
@@ -257,7 +250,7 @@ static void a_new_watch_waits_for_a_partition_whose_stream_is_held_back(void **s
     close_world(&world);
 }
 
-static void a_silent_partition_holds_back_only_what_may_depend_on_it(void **state)
+CASE(a_silent_partition_holds_back_only_what_may_depend_on_it)
 {
     struct world world = {.owners = {[1] = 2}};
     (void)state;
@@ -279,7 +272,7 @@ static void a_silent_partition_holds_back_only_what_may_depend_on_it(void **stat
     close_world(&world);
 }
 
-static void a_replica_that_has_restarted_says_that_earlier_barriers_are_passed(void **state)
+CASE(a_replica_that_has_restarted_says_that_earlier_barriers_are_passed)
 {
     struct world world = {.clock = 0};
     (void)state;
@@ -293,7 +286,7 @@ static void a_replica_that_has_restarted_says_that_earlier_barriers_are_passed(v
     close_world(&world);
 }
 
-static void many_barriers_take_several_answers_and_too_many_are_a_gap(void **state)
+CASE(many_barriers_take_several_answers_and_too_many_are_a_gap)
 {
     struct world world = {.clock = 0};
     (void)state;
@@ -401,9 +394,8 @@ static void write_move_write_forget(struct world *world, bool restarts)
     forget(world, 1, restarts);
 }
 
-static void a_gap_waits_for_older_changes_also_if_the_watch_is_resumed(void **state)
+CASE(a_gap_waits_for_older_changes_also_if_the_watch_is_resumed)
 {
-    (void)state;
     for (int restarts = 0; restarts < 2; restarts++) {
         struct world world = {.clock = 0};
         write_move_write_forget(&world, restarts);
@@ -418,9 +410,8 @@ static void a_gap_waits_for_older_changes_also_if_the_watch_is_resumed(void **st
 }
 
 /* After the gap, the second write would overwrite the third, which the watcher has then read. */
-static void a_change_between_two_lost_ones_comes_before_their_gap(void **state)
+CASE(a_change_between_two_lost_ones_comes_before_their_gap)
 {
-    (void)state;
     for (int restarts = 0; restarts < 2; restarts++) {
         struct world world = {.clock = 0};
         watch_from_the_beginning(&world);
@@ -439,7 +430,7 @@ static void a_change_between_two_lost_ones_comes_before_their_gap(void **state)
     }
 }
 
-static void a_gap_that_could_not_wait_is_repeated_after_the_older_changes(void **state)
+CASE(a_gap_that_could_not_wait_is_repeated_after_the_older_changes)
 {
     struct world world = {.clock = 0};
     (void)state;
@@ -477,7 +468,7 @@ static void step_with_gaps(struct world *world, bool troubled)
     }
 }
 
-static void a_copy_that_is_read_again_at_each_gap_ends_up_right(void **state)
+CASE(a_copy_that_is_read_again_at_each_gap_ends_up_right)
 {
     uint32_t gaps = 0;
     (void)state;
@@ -519,7 +510,7 @@ static long barriers_received(uint16_t level, const struct wire_barrier *barrier
     return read ? (long)message.as.watch_reply.barriers.size : -1;
 }
 
-static void barriers_are_sent_from_level_9_on_and_name_partitions_only(void **state)
+CASE(barriers_are_sent_from_level_9_on_and_name_partitions_only)
 {
     struct wire_barrier barrier = {1, {{1}, {1}}, kv_group_set_of((kv_group_id){2})};
     (void)state;
@@ -529,19 +520,4 @@ static void barriers_are_sent_from_level_9_on_and_name_partitions_only(void **st
     assert_int_equal(barriers_received(WIRE_LEVEL_TRUST, &barrier), -1);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_key_is_in_order_however_keys_move_and_the_watch_is_resumed),
-        cmocka_unit_test(a_new_watch_waits_for_a_partition_whose_stream_is_held_back),
-        cmocka_unit_test(a_silent_partition_holds_back_only_what_may_depend_on_it),
-        cmocka_unit_test(a_replica_that_has_restarted_says_that_earlier_barriers_are_passed),
-        cmocka_unit_test(many_barriers_take_several_answers_and_too_many_are_a_gap),
-        cmocka_unit_test(a_gap_waits_for_older_changes_also_if_the_watch_is_resumed),
-        cmocka_unit_test(a_change_between_two_lost_ones_comes_before_their_gap),
-        cmocka_unit_test(a_gap_that_could_not_wait_is_repeated_after_the_older_changes),
-        cmocka_unit_test(a_copy_that_is_read_again_at_each_gap_ends_up_right),
-        cmocka_unit_test(barriers_are_sent_from_level_9_on_and_name_partitions_only),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

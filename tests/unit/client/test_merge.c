@@ -1,15 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tokens, and the cases of the merge that the simulator seldom reaches. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "client/lib/watch/merge.h"
+#include "tests/support/cases.h"
 
 static const kv_slice prefix = {(const uint8_t *)"w/", 2};
 static struct merge merge;
@@ -55,9 +49,8 @@ static void resume_by_text(void)
     kv_buffer_close(&text);
 }
 
-static void a_token_covers_what_was_given_out_of_delivery_order(void **state)
+CASE(a_token_covers_what_was_given_out_of_delivery_order)
 {
-    (void)state;
     merge_init(&merge, &(struct token){1, {{.first = 5}}});
     for (uint64_t given = 0; given < 3; given++) {
         for (uint64_t i = 0; i < 3; i++) { /* Each has passed the next. */
@@ -73,9 +66,8 @@ static void a_token_covers_what_was_given_out_of_delivery_order(void **state)
     merge_close(&merge);
 }
 
-static void a_round_waits_for_a_partition_that_an_answer_names(void **state)
+CASE(a_round_waits_for_a_partition_that_an_answer_names)
 {
-    (void)state;
     merge_init(&merge, &(struct token){1, {{.first = 1}}});
     arrive(1, 1, 10, 1);
     assert_int_equal(run_round((struct merge_answer){2, {{10}, {1}}, 2}), MERGE_NEEDS_PARTITIONS);
@@ -89,9 +81,8 @@ static void a_round_waits_for_a_partition_that_an_answer_names(void **state)
     merge_close(&merge);
 }
 
-static void held_changes_have_a_limit(void **state)
+CASE(held_changes_have_a_limit)
 {
-    (void)state;
     merge_init(&merge, &(struct token){1, {{.first = 1}}});
     uint64_t count = 0;
     while (merge.phase == MERGE_OPEN && count < 1000) {
@@ -103,7 +94,7 @@ static void held_changes_have_a_limit(void **state)
     merge_close(&merge);
 }
 
-static void no_malformed_token_is_read(void **state)
+CASE(no_malformed_token_is_read)
 {
     static const char *const tails[] = {"",
                                         "-",
@@ -135,9 +126,8 @@ static void no_malformed_token_is_read(void **state)
     kv_buffer_close(&text);
 }
 
-static void the_present_needs_a_round_that_begins_after_the_question(void **state)
+CASE(the_present_needs_a_round_that_begins_after_the_question)
 {
-    (void)state;
     merge_init(&merge, &(struct token){.count = 1, .of = {{.first = 1}}});
     merge_begin_round(&merge);
     merge_begin_now(&merge);
@@ -153,14 +143,4 @@ static void the_present_needs_a_round_that_begins_after_the_question(void **stat
     merge_close(&merge);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_token_covers_what_was_given_out_of_delivery_order),
-        cmocka_unit_test(a_round_waits_for_a_partition_that_an_answer_names),
-        cmocka_unit_test(the_present_needs_a_round_that_begins_after_the_question),
-        cmocka_unit_test(held_changes_have_a_limit),
-        cmocka_unit_test(no_malformed_token_is_read),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,12 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The list of frozen prefixes, and which commands it stops. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "multicast/base/prng.h"
@@ -14,6 +7,7 @@
 #include "partition/command/frozen.h"
 #include "partition/command/removal.h"
 #include "partition/command/rights.h"
+#include "tests/support/cases.h"
 
 #define TEXT(text) kv_slice_of(text, sizeof(text) - 1)
 #define DATABASE_5 "\0kvgate\0D\5"
@@ -68,9 +62,8 @@ static kv_slice draw_name(struct kv_prng *prng, uint8_t room[4])
     return kv_slice_of(room, size);
 }
 
-static void the_search_finds_every_prefix_of_a_key_from_the_longest(void **state)
+CASE(the_search_finds_every_prefix_of_a_key_from_the_longest)
 {
-    (void)state;
     struct kv_prng prng;
     uint8_t room[4];
     kv_prng_init(&prng, 1);
@@ -91,9 +84,8 @@ static void the_search_finds_every_prefix_of_a_key_from_the_longest(void **state
     }
 }
 
-static void a_full_list_still_changes_and_thaws_its_prefixes(void **state)
+CASE(a_full_list_still_changes_and_thaws_its_prefixes)
 {
-    (void)state;
     static const uint8_t too_long[WIRE_FREEZE_PREFIX_BYTES_MAX + 1];
     all.count = 0;
     assert_false(wire_freezes_set(&all, kv_slice_of(too_long, sizeof too_long), WIRE_FREEZE_ALL));
@@ -107,9 +99,8 @@ static void a_full_list_still_changes_and_thaws_its_prefixes(void **state)
     assert_int_equal(all.count, WIRE_FREEZES_MAX - 1);
 }
 
-static void a_list_out_of_order_is_malformed(void **state)
+CASE(a_list_out_of_order_is_malformed)
 {
-    (void)state;
     struct kv_buffer bytes = {0};
     freeze_only(TEXT("a"), WIRE_FREEZE_ALL);
     all.of[all.count++] = all.of[0];
@@ -120,9 +111,8 @@ static void a_list_out_of_order_is_malformed(void **state)
     kv_buffer_close(&bytes);
 }
 
-static void only_writes_of_the_prefix_are_stopped(void **state)
+CASE(only_writes_of_the_prefix_are_stopped)
 {
-    (void)state;
     static const enum wire_op writes[] = {WIRE_OP_PUT,    WIRE_OP_PUT_IF_ABSENT, WIRE_OP_DELETE,
                                           WIRE_OP_CAS,    WIRE_OP_INCR,          WIRE_OP_MPUT,
                                           WIRE_OP_APPEND, WIRE_OP_CREATE};
@@ -153,9 +143,8 @@ static void only_writes_of_the_prefix_are_stopped(void **state)
     assert_true(stops_op(WIRE_OP_PUT, TEXT("\0others\0probe")));
 }
 
-static void a_call_is_stopped_if_its_tag_shares_keys_with_the_prefix(void **state)
+CASE(a_call_is_stopped_if_its_tag_shares_keys_with_the_prefix)
 {
-    (void)state;
     freeze_only(TEXT("{a}/logs"), WIRE_FREEZE_BUT_DELETES);
     assert_true(stops_op(WIRE_OP_CALL, TEXT("{a}")));
     assert_false(stops_op(WIRE_OP_CALL, TEXT("{ab}")));
@@ -163,9 +152,8 @@ static void a_call_is_stopped_if_its_tag_shares_keys_with_the_prefix(void **stat
     assert_true(stops_op(WIRE_OP_CALL, TEXT("{ab}")));
 }
 
-static void a_deleted_range_is_stopped_if_it_meets_the_prefix_in_any_database(void **state)
+CASE(a_deleted_range_is_stopped_if_it_meets_the_prefix_in_any_database)
 {
-    (void)state;
     const enum wire_range_use deletes = WIRE_RANGE_DELETE_ELSE;
     freeze_only(TEXT("b/"), WIRE_FREEZE_ALL);
     assert_true(stops_range(deletes, TEXT("a"), TEXT("")));
@@ -180,9 +168,8 @@ static void a_deleted_range_is_stopped_if_it_meets_the_prefix_in_any_database(vo
     assert_true(stops_range(deletes, TEXT(""), TEXT("a")));
 }
 
-static void a_removal_passes_unless_another_prefix_stops_it(void **state)
+CASE(a_removal_passes_unless_another_prefix_stops_it)
 {
-    (void)state;
     freeze_only(TEXT("b/"), WIRE_FREEZE_BUT_DELETES);
     assert_true(stops_op(WIRE_OP_PUT, TEXT("b/k")));
     assert_false(stops_op(WIRE_OP_DELETE, TEXT("b/k")));
@@ -215,9 +202,8 @@ static void a_removal_passes_unless_another_prefix_stops_it(void **state)
     assert_true(stops_op(WIRE_OP_DELETE, TEXT("b/k")));
 }
 
-static void only_an_admin_that_moves_its_position_writes_a_mirrored_prefix(void **state)
+CASE(only_an_admin_that_moves_its_position_writes_a_mirrored_prefix)
 {
-    (void)state;
     uint32_t *steps = &command.branch_count[WIRE_BRANCH_THEN];
     freeze_only(TEXT("b/"), WIRE_FREEZE_BUT_MIRROR);
     assert_true(stops_op(WIRE_OP_DELETE, TEXT("b/k")));
@@ -244,7 +230,7 @@ static void only_an_admin_that_moves_its_position_writes_a_mirrored_prefix(void 
     assert_true(is_stopped());
 }
 
-static void a_hold_delays_only_what_may_create_or_lock_a_tagged_key(void **state)
+CASE(a_hold_delays_only_what_may_create_or_lock_a_tagged_key)
 {
     static const struct {
         const char *key;
@@ -273,18 +259,4 @@ static void a_hold_delays_only_what_may_create_or_lock_a_tagged_key(void **state
     assert_true(wire_command_hinders_tags(&command));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_search_finds_every_prefix_of_a_key_from_the_longest),
-        cmocka_unit_test(a_full_list_still_changes_and_thaws_its_prefixes),
-        cmocka_unit_test(a_list_out_of_order_is_malformed),
-        cmocka_unit_test(only_writes_of_the_prefix_are_stopped),
-        cmocka_unit_test(a_call_is_stopped_if_its_tag_shares_keys_with_the_prefix),
-        cmocka_unit_test(a_deleted_range_is_stopped_if_it_meets_the_prefix_in_any_database),
-        cmocka_unit_test(a_removal_passes_unless_another_prefix_stops_it),
-        cmocka_unit_test(only_an_admin_that_moves_its_position_writes_a_mirrored_prefix),
-        cmocka_unit_test(a_hold_delays_only_what_may_create_or_lock_a_tagged_key),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

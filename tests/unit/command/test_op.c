@@ -1,17 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The columns of the table of operations agree with each other, and say what released versions
  * rely on. test_rights.c compares the roles with the manual. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/wire/level.h"
 #include "multicast/wire/users.h"
 #include "partition/command/command.h"
 #include "partition/command/removal.h"
+#include "tests/support/cases.h"
 
 static struct wire_command command;
 
@@ -37,9 +31,8 @@ static void check_row(enum wire_op op, const struct wire_op_row *row)
     assert_true(!wire_op_sets(op) || row->full_disk != WIRE_FULL_DISK_YES);
 }
 
-static void the_columns_of_each_row_agree(void **state)
+CASE(the_columns_of_each_row_agree)
 {
-    (void)state;
     assert_null(wire_op_find(0));
     assert_null(wire_op_find(UINT64_MAX));
     for (unsigned number = 0; number <= UINT8_MAX; number++) {
@@ -50,9 +43,8 @@ static void the_columns_of_each_row_agree(void **state)
     }
 }
 
-static void a_command_needs_the_highest_level_of_its_parts(void **state)
+CASE(a_command_needs_the_highest_level_of_its_parts)
 {
-    (void)state;
     begin_txn(WIRE_STEP_APPEND);
     assert_int_equal(wire_command_level(&command), WIRE_LEVEL_FIRST);
     begin_txn(WIRE_STEP_REPLACE);
@@ -65,9 +57,8 @@ static void a_command_needs_the_highest_level_of_its_parts(void **state)
     assert_int_equal(wire_command_level(&command), WIRE_LEVEL_CALLS);
 }
 
-static void a_full_disk_takes_deletes_but_no_writes(void **state)
+CASE(a_full_disk_takes_deletes_but_no_writes)
 {
-    (void)state;
     begin_txn(WIRE_STEP_DELETE);
     assert_true(wire_command_frees(&command));
     begin_txn(WIRE_STEP_END);
@@ -78,9 +69,8 @@ static void a_full_disk_takes_deletes_but_no_writes(void **state)
     assert_false(wire_command_frees(&command));
 }
 
-static void a_write_helps_to_remove_data_only_with_the_mark(void **state)
+CASE(a_write_helps_to_remove_data_only_with_the_mark)
 {
-    (void)state;
     begin_txn(WIRE_STEP_END);
     assert_true(wire_command_helps_removal(&command));
     begin_txn(WIRE_STEP_PUT);
@@ -98,12 +88,4 @@ static void a_write_helps_to_remove_data_only_with_the_mark(void **state)
     assert_false(wire_command_helps_removal(&command));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_columns_of_each_row_agree),
-        cmocka_unit_test(a_command_needs_the_highest_level_of_its_parts),
-        cmocka_unit_test(a_full_disk_takes_deletes_but_no_writes),
-        cmocka_unit_test(a_write_helps_to_remove_data_only_with_the_mark)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

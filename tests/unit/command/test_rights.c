@@ -2,17 +2,11 @@
 /* The table of users, and who may do what. The table in docs/reference/permissions.md is made here,
  * of every message, operation, guard and step that there is: a new one fails the test until the
  * page has it. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
 
 #include "partition/command/rights.h"
+#include "tests/support/cases.h"
 
 #define TEXT(words) kv_slice_of_text(words)
 
@@ -159,9 +153,8 @@ static void add_ranges(void)
     add_range("a TXN's range delete", WIRE_OP_TXN, WIRE_RANGE_DELETE_ELSE);
 }
 
-static void a_range_must_lie_within_one_prefix(void **state)
+CASE(a_range_must_lie_within_one_prefix)
 {
-    (void)state;
     static const enum wire_op ops[] = {WIRE_OP_VIEW, WIRE_OP_PAST, WIRE_OP_SCAN, WIRE_OP_TXN};
     struct wire_user user = {
         .role = WIRE_USER_READER, .prefix_count = 2, .prefixes = {TEXT("a/"), TEXT("c/")}};
@@ -181,9 +174,8 @@ static void a_range_must_lie_within_one_prefix(void **state)
     assert_true(may_use(&user, WIRE_OP_TXN, inside, WIRE_RANGE_DELETE_ELSE));
 }
 
-static void the_page_says_who_may_do_what(void **state)
+CASE(the_page_says_who_may_do_what)
 {
-    (void)state;
     static char page[64 * 1024];
     char line[LINE_BYTES];
     uint32_t missing = 0;
@@ -211,9 +203,8 @@ static enum status change(struct wire_users *users, enum wire_user_change kind,
     return status;
 }
 
-static void a_user_that_comes_back_has_its_number_and_none_of_its_secrets(void **state)
+CASE(a_user_that_comes_back_has_its_number_and_none_of_its_secrets)
 {
-    (void)state;
     struct wire_users users = {0};
     const kv_slice ann = TEXT("ann");
     assert_int_equal(
@@ -237,9 +228,8 @@ static void a_user_that_comes_back_has_its_number_and_none_of_its_secrets(void *
     wire_users_close(&users);
 }
 
-static void a_full_table_takes_no_user_and_still_removes_one(void **state)
+CASE(a_full_table_takes_no_user_and_still_removes_one)
 {
-    (void)state;
     struct wire_users users = {0};
     char name[16];
     enum status status = STATUS_OK;
@@ -256,9 +246,8 @@ static void a_full_table_takes_no_user_and_still_removes_one(void **state)
     wire_users_close(&users);
 }
 
-static void what_is_not_a_whole_table_or_change_changes_nothing(void **state)
+CASE(what_is_not_a_whole_table_or_change_changes_nothing)
 {
-    (void)state;
     struct wire_users users = {0};
     struct wire_users copy = {0};
     assert_int_equal(change(&users, WIRE_USER_SET,
@@ -282,14 +271,4 @@ static void what_is_not_a_whole_table_or_change_changes_nothing(void **state)
     wire_users_close(&users);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_page_says_who_may_do_what),
-        cmocka_unit_test(a_range_must_lie_within_one_prefix),
-        cmocka_unit_test(a_user_that_comes_back_has_its_number_and_none_of_its_secrets),
-        cmocka_unit_test(a_full_table_takes_no_user_and_still_removes_one),
-        cmocka_unit_test(what_is_not_a_whole_table_or_change_changes_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

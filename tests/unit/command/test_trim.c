@@ -1,14 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which requests a group trims, and what it keeps of them. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "multicast/wire/level.h"
 #include "partition/command/footprint.h"
 #include "partition/command/trim.h"
+#include "tests/support/cases.h"
 
 static const kv_group_set both = {6}; /* partitions 1 and 2 */
 static const uint8_t bytes[WIRE_TRIM_BYTES];
@@ -50,9 +45,8 @@ static bool trims(kv_group_set destinations, uint16_t level)
     return done;
 }
 
-static void a_trimmed_command_is_hollow_in_other_groups_and_needs_the_level(void **state)
+CASE(a_trimmed_command_is_hollow_in_other_groups_and_needs_the_level)
 {
-    (void)state;
     begin_mput(WIRE_TRIM_BYTES);
     assert_true(trims(both, WIRE_LEVEL_TRIM));
     assert_int_equal(logged.values[0].size, WIRE_TRIM_BYTES);
@@ -64,9 +58,8 @@ static void a_trimmed_command_is_hollow_in_other_groups_and_needs_the_level(void
     assert_false(wire_command_fits(&logged, (kv_group_set){7}, /* execution */ true, 2));
 }
 
-static void a_transaction_keeps_the_operands_of_its_own_keys_and_its_homes(void **state)
+CASE(a_transaction_keeps_the_operands_of_its_own_keys_and_its_homes)
 {
-    (void)state;
     const kv_slice value = kv_slice_of(bytes, sizeof bytes);
     begin(WIRE_OP_TXN);
     asked.home_count = 2;
@@ -82,9 +75,8 @@ static void a_transaction_keeps_the_operands_of_its_own_keys_and_its_homes(void 
     assert_int_equal(logged.home_count, 2);
 }
 
-static void other_requests_stay_whole(void **state)
+CASE(other_requests_stay_whole)
 {
-    (void)state;
     begin_mput(WIRE_TRIM_BYTES - 1);
     assert_false(trims(both, WIRE_LEVEL_TRIM));
     begin_mput(WIRE_TRIM_BYTES);
@@ -98,12 +90,4 @@ static void other_requests_stay_whole(void **state)
     assert_false(trims(both, WIRE_LEVEL_TRIM));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_trimmed_command_is_hollow_in_other_groups_and_needs_the_level),
-        cmocka_unit_test(a_transaction_keeps_the_operands_of_its_own_keys_and_its_homes),
-        cmocka_unit_test(other_requests_stay_whole),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Versions and ends of keys (docs/internals/protocol/gate.md, R17-R20), on the engines of a whole
  * cluster. Time is what timestamps say. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <string.h>
 
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 #define END_MS 5000
@@ -76,7 +72,7 @@ static int setup(void **state)
     return run(*state, 1, WIRE_STEP_END, END_MS) != WIRE_VERDICT_OK;
 }
 
-static void a_key_is_gone_at_its_end_and_its_row_follows_also_behind_a_restart(void **state)
+CASE(a_key_is_gone_at_its_end_and_its_row_follows_also_behind_a_restart)
 {
     struct together *together = *state;
     for (unsigned m = 0; m < TOGETHER_MEMBERS; m++) {
@@ -89,7 +85,7 @@ static void a_key_is_gone_at_its_end_and_its_row_follows_also_behind_a_restart(v
     assert_int_equal(rows_left(together), 0);
 }
 
-static void what_is_written_behind_the_end_is_a_new_key(void **state)
+CASE(what_is_written_behind_the_end_is_a_new_key)
 {
     struct together *together = *state;
     together->clock = 1000 * END_MS;
@@ -98,7 +94,7 @@ static void what_is_written_behind_the_end_is_a_new_key(void **state)
     assert_string_equal(value_at(together, KEY, 1), "1");
 }
 
-static void an_end_outlasts_changes_borrowing_and_moves(void **state)
+CASE(an_end_outlasts_changes_borrowing_and_moves)
 {
     struct together *together = *state;
     assert_true(is_seen_at(together, 1, 1000));
@@ -111,7 +107,7 @@ static void an_end_outlasts_changes_borrowing_and_moves(void **state)
     assert_int_equal(rows_left(together), 0);
 }
 
-static void deleting_an_ended_key_away_from_home_leaves_no_row_without_a_place(void **state)
+CASE(deleting_an_ended_key_away_from_home_leaves_no_row_without_a_place)
 {
     struct together *together = *state;
     order_move(together, next_id(), KEY, 1, 2);
@@ -122,7 +118,7 @@ static void deleting_an_ended_key_away_from_home_leaves_no_row_without_a_place(v
     assert_int_equal(rows_left(together), 0);
 }
 
-static void a_version_holds_across_a_move_and_not_across_a_new_end(void **state)
+CASE(a_version_holds_across_a_move_and_not_across_a_new_end)
 {
     struct together *together = *state;
     uint8_t version[WIRE_KEY_VERSION_BYTES];
@@ -138,16 +134,4 @@ static void a_version_holds_across_a_move_and_not_across_a_new_end(void **state)
     assert_true(is_seen_at(together, 2, END_MS));
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, command_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_key_is_gone_at_its_end_and_its_row_follows_also_behind_a_restart),
-        TEST(what_is_written_behind_the_end_is_a_new_key),
-        TEST(an_end_outlasts_changes_borrowing_and_moves),
-        TEST(deleting_an_ended_key_away_from_home_leaves_no_row_without_a_place),
-        TEST(a_version_holds_across_a_move_and_not_across_a_new_end),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, command_teardown)

@@ -1,14 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A leader names what keeps a bucket from moving, for as long as it does. The story blocked_moves
  * has locks, commands and large tags; these are the obstacles that it cannot stage. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 
 #include "partition/engine/waits/engine_obstacle.h"
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 #define STEP_US   10000
@@ -30,7 +26,7 @@ static const struct engine_obstacle *obstacle_at(struct together *together, unsi
     return engine_obstacle(together_leader(together, group)->engine);
 }
 
-static void a_pin_is_named_until_the_move_is_no_longer_wanted(void **state)
+CASE(a_pin_is_named_until_the_move_is_no_longer_wanted)
 {
     struct together *together = *state;
     const kv_slice locked = together_key(2, 0);
@@ -56,7 +52,7 @@ static void a_pin_is_named_until_the_move_is_no_longer_wanted(void **state)
     assert_null(obstacle_at(together, 0));
 }
 
-static void large_values_that_keep_changing_are_named(void **state)
+CASE(large_values_that_keep_changing_are_named)
 {
     static const uint8_t value[KV_VALUE_BYTES_MAX * 3 / 4];
     struct together *together = *state;
@@ -86,13 +82,4 @@ static int teardown(void **state)
     return command_teardown(state);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, command_setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_pin_is_named_until_the_move_is_no_longer_wanted),
-        TEST(large_values_that_keep_changing_are_named),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(command_setup, teardown)

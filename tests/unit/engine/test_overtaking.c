@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads and watches while commands wait for a lock and later ones overtake them.
  * [docs/internals/protocol/placement.md, R2, R3; docs/internals/protocol/locks.md, L8, L9] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "partition/command/footprint.h"
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US 100000
@@ -62,7 +58,7 @@ static const char *watched(const struct together *together, unsigned at, kv_slic
 
 /* ---- Reads of several keys ---- */
 
-static void a_read_of_two_keys_that_has_waited_starts_again(void **state)
+CASE_WITH(a_read_of_two_keys_that_has_waited_starts_again, command_setup, command_teardown)
 {
     struct together *together = *state;
     const kv_slice free_key = together_key(1, 0);
@@ -81,7 +77,7 @@ static void a_read_of_two_keys_that_has_waited_starts_again(void **state)
     assert_int_equal(read_verdict(together, read_two(together, free_key, locked)), WIRE_VERDICT_OK);
 }
 
-static void a_read_of_one_key_waits_and_is_answered(void **state)
+CASE_WITH(a_read_of_one_key_waits_and_is_answered, command_setup, command_teardown)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
@@ -95,7 +91,8 @@ static void a_read_of_one_key_waits_and_is_answered(void **state)
 
 /* ---- Scans ---- */
 
-static void a_write_that_waits_elsewhere_holds_up_only_scans_of_its_keys(void **state)
+CASE_WITH(a_write_that_waits_elsewhere_holds_up_only_scans_of_its_keys, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice locked = together_key(1, 0); /* begins with a */
@@ -116,7 +113,8 @@ static void a_write_that_waits_elsewhere_holds_up_only_scans_of_its_keys(void **
 }
 
 /* The client of a scan asks a partition again until the rows that left others have arrived. */
-static void a_move_that_waits_does_not_hold_back_the_arrival_of_other_rows(void **state)
+CASE_WITH(a_move_that_waits_does_not_hold_back_the_arrival_of_other_rows, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice locked = together_key(1, 0);
@@ -133,7 +131,8 @@ static void a_move_that_waits_does_not_hold_back_the_arrival_of_other_rows(void 
     assert_true(kv_timestamp_compare(together->answer.places[0].version, moved) >= 0);
 }
 
-static void a_write_through_the_oracle_that_waits_does_not_hold_up_its_reads(void **state)
+CASE_WITH(a_write_through_the_oracle_that_waits_does_not_hold_up_its_reads, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     (void)order_lock(together, next(together), together_key(1, 0), 1);
@@ -145,7 +144,8 @@ static void a_write_through_the_oracle_that_waits_does_not_hold_up_its_reads(voi
 }
 
 /* A former leader may have had the missing vote, and acknowledged both writes. */
-static void a_scan_waits_for_a_write_that_is_queued_after_an_unrelated_one(void **state)
+CASE_WITH(a_scan_waits_for_a_write_that_is_queued_after_an_unrelated_one, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice shared = together_key(1, 0);
@@ -170,7 +170,8 @@ static void expect_that_a_scan_waits(struct together *together, uint32_t rows)
     assert_int_equal(together->answer.row_count, rows);
 }
 
-static void a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided(void **state)
+CASE_WITH(a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
@@ -179,7 +180,8 @@ static void a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided(void **st
     expect_that_a_scan_waits(together, 0);
 }
 
-static void a_scan_waits_for_a_write_behind_a_lock_that_is_being_released(void **state)
+CASE_WITH(a_scan_waits_for_a_write_behind_a_lock_that_is_being_released, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0), other = together_key(2, 0);
@@ -196,7 +198,8 @@ static void a_scan_waits_for_a_write_behind_a_lock_that_is_being_released(void *
     expect_that_a_scan_waits(together, 1);
 }
 
-static void a_snapshot_waits_for_a_write_under_a_lock_that_lacks_a_vote(void **state)
+CASE_WITH(a_snapshot_waits_for_a_write_under_a_lock_that_lacks_a_vote, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0), other = together_key(2, 0);
@@ -221,7 +224,7 @@ static void a_snapshot_waits_for_a_write_under_a_lock_that_lacks_a_vote(void **s
     together_restart(together, together_leader(together, 1)); /* closes the snapshot */
 }
 
-static void a_scan_waits_for_a_bucket_that_may_have_arrived(void **state)
+CASE_WITH(a_scan_waits_for_a_bucket_that_may_have_arrived, command_setup, command_teardown)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_TRUST);
@@ -234,7 +237,7 @@ static void a_scan_waits_for_a_bucket_that_may_have_arrived(void **state)
 }
 
 /* The scan waits for a vote that does not come. [mesh.md, M7] */
-static void a_scan_holds_back_later_writes_for_four_round_trips(void **state)
+CASE_WITH(a_scan_holds_back_later_writes_for_four_round_trips, command_setup, command_teardown)
 {
     struct together *together = *state;
     struct together_member *leader = together_leader(together, 1);
@@ -254,7 +257,8 @@ static void a_scan_holds_back_later_writes_for_four_round_trips(void **state)
 }
 
 /* A follower has no gate: it executes the put and answers its resend. */
-static void a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed(void **state)
+CASE_WITH(a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice locked = together_key(2, 0);
@@ -275,7 +279,8 @@ static void a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed(
 
 /* ---- Watches ---- */
 
-static void a_watch_gives_the_changes_of_a_key_in_the_order_of_execution(void **state)
+CASE_WITH(a_watch_gives_the_changes_of_a_key_in_the_order_of_execution, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
@@ -296,7 +301,7 @@ static void a_watch_gives_the_changes_of_a_key_in_the_order_of_execution(void **
     assert_string_equal(watched(together, 1, other), "other ");
 }
 
-static void a_replica_that_loaded_the_waiter_reports_a_gap(void **state)
+CASE_WITH(a_replica_that_loaded_the_waiter_reports_a_gap, command_setup, command_teardown)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
@@ -335,7 +340,8 @@ static enum wire_verdict move_after_holder(struct together *together, kv_slice k
     return verdict_of(together, move);
 }
 
-static void a_move_that_the_holder_overtakes_is_sent_again_from_level_9_on(void **state)
+CASE_WITH(a_move_that_the_holder_overtakes_is_sent_again_from_level_9_on, command_setup,
+          command_teardown)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_CALLS);
@@ -403,9 +409,8 @@ static struct wire_change latest_change(const struct together *together)
     return latest;
 }
 
-static void replicas_agree_and_a_watch_ends_on_the_value_whatever_happens(void **state)
+CASE(replicas_agree_and_a_watch_ends_on_the_value_whatever_happens)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= RANDOM_RUNS; seed++) {
         void *cluster = NULL;
         struct kv_prng prng;
@@ -429,27 +434,4 @@ static void replicas_agree_and_a_watch_ends_on_the_value_whatever_happens(void *
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, command_setup, command_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_read_of_two_keys_that_has_waited_starts_again),
-        TEST(a_read_of_one_key_waits_and_is_answered),
-        TEST(a_write_that_waits_elsewhere_holds_up_only_scans_of_its_keys),
-        TEST(a_move_that_waits_does_not_hold_back_the_arrival_of_other_rows),
-        TEST(a_write_through_the_oracle_that_waits_does_not_hold_up_its_reads),
-        TEST(a_scan_waits_for_a_write_that_is_queued_after_an_unrelated_one),
-        TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided),
-        TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_being_released),
-        TEST(a_snapshot_waits_for_a_write_under_a_lock_that_lacks_a_vote),
-        TEST(a_scan_waits_for_a_bucket_that_may_have_arrived),
-        TEST(a_scan_holds_back_later_writes_for_four_round_trips),
-        TEST(a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed),
-        TEST(a_watch_gives_the_changes_of_a_key_in_the_order_of_execution),
-        TEST(a_replica_that_loaded_the_waiter_reports_a_gap),
-        TEST(a_move_that_the_holder_overtakes_is_sent_again_from_level_9_on),
-        cmocka_unit_test(replicas_agree_and_a_watch_ends_on_the_value_whatever_happens),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

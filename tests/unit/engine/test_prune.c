@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The entries that TAGS makes outdated are ignored, and go in steps (protocol/tags.md, TG5 to TG7).
  * All keys have one tag, and were created at its home, away from their own. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 
 #include "oracle/core/oracle_internal.h"
 #include "partition/kv/kv_internal.h"
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 #define KEYS      6
@@ -106,13 +102,13 @@ static void assert_entries(struct together *together, uint64_t count)
     assert_int_equal(oracle_of(together)->places.counts[home], count);
 }
 
-static void the_tags_of_an_earlier_release_removes_all_entries(void **state)
+CASE(the_tags_of_an_earlier_release_removes_all_entries)
 {
     enable_tags(*state, WIRE_FORM_PLAIN);
     assert_entries(*state, 0);
 }
 
-static void new_leaders_finish_what_tags_has_left_in_a_saved_state(void **state)
+CASE(new_leaders_finish_what_tags_has_left_in_a_saved_state)
 {
     struct together *together = *state;
     enable_tags(together, WIRE_TAGS_IN_STEPS);
@@ -128,7 +124,7 @@ static void new_leaders_finish_what_tags_has_left_in_a_saved_state(void **state)
     assert_entries(together, 0);
 }
 
-static void no_command_sees_or_changes_an_outdated_entry(void **state)
+CASE(no_command_sees_or_changes_an_outdated_entry)
 {
     struct together *together = *state;
     enable_tags(together, WIRE_TAGS_IN_STEPS);
@@ -149,7 +145,7 @@ static void no_command_sees_or_changes_an_outdated_entry(void **state)
     assert_entries(together, KEYS - 1);
 }
 
-static void a_tag_moves_through_the_partition_that_has_its_outdated_entries(void **state)
+CASE(a_tag_moves_through_the_partition_that_has_its_outdated_entries)
 {
     struct together *together = *state;
     const unsigned third = former % TOGETHER_PARTITIONS + 1;
@@ -166,7 +162,7 @@ static void a_tag_moves_through_the_partition_that_has_its_outdated_entries(void
 }
 
 /* The vote skips most rows of a large tag, but no other tag. */
-static void one_stray_key_after_a_large_tag_keeps_tags_off(void **state)
+CASE(one_stray_key_after_a_large_tag_keeps_tags_off)
 {
     struct together *together = *state;
     const kv_timestamp version = {{1}, {1}};
@@ -192,16 +188,4 @@ static void one_stray_key_after_a_large_tag_keeps_tags_off(void **state)
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_tags_of_an_earlier_release_removes_all_entries),
-        TEST(new_leaders_finish_what_tags_has_left_in_a_saved_state),
-        TEST(no_command_sees_or_changes_an_outdated_entry),
-        TEST(a_tag_moves_through_the_partition_that_has_its_outdated_entries),
-        TEST(one_stray_key_after_a_large_tag_keeps_tags_off),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,15 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Races of the engine that the simulators reach too rarely. tests/sim/past plants their bugs. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "partition/kv/kv_internal.h"
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
-static void a_read_that_is_parked_across_an_image_has_its_timestamp(void **state)
+CASE(a_read_that_is_parked_across_an_image_has_its_timestamp)
 {
     struct together *together = *state;
     struct together_member *behind = together_leader(together, 1);
@@ -53,7 +48,7 @@ static struct machine_dispatch expire_with_home(struct kv_machine *machine, kv_s
 }
 
 /* [X1] A hand-over between two other partitions can end while the owner's cursor stands still. */
-static void an_expire_with_other_destinations_has_another_id(void **state)
+CASE(an_expire_with_other_destinations_has_another_id)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
@@ -71,13 +66,4 @@ static void an_expire_with_other_destinations_has_another_id(void **state)
     assert_false(kv_message_id_equal(before.id, after.id));
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, command_setup, command_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_read_that_is_parked_across_an_image_has_its_timestamp),
-        TEST(an_expire_with_other_destinations_has_another_id),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(command_setup, command_teardown)

@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Recorded answers are freed when their client closes, and all have one budget for the whole
  * group; no message runs twice because of that. [docs/internals/execution.md, X13, X14] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <string.h>
 
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US 100000
@@ -78,7 +74,7 @@ static enum engine_admission admission_of(struct together *together, kv_message_
     return engine_admit(together_leader(together, 1)->engine, id, 0, &reply);
 }
 
-static void a_closed_client_leaves_no_values_and_its_messages_never_run_again(void **state)
+CASE(a_closed_client_leaves_no_values_and_its_messages_never_run_again)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_TRUST);
@@ -98,7 +94,7 @@ static void a_closed_client_leaves_no_values_and_its_messages_never_run_again(vo
     assert_string_equal(value_at(together, together_key(1, 7), 1), "1");
 }
 
-static void a_closed_client_that_left_many_small_records_is_released_too(void **state)
+CASE(a_closed_client_that_left_many_small_records_is_released_too)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_TRUST);
@@ -111,7 +107,7 @@ static void a_closed_client_that_left_many_small_records_is_released_too(void **
     assert_int_equal(admission_of(together, id_of(1, 1)), ENGINE_SESSION_UNKNOWN);
 }
 
-static void nothing_is_released_below_level_9(void **state)
+CASE(nothing_is_released_below_level_9)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_CALLS);
@@ -127,7 +123,7 @@ static void nothing_is_released_below_level_9(void **state)
 }
 
 /* The first read still waits for a vote when the trim comes, and loses its answer later. */
-static void killed_clients_share_one_budget_and_the_youngest_keep_their_answers(void **state)
+CASE(killed_clients_share_one_budget_and_the_youngest_keep_their_answers)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_TRUST);
@@ -152,7 +148,7 @@ static void killed_clients_share_one_budget_and_the_youngest_keep_their_answers(
     assert_string_equal(value_at(together, together_key(1, 7), 1), "77");
 }
 
-static void a_state_with_a_small_answer_before_many_large_ones_can_be_loaded(void **state)
+CASE(a_state_with_a_small_answer_before_many_large_ones_can_be_loaded)
 {
     struct together *together = *state;
     put_bytes(together, id_of(1, 1), together_key(1, 0), MIB);
@@ -185,7 +181,7 @@ static void kill_clients(struct together *together, uint64_t first, uint64_t las
     }
 }
 
-static void what_an_older_level_kept_is_trimmed_and_never_runs_again(void **state)
+CASE(what_an_older_level_kept_is_trimmed_and_never_runs_again)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_BOUNDS - 1);
@@ -213,7 +209,7 @@ static void what_an_older_level_kept_is_trimmed_and_never_runs_again(void **stat
 }
 
 /* The leader has the vote before the trim. The follower gets it afterwards, and after a restart. */
-static void replicas_agree_on_a_trim_that_one_of_them_meets_unfinished(void **state)
+CASE(replicas_agree_on_a_trim_that_one_of_them_meets_unfinished)
 {
     struct together *together = *state;
     struct together_member *leader = together_leader(together, 1);
@@ -238,7 +234,7 @@ static void replicas_agree_on_a_trim_that_one_of_them_meets_unfinished(void **st
                      engine_digest(leader->engine));
 }
 
-static void the_oracle_trims_its_answers_too(void **state)
+CASE(the_oracle_trims_its_answers_too)
 {
     struct together *together = *state;
     struct together_member *leader = together_leader(together, 0);
@@ -270,19 +266,4 @@ static int setup(void **state)
     return result;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, command_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_closed_client_leaves_no_values_and_its_messages_never_run_again),
-        TEST(a_closed_client_that_left_many_small_records_is_released_too),
-        TEST(nothing_is_released_below_level_9),
-        TEST(killed_clients_share_one_budget_and_the_youngest_keep_their_answers),
-        TEST(a_state_with_a_small_answer_before_many_large_ones_can_be_loaded),
-        TEST(what_an_older_level_kept_is_trimmed_and_never_runs_again),
-        TEST(replicas_agree_on_a_trim_that_one_of_them_meets_unfinished),
-        TEST(the_oracle_trims_its_answers_too),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, command_teardown)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A step stays within its allowance, and where it ends changes no answer and no state (E13). The
  * leader of partition 1 executes in slices, and its follower does not. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 enum { COMMANDS = 5 };
@@ -38,7 +32,7 @@ static struct together_member *order_increments(struct together *together, unsig
     return together_leader(together, 1);
 }
 
-static void each_slice_executes_one_command(void **state)
+CASE(each_slice_executes_one_command)
 {
     struct together *together = *state;
     struct together_member *member = order_increments(together, 2);
@@ -53,7 +47,7 @@ static void each_slice_executes_one_command(void **state)
     together_check(together);
 }
 
-static void a_saved_state_keeps_the_commands_that_wait_for_a_slice(void **state)
+CASE(a_saved_state_keeps_the_commands_that_wait_for_a_slice)
 {
     struct together *together = *state;
     struct together_member *member = order_increments(together, 2);
@@ -64,7 +58,7 @@ static void a_saved_state_keeps_the_commands_that_wait_for_a_slice(void **state)
     together_check(together);
 }
 
-static void a_read_waits_for_the_commands_on_its_key_only(void **state)
+CASE(a_read_waits_for_the_commands_on_its_key_only)
 {
     struct together *together = *state;
     (void)order_increments(together, 1);
@@ -104,7 +98,7 @@ static bool is_scan_early(struct together *together)
 }
 
 /* The last command passes those on the first key, which a stale read must not show. */
-static void a_stale_read_of_a_key_with_commands_left_is_early(void **state)
+CASE(a_stale_read_of_a_key_with_commands_left_is_early)
 {
     struct together *together = *state;
     struct together_member *member = order_increments(together, 1);
@@ -120,7 +114,7 @@ static void a_stale_read_of_a_key_with_commands_left_is_early(void **state)
     assert_false(is_early(together, together_key(1, 0)));
 }
 
-static void the_lag_counts_commands_that_queue_for_one_key(void **state)
+CASE(the_lag_counts_commands_that_queue_for_one_key)
 {
     struct together *together = *state;
     struct together_member *member = order_increments(together, 1);
@@ -130,7 +124,7 @@ static void the_lag_counts_commands_that_queue_for_one_key(void **state)
     assert_true(member->effects.lag > before);
 }
 
-static void reads_that_have_waited_go_back_when_their_answers_have_no_room(void **state)
+CASE(reads_that_have_waited_go_back_when_their_answers_have_no_room)
 {
     struct together *together = *state;
     struct together_member *member = together_leader(together, 1);
@@ -150,17 +144,4 @@ static void reads_that_have_waited_go_back_when_their_answers_have_no_room(void 
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(each_slice_executes_one_command),
-        TEST(a_saved_state_keeps_the_commands_that_wait_for_a_slice),
-        TEST(a_read_waits_for_the_commands_on_its_key_only),
-        TEST(a_stale_read_of_a_key_with_commands_left_is_early),
-        TEST(the_lag_counts_commands_that_queue_for_one_key),
-        TEST(reads_that_have_waited_go_back_when_their_answers_have_no_room),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

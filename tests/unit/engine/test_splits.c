@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of docs/internals/protocol/splits.md whose breach only costs time, or is too rare for
  * the simulators. A bucket of partition 1 goes to partition 2, a key at a time. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 
 #include "oracle/core/oracle_machine.h"
@@ -13,6 +8,7 @@
 #include "partition/kv/kv_machine.h"
 #include "partition/kv/kv_parts.h"
 #include "partition/placement/placement_splits.h"
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 #define BUCKET    0
@@ -140,7 +136,7 @@ static void assert_hint(const struct wire_answer *answer, unsigned group, uint64
 
 /* ---- SP2, SP6 ---- */
 
-static void the_oracle_names_the_true_home_when_it_runs_a_command(void **state)
+CASE_WITH(the_oracle_names_the_true_home_when_it_runs_a_command, setup, teardown)
 {
     struct together *together = *state;
     const kv_timestamp token = begin_and_halt(together);
@@ -153,7 +149,7 @@ static void the_oracle_names_the_true_home_when_it_runs_a_command(void **state)
     finish(together, token);
 }
 
-static void a_large_bucket_is_named_and_stays_until_splits_are_allowed(void **state)
+CASE_WITH(a_large_bucket_is_named_and_stays_until_splits_are_allowed, setup, teardown)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_SPLITS);
@@ -170,7 +166,7 @@ static void a_large_bucket_is_named_and_stays_until_splits_are_allowed(void **st
     }
 }
 
-static void the_setting_needs_its_level_and_outlasts_a_map_without_it(void **state)
+CASE_WITH(the_setting_needs_its_level_and_outlasts_a_map_without_it, setup, teardown)
 {
     struct together *together = *state;
     order_level(together, WIRE_LEVEL_SPLITS - 1);
@@ -183,7 +179,7 @@ static void the_setting_needs_its_level_and_outlasts_a_map_without_it(void **sta
     assert_int_equal(map_of(together)->wanted.splits, WIRE_SPLITS_ON);
 }
 
-static void a_split_finishes_although_splits_are_turned_off(void **state)
+CASE_WITH(a_split_finishes_although_splits_are_turned_off, setup, teardown)
 {
     struct together *together = *state;
     const kv_timestamp token = begin_and_halt(together);
@@ -200,7 +196,7 @@ static enum wire_verdict enable_tags(struct together *together)
     return answer_to_last(together)->verdict;
 }
 
-static void tags_are_enabled_only_when_no_bucket_is_split(void **state)
+CASE_WITH(tags_are_enabled_only_when_no_bucket_is_split, setup, teardown)
 {
     struct together *together = *state;
     const kv_timestamp token = begin_and_halt(together);
@@ -210,7 +206,7 @@ static void tags_are_enabled_only_when_no_bucket_is_split(void **state)
     assert_int_equal(enable_tags(together), WIRE_VERDICT_OK);
 }
 
-static void a_cut_divides_only_a_tag_that_is_too_large(void **state)
+CASE(a_cut_divides_only_a_tag_that_is_too_large)
 {
     const kv_slice names[] = {kv_slice_of_text("plain"), kv_slice_of_text("{t}aa"),
                               kv_slice_of_text("{t}bb"), kv_slice_of_text("{t}cc"),
@@ -230,7 +226,7 @@ static void a_cut_divides_only_a_tag_that_is_too_large(void **state)
 
 /* ---- SP12 to SP15 ---- */
 
-static void both_homes_name_each_other_without_a_version(void **state)
+CASE_WITH(both_homes_name_each_other_without_a_version, setup, teardown)
 {
     struct together *together = *state;
     const kv_timestamp token = begin_and_halt(together);
@@ -256,7 +252,7 @@ static void order_delete_with_range(struct together *together, kv_slice key, uns
     order(together, next_id());
 }
 
-static void a_transaction_with_ranges_deletes_below_the_edge_at_its_second_attempt(void **state)
+CASE_WITH(a_transaction_with_ranges_deletes_below_the_edge_at_its_second_attempt, setup, teardown)
 {
     struct together *together = *state;
     const kv_timestamp token = begin_and_halt(together);
@@ -269,7 +265,7 @@ static void a_transaction_with_ranges_deletes_below_the_edge_at_its_second_attem
     finish(together, token);
 }
 
-static void a_key_that_is_placed_at_a_third_partition_expires_during_a_split(void **state)
+CASE_WITH(a_key_that_is_placed_at_a_third_partition_expires_during_a_split, setup, teardown)
 {
     enum { TTL_MS = 5000 };
     struct together *together = *state;
@@ -301,38 +297,19 @@ static uint64_t migration_us(struct together *together, uint16_t level, unsigned
     return together->now.us - began;
 }
 
-static void a_migration_yields_to_a_strained_source_and_still_ends(void **state)
+CASE_WITH(a_migration_yields_to_a_strained_source_and_still_ends, setup, teardown)
 {
     assert_true(migration_us(*state, WIRE_LEVEL_SPLITS, P) >= KEYS / 2 * SECOND_US);
 }
 
-static void a_migration_yields_to_a_strained_target_and_still_ends(void **state)
+CASE_WITH(a_migration_yields_to_a_strained_target_and_still_ends, setup, teardown)
 {
     assert_true(migration_us(*state, WIRE_LEVEL_BOUNDS, Q) >= KEYS / 2 * SECOND_US);
 }
 
-static void a_target_asks_for_no_rest_below_its_level(void **state)
+CASE_WITH(a_target_asks_for_no_rest_below_its_level, setup, teardown)
 {
     assert_true(migration_us(*state, WIRE_LEVEL_BOUNDS - 1, Q) < 2 * SECOND_US);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_oracle_names_the_true_home_when_it_runs_a_command),
-        TEST(a_large_bucket_is_named_and_stays_until_splits_are_allowed),
-        TEST(the_setting_needs_its_level_and_outlasts_a_map_without_it),
-        TEST(a_split_finishes_although_splits_are_turned_off),
-        cmocka_unit_test(a_cut_divides_only_a_tag_that_is_too_large),
-        TEST(tags_are_enabled_only_when_no_bucket_is_split),
-        TEST(both_homes_name_each_other_without_a_version),
-        TEST(a_transaction_with_ranges_deletes_below_the_edge_at_its_second_attempt),
-        TEST(a_key_that_is_placed_at_a_third_partition_expires_during_a_split),
-        TEST(a_migration_yields_to_a_strained_source_and_still_ends),
-        TEST(a_migration_yields_to_a_strained_target_and_still_ends),
-        TEST(a_target_asks_for_no_rest_below_its_level),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

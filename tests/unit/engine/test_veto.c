@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests of how a cluster's engines handle vetoed and passed messages. [isolation.md, I8 to I11,
  * I16] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "partition/command/footprint.h"
+#include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US 100000
@@ -27,7 +22,7 @@ static uint32_t votes_from(const struct together *together, unsigned group)
     return count;
 }
 
-static void a_vetoed_command_holds_no_key_and_runs_nowhere(void **state)
+CASE(a_vetoed_command_holds_no_key_and_runs_nowhere)
 {
     struct together *together = *state;
     order_put_two(together, command_id(1, 1), A, 1, B, 2, "vetoed");
@@ -47,7 +42,7 @@ static void a_vetoed_command_holds_no_key_and_runs_nowhere(void **state)
     assert_string_equal(value_at(together, B, 2), "");
 }
 
-static void an_owner_that_vetoes_a_borrow_answers_at_once(void **state)
+CASE(an_owner_that_vetoes_a_borrow_answers_at_once)
 {
     struct together *together = *state;
     order_borrow_two(together, command_id(1, 1), A, 1, B, 2);
@@ -59,7 +54,7 @@ static void an_owner_that_vetoes_a_borrow_answers_at_once(void **state)
     assert_int_equal(verdict_of(together, command_id(1, 1)), WIRE_VERDICT_DEFERRED);
 }
 
-static void a_vetoed_lock_is_held_nowhere(void **state)
+CASE(a_vetoed_lock_is_held_nowhere)
 {
     struct together *together = *state;
     (void)order_lock_two(together, command_id(1, 1), A, 1, B, 2);
@@ -71,7 +66,7 @@ static void a_vetoed_lock_is_held_nowhere(void **state)
     assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_OK);
 }
 
-static void a_vetoed_revoke_is_sent_again_under_another_id(void **state)
+CASE(a_vetoed_revoke_is_sent_again_under_another_id)
 {
     struct together *together = *state;
     const kv_timestamp token = order_lock_two(together, command_id(1, 1), A, 1, B, 2);
@@ -90,7 +85,7 @@ static void a_vetoed_revoke_is_sent_again_under_another_id(void **state)
 
 /* Clients that registered between the two BIRTHs do not know the partition either.
  * [elastic.md, B8] */
-static void each_birth_shuts_out_the_clients_before_it(void **state)
+CASE(each_birth_shuts_out_the_clients_before_it)
 {
     struct together *together = *state;
     struct engine_reply reply;
@@ -136,7 +131,7 @@ static void put_mebibyte(struct together *together, uint64_t sequence, kv_slice 
 
 /* The borrow has the smaller timestamp, is delivered later, and ends after the other read at one
  * replica only. Both replicas must agree on how long each answer is kept. */
-static void large_answers_age_in_the_order_of_delivery(void **state)
+CASE(large_answers_age_in_the_order_of_delivery)
 {
     struct together *together = *state;
     put_mebibyte(together, 1, A);
@@ -170,17 +165,4 @@ static void large_answers_age_in_the_order_of_delivery(void **state)
     assert_int_equal(engine_look_up(engine, command_id(3, 1), 0, &reply), ENGINE_RECORDED);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, command_setup, command_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_vetoed_command_holds_no_key_and_runs_nowhere),
-        TEST(an_owner_that_vetoes_a_borrow_answers_at_once),
-        TEST(a_vetoed_lock_is_held_nowhere),
-        TEST(a_vetoed_revoke_is_sent_again_under_another_id),
-        TEST(each_birth_shuts_out_the_clients_before_it),
-        TEST(large_answers_age_in_the_order_of_delivery),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(command_setup, command_teardown)

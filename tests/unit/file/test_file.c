@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The file layer: a file that is replaced has the old bytes or the new ones, whole, whatever fails
  * and whenever the power goes (F2); a failure is told as what it means. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -17,8 +11,9 @@
 
 #include "multicast/file/file.h"
 #include "multicast/file/file_writer.h"
-#include "tests/unit/file/fail_each.h"
+#include "tests/support/cases.h"
 #include "tests/support/file_io_fault.h"
+#include "tests/unit/file/fail_each.h"
 
 #define OLD "what was there before"
 #define NEW "what is there from now on, and a little longer"
@@ -26,9 +21,8 @@
 static const char *const every_change[] = {"file.open",   "file.write",      "file.sync",
                                            "file.rename", "file.sync_names", NULL};
 
-static void test_a_full_disk_and_a_quota_are_no_broken_disk(void **state)
+CASE(test_a_full_disk_and_a_quota_are_no_broken_disk)
 {
-    (void)state;
     assert_int_equal(file_status(0), STATUS_OK);
     assert_int_equal(file_status(ENOSPC), STATUS_NO_SPACE);
     assert_int_equal(file_status(EDQUOT), STATUS_NO_SPACE);
@@ -48,9 +42,8 @@ static bool has(struct file_io *io, const char *path, const char *text)
     return same;
 }
 
-static void test_a_power_cut_leaves_the_old_file_or_the_new_one(void **state)
+CASE(test_a_power_cut_leaves_the_old_file_or_the_new_one)
 {
-    (void)state;
     uint32_t old = 0, new = 0;
     bool hit = true;
     for (uint64_t nth = 1; hit; nth++) {
@@ -163,7 +156,7 @@ static enum status write_in_pieces(void *context)
     return status;
 }
 
-static void test_any_call_that_fails_leaves_the_old_file_or_the_new_one(void **state)
+CASE_WITH(test_any_call_that_fails_leaves_the_old_file_or_the_new_one, make_place, remove_place)
 {
     assert_int_equal(fail_each(every_change, "error", STATUS_IO, replace, *state), 5);
     assert_int_equal(fail_each(every_change, "nospace", STATUS_NO_SPACE, replace, *state), 5);
@@ -171,7 +164,7 @@ static void test_any_call_that_fails_leaves_the_old_file_or_the_new_one(void **s
     assert_int_equal(fail_each(every_change, "quota", STATUS_NO_SPACE, write_in_pieces, *state), 5);
 }
 
-static void test_what_is_given_up_leaves_nothing(void **state)
+CASE_WITH(test_what_is_given_up_leaves_nothing, make_place, remove_place)
 {
     const struct place *place = *state;
     struct file_writer *writer = NULL;
@@ -185,7 +178,7 @@ static void test_what_is_given_up_leaves_nothing(void **state)
     check_alone(place);
 }
 
-static void test_files_are_for_their_owner_and_his_group(void **state)
+CASE_WITH(test_files_are_for_their_owner_and_his_group, make_place, remove_place)
 {
     const struct place *place = *state;
     struct stat found;
@@ -199,7 +192,7 @@ static void test_files_are_for_their_owner_and_his_group(void **state)
 }
 
 /* The bytes that come out of it are those that were written, and it is still what it was. */
-static void test_a_pipe_gets_the_bytes_and_stays(void **state)
+CASE_WITH(test_a_pipe_gets_the_bytes_and_stays, make_place, remove_place)
 {
     const struct place *place = *state;
     struct file_writer *writer = NULL;
@@ -218,7 +211,7 @@ static void test_a_pipe_gets_the_bytes_and_stays(void **state)
     check_alone(place);
 }
 
-static void test_a_link_stays_and_what_it_leads_to_is_replaced(void **state)
+CASE_WITH(test_a_link_stays_and_what_it_leads_to_is_replaced, make_place, remove_place)
 {
     const struct place *place = *state;
     struct file_writer *writer = NULL;
@@ -235,17 +228,4 @@ static void test_a_link_stays_and_what_it_leads_to_is_replaced(void **state)
     assert_true(S_ISLNK(found.st_mode));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_full_disk_and_a_quota_are_no_broken_disk),
-        cmocka_unit_test(test_a_power_cut_leaves_the_old_file_or_the_new_one),
-#define ON_DISK(test) cmocka_unit_test_setup_teardown(test, make_place, remove_place)
-        ON_DISK(test_any_call_that_fails_leaves_the_old_file_or_the_new_one),
-        ON_DISK(test_what_is_given_up_leaves_nothing),
-        ON_DISK(test_files_are_for_their_owner_and_his_group),
-        ON_DISK(test_a_pipe_gets_the_bytes_and_stays),
-        ON_DISK(test_a_link_stays_and_what_it_leads_to_is_replaced),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,11 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The limits of a cgroup, with plain files in its place. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +7,7 @@
 
 #include "multicast/file/file.h"
 #include "multicast/file/resources.h"
+#include "tests/support/cases.h"
 
 /* `files`: names and their texts, up to a NULL. "self" is the membership. */
 static void assert_limits(uint64_t memory_bytes, uint64_t cores, const char *const *files)
@@ -36,9 +31,8 @@ static void assert_limits(uint64_t memory_bytes, uint64_t cores, const char *con
 }
 #define FILES(...) ((const char *const[]){__VA_ARGS__, NULL})
 
-static void test_the_lowest_limit_of_a_group_and_its_ancestors_counts(void **state)
+CASE(test_the_lowest_limit_of_a_group_and_its_ancestors_counts)
 {
-    (void)state;
     assert_limits(500, 2,
                   FILES("self", "0::/a/b:c\n", "a/b:c/memory.max", "900\n", "a/memory.max", "500\n",
                         "other/memory.max", "1\n", "a/b:c/cpu.max", "150000 100000\n", "cpu.max",
@@ -48,18 +42,16 @@ static void test_the_lowest_limit_of_a_group_and_its_ancestors_counts(void **sta
                         "1000 100000\n"));
 }
 
-static void test_version_1_is_read_even_if_the_group_is_mounted_as_the_root(void **state)
+CASE(test_version_1_is_read_even_if_the_group_is_mounted_as_the_root)
 {
-    (void)state;
     assert_limits(500, 3,
                   FILES("self", "4:memory:/docker/a\n2:cpuacct,cpu:/b\n0::/\n",
                         "memory/memory.limit_in_bytes", "500\n", "cpu/b/cpu.cfs_quota_us", "300\n",
                         "cpu/b/cpu.cfs_period_us", "100\n"));
 }
 
-static void test_unlimited_missing_and_malformed_files_set_no_limit(void **state)
+CASE(test_unlimited_missing_and_malformed_files_set_no_limit)
 {
-    (void)state;
     assert_limits(0, 0,
                   FILES("self", "4:memory:/\n2:cpu:/\n", "memory/memory.limit_in_bytes",
                         "9223372036854771712\n", "cpu/cpu.cfs_quota_us", "-1\n",
@@ -70,12 +62,4 @@ static void test_unlimited_missing_and_malformed_files_set_no_limit(void **state
     assert_limits(0, 0, FILES("memory.max", "max\n"));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_lowest_limit_of_a_group_and_its_ancestors_counts),
-        cmocka_unit_test(test_version_1_is_read_even_if_the_group_is_mounted_as_the_root),
-        cmocka_unit_test(test_unlimited_missing_and_malformed_files_set_no_limit),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The gateway's admission keeps its limits, and one user's claims do not delay another's. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "client/gate/admission/admission.h"
 #include "multicast/base/prng.h"
+#include "tests/support/cases.h"
 
 #define POOL    ADMISSION_MEMORY
 #define LATER   1000
@@ -59,9 +54,8 @@ static void hold(uint32_t i, uint64_t amount)
         .kind = ADMISSION_EVENT_HOLD, .ticket = &tickets[i], .claim.amount = amount});
 }
 
-static void one_user_gets_the_whole_limit_and_light_ones_a_reserve(void **state)
+CASE(one_user_gets_the_whole_limit_and_light_ones_a_reserve)
 {
-    (void)state;
     begin(320, 320, /* waits_at_most */ false);
     assert_int_equal(claim(0, 320, ADMISSION_WHOLE, LATER), ADMISSION_GRANTED);
     assert_int_equal(claim(3, 1, ADMISSION_WHOLE, LATER), ADMISSION_REFUSED);
@@ -70,9 +64,8 @@ static void one_user_gets_the_whole_limit_and_light_ones_a_reserve(void **state)
     assert_int_equal(claim(2, 20, ADMISSION_WHOLE, LATER), ADMISSION_GRANTED);
 }
 
-static void a_backlog_does_not_overtake_a_user_who_holds_less(void **state)
+CASE(a_backlog_does_not_overtake_a_user_who_holds_less)
 {
-    (void)state;
     begin(320, 320, /* waits_at_most */ true);
     assert_int_equal(claim(0, 300, 304, LATER), ADMISSION_GRANTED);
     assert_int_equal(claim(3, 5, 304, LATER), ADMISSION_WAITS);
@@ -85,9 +78,8 @@ static void a_backlog_does_not_overtake_a_user_who_holds_less(void **state)
     assert_int_equal(tickets[3].verdict, ADMISSION_GRANTED);
 }
 
-static void one_ticket_at_a_time_exceeds_the_soft_limit(void **state)
+CASE(one_ticket_at_a_time_exceeds_the_soft_limit)
 {
-    (void)state;
     begin(320, 32, /* waits_at_most */ false);
     assert_int_equal(claim(0, 100, ADMISSION_WHOLE, /* until_us */ 0), ADMISSION_REFUSED);
     assert_int_equal(claim(0, 100, ADMISSION_WHOLE, LATER), ADMISSION_GRANTED);
@@ -98,9 +90,8 @@ static void one_ticket_at_a_time_exceeds_the_soft_limit(void **state)
     assert_int_equal(tickets[3].verdict, ADMISSION_GRANTED);
 }
 
-static void nothing_is_granted_after_its_deadline(void **state)
+CASE(nothing_is_granted_after_its_deadline)
 {
-    (void)state;
     begin(320, 320, /* waits_at_most */ true);
     assert_int_equal(claim(0, 320, ADMISSION_WHOLE, LATER), ADMISSION_GRANTED);
     assert_int_equal(claim(3, 100, ADMISSION_WHOLE, LATER), ADMISSION_WAITS);
@@ -110,9 +101,8 @@ static void nothing_is_granted_after_its_deadline(void **state)
     assert_int_equal(claim(3, 100, ADMISSION_WHOLE, LATER), ADMISSION_REFUSED);
 }
 
-static void the_newest_claim_goes_first_once_a_caller_has_given_up(void **state)
+CASE(the_newest_claim_goes_first_once_a_caller_has_given_up)
 {
-    (void)state;
     begin(/* most */ 1, /* soft */ 1, /* waits_at_most */ true);
     for (uint32_t i = 0; i < 5; i++) {
         (void)claim(i * USERS, 1, ADMISSION_WHOLE, LATER);
@@ -124,9 +114,8 @@ static void the_newest_claim_goes_first_once_a_caller_has_given_up(void **state)
     assert_int_equal(tickets[4 * USERS].verdict, ADMISSION_GRANTED);
 }
 
-static void random_claims_keep_the_invariants(void **state)
+CASE(random_claims_keep_the_invariants)
 {
-    (void)state;
     struct kv_prng prng;
     for (uint64_t seed = 1; seed <= 200; seed++) {
         kv_prng_init(&prng, seed);
@@ -145,15 +134,4 @@ static void random_claims_keep_the_invariants(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_user_gets_the_whole_limit_and_light_ones_a_reserve),
-        cmocka_unit_test(a_backlog_does_not_overtake_a_user_who_holds_less),
-        cmocka_unit_test(one_ticket_at_a_time_exceeds_the_soft_limit),
-        cmocka_unit_test(nothing_is_granted_after_its_deadline),
-        cmocka_unit_test(the_newest_claim_goes_first_once_a_caller_has_given_up),
-        cmocka_unit_test(random_claims_keep_the_invariants),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,15 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The idle timeout of Redis connections, with a fake clock and fake connections. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "client/gate/access/address.h"
 #include "client/gate/redis/server/closing.h"
 #include "client/gate/redis/server/server_internal.h"
+#include "tests/support/cases.h"
 
 /* A fake ignores most of its arguments. NOLINTBEGIN(misc-unused-parameters) */
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -62,7 +56,7 @@ static bool is_closed(struct server_connection *connection)
     return connection->stream.socket < 0;
 }
 
-static void a_connection_that_waits_for_the_gateway_is_not_idle(void **state)
+CASE(a_connection_that_waits_for_the_gateway_is_not_idle)
 {
     static struct gate_task task;
     static struct server_tenant tenant;
@@ -77,10 +71,4 @@ static void a_connection_that_waits_for_the_gateway_is_not_idle(void **state)
     assert_true(is_closed(&idle));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_connection_that_waits_for_the_gateway_is_not_idle),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The claim of an idempotency key is settled whatever the cluster answers. [gate.md, R54] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "client/lib/kv_read.h"
 #include "client/request/request_receipt.h"
+#include "tests/support/cases.h"
 
 enum fate { STANDS, WITHDRAWN, COMPLETED };
 
@@ -85,7 +80,7 @@ static kv_status run(struct rig *rig)
     return outcome.status;
 }
 
-static void only_the_claim_of_a_write_that_was_not_executed_is_withdrawn(void **state)
+CASE(only_the_claim_of_a_write_that_was_not_executed_is_withdrawn)
 {
     static const struct {
         kv_status written;
@@ -104,7 +99,7 @@ static void only_the_claim_of_a_write_that_was_not_executed_is_withdrawn(void **
     }
 }
 
-static void a_claim_in_doubt_is_withdrawn_until_it_can_no_longer_arrive(void **state)
+CASE(a_claim_in_doubt_is_withdrawn_until_it_can_no_longer_arrive)
 {
     struct rig rig = {.claimed = KV_IN_DOUBT, .has_room = true};
     const struct request_settlement settlement = {.arrives_by_ms = 10};
@@ -115,14 +110,14 @@ static void a_claim_in_doubt_is_withdrawn_until_it_can_no_longer_arrive(void **s
     assert_true(request_is_settled(&settlement, KV_OK, /* result */ NULL, 10));
 }
 
-static void no_refusal_is_given_whose_withdrawal_nobody_sees_through(void **state)
+CASE(no_refusal_is_given_whose_withdrawal_nobody_sees_through)
 {
     struct rig rig = {.written = KV_UNAVAILABLE, .settled = KV_UNAVAILABLE};
     (void)state;
     assert_int_equal(run(&rig), KV_IN_DOUBT);
 }
 
-static void a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read(void **state)
+CASE(a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read)
 {
     static const kv_status first[] = {KV_OK, KV_REFUSED, KV_TOO_LARGE, KV_INVALID};
     (void)state;
@@ -137,7 +132,7 @@ static void a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read(vo
     }
 }
 
-static void a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it(void **state)
+CASE(a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it)
 {
     struct rig frozen = {.together = KV_REFUSED, .is_denied = true};
     struct rig large = {.together = KV_REFUSED};
@@ -149,7 +144,7 @@ static void a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it(voi
 }
 
 /* Such a claim could be stored after the outage, and leave the request's repeats in doubt. */
-static void no_claim_is_sent_to_a_partition_that_does_not_answer(void **state)
+CASE(no_claim_is_sent_to_a_partition_that_does_not_answer)
 {
     struct rig rig = {.read = KV_UNAVAILABLE, .slots = request_slots_new(1)};
     (void)state;
@@ -161,15 +156,4 @@ static void no_claim_is_sent_to_a_partition_that_does_not_answer(void **state)
     request_slots_destroy(&rig.slots);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_the_claim_of_a_write_that_was_not_executed_is_withdrawn),
-        cmocka_unit_test(a_claim_in_doubt_is_withdrawn_until_it_can_no_longer_arrive),
-        cmocka_unit_test(no_refusal_is_given_whose_withdrawal_nobody_sees_through),
-        cmocka_unit_test(a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read),
-        cmocka_unit_test(a_claim_follows_a_refusal_only_if_the_receipt_may_have_caused_it),
-        cmocka_unit_test(no_claim_is_sent_to_a_partition_that_does_not_answer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

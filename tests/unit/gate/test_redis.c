@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Requests are read the same however they are cut, and patterns match in bounded time. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <fnmatch.h>
 #include <string.h>
 
 #include "client/gate/redis/commands/call.h"
 #include "client/gate/redis/commands/pattern.h"
+#include "tests/support/cases.h"
 
 /* Words end with '|', requests with ';'. */
 static void assert_read(const char *text, const char *wanted)
@@ -38,17 +34,15 @@ static void assert_read(const char *text, const char *wanted)
     }
 }
 
-static void requests_are_the_same_wherever_they_are_cut(void **state)
+CASE(requests_are_the_same_wherever_they_are_cut)
 {
-    (void)state;
     assert_read("*3\r\n$3\r\nset\r\n$0\r\n\r\n$2\r\n\r\n\r\n*-1\r\n*0\r\n\r\nping\n",
                 "set||\r\n;ping;");
     assert_read(" a\t\"b \\x41\\n\\\"\" 'c\\'\\n' \"\" \xff\r\n", "a|b A\n\"|c'\\n||\xff;");
 }
 
-static void broken_ones_get_the_errors_of_redis(void **state)
+CASE(broken_ones_get_the_errors_of_redis)
 {
-    (void)state;
     static char endless[REDIS_LINE_BYTES_MAX + 2];
     assert_read("a\n*3000000000\r\n", "a;invalid multibulk length");
     assert_read("*1\r\n$-1\r\n", "invalid bulk length");
@@ -58,9 +52,8 @@ static void broken_ones_get_the_errors_of_redis(void **state)
     assert_read(memset(endless, 'a', sizeof endless - 1), "too big inline request");
 }
 
-static void memory_follows_what_has_come(void **state)
+CASE(memory_follows_what_has_come)
 {
-    (void)state;
     struct redis_reader reader = {0};
     kv_slice input = kv_slice_of_text("*100000\r\n$1000000\r\nx");
     assert_int_equal(redis_read(&reader, &input), REDIS_READ_MORE);
@@ -68,9 +61,8 @@ static void memory_follows_what_has_come(void **state)
     redis_reader_close(&reader);
 }
 
-static void patterns_match_as_those_of_the_shell(void **state)
+CASE(patterns_match_as_those_of_the_shell)
 {
-    (void)state;
     static const char *const parts[] = {"a", "b", "*", "*", "?", "[ab]", "[^a]", "[a-c]", "\\*"};
     struct kv_prng chance;
     kv_prng_init(&chance, 1);
@@ -87,23 +79,12 @@ static void patterns_match_as_those_of_the_shell(void **state)
     }
 }
 
-static void many_stars_do_not_take_for_ever(void **state)
+CASE(many_stars_do_not_take_for_ever)
 {
-    (void)state;
     char text[KV_KEY_BYTES_MAX];
     assert_false(
         redis_pattern_matches(kv_slice_of_text("a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*b"),
                               kv_slice_of(memset(text, 'a', sizeof text), sizeof text)));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(requests_are_the_same_wherever_they_are_cut),
-        cmocka_unit_test(broken_ones_get_the_errors_of_redis),
-        cmocka_unit_test(memory_follows_what_has_come),
-        cmocka_unit_test(patterns_match_as_those_of_the_shell),
-        cmocka_unit_test(many_stars_do_not_take_for_ever),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

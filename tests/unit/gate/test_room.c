@@ -1,18 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One user's Redis commands do not keep another's from the gateway's memory. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "client/gate/redis/batch/room.h"
+#include "tests/support/cases.h"
 
 #define BACKLOG 100
 
-static void only_the_user_with_the_backlog_has_to_pause(void **state)
+CASE(only_the_user_with_the_backlog_has_to_pause)
 {
-    (void)state;
     struct gate_room room;
     struct gate_room_user heavy = {0}, light = {0};
     gate_room_init(&room, GATE_ROOM_BYTES, GATE_ROOM_BYTES, /* patience_us */ 1);
@@ -22,9 +16,8 @@ static void only_the_user_with_the_backlog_has_to_pause(void **state)
     assert_false(gate_room_is_busy(&room, &light));
 }
 
-static void users_take_turns_in_the_line_of_large_rounds(void **state)
+CASE(users_take_turns_in_the_line_of_large_rounds)
 {
-    (void)state;
     struct gate_room room;
     struct gate_room_user heavy = {0}, light = {0};
     struct gate_reservation reservations[BACKLOG], late = {.user = &light};
@@ -44,11 +37,4 @@ static void users_take_turns_in_the_line_of_large_rounds(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_the_user_with_the_backlog_has_to_pause),
-        cmocka_unit_test(users_take_turns_in_the_line_of_large_rounds),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Remembered searches save hashes, and change no name. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "client/request/request_slot.h"
+#include "tests/support/cases.h"
 
 static uint64_t hashes;
 
@@ -32,7 +26,7 @@ static int number_of(struct request_slots *slots, uint32_t slot)
     return number;
 }
 
-static void four_hundred_slots_rarely_search_again(void **state)
+CASE(four_hundred_slots_rarely_search_again)
 {
     struct request_slots *slots = request_slots_new(REQUEST_SLOTS_MAX);
     (void)state;
@@ -46,7 +40,7 @@ static void four_hundred_slots_rarely_search_again(void **state)
     request_slots_destroy(&slots);
 }
 
-static void a_full_table_gives_the_names_of_an_empty_one(void **state)
+CASE(a_full_table_gives_the_names_of_an_empty_one)
 {
     struct request_slots *full = request_slots_new(0);
     (void)state;
@@ -58,11 +52,4 @@ static void a_full_table_gives_the_names_of_an_empty_one(void **state)
     request_slots_destroy(&full);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(four_hundred_slots_rarely_search_again),
-        cmocka_unit_test(a_full_table_gives_the_names_of_an_empty_one),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds in which a gateway watches another one for +switch-master. The clock, the client and
  * the node are fakes, so an outage takes no time. [gate.md, R78] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -15,6 +9,7 @@
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_discovery.h"
 #include "client/survey/survey.h"
+#include "tests/support/cases.h"
 
 /* A fake ignores most of its arguments. NOLINTBEGIN(misc-unused-parameters) */
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -177,14 +172,14 @@ static void run_rounds(uint32_t count, const char *report)
 }
 
 /* A request for the map may wait for a silent node, which would slow every round down. */
-static void only_a_round_with_a_new_client_waits_for_the_map(void **state)
+CASE(only_a_round_with_a_new_client_waits_for_the_map)
 {
     run_rounds(LONG_ROUNDS, BOTH);
     assert_int_equal(facts.map_requests, 1);
     assert_int_equal(facts.warnings, 0);
 }
 
-static void silence_counts_only_while_a_node_lists_the_observer(void **state)
+CASE(silence_counts_only_while_a_node_lists_the_observer)
 {
     run_rounds(1, BOTH);
     run_rounds(LONG_ROUNDS, NULL);
@@ -196,13 +191,4 @@ static void silence_counts_only_while_a_node_lists_the_observer(void **state)
 
 /* NOLINTEND(misc-unused-parameters) */
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(only_a_round_with_a_new_client_waits_for_the_map, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(silence_counts_only_while_a_node_lists_the_observer, setup,
-                                        teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,16 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* CLIENT TRACKING under the conditions that real processes cannot be made to meet at a chosen
  * moment. The feed, the accounts and the connections are fakes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <string.h>
 
 #include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/server/tracking.h"
+#include "tests/support/cases.h"
 
 /* A fake ignores most of its arguments. NOLINTBEGIN(misc-unused-parameters) */
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -177,7 +172,7 @@ static void expect_output(const char *expected)
     kv_buffer_clear(&own.output);
 }
 
-static void a_cache_that_cannot_be_kept_correct_is_invalidated(void **state)
+CASE(a_cache_that_cannot_be_kept_correct_is_invalidated)
 {
     static const struct {
         struct facts facts;
@@ -206,7 +201,7 @@ static void a_cache_that_cannot_be_kept_correct_is_invalidated(void **state)
     }
 }
 
-static void a_flood_takes_many_turns_and_a_slow_reader_keeps_no_backlog(void **state)
+CASE(a_flood_takes_many_turns_and_a_slow_reader_keeps_no_backlog)
 {
     enum { FLOOD = 400000, MIB = 1 << 20 };
     run(ON, true, "+OK");
@@ -224,7 +219,7 @@ static void a_flood_takes_many_turns_and_a_slow_reader_keeps_no_backlog(void **s
     assert_memory_equal(own.output.data + own.output.size - strlen(ALL), ALL, strlen(ALL));
 }
 
-static void resp2_carries_invalidations_only_to_a_subscriber_that_was_named(void **state)
+CASE(resp2_carries_invalidations_only_to_a_subscriber_that_was_named)
 {
     for (uint32_t i = 0; i < 4; i++) {
         const bool redirects = i & 1, subscribes = i & 2;
@@ -239,7 +234,7 @@ static void resp2_carries_invalidations_only_to_a_subscriber_that_was_named(void
     }
 }
 
-static void a_wrong_command_starts_no_tracking(void **state)
+CASE(a_wrong_command_starts_no_tracking)
 {
     run(ON, false, "-ERR Command not allowed inside a transaction");
     run(ON " redirect 2 redirect 2", true, "-ERR syntax");
@@ -284,7 +279,7 @@ static void change(const char *expected)
     expect_output(expected);
 }
 
-static void a_change_that_overtakes_the_reply_to_a_read_is_not_lost(void **state)
+CASE(a_change_that_overtakes_the_reply_to_a_read_is_not_lost)
 {
     run("client tracking on", true, "+OK");
     struct gate_task *read = request(REDIS_WAY_READ, "k");
@@ -299,7 +294,7 @@ static void a_change_that_overtakes_the_reply_to_a_read_is_not_lost(void **state
     change("");
 }
 
-static void an_own_write_does_not_wait_behind_the_invalidation_of_a_pipeline(void **state)
+CASE(an_own_write_does_not_wait_behind_the_invalidation_of_a_pipeline)
 {
     run("client tracking on", true, "+OK");
     reply(request(REDIS_WAY_READ, "k"));
@@ -309,7 +304,7 @@ static void an_own_write_does_not_wait_behind_the_invalidation_of_a_pipeline(voi
     expect_output(KEY);
 }
 
-static void the_table_of_read_keys_invalidates_what_it_evicts(void **state)
+CASE(the_table_of_read_keys_invalidates_what_it_evicts)
 {
     run("client tracking on", true, "+OK");
     reply(request(REDIS_WAY_READ, "k"));
@@ -327,24 +322,6 @@ static void the_table_of_read_keys_invalidates_what_it_evicts(void **state)
     assert_int_equal(fake.read_keys.bytes, 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_cache_that_cannot_be_kept_correct_is_invalidated, reset,
-                                        reset),
-        cmocka_unit_test_setup_teardown(a_flood_takes_many_turns_and_a_slow_reader_keeps_no_backlog,
-                                        reset, reset),
-        cmocka_unit_test_setup_teardown(
-            resp2_carries_invalidations_only_to_a_subscriber_that_was_named, reset, reset),
-        cmocka_unit_test_setup_teardown(a_change_that_overtakes_the_reply_to_a_read_is_not_lost,
-                                        reset, reset),
-        cmocka_unit_test_setup_teardown(
-            an_own_write_does_not_wait_behind_the_invalidation_of_a_pipeline, reset, reset),
-        cmocka_unit_test_setup_teardown(the_table_of_read_keys_invalidates_what_it_evicts, reset,
-                                        reset),
-        cmocka_unit_test_setup_teardown(a_wrong_command_starts_no_tracking, reset, reset),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(reset, reset)
 
 /* NOLINTEND(misc-unused-parameters) */

@@ -1,12 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A window holds requests back only in overload, and serves those who still wait. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "client/gate/admission/window.h"
+#include "tests/support/cases.h"
 
 #define BYTES       100000
 #define PATIENCE_US 250000
@@ -63,23 +58,20 @@ static uint32_t overload(void)
     return enter_all();
 }
 
-static void late_answers_limit_the_store_to_what_it_answers_in_time(void **state)
+CASE(late_answers_limit_the_store_to_what_it_answers_in_time)
 {
-    (void)state;
     assert_in_range(overload(), 2, 4);
     assert_null(window_next(&window, now_us));
 }
 
-static void a_distant_store_is_not_limited(void **state)
+CASE(a_distant_store_is_not_limited)
 {
-    (void)state;
     serve(10, SECOND_US / 10, SECOND_US);
     assert_int_equal(enter_all(), TICKETS);
 }
 
-static void callers_who_want_no_answer_fill_the_whole_window(void **state)
+CASE(callers_who_want_no_answer_fill_the_whole_window)
 {
-    (void)state;
     const uint32_t running = overload();
     for (uint32_t i = running; i < TICKETS; i++) {
         window_note_gone(&tickets[i], now_us);
@@ -93,17 +85,15 @@ static void callers_who_want_no_answer_fill_the_whole_window(void **state)
     assert_in_range(window.running_count, 2 * running, TICKETS);
 }
 
-static void the_end_of_a_stall_limits_nothing(void **state)
+CASE(the_end_of_a_stall_limits_nothing)
 {
-    (void)state;
     serve(1, 0, 1000);
     serve(100, 100, 3 * SECOND_US);
     assert_int_equal(enter_all(), TICKETS);
 }
 
-static void a_lock_that_is_taken_again_and_again_limits_nothing(void **state)
+CASE(a_lock_that_is_taken_again_and_again_limits_nothing)
 {
-    (void)state;
     serve(1, 0, 1000);
     for (uint32_t i = 0; i < 5; i++) {
         now_us += SECOND_US;
@@ -112,9 +102,8 @@ static void a_lock_that_is_taken_again_and_again_limits_nothing(void **state)
     assert_int_equal(enter_all(), TICKETS);
 }
 
-static void requests_without_an_answer_keep_nobody_out(void **state)
+CASE(requests_without_an_answer_keep_nobody_out)
 {
-    (void)state;
     uint32_t count = overload();
     while (window_next(&window, now_us + 3 * SECOND_US) != NULL) {
         count++;
@@ -122,9 +111,8 @@ static void requests_without_an_answer_keep_nobody_out(void **state)
     assert_int_equal(count, TICKETS);
 }
 
-static void prompt_answers_make_room_for_more_than_themselves(void **state)
+CASE(prompt_answers_make_room_for_more_than_themselves)
 {
-    (void)state;
     const uint32_t running = overload();
     for (uint32_t i = 0; i < running; i++) {
         answer(&tickets[i], 1000);
@@ -134,9 +122,8 @@ static void prompt_answers_make_room_for_more_than_themselves(void **state)
     }
 }
 
-static void the_newest_goes_first_only_while_callers_give_up(void **state)
+CASE(the_newest_goes_first_only_while_callers_give_up)
 {
-    (void)state;
     const uint32_t running = overload();
     window_leave(&tickets[0], /* answer */ NULL, now_us);
     assert_ptr_equal(window_next(&window, now_us), &tickets[running]);
@@ -148,9 +135,8 @@ static void the_newest_goes_first_only_while_callers_give_up(void **state)
     assert_ptr_equal(window_next(&window, now_us), &tickets[running + 1]);
 }
 
-static void a_caller_who_has_gone_is_served_last(void **state)
+CASE(a_caller_who_has_gone_is_served_last)
 {
-    (void)state;
     const uint32_t running = overload();
     struct window_ticket *last = &tickets[0];
     window_note_gone(&tickets[TICKETS - 1], now_us);
@@ -161,9 +147,8 @@ static void a_caller_who_has_gone_is_served_last(void **state)
     }
 }
 
-static void callers_who_have_lost_patience_leave_room_for_the_next(void **state)
+CASE(callers_who_have_lost_patience_leave_room_for_the_next)
 {
-    (void)state;
     const uint32_t running = overload();
     now_us += SECOND_US;
     for (uint32_t i = running; i < TICKETS; i++) {
@@ -175,9 +160,8 @@ static void callers_who_have_lost_patience_leave_room_for_the_next(void **state)
     assert_ptr_equal(window_next(&window, now_us), &tickets[0]);
 }
 
-static void a_ticket_that_has_waited_elsewhere_is_not_the_newest(void **state)
+CASE(a_ticket_that_has_waited_elsewhere_is_not_the_newest)
 {
-    (void)state;
     const uint32_t running = overload();
     window_backdate(&tickets[TICKETS - 1], now_us - SECOND_US);
     window_note_gone(&tickets[running], now_us);
@@ -185,20 +169,4 @@ static void a_ticket_that_has_waited_elsewhere_is_not_the_newest(void **state)
     assert_ptr_equal(window_next(&window, now_us), &tickets[TICKETS - 2]);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(late_answers_limit_the_store_to_what_it_answers_in_time, begin),
-        cmocka_unit_test_setup(a_distant_store_is_not_limited, begin),
-        cmocka_unit_test_setup(callers_who_want_no_answer_fill_the_whole_window, begin),
-        cmocka_unit_test_setup(the_end_of_a_stall_limits_nothing, begin),
-        cmocka_unit_test_setup(a_lock_that_is_taken_again_and_again_limits_nothing, begin),
-        cmocka_unit_test_setup(requests_without_an_answer_keep_nobody_out, begin),
-        cmocka_unit_test_setup(prompt_answers_make_room_for_more_than_themselves, begin),
-        cmocka_unit_test_setup(the_newest_goes_first_only_while_callers_give_up, begin),
-        cmocka_unit_test_setup(a_caller_who_has_gone_is_served_last, begin),
-        cmocka_unit_test_setup(callers_who_have_lost_patience_leave_room_for_the_next, begin),
-        cmocka_unit_test_setup(a_ticket_that_has_waited_elsewhere_is_not_the_newest, begin),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(begin, NULL)

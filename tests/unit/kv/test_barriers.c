@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The barrier at the cursor, which releases the partners of a partition that has vetoed a command.
  * [isolation.md, I11] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "partition/kv/kv_barriers.h"
+#include "tests/support/cases.h"
 
 static kv_timestamp at(uint64_t clock)
 {
@@ -33,9 +28,8 @@ static uint64_t clocks_told(const struct kv_barriers *barriers, uint64_t next, u
     return clocks;
 }
 
-static void the_cursor_follows_all_barriers_and_repeats_none(void **state)
+CASE(the_cursor_follows_all_barriers_and_repeats_none)
 {
-    (void)state;
     struct kv_barriers barriers = {0};
     kv_barriers_deliver(&barriers, (struct kv_barriers_place){1, at(3)}, (kv_timestamp){0},
                         kv_group_set_of((kv_group_id){2}));
@@ -45,10 +39,4 @@ static void the_cursor_follows_all_barriers_and_repeats_none(void **state)
     kv_barriers_close(&barriers);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_cursor_follows_all_barriers_and_repeats_none),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

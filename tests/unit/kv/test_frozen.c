@@ -1,14 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A partition's list of frozen prefixes, and what its engine does with a frozen command. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "partition/engine/engine_internal.h"
 #include "partition/kv/kv_internal.h"
+#include "tests/support/cases.h"
 #include "tests/support/fixture.h"
 
 static struct fixture *fixture;
@@ -45,7 +39,7 @@ static void freeze_only(const char *prefix, size_t missing)
     kv_buffer_close(&bytes);
 }
 
-static void a_list_that_is_cut_at_any_byte_is_neither_obeyed_nor_loaded(void **state)
+CASE(a_list_that_is_cut_at_any_byte_is_neither_obeyed_nor_loaded)
 {
     static struct kv_frozen loaded;
     struct kv_buffer saved = {0};
@@ -62,7 +56,7 @@ static void a_list_that_is_cut_at_any_byte_is_neither_obeyed_nor_loaded(void **s
     kv_buffer_close(&saved);
 }
 
-static void a_waiting_call_counts_if_its_tag_shares_keys_with_a_frozen_prefix(void **state)
+CASE(a_waiting_call_counts_if_its_tag_shares_keys_with_a_frozen_prefix)
 {
     static const struct {
         const char *prefix;
@@ -112,18 +106,16 @@ static uint32_t count_forecasts(void)
     return fixture->effects.send_count;
 }
 
-static void the_vote_on_a_frozen_command_is_not_forecast(void **state)
+CASE(the_vote_on_a_frozen_command_is_not_forecast)
 {
-    (void)state;
     assert_int_equal(count_forecasts(), 1);
     freeze_only("", 0);
     assert_int_equal(count_forecasts(), 0);
 }
 
 /* DEFERRED would say that the command has not been executed, which is no longer known. */
-static void a_freeze_does_not_hide_that_a_command_is_below_its_sessions_floor(void **state)
+CASE(a_freeze_does_not_hide_that_a_command_is_below_its_sessions_floor)
 {
-    (void)state;
     freeze_only("", 0);
     for (uint64_t sequence = 2; sequence >= 1; sequence--) {
         step_shared(ENGINE_EVENT_DELIVER, sequence);
@@ -150,7 +142,7 @@ static void *take_nothing(void *state, const struct machine_vote *votes, uint32_
     return NULL;
 }
 
-static void the_vote_on_a_job_is_not_forecast(void **state)
+CASE(the_vote_on_a_job_is_not_forecast)
 {
     static struct machine_ops ops;
     struct machine computing = kv_machine_new((kv_group_id){1}, 2);
@@ -164,18 +156,4 @@ static void the_vote_on_a_job_is_not_forecast(void **state)
     assert_int_equal(count_forecasts(), 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_list_that_is_cut_at_any_byte_is_neither_obeyed_nor_loaded,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            a_waiting_call_counts_if_its_tag_shares_keys_with_a_frozen_prefix, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_vote_on_a_frozen_command_is_not_forecast, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(
-            a_freeze_does_not_hide_that_a_command_is_below_its_sessions_floor, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_vote_on_a_job_is_not_forecast, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The commands that a partition's leader orders to keep its histories. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "partition/kv/kv_internal.h"
+#include "tests/support/cases.h"
 #include "tests/support/fixture.h"
 
 /* Each check is this long after the last, and there are enough to do all that is due. */
@@ -37,7 +31,7 @@ static uint32_t drive(void)
 }
 
 /* The first history leaves a free slot before that of the second. */
-static void nothing_is_ordered_for_a_history_that_has_been_removed(void **state)
+CASE(nothing_is_ordered_for_a_history_that_has_been_removed)
 {
     const kv_group_id group = {1};
     struct wire_histories *wanted = &map.wanted.histories;
@@ -60,10 +54,4 @@ static void nothing_is_ordered_for_a_history_that_has_been_removed(void **state)
     fixture_destroy(&fixture);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nothing_is_ordered_for_a_history_that_has_been_removed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The lists of keys that a partition keeps for buckets that leave, and the walks that make them.
  * The test plays the oracle and the receiving partition. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "partition/kv/kv_internal.h"
+#include "tests/support/cases.h"
 #include "tests/unit/kv/script.h"
 
 #define SMALL_LISTS_BYTES 1000
@@ -131,7 +126,7 @@ static void walk(struct retirement *test)
     }
 }
 
-static void the_keys_of_one_bucket_do_not_share_a_hash_chain(void **state)
+CASE(the_keys_of_one_bucket_do_not_share_a_hash_chain)
 {
     enum { KEYS = 2000, CHAIN_MAX = 40 };
     struct retirement *test = *state;
@@ -144,7 +139,7 @@ static void the_keys_of_one_bucket_do_not_share_a_hash_chain(void **state)
     }
 }
 
-static void a_retiring_partition_visits_20_rows_a_key_with_a_small_share_in_memory(void **state)
+CASE(a_retiring_partition_visits_20_rows_a_key_with_a_small_share_in_memory)
 {
     enum { KEYS = 100000, VISITS_MAX = 20, PACKED_KEY_BYTES = 10, SHARE = 25 };
     struct retirement *test = *state;
@@ -158,7 +153,7 @@ static void a_retiring_partition_visits_20_rows_a_key_with_a_small_share_in_memo
     assert_in_range(test->packed_bytes_max, 1, KEYS * PACKED_KEY_BYTES / SHARE);
 }
 
-static void lists_that_fit_in_memory_take_one_walk(void **state)
+CASE(lists_that_fit_in_memory_take_one_walk)
 {
     enum { KEYS = 10000 };
     struct retirement *test = *state;
@@ -168,7 +163,7 @@ static void lists_that_fit_in_memory_take_one_walk(void **state)
     assert_int_equal(test->machine->moves.work.visited, KEYS);
 }
 
-static void keys_that_are_written_again_do_not_fill_a_list(void **state)
+CASE(keys_that_are_written_again_do_not_fill_a_list)
 {
     enum { KEYS = 20, TIMES = 10 };
     struct retirement *test = *state;
@@ -182,7 +177,7 @@ static void keys_that_are_written_again_do_not_fill_a_list(void **state)
     }
 }
 
-static void keys_that_are_created_after_the_walk_leave_too(void **state)
+CASE(keys_that_are_created_after_the_walk_leave_too)
 {
     enum { KEYS = 20000 };
     struct retirement *test = *state;
@@ -195,7 +190,7 @@ static void keys_that_are_created_after_the_walk_leave_too(void **state)
     assert_int_equal(store_count(test->machine->rows), 0);
 }
 
-static void locked_buckets_do_not_keep_the_others_from_being_listed(void **state)
+CASE(locked_buckets_do_not_keep_the_others_from_being_listed)
 {
     enum { KEYS = 10000, LOCKED = 2 * KV_BUCKETS / KV_LISTS_WALKS_MAX };
     struct retirement *test = *state;
@@ -207,7 +202,7 @@ static void locked_buckets_do_not_keep_the_others_from_being_listed(void **state
     }
 }
 
-static void a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_time(void **state)
+CASE(a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_time)
 {
     enum { KEYS = 100000, WALKS = 4, STRETCH_ROWS = 256, STRETCH_US = 1000 };
     struct retirement *test = *state;
@@ -231,7 +226,7 @@ static void retire_in_parts(struct retirement *test)
     assert_int_equal(store_count(test->machine->rows), 0);
 }
 
-static void a_part_has_at_most_4096_keys_and_a_walk_reads_only_its_stretch(void **state)
+CASE(a_part_has_at_most_4096_keys_and_a_walk_reads_only_its_stretch)
 {
     enum { KEYS = 20000, LISTS = 5 };
     struct retirement *test = *state;
@@ -245,7 +240,7 @@ static void a_part_has_at_most_4096_keys_and_a_walk_reads_only_its_stretch(void 
     assert_in_range(test->machine->moves.work.visited, KEYS, 3 * KEYS / 2);
 }
 
-static void a_part_ends_after_4_mib_of_values(void **state)
+CASE(a_part_ends_after_4_mib_of_values)
 {
     static const uint8_t value[KV_VALUE_BYTES_MAX];
     struct retirement *test = *state;
@@ -265,7 +260,7 @@ static void retire(struct retirement *test, enum wire_splits splits)
     assert_int_equal(store_count(test->machine->rows), 0);
 }
 
-static void a_bucket_of_few_large_values_moves_in_parts(void **state)
+CASE(a_bucket_of_few_large_values_moves_in_parts)
 {
     struct retirement *test = *state;
     test->value = kv_slice_of(largest_value, sizeof largest_value);
@@ -274,7 +269,7 @@ static void a_bucket_of_few_large_values_moves_in_parts(void **state)
     assert_in_range(test->given_max, 4, 5);
 }
 
-static void without_splits_a_bucket_of_large_values_moves_whole(void **state)
+CASE(without_splits_a_bucket_of_large_values_moves_whole)
 {
     struct retirement *test = *state;
     test->value = kv_slice_of(largest_value, sizeof largest_value);
@@ -283,7 +278,7 @@ static void without_splits_a_bucket_of_large_values_moves_whole(void **state)
     assert_int_equal(test->given_max, 12);
 }
 
-static void a_bucket_whose_values_grow_after_the_walk_moves_in_parts(void **state)
+CASE(a_bucket_whose_values_grow_after_the_walk_moves_in_parts)
 {
     struct retirement *test = *state;
     test->directory.wanted.splits = WIRE_SPLITS_ON;
@@ -295,7 +290,7 @@ static void a_bucket_whose_values_grow_after_the_walk_moves_in_parts(void **stat
     assert_in_range(test->given_max, 4, 5);
 }
 
-static void a_tag_of_large_values_is_divided_until_8_mib_are_left(void **state)
+CASE(a_tag_of_large_values_is_divided_until_8_mib_are_left)
 {
     struct retirement *test = *state;
     kv_tags_begin(test->machine);
@@ -309,7 +304,7 @@ static void a_tag_of_large_values_is_divided_until_8_mib_are_left(void **state)
     assert_int_equal(test->given_max, 8);
 }
 
-static void open_calls_end_with_the_part_that_takes_their_tag(void **state)
+CASE(open_calls_end_with_the_part_that_takes_their_tag)
 {
     struct retirement *test = *state;
     struct kv_machine *machine = test->machine;
@@ -333,25 +328,4 @@ static void open_calls_end_with_the_part_that_takes_their_tag(void **state)
     assert_int_equal(calls->count, 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_keys_of_one_bucket_do_not_share_a_hash_chain),
-        TEST(a_retiring_partition_visits_20_rows_a_key_with_a_small_share_in_memory),
-        TEST(lists_that_fit_in_memory_take_one_walk),
-        TEST(keys_that_are_written_again_do_not_fill_a_list),
-        TEST(keys_that_are_created_after_the_walk_leave_too),
-        TEST(locked_buckets_do_not_keep_the_others_from_being_listed),
-        TEST(a_bucket_that_is_too_large_keeps_the_leader_walking_a_tenth_of_the_time),
-        TEST(a_part_has_at_most_4096_keys_and_a_walk_reads_only_its_stretch),
-        TEST(a_part_ends_after_4_mib_of_values),
-        TEST(a_bucket_of_few_large_values_moves_in_parts),
-        TEST(without_splits_a_bucket_of_large_values_moves_whole),
-        TEST(a_bucket_whose_values_grow_after_the_walk_moves_in_parts),
-        TEST(a_tag_of_large_values_is_divided_until_8_mib_are_left),
-        TEST(open_calls_end_with_the_part_that_takes_their_tag),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Views keep their moment and their limits, and pauses keep their allowance. [snapshots.md] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "multicast/base/prng.h"
-#include "partition/kv/writers/kv_pause.h"
 #include "partition/kv/kv_views.h"
+#include "partition/kv/writers/kv_pause.h"
 #include "partition/store/store_walk.h"
+#include "tests/support/cases.h"
 #include "tests/unit/kv/script.h"
 
 static struct kv_views views;
@@ -74,7 +69,7 @@ static void change_some(struct kv_prng *prng, size_t sizes[26])
     }
 }
 
-static void a_view_shows_its_moment_in_both_directions(void **state)
+CASE(a_view_shows_its_moment_in_both_directions)
 {
     size_t now[26] = {0}, then[26];
     struct kv_prng prng;
@@ -137,7 +132,7 @@ static void assert_view_shows(const struct seen_view *seen, bool backward)
     assert_false(store_walk_next(&walk, &row));
 }
 
-static void views_that_share_rows_keep_their_moments_whichever_is_closed(void **state)
+CASE(views_that_share_rows_keep_their_moments_whichever_is_closed)
 {
     enum { VIEWS = 8 };
     struct seen_view seen[VIEWS] = {0};
@@ -163,9 +158,8 @@ static void views_that_share_rows_keep_their_moments_whichever_is_closed(void **
     }
 }
 
-static void an_old_row_is_kept_once_for_all_views(void **state)
+CASE(an_old_row_is_kept_once_for_all_views)
 {
-    (void)state;
     put("a", 60000);
     for (int i = 0; i < KV_VIEWS_MAX; i++) {
         (void)open_view("", "", 1);
@@ -175,9 +169,8 @@ static void an_old_row_is_kept_once_for_all_views(void **state)
     assert_in_range(views.bytes, 60000, 61000);
 }
 
-static void abandoned_views_go_before_a_larger_one_that_is_read(void **state)
+CASE(abandoned_views_go_before_a_larger_one_that_is_read)
 {
-    (void)state;
     put("a", 9000);
     put("b", 50000);
     const uint64_t read = open_view("", "", 1);
@@ -192,9 +185,8 @@ static void abandoned_views_go_before_a_larger_one_that_is_read(void **state)
     assert_in_range(views.limit_drops, 90, 99);
 }
 
-static void a_user_with_too_many_views_loses_her_own_idlest(void **state)
+CASE(a_user_with_too_many_views_loses_her_own_idlest)
 {
-    (void)state;
     const uint64_t other = open_view("", "", 2), read = open_view("", "", 1);
     const uint64_t idle = open_view("", "", 1);
     for (int i = 0; i < KV_VIEWS_MAX; i++) {
@@ -207,9 +199,8 @@ static void a_user_with_too_many_views_loses_her_own_idlest(void **state)
     assert_null(find(1, other));
 }
 
-static void the_largest_view_goes_when_memory_is_short(void **state)
+CASE(the_largest_view_goes_when_memory_is_short)
 {
-    (void)state;
     put("a", 10);
     put("x", 60000);
     put("y", 60000);
@@ -222,9 +213,8 @@ static void the_largest_view_goes_when_memory_is_short(void **state)
     assert_non_null(find(1, small));
 }
 
-static void only_an_idle_view_gets_too_old(void **state)
+CASE(only_an_idle_view_gets_too_old)
 {
-    (void)state;
     const uint64_t idle = open_view("", "", 1), read = open_view("", "", 1);
     for (int i = 0; i < 3 * KV_VIEW_IDLE_SWEEPS; i++) {
         assert_true(kv_views_sweep(&views));
@@ -235,7 +225,7 @@ static void only_an_idle_view_gets_too_old(void **state)
 }
 
 /* Loading replaces rows unseen, so the view would show the present as the past. */
-static void loading_a_state_drops_all_views(void **state)
+CASE(loading_a_state_drops_all_views)
 {
     struct script *script = script_new(1, 1);
     struct kv_buffer saved = {0};
@@ -274,7 +264,7 @@ static uint64_t ask_view_at(struct script *script, uint64_t now_ms, uint64_t id,
     return (uint64_t)script->answer.number;
 }
 
-static void a_view_is_not_confirmed_after_a_date_in_its_range(void **state)
+CASE(a_view_is_not_confirmed_after_a_date_in_its_range)
 {
     struct script *script = script_new(1, 1);
     (void)state;
@@ -291,7 +281,7 @@ static void a_view_is_not_confirmed_after_a_date_in_its_range(void **state)
     script_destroy(&script);
 }
 
-static void a_pause_holds_only_the_writers_of_its_range(void **state)
+CASE(a_pause_holds_only_the_writers_of_its_range)
 {
     struct kv_pause pause = {.cap_us = KV_PAUSE_UNCAPPED};
     (void)state;
@@ -306,7 +296,7 @@ static void a_pause_holds_only_the_writers_of_its_range(void **state)
     kv_pause_close(&pause);
 }
 
-static void an_opener_that_never_resumes_gets_a_tenth_of_the_time(void **state)
+CASE(an_opener_that_never_resumes_gets_a_tenth_of_the_time)
 {
     struct kv_pause pause = {.cap_us = KV_PAUSE_UNCAPPED};
     uint64_t paused_ms = 0;
@@ -330,31 +320,12 @@ static uint64_t pause_ms(uint64_t cap_us, uint64_t round_trip_ms)
     return us / 1000;
 }
 
-static void only_long_round_trips_lengthen_a_pause_and_never_beyond_a_cap(void **state)
+CASE(only_long_round_trips_lengthen_a_pause_and_never_beyond_a_cap)
 {
-    (void)state;
     assert_int_equal(pause_ms(KV_PAUSE_UNCAPPED, 20), 250);
     assert_int_equal(pause_ms(KV_PAUSE_UNCAPPED, 140), 1400);
     assert_int_equal(pause_ms(KV_PAUSE_UNCAPPED, 4000), 5000);
     assert_int_equal(pause_ms(250000, 140), 250);
 }
 
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(a_view_shows_its_moment_in_both_directions),
-        TEST(views_that_share_rows_keep_their_moments_whichever_is_closed),
-        TEST(an_old_row_is_kept_once_for_all_views),
-        TEST(abandoned_views_go_before_a_larger_one_that_is_read),
-        TEST(a_view_is_not_confirmed_after_a_date_in_its_range),
-        TEST(a_user_with_too_many_views_loses_her_own_idlest),
-        TEST(the_largest_view_goes_when_memory_is_short),
-        TEST(only_long_round_trips_lengthen_a_pause_and_never_beyond_a_cap),
-        TEST(only_an_idle_view_gets_too_old),
-        TEST(loading_a_state_drops_all_views),
-        TEST(a_pause_holds_only_the_writers_of_its_range),
-        TEST(an_opener_that_never_resumes_gets_a_tenth_of_the_time),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, tear_down)

@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests of how kvctl handles locks: those of others in the way of a command, and its own while a
  * command runs. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "client/kvctl/cli/report.h"
+#include "tests/support/cases.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 
@@ -35,9 +31,8 @@ static void assert_run(struct captured captured, int code, const char *out, cons
 
 /* ---- Locks of others ---- */
 
-static void a_locked_key_is_called_that_and_nothing_was_executed(void **state)
+CASE(a_locked_key_is_called_that_and_nothing_was_executed)
 {
-    (void)state;
     fake.locked = "k";
     assert_run(run("put", "k", "1", "--timeout", "100ms"), 4, "", "'k' has been locked for 12.3 s");
     assert_run(run("get", "k"), 4, "", "LOCKED: 'k' has been locked for 12.3 s (by 1000.2)");
@@ -49,27 +44,24 @@ static void a_locked_key_is_called_that_and_nothing_was_executed(void **state)
     assert_run(run("get", "k"), 3, "", "NOT_FOUND");
 }
 
-static void a_write_goes_on_when_the_lock_has_gone(void **state)
+CASE(a_write_goes_on_when_the_lock_has_gone)
 {
-    (void)state;
     fake.locked = "k";
     fake.locked_looks = 2;
     assert_run(run("put", "k", "1"), 0, "OK\n", "");
     assert_int_equal(fake.stood_in_line, 0);
 }
 
-static void a_write_stands_in_line_when_a_lock_goes_from_hand_to_hand(void **state)
+CASE(a_write_stands_in_line_when_a_lock_goes_from_hand_to_hand)
 {
-    (void)state;
     fake.locked = "k";
     fake.locked_from_hand = true;
     assert_run(run("put", "k", "1"), 6, "", "IN_DOUBT");
     assert_int_equal(fake.stood_in_line, 1);
 }
 
-static void silence_without_a_lock_stays_silence(void **state)
+CASE(silence_without_a_lock_stays_silence)
 {
-    (void)state;
     fake.next_status = KV_UNAVAILABLE;
     assert_run(run("get", "k"), 5, "", "UNAVAILABLE");
     fake.next_status = KV_IN_DOUBT;
@@ -78,26 +70,23 @@ static void silence_without_a_lock_stays_silence(void **state)
 
 /* ---- Locks and sessions of its own ---- */
 
-static void the_end_of_a_command_is_that_of_kvctl(void **state)
+CASE(the_end_of_a_command_is_that_of_kvctl)
 {
-    (void)state;
     assert_run(run("lock", "a", "--", "sh", "-c", "exit 7"), 7, "", "");
     assert_run(run("session", "open", "--", "sh", "-c", "exit 7"), 7, "", "");
     assert_run(run("lock", "a", "--", "sh", "-c", "kill -9 $$"), 137, "", "");
     assert_int_equal(run("lock", "a", "--", "/no/such/program").code, 127);
 }
 
-static void a_command_whose_lock_is_lost_is_told_to_end(void **state)
+CASE(a_command_whose_lock_is_lost_is_told_to_end)
 {
-    (void)state;
     fake.lock_ended = true;
     assert_run(run("lock", "a", "--", "sleep", "600"), 4, "", "lock: lost");
     assert_run(run("session", "open", "--", "sleep", "600"), 4, "", "session: lost");
 }
 
-static void a_signal_reaches_the_command(void **state)
+CASE(a_signal_reaches_the_command)
 {
-    (void)state;
     static const char *const signals[] = {"HUP", "INT", "TERM", "QUIT", "USR1", "USR2"};
     for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
         char text[200];
@@ -108,16 +97,14 @@ static void a_signal_reaches_the_command(void **state)
     }
 }
 
-static void a_command_has_signals_as_if_kvctl_were_not_there(void **state)
+CASE(a_command_has_signals_as_if_kvctl_were_not_there)
 {
-    (void)state;
     kvctl_catch_signals(); /* as main does; SIGPIPE is ignored from here on */
     assert_run(run("lock", "a", "--", "sh", "-c", "kill -PIPE $$"), 128 + 13, "", "");
 }
 
-static void a_token_is_printed_in_the_form_that_was_asked_for(void **state)
+CASE(a_token_is_printed_in_the_form_that_was_asked_for)
 {
-    (void)state;
     assert_run(run("session", "open"), 0, "1700000000000.0\n", "");
     json_t *json = json_line(run("session", "open", "-o", "json").out, 0);
     assert_string_equal(json_string_value(json_object_get(json, "token")), "1700000000000.0");
@@ -125,20 +112,4 @@ static void a_token_is_printed_in_the_form_that_was_asked_for(void **state)
     assert_string_equal(json_string_value(json_object_get(json, "op")), "lock");
 }
 
-#define TEST(name) cmocka_unit_test_setup(name, set_up)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_locked_key_is_called_that_and_nothing_was_executed),
-        TEST(a_write_goes_on_when_the_lock_has_gone),
-        TEST(a_write_stands_in_line_when_a_lock_goes_from_hand_to_hand),
-        TEST(silence_without_a_lock_stays_silence),
-        TEST(the_end_of_a_command_is_that_of_kvctl),
-        TEST(a_command_whose_lock_is_lost_is_told_to_end),
-        TEST(a_signal_reaches_the_command),
-        TEST(a_command_has_signals_as_if_kvctl_were_not_there),
-        TEST(a_token_is_printed_in_the_form_that_was_asked_for),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, NULL)

@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The number of options has no limit: here every real option has a number above 63. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "client/kvctl/cli/command.h"
+#include "tests/support/cases.h"
 
 _Static_assert(KVCTL_OPTION_OUTPUT == 64, "many_options.h comes first");
 
@@ -22,9 +18,8 @@ static void parse(char *option, char *argument)
         kvctl_options_parse(&options, argument == NULL ? 4 : 5, words, error, sizeof error));
 }
 
-static void each_switch_sets_only_itself(void **state)
+CASE(each_switch_sets_only_itself)
 {
-    (void)state;
     for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
         char word[64];
         if (kvctl_option_text(option)->argument != NULL) {
@@ -39,9 +34,8 @@ static void each_switch_sets_only_itself(void **state)
     }
 }
 
-static void a_command_takes_only_the_options_of_its_row(void **state)
+CASE(a_command_takes_only_the_options_of_its_row)
 {
-    (void)state;
     static const struct kvctl_command command = {.name = "try", .options = {KVCTL_WITH(LIMIT)}};
     parse("--limit", "7");
     assert_int_equal(options.limit, 7);
@@ -53,11 +47,4 @@ static void a_command_takes_only_the_options_of_its_row(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_switch_sets_only_itself),
-        cmocka_unit_test(a_command_takes_only_the_options_of_its_row),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

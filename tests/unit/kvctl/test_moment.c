@@ -1,18 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Times and durations mean what a person or a common program meant, or get a message. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include <cmocka.h>
-
 #include "client/format/moment.h"
 #include "client/format/parse.h"
 #include "multicast/base/clock.h"
+#include "tests/support/cases.h"
 
 #define BERLIN    "CET-1CEST,M3.5.0,M10.5.0/3"
 #define SECOND_US UINT64_C(1000000)
@@ -45,9 +41,8 @@ static void expect_problem(const char *text, bool is_accepted, const char *cause
     }
 }
 
-static void the_forms_of_common_programs_name_one_moment(void **state)
+CASE_WITH(the_forms_of_common_programs_name_one_moment, enter_berlin, NULL)
 {
-    (void)state;
     static const char *const zoned[] = {"2027-07-14T12:34:00Z",
                                         "20270714T123400Z",
                                         "2027-07-14 12:34 UTC",
@@ -74,9 +69,8 @@ static void the_forms_of_common_programs_name_one_moment(void **state)
     assert_int_equal(first_us("2027-07-14 +01:00"), first_us("2027-07-13T23:00Z"));
 }
 
-static void a_time_without_a_zone_is_local_unless_an_offset_follows(void **state)
+CASE_WITH(a_time_without_a_zone_is_local_unless_an_offset_follows, enter_berlin, NULL)
 {
-    (void)state;
     static const char *const local[] = {"2027-07-14 14:34", "2027-07-14T14:34:00.0 ",
                                         "20270714T143400", "2027/07/14 14:34:00",
                                         "Wed Jul 14 14:34:00 2027"};
@@ -88,9 +82,8 @@ static void a_time_without_a_zone_is_local_unless_an_offset_follows(void **state
     }
 }
 
-static void what_a_time_leaves_out_comes_from_the_present(void **state)
+CASE_WITH(what_a_time_leaves_out_comes_from_the_present, enter_berlin, NULL)
 {
-    (void)state;
     static const char *const ages[] = {
         "90m", "1.5h", "90 m", "-90m", "90 minutes ago", " 1h30m0s ", "1 hour 30 min ago +01:00"};
     const uint64_t start_us = kv_unix_us();
@@ -111,9 +104,8 @@ static void what_a_time_leaves_out_comes_from_the_present(void **state)
     }
 }
 
-static void an_unclear_time_gets_a_message_with_the_cause(void **state)
+CASE_WITH(an_unclear_time_gets_a_message_with_the_cause, enter_berlin, NULL)
 {
-    (void)state;
     static const char *const wrong[] = {"",
                                         "@",
                                         "ago",
@@ -143,9 +135,8 @@ static void an_unclear_time_gets_a_message_with_the_cause(void **state)
     assert_int_equal(first_us("2027-07-14 12:34Z"), SAMPLE_US);
 }
 
-static void a_duration_is_the_bounded_sum_of_descending_units(void **state)
+CASE(a_duration_is_the_bounded_sum_of_descending_units)
 {
-    (void)state;
     uint64_t ms;
     assert_true(format_ttl_parse("1w1s1ms", &ms));
     assert_int_equal(ms, 604801001);
@@ -155,15 +146,4 @@ static void a_duration_is_the_bounded_sum_of_descending_units(void **state)
     assert_false(format_ttl_parse("1 month", &ms));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(the_forms_of_common_programs_name_one_moment, enter_berlin),
-        cmocka_unit_test_setup(a_time_without_a_zone_is_local_unless_an_offset_follows,
-                               enter_berlin),
-        cmocka_unit_test_setup(what_a_time_leaves_out_comes_from_the_present, enter_berlin),
-        cmocka_unit_test_setup(an_unclear_time_gets_a_message_with_the_cause, enter_berlin),
-        cmocka_unit_test(a_duration_is_the_bounded_sum_of_descending_units),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests of how kvctl reports a migration's progress and remaining time. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "client/kvctl/cli/progress.h"
+#include "tests/support/cases.h"
 
 #define SECOND_US UINT64_C(1000000)
 
@@ -19,7 +13,7 @@ static void assert_says(struct kvctl_countdown *countdown, uint64_t left, uint64
     assert_string_equal(said.text, text);
 }
 
-static void the_time_left_follows_the_rate_and_counts_down_between_bursts(void **state)
+CASE(the_time_left_follows_the_rate_and_counts_down_between_bursts)
 {
     struct kvctl_countdown countdown = {0};
     (void)state;
@@ -29,7 +23,7 @@ static void the_time_left_follows_the_rate_and_counts_down_between_bursts(void *
     assert_says(&countdown, 900, 1061, "10 % done, about 1:13:59 left");
 }
 
-static void work_that_is_overdue_has_no_time_left(void **state)
+CASE(work_that_is_overdue_has_no_time_left)
 {
     struct kvctl_countdown countdown = {0};
     (void)state;
@@ -38,7 +32,7 @@ static void work_that_is_overdue_has_no_time_left(void **state)
     assert_says(&countdown, 1, 101, "99 % done");
 }
 
-static void work_that_is_added_does_not_undo_what_is_done(void **state)
+CASE(work_that_is_added_does_not_undo_what_is_done)
 {
     struct kvctl_countdown countdown = {0};
     (void)state;
@@ -47,12 +41,4 @@ static void work_that_is_added_does_not_undo_what_is_done(void **state)
     assert_says(&countdown, 150, 50, "25 % done, about 0:02:30 left");
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_time_left_follows_the_rate_and_counts_down_between_bursts),
-        cmocka_unit_test(work_that_is_overdue_has_no_time_left),
-        cmocka_unit_test(work_that_is_added_does_not_undo_what_is_done),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,14 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The samples from which `kvctl top` estimates the heaviest keys and users. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/node/base/node_internal.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
+#include "tests/support/cases.h"
 
 #define LIGHT_WORK 800
 #define HEAVY_WORK 100000
@@ -47,7 +41,7 @@ static uint64_t request_after(uint64_t us, uint64_t work)
 }
 
 /* A sample gives all of its work to one key and one user, so a large one would decide the order. */
-static void no_sample_stands_for_much_of_a_burst(void **state)
+CASE(no_sample_stands_for_much_of_a_burst)
 {
     uint64_t sampled = 0;
     (void)state;
@@ -60,7 +54,7 @@ static void no_sample_stands_for_much_of_a_burst(void **state)
     }
 }
 
-static void a_load_that_has_ended_does_not_distort_the_next_burst(void **state)
+CASE(a_load_that_has_ended_does_not_distort_the_next_burst)
 {
     for (uint64_t us = 0; us < MONITOR_HEAVY_US; us += 500) {
         (void)request_after(500, HEAVY_WORK);
@@ -69,7 +63,7 @@ static void a_load_that_has_ended_does_not_distort_the_next_burst(void **state)
     no_sample_stands_for_much_of_a_burst(state);
 }
 
-static void under_steady_load_the_ring_covers_about_five_seconds(void **state)
+CASE(under_steady_load_the_ring_covers_about_five_seconds)
 {
     const struct monitor_heavy *heavy = &monitor->heavy;
     (void)state;
@@ -94,7 +88,7 @@ static void get(const struct wire_homes *homes, const char *key, uint64_t work)
     kv_buffer_close(&body);
 }
 
-static void the_keys_of_a_tag_add_up_in_its_row_and_its_bucket(void **state)
+CASE(the_keys_of_a_tag_add_up_in_its_row_and_its_bucket)
 {
     struct wire_homes homes;
     (void)state;
@@ -111,15 +105,4 @@ static void the_keys_of_a_tag_add_up_in_its_row_and_its_bucket(void **state)
     json_decref(rows);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(no_sample_stands_for_much_of_a_burst),
-        TEST(a_load_that_has_ended_does_not_distort_the_next_burst),
-        TEST(under_steady_load_the_ring_covers_about_five_seconds),
-        TEST(the_keys_of_a_tag_add_up_in_its_row_and_its_bucket),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -4,12 +4,6 @@
  *
  * Uniform sizes find nothing. LMDB fails on a page that has many long entries at one end, and many
  * short ones at the other. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -25,6 +19,7 @@
 #include "multicast/file/file.h"
 #include "oracle/kvd/replica/state.h"
 #include "partition/kv/kv_machine.h"
+#include "tests/support/cases.h"
 
 #define SEEDS      80
 #define ROUNDS     4
@@ -271,7 +266,7 @@ static uint32_t run(uint64_t seed, uint16_t first_level, uint16_t level)
     return replica.copies;
 }
 
-static void any_rows_are_written_and_a_padded_file_needs_no_copy(void **state)
+CASE(any_rows_are_written_and_a_padded_file_needs_no_copy)
 {
     static const long sizes[] = {4096, 16384, 65536};
     (void)state;
@@ -316,7 +311,7 @@ static uint64_t begin_refusal(struct replica *replica, uint16_t level)
     return digest;
 }
 
-static void a_copy_waits_for_room(void **state)
+CASE(a_copy_waits_for_room)
 {
     struct replica replica;
     (void)state;
@@ -332,7 +327,7 @@ static void a_copy_waits_for_room(void **state)
     end(&replica);
 }
 
-static void a_compaction_converts_only_from_the_level_on(void **state)
+CASE(a_compaction_converts_only_from_the_level_on)
 {
     struct replica replica;
     (void)state;
@@ -350,7 +345,7 @@ static void a_compaction_converts_only_from_the_level_on(void **state)
     end(&replica);
 }
 
-static void the_copy_finds_damage(void **state)
+CASE(the_copy_finds_damage)
 {
     struct replica replica;
     struct kv_buffer bytes = {0};
@@ -423,7 +418,7 @@ static bool interrupt(const char *points, uint16_t level)
     return outcome != CHILD_UNTOUCHED;
 }
 
-static void a_copy_that_fails_or_is_killed_at_any_point_loses_nothing(void **state)
+CASE(a_copy_that_fails_or_is_killed_at_any_point_loses_nothing)
 {
     static const char *const names[] = {
 #define X(name, text, where) text,
@@ -447,7 +442,7 @@ static void a_copy_that_fails_or_is_killed_at_any_point_loses_nothing(void **sta
 }
 
 /* Memory or the disk is short for a moment. The deleted key could not be deleted again. */
-static void a_committed_layer_is_not_written_again(void **state)
+CASE(a_committed_layer_is_not_written_again)
 {
     struct replica replica;
     char error[FAILPOINT_ERROR_BYTES];
@@ -497,7 +492,7 @@ static bool is_unread(struct replica *replica, uint8_t number)
     return row.unread != NULL;
 }
 
-static void old_records_stay_readable_and_a_compaction_converts_them(void **state)
+CASE(old_records_stay_readable_and_a_compaction_converts_them)
 {
     struct replica replica;
     (void)state;
@@ -530,7 +525,7 @@ static void damage_record(struct replica *replica, size_t offset)
     kv_buffer_close(&bytes);
 }
 
-static void a_damaged_value_is_met_only_by_whoever_reads_it(void **state)
+CASE(a_damaged_value_is_met_only_by_whoever_reads_it)
 {
     struct replica replica;
     struct kv_map_row row;
@@ -547,7 +542,7 @@ static void a_damaged_value_is_met_only_by_whoever_reads_it(void **state)
     end(&replica);
 }
 
-static void every_damaged_byte_of_a_header_is_met_by_a_lookup(void **state)
+CASE(every_damaged_byte_of_a_header_is_met_by_a_lookup)
 {
     enum { HEADER_BYTES = 26 };
     (void)state;
@@ -561,18 +556,4 @@ static void every_damaged_byte_of_a_header_is_met_by_a_lookup(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(any_rows_are_written_and_a_padded_file_needs_no_copy),
-        cmocka_unit_test(a_copy_waits_for_room),
-        cmocka_unit_test(a_compaction_converts_only_from_the_level_on),
-        cmocka_unit_test(the_copy_finds_damage),
-        cmocka_unit_test(a_copy_that_fails_or_is_killed_at_any_point_loses_nothing),
-        cmocka_unit_test(a_committed_layer_is_not_written_again),
-        cmocka_unit_test(old_records_stay_readable_and_a_compaction_converts_them),
-        cmocka_unit_test(a_damaged_value_is_met_only_by_whoever_reads_it),
-        cmocka_unit_test(every_damaged_byte_of_a_header_is_met_by_a_lookup),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

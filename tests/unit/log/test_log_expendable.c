@@ -1,15 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Damage to segments that the owner does not need is dropped, and any other is refused (L5). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "multicast/log/log_format.h"
+#include "tests/support/cases.h"
 #include "tests/unit/log/log_fixture.h"
 
 #define NEEDED 4
@@ -63,9 +58,8 @@ static bool recover_from(uint64_t segment)
     return warned;
 }
 
-static void the_log_opens_exactly_if_the_needed_segments_are_whole(void **state)
+CASE(the_log_opens_exactly_if_the_needed_segments_are_whole)
 {
-    (void)state;
     for (unsigned kinds = 0; kinds < DAMAGES * DAMAGES; kinds++) {
         for (unsigned last = 1; last <= LAST; last++) {
             for (unsigned other = 0; other < last && other < NEEDED; other++) {
@@ -87,9 +81,8 @@ static void the_log_opens_exactly_if_the_needed_segments_are_whole(void **state)
     }
 }
 
-static void the_power_may_fail_while_segments_are_dropped(void **state)
+CASE(the_power_may_fail_while_segments_are_dropped)
 {
-    (void)state;
     bool hit = true;
     for (uint64_t call = 1; hit; call++) {
         make_log();
@@ -106,9 +99,8 @@ static void the_power_may_fail_while_segments_are_dropped(void **state)
     }
 }
 
-static void a_running_log_removes_and_recycles_damaged_segments(void **state)
+CASE(a_running_log_removes_and_recycles_damaged_segments)
 {
-    (void)state;
     for (unsigned round = 0; round < 2 * DAMAGES; round++) {
         make_log();
         damage(2, round / 2);
@@ -121,12 +113,4 @@ static void a_running_log_removes_and_recycles_damaged_segments(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_log_opens_exactly_if_the_needed_segments_are_whole),
-        cmocka_unit_test(the_power_may_fail_while_segments_are_dropped),
-        cmocka_unit_test(a_running_log_removes_and_recycles_damaged_segments),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

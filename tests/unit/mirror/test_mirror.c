@@ -1,15 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A mirror copies, resumes and is promoted while any of its calls may fail, and an operator may
  * interfere at any moment. KV_SEEDS sets the number of histories. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/support/cases.h"
 #include "tests/unit/mirror/fake_sites.h"
 
 #define SEEDS 3000
@@ -164,7 +159,7 @@ static void promote(void)
     }
 }
 
-static void a_copy_stays_whole_and_each_failure_has_its_cause(void **state)
+CASE(a_copy_stays_whole_and_each_failure_has_its_cause)
 {
     const char *text = getenv("KV_SEEDS");
     const uint64_t seeds = text == NULL ? SEEDS : strtoull(text, NULL, 10);
@@ -186,10 +181,4 @@ static void a_copy_stays_whole_and_each_failure_has_its_cause(void **state)
     assert_true(promoted >= seeds / 4);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_copy_stays_whole_and_each_failure_has_its_cause),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lanes, bounds and names of links. The test holds the other end of a socket pair, and is the name
  * server. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <errno.h>
 #include <glob.h>
 #include <netdb.h>
@@ -17,6 +10,7 @@
 #include <unistd.h>
 
 #include "multicast/net/link_internal.h"
+#include "tests/support/cases.h"
 
 #define PATIENCE_US (20 * KV_US_PER_S)
 #define LARGE       ((size_t)1024 * 1024)
@@ -150,9 +144,8 @@ static bool is_closed(int fd)
     return got == 0 || errno == ECONNRESET;
 }
 
-static void a_prompt_frame_overtakes_bulk_that_has_not_begun(void **state)
+CASE(a_prompt_frame_overtakes_bulk_that_has_not_begun)
 {
-    (void)state;
     const struct client client = client_new();
     assert_true(send_large(client));
     assert_true(send_large(client));
@@ -162,9 +155,8 @@ static void a_prompt_frame_overtakes_bulk_that_has_not_begun(void **state)
     assert_int_equal(set->waiting_bytes, 0);
 }
 
-static void a_client_is_not_read_until_it_takes_its_answers(void **state)
+CASE(a_client_is_not_read_until_it_takes_its_answers)
 {
-    (void)state;
     set->settings.answer_bytes_max = LARGE / 2;
     const struct client client = client_new();
     assert_true(send_large(client));
@@ -174,9 +166,8 @@ static void a_client_is_not_read_until_it_takes_its_answers(void **state)
     assert_int_equal(frames, 1);
 }
 
-static void what_waits_is_bounded_for_one_link_and_for_all(void **state)
+CASE(what_waits_is_bounded_for_one_link_and_for_all)
 {
-    (void)state;
     set->settings.accepted_bytes_max = 5 * LARGE / 2;
     set->settings.waiting_bytes_max = 2 * LARGE;
     const struct client fullest = client_new();
@@ -189,9 +180,8 @@ static void what_waits_is_bounded_for_one_link_and_for_all(void **state)
     assert_false(is_closed(other.fd));
 }
 
-static void who_stalls_in_a_frame_gives_its_memory_to_who_waits(void **state)
+CASE(who_stalls_in_a_frame_gives_its_memory_to_who_waits)
 {
-    (void)state;
     const struct client stalled = client_new();
     const struct client waiting = client_new();
     set->settings.unfinished_bytes_max = LARGE;
@@ -205,9 +195,8 @@ static void who_stalls_in_a_frame_gives_its_memory_to_who_waits(void **state)
     assert_int_equal(set->unfinished_bytes, 0);
 }
 
-static void a_frame_that_trickles_is_life_and_dies_with_its_connection(void **state)
+CASE(a_frame_that_trickles_is_life_and_dies_with_its_connection)
 {
-    (void)state;
     const struct client client = client_new();
     say_head(client.fd, LARGE);
     while (!link_is_arriving(link_find(set, client.id))) {
@@ -220,9 +209,8 @@ static void a_frame_that_trickles_is_life_and_dies_with_its_connection(void **st
     assert_null(link_find(set, client.id));
 }
 
-static void handshakes_are_bounded_in_number_and_time(void **state)
+CASE(handshakes_are_bounded_in_number_and_time)
 {
-    (void)state;
     set->settings.handshakes_max = 1;
     set->settings.patience_us = 20000;
     const int first = mute_client();
@@ -234,9 +222,8 @@ static void handshakes_are_bounded_in_number_and_time(void **state)
     }
 }
 
-static void another_kind_of_socket_is_told_so(void **state)
+CASE(another_kind_of_socket_is_told_so)
 {
-    (void)state;
     static const char ready[] = "\4\31\5READY\13Socket-Type\0\0\0\3PUB";
     const int fd = mute_client();
     say(fd, kv_slice_of(zmtp_hello(ZMTP_DEALER).data, 64));
@@ -274,9 +261,8 @@ static void await_why(const struct link *link, const char *why)
     }
 }
 
-static void strangers_are_told_of_once_for_an_address(void **state)
+CASE(strangers_are_told_of_once_for_an_address)
 {
-    (void)state;
     const union names_address address = address_of("127.0.0.1", listen_at("127.0.0.1"));
     for (int i = 0; i < 3; i++) {
         const int fd = socket(AF_INET, SOCK_STREAM, 0);
@@ -298,9 +284,8 @@ static size_t files_in(const char *pattern)
     return count;
 }
 
-static void a_client_has_no_thread_and_two_descriptors_beside_its_links(void **state)
+CASE(a_client_has_no_thread_and_two_descriptors_beside_its_links)
 {
-    (void)state;
     char endpoint[NAMES_ENDPOINT_BYTES];
     struct net_client *client;
     names_format(&(struct names_endpoint){"127.0.0.1", listen_at("127.0.0.1")}, endpoint);
@@ -313,18 +298,16 @@ static void a_client_has_no_thread_and_two_descriptors_beside_its_links(void **s
     net_client_close(&client);
 }
 
-static void every_address_of_a_name_is_tried(void **state)
+CASE(every_address_of_a_name_is_tried)
 {
-    (void)state;
     await_why(link_connect(set, &(struct names_endpoint){"both", listen_at("127.0.0.1")}, 0), "");
     await_why(link_connect(set, &(struct names_endpoint){"both", listen_at("::1")}, 0), "");
     address_of_moving = "::1";
     await_why(link_connect(set, &(struct names_endpoint){"moving", listen_at("::1")}, 0), "");
 }
 
-static void a_name_is_looked_up_anew_for_each_round(void **state)
+CASE(a_name_is_looked_up_anew_for_each_round)
 {
-    (void)state;
     address_of_moving = "127.0.0.2";
     const struct link *link =
         link_connect(set, &(struct names_endpoint){"moving", listen_at("127.0.0.1")}, 0);
@@ -333,9 +316,8 @@ static void a_name_is_looked_up_anew_for_each_round(void **state)
     await_why(link, "");
 }
 
-static void a_silent_name_server_holds_up_only_its_name(void **state)
+CASE(a_silent_name_server_holds_up_only_its_name)
 {
-    (void)state;
     const uint16_t port = listen_at("127.0.0.1");
     assert_int_equal(sem_init(&name_server_speaks, 0, 0), 0);
     const struct link *held = link_connect(set, &(struct names_endpoint){"silent", port}, 0);
@@ -345,9 +327,8 @@ static void a_silent_name_server_holds_up_only_its_name(void **state)
     await_why(held, "no such host");
 }
 
-static void links_that_fail_together_do_not_come_back_in_step(void **state)
+CASE(links_that_fail_together_do_not_come_back_in_step)
 {
-    (void)state;
     uint64_t shortest = UINT64_MAX;
     uint64_t longest = 0;
     const struct names_endpoint endpoint = {"127.0.0.1", listen_at("127.0.0.1")};
@@ -362,28 +343,4 @@ static void links_that_fail_together_do_not_come_back_in_step(void **state)
     assert_in_range(longest, shortest + 100000, NET_RECONNECT_MS_MAX * NET_US_PER_MS);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_prompt_frame_overtakes_bulk_that_has_not_begun, begin,
-                                        end),
-        cmocka_unit_test_setup_teardown(a_client_is_not_read_until_it_takes_its_answers, begin,
-                                        end),
-        cmocka_unit_test_setup_teardown(what_waits_is_bounded_for_one_link_and_for_all, begin, end),
-        cmocka_unit_test_setup_teardown(who_stalls_in_a_frame_gives_its_memory_to_who_waits, begin,
-                                        end),
-        cmocka_unit_test_setup_teardown(a_frame_that_trickles_is_life_and_dies_with_its_connection,
-                                        begin, end),
-        cmocka_unit_test_setup_teardown(handshakes_are_bounded_in_number_and_time, begin, end),
-        cmocka_unit_test_setup_teardown(another_kind_of_socket_is_told_so, begin, end),
-        cmocka_unit_test_setup_teardown(strangers_are_told_of_once_for_an_address, begin, end),
-        cmocka_unit_test_setup_teardown(a_client_has_no_thread_and_two_descriptors_beside_its_links,
-                                        begin, end),
-        cmocka_unit_test_setup_teardown(every_address_of_a_name_is_tried, begin, end),
-        cmocka_unit_test_setup_teardown(a_name_is_looked_up_anew_for_each_round, begin, end),
-        cmocka_unit_test_setup_teardown(a_silent_name_server_holds_up_only_its_name, begin, end),
-        cmocka_unit_test_setup_teardown(links_that_fail_together_do_not_come_back_in_step, begin,
-                                        end),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(begin, end)

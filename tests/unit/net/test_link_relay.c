@@ -1,19 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests of what a relay refuses, and what it holds. Node 1 relays to node 2; clients are bare
  * sockets. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <errno.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "multicast/net/link_internal.h"
+#include "tests/support/cases.h"
 
 #define PATIENCE_US (60 * KV_US_PER_S)
 
@@ -90,17 +84,15 @@ static int ask_for(uint16_t node)
     return hears(fd, sizeof preface + zmtp_hello(ZMTP_ROUTER).size) ? fd : -1;
 }
 
-static void only_connected_peers_can_be_asked_for(void **state)
+CASE(only_connected_peers_can_be_asked_for)
 {
-    (void)state;
     assert_int_equal(ask_for(0), -1);
     assert_int_equal(ask_for(3), -1);
     assert_int_equal(ask_for(0xff02), -1);
 }
 
-static void a_connection_is_relayed_only_once(void **state)
+CASE(a_connection_is_relayed_only_once)
 {
-    (void)state;
     for (kv_node_id node = {1}; node.value <= 2; node.value++) {
         const int fd = ask_for(node.value);
         assert_true(link_relay_send_preface(fd, (kv_node_id){2}));
@@ -108,18 +100,16 @@ static void a_connection_is_relayed_only_once(void **state)
     }
 }
 
-static void a_tunnel_ends_when_the_far_node_gives_up_on_the_handshake(void **state)
+CASE(a_tunnel_ends_when_the_far_node_gives_up_on_the_handshake)
 {
-    (void)state;
     const int fd = ask_for(2);
     assert_true(fd >= 0);
     link_set_state(TAILQ_LAST(&nodes[1]->greeting, link_list), LINK_HELLO, 1);
     assert_false(hears(fd, 1));
 }
 
-static void tunnels_are_bounded_and_reused(void **state)
+CASE(tunnels_are_bounded_and_reused)
 {
-    (void)state;
     int fds[LINK_TUNNELS_MAX];
     struct rlimit limit;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
@@ -155,9 +145,8 @@ static void step_with(struct link_set *client)
     step();
 }
 
-static void a_client_is_relayed_until_the_nodes_own_address_works(void **state)
+CASE(a_client_is_relayed_until_the_nodes_own_address_works)
 {
-    (void)state;
     struct link_set *client = link_set_new(&nodes[0]->settings);
     /* The relay keeps this port from being given to another program. */
     const struct names_endpoint own = {.host = "127.0.0.2",
@@ -188,16 +177,4 @@ static void a_client_is_relayed_until_the_nodes_own_address_works(void **state)
     link_set_destroy(&client);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(only_connected_peers_can_be_asked_for, begin, end),
-        cmocka_unit_test_setup_teardown(a_connection_is_relayed_only_once, begin, end),
-        cmocka_unit_test_setup_teardown(a_tunnel_ends_when_the_far_node_gives_up_on_the_handshake,
-                                        begin, end),
-        cmocka_unit_test_setup_teardown(tunnels_are_bounded_and_reused, begin, end),
-        cmocka_unit_test_setup_teardown(a_client_is_relayed_until_the_nodes_own_address_works,
-                                        begin, end),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(begin, end)

@@ -1,17 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A receive buffer gets most of its share and no more, whatever net.core.rmem_max is. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "multicast/net/socket_buffer.h"
+#include "tests/support/cases.h"
 
 #define RMEM_MAX_DEFAULT   212992
 #define OPTION_BUFFER_LOCK 72
@@ -32,9 +26,8 @@ static int option_of(int fd, int option)
     return value;
 }
 
-static void a_buffer_follows_its_share(void **state)
+CASE(a_buffer_follows_its_share)
 {
-    (void)state;
     static const uint32_t shares[] = {2 << 20, 128 << 10, 1 << 20, 512 << 10};
     const int fd = socket(AF_INET, SOCK_STREAM, 0);
     uint32_t present = 0;
@@ -52,8 +45,4 @@ static void a_buffer_follows_its_share(void **state)
     close(fd);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_buffer_follows_its_share)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

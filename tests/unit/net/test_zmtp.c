@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests of parsing ZMTP in pieces of every size. test_net.c checks that libzmq agrees. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/zmtp_story.h"
 
 #define BYTES(text) kv_slice_of(text, sizeof(text) - 1)
@@ -28,35 +22,30 @@ static void assert_story(size_t behind, kv_slice rest, const char *expected)
     kv_buffer_close(&bytes);
 }
 
-static void frames_are_short_long_or_empty(void **state)
+CASE(frames_are_short_long_or_empty)
 {
-    (void)state;
     assert_story(READY, BYTES("\0\3one\0\0\2\0\0\0\0\0\0\0\3two"), "RFoneFFtwo");
 }
 
-static void a_message_of_several_parts_is_passed_over(void **state)
+CASE(a_message_of_several_parts_is_passed_over)
 {
-    (void)state;
     assert_story(READY, BYTES("\1\1a\1\0\0\1b\0\2ok"), "RXFok");
 }
 
-static void the_empty_part_of_a_req_socket_is_taken_off(void **state)
+CASE(the_empty_part_of_a_req_socket_is_taken_off)
 {
-    (void)state;
     assert_story(GREETING, BYTES("\4\31\5READY\13socket-TYPE\0\0\0\3REQ\1\0\0\2ok\0\2no"), "RFokX");
 }
 
-static void a_ping_is_answered_with_its_context(void **state)
+CASE(a_ping_is_answered_with_its_context)
 {
-    (void)state;
     uint8_t room[ZMTP_PONG_BYTES_MAX];
     assert_story(READY, BYTES("\4\11\4PING\0\0hi\4\4\3NEW"), "RPhi");
     assert_true(kv_slice_equal(zmtp_pong(BYTES("hi"), room), BYTES("\4\7\4PONGhi")));
 }
 
-static void a_stranger_is_known_at_its_first_wrong_byte(void **state)
+CASE(a_stranger_is_known_at_its_first_wrong_byte)
 {
-    (void)state;
     assert_story(NOTHING, BYTES("G"), "B");
     assert_story(SIGNATURE, BYTES("\2"), "B");
     assert_story(VERSION, BYTES("C"), "B");
@@ -65,23 +54,11 @@ static void a_stranger_is_known_at_its_first_wrong_byte(void **state)
     assert_story(GREETING, BYTES("\4\31\5READY\13Socket-Type\0\0\0\3PUB"), "U");
 }
 
-static void a_length_is_refused_before_its_bytes_come(void **state)
+CASE(a_length_is_refused_before_its_bytes_come)
 {
-    (void)state;
     assert_story(READY, BYTES("\2\0\0\0\0\0\200\0\0"), "R");
     assert_story(READY, BYTES("\2\0\0\0\0\0\200\0\1"), "RB");
     assert_story(GREETING, BYTES("\6\0\0\0\0\0\0\4\1"), "B");
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(frames_are_short_long_or_empty),
-        cmocka_unit_test(a_message_of_several_parts_is_passed_over),
-        cmocka_unit_test(the_empty_part_of_a_req_socket_is_taken_off),
-        cmocka_unit_test(a_ping_is_answered_with_its_context),
-        cmocka_unit_test(a_stranger_is_known_at_its_first_wrong_byte),
-        cmocka_unit_test(a_length_is_refused_before_its_bytes_come),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

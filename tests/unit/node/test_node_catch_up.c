@@ -1,10 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A leader reads its kept log for a replica that is behind: on a real log, at the real limits. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>
@@ -12,6 +7,7 @@
 #include <unistd.h>
 
 #include "multicast/base/clock.h"
+#include "tests/support/cases.h"
 #include "tests/unit/node/fake_raft.h"
 
 #define SEGMENT_BYTES (UINT64_C(4) * 1024 * 1024)
@@ -114,9 +110,8 @@ static uint32_t catch_up_from(uint64_t previous)
     return answers;
 }
 
-static void replaced_entries_and_those_of_other_groups_are_not_sent(void **state)
+CASE(replaced_entries_and_those_of_other_groups_are_not_sent)
 {
-    (void)state;
     append(FAKE_GROUP, 1, 6, 1, 1);
     append(OTHER_GROUP, 1, 9, 2, 1);
     append(FAKE_GROUP, 4, 9, 2, 1);
@@ -127,16 +122,14 @@ static void replaced_entries_and_those_of_other_groups_are_not_sent(void **state
     }
 }
 
-static void a_batch_of_many_entries_fills_several_messages(void **state)
+CASE(a_batch_of_many_entries_fills_several_messages)
 {
-    (void)state;
     append(FAKE_GROUP, 1, (uint64_t)ENTRIES_MAX, 1, 1);
     assert_int_equal(catch_up_from(0), ENTRIES_MAX / KV_APPEND_ENTRIES_MAX);
 }
 
-static void entries_of_any_size_arrive_from_any_position(void **state)
+CASE(entries_of_any_size_arrive_from_any_position)
 {
-    (void)state;
     static const size_t sizes[] = {1, LARGE_BYTES, LARGE_BYTES / 3, 1, LARGE_BYTES / 2};
     for (size_t i = 0; log_segment_now(fake.node->log) < 3; i++) {
         append(FAKE_GROUP, fake.base.value + 1, fake.base.value + 3, 1 + i,
@@ -147,9 +140,8 @@ static void entries_of_any_size_arrive_from_any_position(void **state)
     }
 }
 
-static void a_read_ends_early_among_other_groups_but_never_empty(void **state)
+CASE(a_read_ends_early_among_other_groups_but_never_empty)
 {
-    (void)state;
     fake.node->settings.segment_bytes = UINT32_MAX; /* so that no mark leads past them */
     append(FAKE_GROUP, 1, 1, 1, 1);
     append(OTHER_GROUP, 1, 10, 1, LARGE_BYTES);
@@ -158,9 +150,8 @@ static void a_read_ends_early_among_other_groups_but_never_empty(void **state)
     assert_int_equal(catch_up_from(0), 2);
 }
 
-static void a_turn_has_few_reads_and_then_sends_heartbeats(void **state)
+CASE(a_turn_has_few_reads_and_then_sends_heartbeats)
 {
-    (void)state;
     const uint32_t wishes = 16;
     append(FAKE_GROUP, 1, 1, 1, 1);
     for (uint32_t i = 0; i < wishes; i++) {
@@ -171,9 +162,8 @@ static void a_turn_has_few_reads_and_then_sends_heartbeats(void **state)
     assert_int_equal(catch_up_from(0), 1);
 }
 
-static void only_entries_above_the_floor_are_offered(void **state)
+CASE(only_entries_above_the_floor_are_offered)
 {
-    (void)state;
     append(FAKE_GROUP, 1, 9, 1, 1);
     node_kept_raise(&fake.member->storage->keep.entries, (kv_index){4});
     assert_int_equal(node_catch_up_stock(fake.member).kept, 5);
@@ -188,9 +178,8 @@ static uint64_t kept_after_a_look(void)
     return node_catch_up_stock(fake.member).kept;
 }
 
-static void the_log_is_kept_for_any_replica_but_a_stalled_learner(void **state)
+CASE(the_log_is_kept_for_any_replica_but_a_stalled_learner)
 {
-    (void)state;
     append(FAKE_GROUP, 1, 9, 1, 1);
     fake.member->storage->compact.file_bytes = SEGMENT_BYTES;
     fake.follower = (struct raft_follower){.answers = true, .stalled = true, .match = {4}};
@@ -202,9 +191,8 @@ static void the_log_is_kept_for_any_replica_but_a_stalled_learner(void **state)
     assert_int_equal(kept_after_a_look(), 0);
 }
 
-static void a_log_that_costs_more_than_a_snapshot_is_kept_only_to_follow_one(void **state)
+CASE(a_log_that_costs_more_than_a_snapshot_is_kept_only_to_follow_one)
 {
-    (void)state;
     append(FAKE_GROUP, 1, 9, 1, 1);
     fake.follower =
         (struct raft_follower){.answers = true, .receives_snapshot = true, .snapshot = {4}};
@@ -218,7 +206,7 @@ static void count_warning(const char *line, void *count)
     *(uint32_t *)count += strstr(line, "node 2 needs another snapshot") != NULL;
 }
 
-static void a_log_limit_that_makes_a_snapshot_useless_is_reported_once(void **state)
+CASE(a_log_limit_that_makes_a_snapshot_useless_is_reported_once)
 {
     static uint32_t warnings;
     (void)state;
@@ -244,9 +232,8 @@ static void expect_a_snapshot_instead(void)
     assert_int_equal(node_catch_up_stock(fake.member).kept, 0);
 }
 
-static void a_damaged_log_is_given_up(void **state)
+CASE(a_damaged_log_is_given_up)
 {
-    (void)state;
     char pattern[64];
     glob_t segments;
     append(FAKE_GROUP, 1, 1, 1, 1);
@@ -261,9 +248,8 @@ static void a_damaged_log_is_given_up(void **state)
     expect_a_snapshot_instead();
 }
 
-static void a_deleted_segment_is_not_read(void **state)
+CASE(a_deleted_segment_is_not_read)
 {
-    (void)state;
     while (log_segment_now(fake.node->log) == 1) {
         append(FAKE_GROUP, fake.base.value + 1, fake.base.value + 1, 1, LARGE_BYTES);
     }
@@ -280,9 +266,8 @@ static struct node_catch_up_facts look_a_second_later(void)
     return all[FAKE_FOLLOWER.value];
 }
 
-static void progress_counts_the_snapshot_and_then_the_log(void **state)
+CASE(progress_counts_the_snapshot_and_then_the_log)
 {
-    (void)state;
     append(FAKE_GROUP, 1, 4, 1, 100 - NODE_ENTRY_HEAD_BYTES);
     fake.member->storage->compact.file_bytes = 1000;
     fake.follower = (struct raft_follower){
@@ -298,9 +283,8 @@ static void progress_counts_the_snapshot_and_then_the_log(void **state)
     assert_int_equal(look_a_second_later().node.value, 0);
 }
 
-static void only_a_busy_group_paces(void **state)
+CASE(only_a_busy_group_paces)
 {
-    (void)state;
     fake.last.value = 1000;
     node_catch_up_tick(fake.node);
     assert_true(fake.member->storage->catch_up.paces);
@@ -309,24 +293,4 @@ static void only_a_busy_group_paces(void **state)
     assert_false(fake.member->storage->catch_up.paces);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(replaced_entries_and_those_of_other_groups_are_not_sent),
-        TEST(a_batch_of_many_entries_fills_several_messages),
-        TEST(entries_of_any_size_arrive_from_any_position),
-        TEST(a_read_ends_early_among_other_groups_but_never_empty),
-        TEST(a_turn_has_few_reads_and_then_sends_heartbeats),
-        TEST(only_entries_above_the_floor_are_offered),
-        TEST(the_log_is_kept_for_any_replica_but_a_stalled_learner),
-        TEST(a_log_that_costs_more_than_a_snapshot_is_kept_only_to_follow_one),
-        TEST(a_log_limit_that_makes_a_snapshot_useless_is_reported_once),
-        TEST(a_damaged_log_is_given_up),
-        TEST(a_deleted_segment_is_not_read),
-        TEST(progress_counts_the_snapshot_and_then_the_log),
-        TEST(only_a_busy_group_paces),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, tear_down)

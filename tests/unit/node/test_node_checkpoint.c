@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A replica whose last checkpoint has failed. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/unit/node/fake_raft.h"
 
 #define BUFFER_BYTES 8000
@@ -46,17 +41,15 @@ static int tear_down(void **state)
 }
 
 /* An installed snapshot leaves nothing to write, so no later checkpoint would end the failure. */
-static void the_failure_ends_when_the_replica_goes_on_from_a_snapshot(void **state)
+CASE(the_failure_ends_when_the_replica_goes_on_from_a_snapshot)
 {
-    (void)state;
     assert_true(node_checkpoint_has_failed(fake.member));
     node_checkpoint_moved(fake.node, fake.member, &(struct raft_snapshot_point){.index = {7}});
     assert_false(node_checkpoint_has_failed(fake.member));
 }
 
-static void removals_outlast_writes_but_stay_within_the_write_buffer(void **state)
+CASE(removals_outlast_writes_but_stay_within_the_write_buffer)
 {
-    (void)state;
     assert_true(node_checkpoint_refuses_writes(fake.node, fake.member));
     assert_true(node_checkpoint_allows_help(fake.node, fake.member));
     fake.node->storage->entry_bytes = BUFFER_BYTES / 2;
@@ -66,13 +59,4 @@ static void removals_outlast_writes_but_stay_within_the_write_buffer(void **stat
     assert_false(node_checkpoint_allows_help(fake.node, fake.member));
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_failure_ends_when_the_replica_goes_on_from_a_snapshot),
-        TEST(removals_outlast_writes_but_stay_within_the_write_buffer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, tear_down)

@@ -1,17 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The order has delivered a request, or has forgotten its session, and the application has no
  * record of it. The client must then be left in doubt, whatever keeps new requests out. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/node/base/node_internal.h"
+#include "multicast/node/node_loop.h"
 #include "multicast/node/serve/node_admission.h"
 #include "multicast/node/serve/node_requests.h"
-#include "multicast/node/node_loop.h"
+#include "tests/support/cases.h"
 #include "tests/unit/node/node_rig.h"
 
 static const struct wire_request request = {.id = {.session = {{.clock = {1}}}, .sequence = 1},
@@ -53,7 +47,7 @@ static struct node_application application_new(kv_group_id group, void *context)
     return (struct node_application){.ops = &ops};
 }
 
-static void only_the_applications_own_refusal_is_final(void **state)
+CASE(only_the_applications_own_refusal_is_final)
 {
     static const enum node_admission rows[] = {NODE_ADMIT, NODE_PAUSED,    NODE_HELD,   NODE_QUEUED,
                                                NODE_STUCK, NODE_FORBIDDEN, NODE_REFUSED};
@@ -72,10 +66,4 @@ static void only_the_applications_own_refusal_is_final(void **state)
     node_rig_close(&rig);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_the_applications_own_refusal_is_final),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

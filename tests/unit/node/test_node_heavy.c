@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node begins only so many heavy commands. No turn runs during a test, so nothing is executed and
  * the clock stands still. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -157,9 +151,8 @@ static void finish(uint16_t group, uint64_t sequence)
     node_port_dismiss(&port, id_of(sequence));
 }
 
-static void heavy_commands_wait_in_their_order_and_hold_back_no_light_one(void **state)
+CASE(heavy_commands_wait_in_their_order_and_hold_back_no_light_one)
 {
-    (void)state;
     assert_true(offer(1, 1, WIDE_BYTES) && offer(2, 2, WIDE_BYTES));
     assert_false(offer(3, 3, WIDE_BYTES) || offer(1, 4, WIDE_BYTES));
     assert_true(offer(1, 5, 100));
@@ -169,9 +162,8 @@ static void heavy_commands_wait_in_their_order_and_hold_back_no_light_one(void *
     assert_false(is_ordered(1, 4));
 }
 
-static void a_heavy_command_that_a_group_has_begun_does_not_wait(void **state)
+CASE(a_heavy_command_that_a_group_has_begun_does_not_wait)
 {
-    (void)state;
     assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
     behind.value = 2;
     assert_true(offer(2, 1, WIDE_BYTES));
@@ -180,9 +172,8 @@ static void a_heavy_command_that_a_group_has_begun_does_not_wait(void **state)
     assert_true(is_ordered(2, 3));
 }
 
-static void a_heavy_command_waits_for_the_checkpoints_of_all_its_groups(void **state)
+CASE(a_heavy_command_waits_for_the_checkpoints_of_all_its_groups)
 {
-    (void)state;
     behind.value = 2;
     assert_false(offer(1, 1, WIDE_BYTES) || offer(2, 2, WIDE_BYTES));
     behind.value = 0;
@@ -190,9 +181,8 @@ static void a_heavy_command_waits_for_the_checkpoints_of_all_its_groups(void **s
 }
 
 /* [AD5] */
-static void the_checkpoint_of_a_group_delays_no_command_of_other_groups(void **state)
+CASE(the_checkpoint_of_a_group_delays_no_command_of_other_groups)
 {
-    (void)state;
     behind.value = PARTITIONS;
     assert_false(offer(PARTITIONS, 1, WIDE_BYTES));
     last_partition = 2;
@@ -201,18 +191,16 @@ static void the_checkpoint_of_a_group_delays_no_command_of_other_groups(void **s
     assert_true(is_ordered(PARTITIONS, 1));
 }
 
-static void stuck_commands_hold_back_others_only_for_a_while(void **state)
+CASE(stuck_commands_hold_back_others_only_for_a_while)
 {
-    (void)state;
     assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
     assert_false(offer(1, 3, WIDE_BYTES));
     rig.node->now.us += 3000000;
     assert_true(is_ordered(1, 3));
 }
 
-static void a_heavy_command_that_would_end_too_late_is_refused(void **state)
+CASE(a_heavy_command_that_would_end_too_late_is_refused)
 {
-    (void)state;
     assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
     assert_false(offer(1, 3, WIDE_BYTES));
     rig.node->now.us += BUDGET_MS * 1000 * 2 / 3;
@@ -235,9 +223,8 @@ static void end_late(uint64_t first, uint64_t last)
     }
 }
 
-static void after_late_commands_only_two_run_and_prompt_ones_raise_that(void **state)
+CASE(after_late_commands_only_two_run_and_prompt_ones_raise_that)
 {
-    (void)state;
     end_late(1, 4);
     assert_true(offer(1, 5, BULKY_BYTES) && offer(1, 6, BULKY_BYTES));
     assert_false(offer(1, 7, BULKY_BYTES) || offer(1, 8, BULKY_BYTES) || offer(1, 9, BULKY_BYTES));
@@ -246,9 +233,8 @@ static void after_late_commands_only_two_run_and_prompt_ones_raise_that(void **s
     assert_false(is_ordered(1, 9));
 }
 
-static void stuck_commands_are_no_sign_of_load(void **state)
+CASE(stuck_commands_are_no_sign_of_load)
 {
-    (void)state;
     assert_true(offer(1, 1, BULKY_BYTES) && offer(1, 2, BULKY_BYTES));
     rig.node->now.us += 3000000;
     for (uint64_t sequence = 3; sequence <= 8; sequence++) {
@@ -256,9 +242,8 @@ static void stuck_commands_are_no_sign_of_load(void **state)
     }
 }
 
-static void the_newest_goes_first_once_a_command_has_waited_in_vain(void **state)
+CASE(the_newest_goes_first_once_a_command_has_waited_in_vain)
 {
-    (void)state;
     end_late(1, 2);
     assert_true(offer(1, 3, BULKY_BYTES) && offer(1, 4, BULKY_BYTES));
     assert_false(offer(1, 5, BULKY_BYTES));
@@ -272,18 +257,16 @@ static void the_newest_goes_first_once_a_command_has_waited_in_vain(void **state
     assert_false(is_ordered(1, 6));
 }
 
-static void the_oracle_counts_the_values_that_may_move(void **state)
+CASE(the_oracle_counts_the_values_that_may_move)
 {
-    (void)state;
     assert_true(offer(0, 1, 100) && offer(0, 2, 100));
     assert_false(offer(0, 3, 100));
     finish(0, 2);
     assert_true(is_ordered(0, 3));
 }
 
-static void a_move_counts_until_all_its_replicas_here_have_executed_it(void **state)
+CASE(a_move_counts_until_all_its_replicas_here_have_executed_it)
 {
-    (void)state;
     assert_true(offer(0, 1, 100) && offer(0, 2, 100));
     assert_false(offer(0, 3, 100));
     pending = 2;
@@ -293,9 +276,8 @@ static void a_move_counts_until_all_its_replicas_here_have_executed_it(void **st
     assert_true(is_ordered(0, 3));
 }
 
-static void another_heavy_command_counts_only_until_it_is_answered(void **state)
+CASE(another_heavy_command_counts_only_until_it_is_answered)
 {
-    (void)state;
     assert_true(offer(1, 1, WIDE_BYTES) && offer(1, 2, WIDE_BYTES));
     assert_false(offer(1, 3, WIDE_BYTES));
     pending = 2;
@@ -303,9 +285,8 @@ static void another_heavy_command_counts_only_until_it_is_answered(void **state)
     assert_true(is_ordered(1, 3));
 }
 
-static void new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not(void **state)
+CASE(new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not)
 {
-    (void)state;
     admit_window_take(rig.node->serve->admit->windows[0], 64 * MIB);
     assert_false(offer(0, 1, 100));
     assert_true(offer(0, 2, RENEWAL_BYTES));
@@ -318,7 +299,7 @@ static bool advises_splits(void)
     return problems[PROBLEM_LARGE_BUCKETS];
 }
 
-static void splits_are_advised_for_large_buckets_until_they_are_allowed(void **state)
+CASE(splits_are_advised_for_large_buckets_until_they_are_allowed)
 {
     static struct wire_directory map;
     (void)state;
@@ -333,25 +314,4 @@ static void splits_are_advised_for_large_buckets_until_they_are_allowed(void **s
     assert_false(advises_splits());
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_node, close_node)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(heavy_commands_wait_in_their_order_and_hold_back_no_light_one),
-        TEST(a_heavy_command_that_a_group_has_begun_does_not_wait),
-        TEST(a_heavy_command_waits_for_the_checkpoints_of_all_its_groups),
-        TEST(the_checkpoint_of_a_group_delays_no_command_of_other_groups),
-        TEST(stuck_commands_hold_back_others_only_for_a_while),
-        TEST(a_heavy_command_that_would_end_too_late_is_refused),
-        TEST(after_late_commands_only_two_run_and_prompt_ones_raise_that),
-        TEST(stuck_commands_are_no_sign_of_load),
-        TEST(the_newest_goes_first_once_a_command_has_waited_in_vain),
-        TEST(the_oracle_counts_the_values_that_may_move),
-        TEST(a_move_counts_until_all_its_replicas_here_have_executed_it),
-        TEST(another_heavy_command_counts_only_until_it_is_answered),
-        TEST(new_work_waits_for_the_window_of_the_oracle_and_a_renewal_does_not),
-        TEST(splits_are_advised_for_large_buckets_until_they_are_allowed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(open_node, close_node)

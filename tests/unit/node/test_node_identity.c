@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A data directory knows what it was made for: it is compared before anything else, and what it
  * says counts. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +8,7 @@
 
 #include "multicast/file/file.h"
 #include "multicast/node/membership/node_identity.h"
+#include "tests/support/cases.h"
 
 static char directory[64];
 static struct node_error error;
@@ -83,9 +78,8 @@ static enum status settle(struct node_config *config, uint16_t node)
                                 &error);
 }
 
-static void what_was_written_is_read(void **state)
+CASE(what_was_written_is_read)
 {
-    (void)state;
     struct node_identity made, found;
     assert_int_equal(node_identity_read(directory, &found, &error), STATUS_NOT_FOUND);
     make(&made);
@@ -93,9 +87,8 @@ static void what_was_written_is_read(void **state)
     assert_memory_equal(&made, &found, sizeof made);
 }
 
-static void the_same_cluster_file_changes_nothing(void **state)
+CASE(the_same_cluster_file_changes_nothing)
 {
-    (void)state;
     struct node_identity made;
     struct node_config *config = config_of("demo", 2), *same = config_of("demo", 2);
     make(&made);
@@ -106,9 +99,8 @@ static void the_same_cluster_file_changes_nothing(void **state)
     kv_free(same);
 }
 
-static void other_partitions_are_told_and_those_of_the_directory_count(void **state)
+CASE(other_partitions_are_told_and_those_of_the_directory_count)
 {
-    (void)state;
     struct node_identity made;
     static const uint32_t others[] = {1, 3, 60};
     make(&made);
@@ -127,9 +119,8 @@ static void other_partitions_are_told_and_those_of_the_directory_count(void **st
     }
 }
 
-static void other_members_are_told_and_those_of_the_directory_count(void **state)
+CASE(other_members_are_told_and_those_of_the_directory_count)
 {
-    (void)state;
     struct node_identity made;
     struct node_config *config = config_of("demo", 2);
     make(&made);
@@ -141,9 +132,8 @@ static void other_members_are_told_and_those_of_the_directory_count(void **state
     kv_free(config);
 }
 
-static void the_directory_of_another_node_or_cluster_is_refused(void **state)
+CASE(the_directory_of_another_node_or_cluster_is_refused)
 {
-    (void)state;
     struct node_identity made;
     struct node_config *config = config_of("demo", 3), *same = config_of("demo", 3);
     struct node_config *other = config_of("test", 2);
@@ -159,9 +149,8 @@ static void the_directory_of_another_node_or_cluster_is_refused(void **state)
     kv_free(other);
 }
 
-static void lines_of_later_versions_are_kept(void **state)
+CASE(lines_of_later_versions_are_kept)
 {
-    (void)state;
     struct node_identity made, found, again;
     make(&made);
     strcpy(made.others, "later: 0123456789abcdef\nsomething: else: with: colons\n");
@@ -173,9 +162,8 @@ static void lines_of_later_versions_are_kept(void **state)
     assert_memory_equal(&made, &again, sizeof made);
 }
 
-static void later_forms_of_log_and_checkpoints_are_refused(void **state)
+CASE(later_forms_of_log_and_checkpoints_are_refused)
 {
-    (void)state;
     struct node_identity made, found;
     make(&made);
     made.log_version++;
@@ -190,9 +178,8 @@ static void later_forms_of_log_and_checkpoints_are_refused(void **state)
     assert_non_null(strstr(error.text, "the checkpoint format of this directory has version 7"));
 }
 
-static void any_changed_byte_is_noticed(void **state)
+CASE(any_changed_byte_is_noticed)
 {
-    (void)state;
     struct node_identity made, found;
     struct kv_buffer bytes = {0};
     char path[96];
@@ -210,18 +197,4 @@ static void any_changed_byte_is_noticed(void **state)
     kv_buffer_close(&bytes);
 }
 
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(what_was_written_is_read),
-        TEST(the_same_cluster_file_changes_nothing),
-        TEST(other_partitions_are_told_and_those_of_the_directory_count),
-        TEST(other_members_are_told_and_those_of_the_directory_count),
-        TEST(the_directory_of_another_node_or_cluster_is_refused),
-        TEST(lines_of_later_versions_are_kept),
-        TEST(later_forms_of_log_and_checkpoints_are_refused),
-        TEST(any_changed_byte_is_noticed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, tear_down)

@@ -1,14 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_kept: every kept entry is found from its mark, with its term, whatever was replaced. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/base/prng.h"
 #include "multicast/node/storage/node_kept.h"
+#include "tests/support/cases.h"
 
 #define RUNS    200
 #define STEPS   150
@@ -55,9 +49,8 @@ static void compare(const struct model *model, const struct node_kept *kept)
     }
 }
 
-static void every_kept_entry_is_near_its_mark_and_has_its_term(void **state)
+CASE(every_kept_entry_is_near_its_mark_and_has_its_term)
 {
-    (void)state;
     for (uint64_t run = 0; run < RUNS; run++) {
         struct kv_prng prng;
         struct node_kept kept = {0};
@@ -82,9 +75,8 @@ static void every_kept_entry_is_near_its_mark_and_has_its_term(void **state)
     }
 }
 
-static void the_first_entry_of_a_pruned_log_needs_the_term_before_it(void **state)
+CASE(the_first_entry_of_a_pruned_log_needs_the_term_before_it)
 {
-    (void)state;
     struct node_kept kept = {0};
     node_kept_add(&kept, &(struct node_kept_entry){{40}, {3}, BYTES, {7, 4096}}, SPACING);
     node_kept_add(&kept, &(struct node_kept_entry){{41}, {3}, BYTES, {7, 4096}}, SPACING);
@@ -98,11 +90,4 @@ static void the_first_entry_of_a_pruned_log_needs_the_term_before_it(void **stat
     node_kept_close(&kept);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_kept_entry_is_near_its_mark_and_has_its_term),
-        cmocka_unit_test(the_first_entry_of_a_pruned_log_needs_the_term_before_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes wait in lines until their application has room, or apart for a lock or a pause. No turn
  * runs during a test, so only the test moves the clock. [calls.md, CW5 to CW7; admission.md, A6] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -108,9 +102,8 @@ static uint64_t step(void)
     return taken;
 }
 
-static void a_line_holds_back_no_other_write_and_no_resend(void **state)
+CASE_WITH(a_line_holds_back_no_other_write_and_no_resend, open_node, close_node)
 {
-    (void)state;
     send_writes(1, 0, 1);
     assert_int_equal(taken, 0);
     assert_int_equal(step(), 1);
@@ -121,9 +114,8 @@ static void a_line_holds_back_no_other_write_and_no_resend(void **state)
     assert_int_equal(taken, 3);
 }
 
-static void lines_take_turns_at_the_same_room(void **state)
+CASE_WITH(lines_take_turns_at_the_same_room, open_node, close_node)
 {
-    (void)state;
     send_writes(10, 0, 1);
     send_writes(10, 0, 2);
     assert_int_equal(step(), 1);
@@ -132,9 +124,8 @@ static void lines_take_turns_at_the_same_room(void **state)
 }
 
 /* The pipeline would take longer than its writes have, at the rate of its first seconds. */
-static void a_deep_pipeline_keeps_its_order(void **state)
+CASE_WITH(a_deep_pipeline_keeps_its_order, open_node, close_node)
 {
-    (void)state;
     send_writes(60, 0, 1);
     for (uint64_t i = 1; i <= 30; i++) {
         assert_int_equal(step(), i);
@@ -142,9 +133,8 @@ static void a_deep_pipeline_keeps_its_order(void **state)
     }
 }
 
-static void a_line_that_grows_keeps_its_order_while_all_have_time(void **state)
+CASE_WITH(a_line_that_grows_keeps_its_order_while_all_have_time, open_node, close_node)
 {
-    (void)state;
     budget_ms = 60000;
     for (uint64_t i = 1; i <= 30; i++) {
         send_writes(4, 0, 1);
@@ -152,9 +142,8 @@ static void a_line_that_grows_keeps_its_order_while_all_have_time(void **state)
     }
 }
 
-static void an_overloaded_line_serves_its_newest_until_its_backlog_has_gone(void **state)
+CASE_WITH(an_overloaded_line_serves_its_newest_until_its_backlog_has_gone, open_node, close_node)
 {
-    (void)state;
     for (uint32_t i = 0; i < 100; i++) {
         send_writes(4, 0, 1);
         assert_true(step() == sent || i < 25);
@@ -171,9 +160,8 @@ static void an_overloaded_line_serves_its_newest_until_its_backlog_has_gone(void
     assert_int_equal(step(), sent - 1);
 }
 
-static void a_write_that_was_refused_does_not_come_back_as_the_newest(void **state)
+CASE_WITH(a_write_that_was_refused_does_not_come_back_as_the_newest, open_node, close_node)
 {
-    (void)state;
     for (uint32_t i = 0; i < 100; i++) {
         send_writes(2, 0, 1);
         send_writes(2, 1, 1);
@@ -184,9 +172,8 @@ static void a_write_that_was_refused_does_not_come_back_as_the_newest(void **sta
     assert_int_equal(step(), sent);
 }
 
-static void closed_connections_show_an_overload_without_a_deadline(void **state)
+CASE_WITH(closed_connections_show_an_overload_without_a_deadline, open_node, close_node)
 {
-    (void)state;
     budget_ms = UINT32_MAX;
     for (uint8_t i = 0; i < 60; i++) {
         send_writes(4, i, 1);
@@ -196,9 +183,8 @@ static void closed_connections_show_an_overload_without_a_deadline(void **state)
     assert_true(admit_queue_counts(rig.node->serve->admit->queue)->held[1] <= 4 * 11);
 }
 
-static void a_light_connection_passes_the_backlog_of_another(void **state)
+CASE_WITH(a_light_connection_passes_the_backlog_of_another, open_node, close_node)
 {
-    (void)state;
     send_writes(20, 0, 1);
     send_writes(1, 1, 1);
     for (uint64_t i = 1; i <= 4; i++) {
@@ -208,9 +194,8 @@ static void a_light_connection_passes_the_backlog_of_another(void **state)
     assert_int_equal(step(), 5);
 }
 
-static void the_writes_of_a_line_too_many_are_refused(void **state)
+CASE_WITH(the_writes_of_a_line_too_many_are_refused, open_node, close_node)
 {
-    (void)state;
     for (uint64_t line = 1; line <= ADMIT_LINES_MAX + 1; line++) {
         send_writes(1, 0, line);
     }
@@ -220,7 +205,7 @@ static void the_writes_of_a_line_too_many_are_refused(void **state)
 }
 
 /* [A6, LW6] A wait ends late in a turn, and the next turn begins with the peers' messages. */
-static void writes_whose_wait_has_ended_precede_the_next_proposal(void **state)
+CASE_WITH(writes_whose_wait_has_ended_precede_the_next_proposal, open_node, close_node)
 {
     static const struct node_verdict holds[] = {
         {.admission = NODE_HELD, .wait = {ADMIT_LOCK, 1}},
@@ -250,9 +235,8 @@ static enum node_limit limit_of(uint64_t slept_percent, uint64_t sync_percent, b
                                                      .syncs_beside = beside});
 }
 
-static void the_limit_of_a_queue_follows_from_where_the_time_goes(void **state)
+CASE(the_limit_of_a_queue_follows_from_where_the_time_goes)
 {
-    (void)state;
     assert_int_equal(limit_of(0, 20, false), NODE_LIMIT_CPU);
     assert_int_equal(limit_of(5, 95, true), NODE_LIMIT_CPU);
     assert_int_equal(limit_of(0, 80, false), NODE_LIMIT_DISK);
@@ -262,22 +246,4 @@ static void the_limit_of_a_queue_follows_from_where_the_time_goes(void **state)
                      NODE_LIMIT_DISK);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_node, close_node)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_line_holds_back_no_other_write_and_no_resend),
-        TEST(lines_take_turns_at_the_same_room),
-        TEST(a_deep_pipeline_keeps_its_order),
-        TEST(a_line_that_grows_keeps_its_order_while_all_have_time),
-        TEST(an_overloaded_line_serves_its_newest_until_its_backlog_has_gone),
-        TEST(a_write_that_was_refused_does_not_come_back_as_the_newest),
-        TEST(closed_connections_show_an_overload_without_a_deadline),
-        TEST(a_light_connection_passes_the_backlog_of_another),
-        TEST(the_writes_of_a_line_too_many_are_refused),
-        TEST(writes_whose_wait_has_ended_precede_the_next_proposal),
-        cmocka_unit_test(the_limit_of_a_queue_follows_from_where_the_time_goes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,16 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node is busy only under batched writes, and reading only if reads dominate. A busy leader lets
  * a few entries wait briefly for its next batch. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "multicast/node/base/node_gather.h"
 #include "multicast/node/base/node_load.h"
+#include "tests/support/cases.h"
 
-static void a_window_without_large_batches_is_judged_by_itself(void **state)
+CASE(a_window_without_large_batches_is_judged_by_itself)
 {
     static const struct {
         uint64_t slept_us, syncs, records;
@@ -41,9 +36,8 @@ static void a_window_without_large_batches_is_judged_by_itself(void **state)
     }
 }
 
-static void large_batches_make_a_sleeping_node_busy_for_a_while(void **state)
+CASE(large_batches_make_a_sleeping_node_busy_for_a_while)
 {
-    (void)state;
     for (uint64_t records = NODE_BATCH_RECORDS - 1; records <= NODE_BATCH_RECORDS; records++) {
         struct node_load load = {0};
         struct node_load_counts counts = {.syncs = 2, .records = 2 * records};
@@ -58,9 +52,8 @@ static void large_batches_make_a_sleeping_node_busy_for_a_while(void **state)
     }
 }
 
-static void large_batches_of_slow_rounds_leave_a_sleeping_node_idle(void **state)
+CASE(large_batches_of_slow_rounds_leave_a_sleeping_node_idle)
 {
-    (void)state;
     struct node_load load = {0};
     const struct node_load_counts counts = {
         .now = {NODE_LOAD_WINDOW_US}, .slept_us = NODE_LOAD_WINDOW_US, .syncs = 1, .records = 1000};
@@ -80,9 +73,8 @@ static bool waits(uint64_t now_us, uint64_t unsynced, uint64_t uncommitted, bool
     return node_gather_waits(&gather);
 }
 
-static void only_a_few_entries_after_a_large_batch_wait(void **state)
+CASE(only_a_few_entries_after_a_large_batch_wait)
 {
-    (void)state;
     gather = (struct node_gather){0};
     assert_false(waits(1, 1, NODE_BATCH_RECORDS - 1, true));
     assert_false(waits(2, 200, 200, true));
@@ -95,9 +87,8 @@ static void only_a_few_entries_after_a_large_batch_wait(void **state)
 }
 
 /* [NG1] */
-static void a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows(void **state)
+CASE(a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows)
 {
-    (void)state;
     gather = (struct node_gather){0};
     assert_false(waits(1, 100000, 100000, true));
     uint64_t now_us = 1;
@@ -108,9 +99,8 @@ static void a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows(void *
     assert_false(waits(now_us, 1, 1, true));
 }
 
-static void the_expected_batch_follows_a_falling_load(void **state)
+CASE(the_expected_batch_follows_a_falling_load)
 {
-    (void)state;
     gather = (struct node_gather){0};
     assert_false(waits(1, 200, 200, true));
     for (uint64_t size = 200; size > 20; size--) {
@@ -119,15 +109,4 @@ static void the_expected_batch_follows_a_falling_load(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_window_without_large_batches_is_judged_by_itself),
-        cmocka_unit_test(large_batches_make_a_sleeping_node_busy_for_a_while),
-        cmocka_unit_test(large_batches_of_slow_rounds_leave_a_sleeping_node_idle),
-        cmocka_unit_test(only_a_few_entries_after_a_large_batch_wait),
-        cmocka_unit_test(a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows),
-        cmocka_unit_test(the_expected_batch_follows_a_falling_load),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node draws no conclusion from what it has not caught up with yet. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -50,7 +44,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void an_oracle_orders_no_level_before_it_has_replayed_its_log(void **state)
+CASE(an_oracle_orders_no_level_before_it_has_replayed_its_log)
 {
     struct node *node = *state;
     struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
@@ -81,7 +75,7 @@ static bool leaves_beside(struct node *node, uint64_t layout)
     return node->membership->bootstrap.leave_at.us != KV_INSTANT_NEVER.us;
 }
 
-static void a_newcomer_leaves_for_another_layout_but_not_for_a_restore(void **state)
+CASE(a_newcomer_leaves_for_another_layout_but_not_for_a_restore)
 {
     struct node *node = *state;
     const uint64_t layout = node_bootstrap_layout(node->config);
@@ -90,13 +84,4 @@ static void a_newcomer_leaves_for_another_layout_but_not_for_a_restore(void **st
     assert_true(leaves_beside(node, layout + 2));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(an_oracle_orders_no_level_before_it_has_replayed_its_log,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(a_newcomer_leaves_for_another_layout_but_not_for_a_restore,
-                                        setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

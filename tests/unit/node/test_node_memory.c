@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Changes that fill their memory start a checkpoint, and hold back writes only while it runs. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <semaphore.h>
 
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -148,7 +143,7 @@ static struct node_member *open_node(void)
     return member;
 }
 
-static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
+CASE(writes_wait_for_a_checkpoint_that_falls_behind)
 {
     const struct node_member *member = open_node();
     struct node *node = rig.node;
@@ -172,7 +167,7 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
     node_rig_close(&rig);
 }
 
-static void light_writers_pass_heavy_ones_within_an_allowance_for_each_checkpoint(void **state)
+CASE(light_writers_pass_heavy_ones_within_an_allowance_for_each_checkpoint)
 {
     struct node_member *member = open_node();
     struct node *node = rig.node;
@@ -203,7 +198,7 @@ static void light_writers_pass_heavy_ones_within_an_allowance_for_each_checkpoin
 }
 
 /* The clock is set by hand. */
-static void a_long_checkpoint_releases_the_buffer_gradually(void **state)
+CASE(a_long_checkpoint_releases_the_buffer_gradually)
 {
     struct node_member *member = open_node();
     struct node *node = rig.node;
@@ -255,7 +250,7 @@ static bool takes_entry(struct node *node, kv_group_id group)
     return message.as.append.count == 1;
 }
 
-static void entries_are_bounded_while_another_job_keeps_checkpoints_waiting(void **state)
+CASE(entries_are_bounded_while_another_job_keeps_checkpoints_waiting)
 {
     struct node_member *member = open_node();
     struct node *node = rig.node;
@@ -278,13 +273,4 @@ static void entries_are_bounded_while_another_job_keeps_checkpoints_waiting(void
     node_rig_close(&rig);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(writes_wait_for_a_checkpoint_that_falls_behind),
-        cmocka_unit_test(light_writers_pass_heavy_ones_within_an_allowance_for_each_checkpoint),
-        cmocka_unit_test(a_long_checkpoint_releases_the_buffer_gradually),
-        cmocka_unit_test(entries_are_bounded_while_another_job_keeps_checkpoints_waiting),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

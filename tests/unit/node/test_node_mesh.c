@@ -1,14 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Three nodes exchange PINGs over scripted links, and draw their conclusions. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <string.h>
 
 #include "multicast/node/membership/node_mesh.h"
+#include "tests/support/cases.h"
 
 #define NODES  3
 #define SECOND UINT64_C(1000000)
@@ -99,9 +94,8 @@ static bool is_well(uint16_t judge, uint16_t node)
     return node_mesh_is_well(&net.of[judge], (kv_node_id){node});
 }
 
-static void round_trips_are_measured_without_common_clocks(void **state)
+CASE(round_trips_are_measured_without_common_clocks)
 {
-    (void)state;
     begin();
     net.links[1][2].delay_us = net.links[2][1].delay_us = 15000;
     net.links[2][3].delay_us = 70000;
@@ -112,9 +106,8 @@ static void round_trips_are_measured_without_common_clocks(void **state)
     assert_int_equal(net.of[1].longest_us, 70000); /* Node 1 has heard this from the others. */
 }
 
-static void a_link_that_fails_in_one_direction_is_bypassed_in_both(void **state)
+CASE(a_link_that_fails_in_one_direction_is_bypassed_in_both)
 {
-    (void)state;
     begin();
     net.links[2][3].cut = true;
     run(3);
@@ -129,9 +122,8 @@ static void a_link_that_fails_in_one_direction_is_bypassed_in_both(void **state)
     assert_int_equal(state_of(2, 3), NODE_LINK_UNSTABLE);
 }
 
-static void a_restart_is_no_fault_of_a_link(void **state)
+CASE(a_restart_is_no_fault_of_a_link)
 {
-    (void)state;
     begin();
     net.stopped[3] = true;
     net.links[1][3].loss_percent = 50; /* TCP keeps trying */
@@ -146,9 +138,8 @@ static void a_restart_is_no_fault_of_a_link(void **state)
     assert_true(is_well(1, 3));
 }
 
-static void a_node_that_is_cut_off_now_and_then_is_never_well(void **state)
+CASE(a_node_that_is_cut_off_now_and_then_is_never_well)
 {
-    (void)state;
     begin();
     for (int times = 0; times < 4; times++) {
         cut(1, 3, true);
@@ -166,9 +157,8 @@ static void a_node_that_is_cut_off_now_and_then_is_never_well(void **state)
     assert_true(is_well(1, 3));
 }
 
-static void the_node_that_loses_packets_gets_the_blame(void **state)
+CASE(the_node_that_loses_packets_gets_the_blame)
 {
-    (void)state;
     begin();
     net.links[3][1].loss_percent = net.links[3][2].loss_percent = 10;
     run(5);
@@ -180,9 +170,8 @@ static void the_node_that_loses_packets_gets_the_blame(void **state)
     assert_int_equal(net.of[3].of[1].retransmissions, 20);
 }
 
-static void a_few_retransmissions_make_no_link_bad(void **state)
+CASE(a_few_retransmissions_make_no_link_bad)
 {
-    (void)state;
     begin();
     for (int times = 0; times < 10; times++) {
         net.links[1][2].traffic.retransmissions++;
@@ -191,15 +180,4 @@ static void a_few_retransmissions_make_no_link_bad(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(round_trips_are_measured_without_common_clocks),
-        cmocka_unit_test(a_link_that_fails_in_one_direction_is_bypassed_in_both),
-        cmocka_unit_test(a_restart_is_no_fault_of_a_link),
-        cmocka_unit_test(a_node_that_is_cut_off_now_and_then_is_never_well),
-        cmocka_unit_test(the_node_that_loses_packets_gets_the_blame),
-        cmocka_unit_test(a_few_retransmissions_make_no_link_bad),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

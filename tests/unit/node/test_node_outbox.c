@@ -1,15 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which lane the messages to a peer take. The test is the network. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "multicast/node/base/node_outbox.h"
+#include "tests/support/cases.h"
 
 enum { SMALL = 100, MIDDLE = 60000, LARGE = 100000 };
 
@@ -83,9 +77,8 @@ static void vote(uint64_t sequence)
     assert_int_equal(node_outbox_add(&outbox, &message, false), STATUS_OK);
 }
 
-static void appends_of_a_group_never_overtake_each_other(void **state)
+CASE(appends_of_a_group_never_overtake_each_other)
 {
-    (void)state;
     append(1, SMALL);
     append(1, LARGE);
     append(1, SMALL);
@@ -98,18 +91,16 @@ static void appends_of_a_group_never_overtake_each_other(void **state)
     assert_sent("p");
 }
 
-static void a_long_turn_is_cut_into_frames(void **state)
+CASE(a_long_turn_is_cut_into_frames)
 {
-    (void)state;
     for (int i = 0; i < 12; i++) {
         append(1, MIDDLE);
     }
     assert_sent("ppp");
 }
 
-static void a_large_message_is_repeated_only_when_it_has_left(void **state)
+CASE(a_large_message_is_repeated_only_when_it_has_left)
 {
-    (void)state;
     vote(1);
     vote(2);
     vote(1);
@@ -121,7 +112,7 @@ static void a_large_message_is_repeated_only_when_it_has_left(void **state)
     assert_sent("B");
 }
 
-static void that_also_holds_through_a_relay(void **state)
+CASE(that_also_holds_through_a_relay)
 {
     outbox.via[2] = (kv_node_id){3};
     a_large_message_is_repeated_only_when_it_has_left(state);
@@ -134,9 +125,8 @@ static void acknowledge(void)
     assert_int_equal(node_outbox_add(&outbox, &message, true), STATUS_OK);
 }
 
-static void the_end_of_a_sync_releases_only_what_waited_when_it_began(void **state)
+CASE(the_end_of_a_sync_releases_only_what_waited_when_it_began)
 {
-    (void)state;
     acknowledge();
     assert_true(node_outbox_hold(&outbox));
     acknowledge();
@@ -149,7 +139,7 @@ static void the_end_of_a_sync_releases_only_what_waited_when_it_began(void **sta
     assert_sent("p");
 }
 
-static void large_messages_to_the_node_itself_all_arrive_in_their_order(void **state)
+CASE(large_messages_to_the_node_itself_all_arrive_in_their_order)
 {
     enum { COUNT = 2 * KV_FRAME_BYTES_MAX / LARGE };
     static struct wire_frame_reader reader;
@@ -173,18 +163,4 @@ static void large_messages_to_the_node_itself_all_arrive_in_their_order(void **s
     wire_frame_reader_close(&reader);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(appends_of_a_group_never_overtake_each_other, begin, end),
-        cmocka_unit_test_setup_teardown(a_long_turn_is_cut_into_frames, begin, end),
-        cmocka_unit_test_setup_teardown(a_large_message_is_repeated_only_when_it_has_left, begin,
-                                        end),
-        cmocka_unit_test_setup_teardown(large_messages_to_the_node_itself_all_arrive_in_their_order,
-                                        begin, end),
-        cmocka_unit_test_setup_teardown(that_also_holds_through_a_relay, begin, end),
-        cmocka_unit_test_setup_teardown(the_end_of_a_sync_releases_only_what_waited_when_it_began,
-                                        begin, end),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(begin, end)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Many reading connections share their turns; a few connections, or a light load, never wait. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/node/base/node_pace.h"
+#include "tests/support/cases.h"
 
 #define READS 20000
 
@@ -30,9 +24,8 @@ static uint32_t turns_for(struct node_pace *pace, kv_instant *now, uint32_t conn
     return turns;
 }
 
-static void only_a_crowd_is_paced(void **state)
+CASE(only_a_crowd_is_paced)
 {
-    (void)state;
     struct node_pace pace = {0};
     kv_instant now = {1};
     assert_int_equal(turns_for(&pace, &now, 1, 20), READS);
@@ -43,8 +36,4 @@ static void only_a_crowd_is_paced(void **state)
     assert_int_equal(turns_for(&pace, &now, 1, 20), READS);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(only_a_crowd_is_paced)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

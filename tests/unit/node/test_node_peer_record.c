@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A peer's record of a node tells an older copy of the node's directory from the current one. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/node/membership/node_peer_record.h"
+#include "tests/support/cases.h"
 
 static const wire_tag TAG = {7};
 
@@ -26,9 +20,8 @@ static enum node_copy judge(const struct node_peer_record *record, uint64_t star
     return node_peer_record_judge(record, (struct node_seen){TAG, {start, synced}});
 }
 
-static void a_directory_is_older_iff_it_lacks_what_was_seen(void **state)
+CASE(a_directory_is_older_iff_it_lacks_what_was_seen)
 {
-    (void)state;
     struct node_peer_record record = {.tag = TAG};
     live(&record, (struct wire_stamp){100, 10});
     live(&record, (struct wire_stamp){200, 20});
@@ -41,9 +34,8 @@ static void a_directory_is_older_iff_it_lacks_what_was_seen(void **state)
     assert_int_equal(judge(&record, 150, 1), NODE_COPY_USED);
 }
 
-static void a_damaged_file_accuses_nobody(void **state)
+CASE(a_damaged_file_accuses_nobody)
 {
-    (void)state;
     struct node_peer_record record = {.tag = TAG};
     struct kv_buffer saved = {0};
     live(&record, (struct wire_stamp){100, 10});
@@ -58,7 +50,7 @@ static void a_damaged_file_accuses_nobody(void **state)
     kv_buffer_close(&saved);
 }
 
-static void a_late_frame_of_an_old_disk_is_not_held_against_the_new_one(void **state)
+CASE(a_late_frame_of_an_old_disk_is_not_held_against_the_new_one)
 {
     static struct node_peer_record record;
     const kv_node_id peer = {2};
@@ -75,7 +67,7 @@ static void a_late_frame_of_an_old_disk_is_not_held_against_the_new_one(void **s
     assert_int_equal(record.peers[peer.value].stamp.start, 90);
 }
 
-static void a_forgotten_start_of_a_faster_clock_does_not_accuse_the_next_one(void **state)
+CASE(a_forgotten_start_of_a_faster_clock_does_not_accuse_the_next_one)
 {
     static struct node_peer_record record;
     static struct node_peer_record peer;
@@ -96,13 +88,4 @@ static void a_forgotten_start_of_a_faster_clock_does_not_accuse_the_next_one(voi
     kv_buffer_close(&saved);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_directory_is_older_iff_it_lacks_what_was_seen),
-        cmocka_unit_test(a_damaged_file_accuses_nobody),
-        cmocka_unit_test(a_late_frame_of_an_old_disk_is_not_held_against_the_new_one),
-        cmocka_unit_test(a_forgotten_start_of_a_faster_clock_does_not_accuse_the_next_one),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An answer that depends on a vote which came after the read is sent only if the member still led
  * then. [docs/internals/protocol/placement.md, R4] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -69,7 +63,7 @@ static void depose(struct node *node, struct node_member *member)
                          (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = &successor});
 }
 
-static void an_answer_after_a_vote_needs_a_second_confirmation(void **state)
+CASE(an_answer_after_a_vote_needs_a_second_confirmation)
 {
     struct node_rig rig;
     (void)state;
@@ -105,7 +99,7 @@ static bool tells(struct node *node, struct node_member *member)
 
 /* The leader's successor may be holding the write back for a scan.
  * [docs/internals/protocol/mesh.md, M7] */
-static void a_former_leader_tells_of_no_write_while_another_may_lead(void **state)
+CASE(a_former_leader_tells_of_no_write_while_another_may_lead)
 {
     struct node_rig rig;
     (void)state;
@@ -134,11 +128,4 @@ static void a_former_leader_tells_of_no_write_while_another_may_lead(void **stat
     node_rig_close(&rig);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_answer_after_a_vote_needs_a_second_confirmation),
-        cmocka_unit_test(a_former_leader_tells_of_no_write_while_another_may_lead),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node does not start from a log whose checksums hold but whose records make no sense. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <string.h>
 
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -41,9 +37,8 @@ static void expect_start_after(struct log_record record, enum status expected, c
     node_rig_close(&rig);
 }
 
-static void a_malformed_or_foreign_record_stops_the_start(void **state)
+CASE(a_malformed_or_foreign_record_stops_the_start)
 {
-    (void)state;
     struct log_record record = {
         .kind = LOG_RECORD_DISCARD, .group = {1}, .payload = kv_slice_of_text("x")};
     expect_start_after(record, STATUS_CORRUPT, "is malformed");
@@ -53,9 +48,8 @@ static void a_malformed_or_foreign_record_stops_the_start(void **state)
     expect_start_after(record, STATUS_FOREIGN, "records of group 2");
 }
 
-static void a_missing_checkpoint_stops_a_replica_without_peers(void **state)
+CASE(a_missing_checkpoint_stops_a_replica_without_peers)
 {
-    (void)state;
     const struct raft_persist installed = {
         .kind = RAFT_PERSIST_SNAPSHOT,
         .point = {.index = {9}, .term = {1}, .config = {1, {{{1}, true}}}}};
@@ -66,11 +60,4 @@ static void a_missing_checkpoint_stops_a_replica_without_peers(void **state)
     kv_buffer_close(&bytes);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_malformed_or_foreign_record_stops_the_start),
-        cmocka_unit_test(a_missing_checkpoint_stops_a_replica_without_peers),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

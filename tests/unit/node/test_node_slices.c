@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node executes its committed entries in slices, and serves in between (SL1, SL2). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -131,22 +125,20 @@ static uint32_t turns_to_finish(void)
     return turns;
 }
 
-static void one_turn_executes_a_small_backlog(void **state)
+CASE(one_turn_executes_a_small_backlog)
 {
-    (void)state;
     commit_all();
     assert_int_equal(delivered, COMMANDS);
 }
 
-static void a_backlog_of_many_slices_takes_many_turns(void **state)
+CASE(a_backlog_of_many_slices_takes_many_turns)
 {
-    (void)state;
     rig.node->settings.slice_bytes = 1;
     commit_all();
     assert_true(turns_to_finish() >= COMMANDS / 2);
 }
 
-static void a_missing_page_ends_the_slice_and_the_turn(void **state)
+CASE(a_missing_page_ends_the_slice_and_the_turn)
 {
     enum { COLD = 7 };
     (void)state;
@@ -162,9 +154,8 @@ static void a_missing_page_ends_the_slice_and_the_turn(void **state)
 }
 
 /* As in a replay, the entries were not checked when they were logged. */
-static void a_miss_has_all_later_entries_of_its_slice_checked(void **state)
+CASE(a_miss_has_all_later_entries_of_its_slice_checked)
 {
-    (void)state;
     memset(is_cold, true, sizeof is_cold);
     sample_every = COMMANDS;
     has_fast_disk = true;
@@ -174,15 +165,4 @@ static void a_miss_has_all_later_entries_of_its_slice_checked(void **state)
     (void)turns_to_finish();
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(one_turn_executes_a_small_backlog),
-        TEST(a_backlog_of_many_slices_takes_many_turns),
-        TEST(a_missing_page_ends_the_slice_and_the_turn),
-        TEST(a_miss_has_all_later_entries_of_its_slice_checked),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A snapshot travels in chunks, although they come in any order and disks fail. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "tests/support/cases.h"
 #include "tests/unit/node/fake_raft.h"
 
 #define SNAPSHOT    "0123456789"
@@ -74,9 +70,8 @@ static uint64_t receive(struct wire_snapshot_chunk chunk, uint64_t offset)
     return answer;
 }
 
-static void only_the_next_chunk_is_stored_also_after_a_restart(void **state)
+CASE(only_the_next_chunk_is_stored_also_after_a_restart)
 {
-    (void)state;
     struct kv_buffer file = {0};
     assert_int_equal(receive(offer, 0), 4);
     assert_int_equal(receive(offer, 8), 4);
@@ -92,9 +87,8 @@ static void only_the_next_chunk_is_stored_also_after_a_restart(void **state)
     kv_buffer_close(&file);
 }
 
-static void another_snapshot_is_never_continued(void **state)
+CASE(another_snapshot_is_never_continued)
 {
-    (void)state;
     struct wire_snapshot_chunk others[] = {offer, offer, offer, offer};
     others[0].index.value++;
     others[1].index_term.value++;
@@ -106,9 +100,8 @@ static void another_snapshot_is_never_continued(void **state)
     }
 }
 
-static void a_file_of_an_impossible_size_is_not_continued(void **state)
+CASE(a_file_of_an_impossible_size_is_not_continued)
 {
-    (void)state;
     static const off_t sizes[] = {1, 1000};
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
         assert_int_equal(receive(offer, 0), 4);
@@ -118,9 +111,8 @@ static void a_file_of_an_impossible_size_is_not_continued(void **state)
     }
 }
 
-static void a_snapshot_needs_twice_its_size_beyond_the_reserve(void **state)
+CASE(a_snapshot_needs_twice_its_size_beyond_the_reserve)
 {
-    (void)state;
     fake.node->settings.reserve_bytes = fake.node->storage->space.free_bytes - 2 * TOTAL + 1;
     assert_int_equal(receive(offer, 0), NO_ANSWER);
     assert_true(node_transfer_lacks_room(fake.node, fake.member));
@@ -129,9 +121,8 @@ static void a_snapshot_needs_twice_its_size_beyond_the_reserve(void **state)
     assert_false(node_transfer_lacks_room(fake.node, fake.member));
 }
 
-static void a_chunk_that_cannot_be_written_is_not_reported(void **state)
+CASE(a_chunk_that_cannot_be_written_is_not_reported)
 {
-    (void)state;
     assert_int_equal(file_make_directory(NULL, fake.member->storage->incoming_path, NULL),
                      STATUS_OK);
     assert_int_equal(receive(offer, 0), NO_ANSWER);
@@ -157,9 +148,8 @@ static bool is_adopted(enum status prepared, uint64_t commit, uint64_t term, enu
     return fake.node->failure == STATUS_CORRUPT;
 }
 
-static void a_damaged_or_overtaken_snapshot_is_discarded(void **state)
+CASE(a_damaged_or_overtaken_snapshot_is_discarded)
 {
-    (void)state;
     assert_false(is_adopted(STATUS_CORRUPT, 6, 2, RAFT_FOLLOWER));
     assert_false(is_adopted(STATUS_OK, 7, 2, RAFT_FOLLOWER));
     assert_false(is_adopted(STATUS_OK, 6, 1, RAFT_FOLLOWER));
@@ -185,9 +175,8 @@ static uint64_t send_from(uint64_t offset)
     return answer;
 }
 
-static void only_a_whole_snapshot_is_sent(void **state)
+CASE(only_a_whole_snapshot_is_sent)
 {
-    (void)state;
     dump(STATUS_NO_SPACE);
     assert_true(node_transfer_lacks_room(fake.node, fake.member));
     assert_int_equal(access(fake.member->storage->image_path, F_OK), -1);
@@ -202,9 +191,8 @@ static void only_a_whole_snapshot_is_sent(void **state)
     assert_true(fake.member->storage->image.wanted);
 }
 
-static void an_old_snapshot_stays_while_it_is_received_and_there_is_room(void **state)
+CASE(an_old_snapshot_stays_while_it_is_received_and_there_is_room)
 {
-    (void)state;
     for (int low = 0; low <= 1; low++) {
         dump(STATUS_OK);
         fake.follower = (struct raft_follower){.receives_snapshot = true, .snapshot = offer.index};
@@ -217,9 +205,8 @@ static void an_old_snapshot_stays_while_it_is_received_and_there_is_room(void **
     }
 }
 
-static void a_snapshot_that_no_longer_has_its_digest_is_written_again(void **state)
+CASE(a_snapshot_that_no_longer_has_its_digest_is_written_again)
 {
-    (void)state;
     dump(STATUS_OK);
     for (uint64_t damage = 0; damage <= 1; damage++) {
         fake.member->storage->image.digest = XXH3_64bits(SNAPSHOT, TOTAL) ^ damage;
@@ -232,20 +219,4 @@ static void a_snapshot_that_no_longer_has_its_digest_is_written_again(void **sta
     assert_true(fake.member->storage->image.wanted);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(only_the_next_chunk_is_stored_also_after_a_restart),
-        TEST(another_snapshot_is_never_continued),
-        TEST(a_file_of_an_impossible_size_is_not_continued),
-        TEST(a_snapshot_needs_twice_its_size_beyond_the_reserve),
-        TEST(a_chunk_that_cannot_be_written_is_not_reported),
-        TEST(a_damaged_or_overtaken_snapshot_is_discarded),
-        TEST(only_a_whole_snapshot_is_sent),
-        TEST(an_old_snapshot_stays_while_it_is_received_and_there_is_room),
-        TEST(a_snapshot_that_no_longer_has_its_digest_is_written_again),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(set_up, tear_down)

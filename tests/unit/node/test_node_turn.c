@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A real node acts on a proposal or a clock in the turn in which it hears of it. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
 
@@ -66,9 +60,8 @@ static void hear_proposal(uint64_t sequence)
     node_receive_local(rig.node);
 }
 
-static void the_application_hears_of_a_repeated_proposal_once(void **state)
+CASE(the_application_hears_of_a_repeated_proposal_once)
 {
-    (void)state;
     for (uint64_t sequence = 1; sequence <= 2; sequence++) {
         hear_proposal(sequence);
         hear_proposal(sequence);
@@ -77,9 +70,8 @@ static void the_application_hears_of_a_repeated_proposal_once(void **state)
 }
 
 /* [multicast.md, rule 52] */
-static void after_large_batches_a_single_entry_waits_for_others(void **state)
+CASE(after_large_batches_a_single_entry_waits_for_others)
 {
-    (void)state;
     const struct raft *raft = order_raft(node_member_of(rig.node, (kv_group_id){1})->order);
     rig.node->load.large_until = KV_INSTANT_NEVER;
     rig.node->gather.peak = 2 * (uint64_t)NODE_BATCH_RECORDS;
@@ -94,9 +86,8 @@ static void after_large_batches_a_single_entry_waits_for_others(void **state)
 }
 
 /* [clocks.md, CK2] A node that starts may lead before its next round of PINGs. */
-static void two_peers_outvote_the_own_clock_as_soon_as_they_are_heard(void **state)
+CASE(two_peers_outvote_the_own_clock_as_soon_as_they_are_heard)
 {
-    (void)state;
     const uint64_t wall_us = node_clock_physical().value + HOUR_US;
     for (uint16_t peer = 2; peer <= 3; peer++) {
         node_pings_on_message(rig.node, &(struct wire_message){.kind = WIRE_MESSAGE_PING,
@@ -107,9 +98,8 @@ static void two_peers_outvote_the_own_clock_as_soon_as_they_are_heard(void **sta
 }
 
 /* [clocks.md, CK1] */
-static void a_peer_is_told_the_clock_even_before_the_first_round_of_pings(void **state)
+CASE(a_peer_is_told_the_clock_even_before_the_first_round_of_pings)
 {
-    (void)state;
     struct node_membership *membership = rig.node->membership;
     rig.node->level.number = WIRE_LEVEL_ZONES;
     membership->links.last = 2;
@@ -119,17 +109,4 @@ static void a_peer_is_told_the_clock_even_before_the_first_round_of_pings(void *
     assert_int_equal(rig.node->outbox.at_once[2].count, 1);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_application_hears_of_a_repeated_proposal_once, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(after_large_batches_a_single_entry_waits_for_others, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(two_peers_outvote_the_own_clock_as_soon_as_they_are_heard,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            a_peer_is_told_the_clock_even_before_the_first_round_of_pings, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,16 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The oracle's bounds, and what it refuses: commands from the wrong sender, maps that cannot
  * follow, the leases of other users, and damage in the rarer sections of its state. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <string.h>
 
 #include "oracle/core/oracle_internal.h"
 #include "partition/command/footprint.h"
+#include "tests/support/cases.h"
 #include "tests/support/fixture.h"
 
 #define PARTITIONS 2
@@ -80,9 +75,8 @@ static void begin_exec(const char *key, size_t value_size)
     command.values[command.value_count++] = kv_slice_of(value, value_size);
 }
 
-static void a_command_needs_the_right_kind_of_sender(void **state)
+CASE(a_command_needs_the_right_kind_of_sender)
 {
-    (void)state;
     begin_lock();
     assert_true(open_as(fixture_id(7, 1, 1)));
     assert_false(open_as(fixture_id(0, 1, 1)));
@@ -114,22 +108,19 @@ static uint64_t fill_line(size_t value_size)
     return count;
 }
 
-static void the_line_is_bounded_in_waiters(void **state)
+CASE(the_line_is_bounded_in_waiters)
 {
-    (void)state;
     assert_int_equal(fill_line(1), ORACLE_WAITERS_MAX);
 }
 
-static void the_line_is_bounded_in_bytes(void **state)
+CASE(the_line_is_bounded_in_bytes)
 {
-    (void)state;
     const uint64_t count = fill_line(KV_VALUE_BYTES_MAX);
     assert_int_equal(count, ORACLE_WAITER_BYTES_MAX / body.size);
 }
 
-static void the_commands_that_the_oracle_runs_are_bounded_in_bytes(void **state)
+CASE(the_commands_that_the_oracle_runs_are_bounded_in_bytes)
 {
-    (void)state;
     begin_exec("k", KV_VALUE_BYTES_MAX);
     for (uint64_t count = 1; count * KV_VALUE_BYTES_MAX < (uint64_t)ORACLE_EXEC_BYTES_MAX;
          count++) {
@@ -140,7 +131,7 @@ static void the_commands_that_the_oracle_runs_are_bounded_in_bytes(void **state)
 }
 
 /* Each dispatch needs an id of its own, and the attempt has only so many bits. */
-static void a_waiter_that_is_always_refused_is_sent_back_to_its_client(void **state)
+CASE(a_waiter_that_is_always_refused_is_sent_back_to_its_client)
 {
     const kv_message_id id = fixture_id(7, 1, 1);
     (void)state;
@@ -157,7 +148,7 @@ static void a_waiter_that_is_always_refused_is_sent_back_to_its_client(void **st
 }
 
 /* [T10] So many locks and withdrawals share some hash buckets, and exceed what is remembered. */
-static void a_withdrawal_ends_no_other_lock(void **state)
+CASE(a_withdrawal_ends_no_other_lock)
 {
     const uint64_t locks = 64;
     (void)state;
@@ -181,9 +172,8 @@ static void a_withdrawal_ends_no_other_lock(void **state)
     }
 }
 
-static void a_user_sees_only_its_own_leases(void **state)
+CASE(a_user_sees_only_its_own_leases)
 {
-    (void)state;
     for (uint64_t user = 1; user <= 2; user++) {
         wire_command_begin(&command, WIRE_OP_SESSION_BEGIN);
         command.ttl_ms = 1000;
@@ -201,7 +191,7 @@ static void a_user_sees_only_its_own_leases(void **state)
 }
 
 /* Replicas execute changes of different keys in different orders, and must keep the same ones. */
-static void the_history_of_moves_keeps_the_newest_in_any_order(void **state)
+CASE(the_history_of_moves_keeps_the_newest_in_any_order)
 {
     const uint64_t count = 2 * ORACLE_HISTORY_MAX + 1;
     (void)state;
@@ -236,9 +226,8 @@ static enum wire_verdict propose_map(uint32_t founded, uint16_t voter, size_t by
     return verdict;
 }
 
-static void a_map_that_is_cut_foreign_or_names_an_unknown_voter_is_refused(void **state)
+CASE(a_map_that_is_cut_foreign_or_names_an_unknown_voter_is_refused)
 {
-    (void)state;
     assert_int_equal(propose_map(PARTITIONS, 1, 1), WIRE_VERDICT_UNSUPPORTED);
     assert_int_equal(propose_map(PARTITIONS + 1, 1, 0), WIRE_VERDICT_MISMATCH);
     assert_int_equal(propose_map(PARTITIONS, 2, 0), WIRE_VERDICT_UNSUPPORTED);
@@ -276,7 +265,7 @@ static bool try_load(kv_slice bytes)
 }
 
 /* The states of `kvsim --damage` have no users, no backup, and few waiters. */
-static void damage_to_any_byte_of_the_rare_sections_is_refused_or_harmless(void **state)
+CASE(damage_to_any_byte_of_the_rare_sections_is_refused_or_harmless)
 {
     struct kv_buffer saved = {0};
     (void)state;
@@ -298,7 +287,7 @@ static void damage_to_any_byte_of_the_rare_sections_is_refused_or_harmless(void 
 }
 
 /* Each case follows a sound split of bucket 0. The home of the even buckets is partition 1. */
-static void a_saved_split_must_lead_from_its_home_to_another_partition(void **state)
+CASE(a_saved_split_must_lead_from_its_home_to_another_partition)
 {
     static const uint8_t edge[KV_KEY_BYTES_MAX + 1];
     static const struct {
@@ -335,21 +324,4 @@ static void a_saved_split_must_lead_from_its_home_to_another_partition(void **st
     kv_buffer_close(&saved);
 }
 
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(a_command_needs_the_right_kind_of_sender),
-        TEST(the_line_is_bounded_in_waiters),
-        TEST(the_line_is_bounded_in_bytes),
-        TEST(the_commands_that_the_oracle_runs_are_bounded_in_bytes),
-        TEST(a_waiter_that_is_always_refused_is_sent_back_to_its_client),
-        TEST(a_withdrawal_ends_no_other_lock),
-        TEST(a_user_sees_only_its_own_leases),
-        TEST(the_history_of_moves_keeps_the_newest_in_any_order),
-        TEST(a_map_that_is_cut_foreign_or_names_an_unknown_voter_is_refused),
-        TEST(a_saved_split_must_lead_from_its_home_to_another_partition),
-        TEST(damage_to_any_byte_of_the_rare_sections_is_refused_or_harmless),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

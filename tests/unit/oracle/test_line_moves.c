@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* [lock-waits.md, LW7] The oracle dispatches only a few waiting moves at once. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "oracle/core/oracle_internal.h"
+#include "tests/support/cases.h"
 
 #define WAITERS       10
 #define MOVES_AT_ONCE 4
@@ -65,17 +59,10 @@ static uint32_t count_dispatched(enum wire_op op)
     return count;
 }
 
-static void further_moves_are_dismissed_but_other_commands_are_not(void **state)
+CASE(further_moves_are_dismissed_but_other_commands_are_not)
 {
-    (void)state;
     assert_int_equal(count_dispatched(WIRE_OP_MOVE), MOVES_AT_ONCE);
     assert_int_equal(count_dispatched(WIRE_OP_DELETE), WAITERS);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(further_moves_are_dismissed_but_other_commands_are_not),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,20 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands of clients whose directory is of yesterday, at moments that the simulator hardly ever
  * hits. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "oracle/core/oracle_internal.h"
 #include "partition/kv/kv_internal.h"
+#include "tests/support/cases.h"
 #include "tests/support/fixture.h"
 
 /* [B1] The stub at the new home would stay. */
-static void a_former_home_removes_no_key_by_itself(void **state)
+CASE(a_former_home_removes_no_key_by_itself)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(0);
     fixture_put_text(fixture, "k", "v");
     assert_int_equal(fixture_deliver(fixture, fixture_id(1, 1, 0), 0), WIRE_VERDICT_OK);
@@ -28,9 +22,8 @@ static void a_former_home_removes_no_key_by_itself(void **state)
 }
 
 /* [B9] The backup would lack a partition. */
-static void a_mark_that_misses_a_new_partition_is_stale(void **state)
+CASE(a_mark_that_misses_a_new_partition_is_stale)
 {
-    (void)state;
     static struct machine_footprint footprint;
     const struct machine machine = oracle_machine_new(2, 0);
     struct fixture *fixture = fixture_new_with(KV_GROUP_ORACLE, machine, 0);
@@ -46,11 +39,4 @@ static void a_mark_that_misses_a_new_partition_is_stale(void **state)
     fixture_destroy(&fixture);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_former_home_removes_no_key_by_itself),
-        cmocka_unit_test(a_mark_that_misses_a_new_partition_is_stale),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner on loads whose best placement is known. [W2-W4] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "multicast/base/prng.h"
 #include "oracle/core/oracle_planner.h"
+#include "tests/support/cases.h"
 
 enum { PARTITIONS = 8, SHOP = 20, KEYS = 200 * SHOP, ROUNDS = 40, SEEN = 8000, ROUND_US = 5000000 };
 
@@ -70,9 +65,8 @@ static void run(struct world *world)
     oracle_planner_clear(&world->planner);
 }
 
-static void shops_come_together_without_ping_pong_and_in_balance(void **state)
+CASE(shops_come_together_without_ping_pong_and_in_balance)
 {
-    (void)state;
     static struct world world = {.together = SHOP};
     uint32_t keys[PARTITIONS + 1] = {0};
     run(&world);
@@ -84,17 +78,15 @@ static void shops_come_together_without_ping_pong_and_in_balance(void **state)
     }
 }
 
-static void random_pairs_are_never_moved(void **state)
+CASE(random_pairs_are_never_moved)
 {
-    (void)state;
     static struct world world = {.together = KEYS};
     run(&world);
     assert_int_equal(world.all_moves, 0);
 }
 
-static void what_a_person_has_placed_stays(void **state)
+CASE(what_a_person_has_placed_stays)
 {
-    (void)state;
     static struct world world = {.together = SHOP, .fixed_below = KEYS / 2};
     run(&world);
     assert_in_range(world.all_moves, KEYS / 4, KEYS);
@@ -112,9 +104,8 @@ static uint64_t rest_after(const struct oracle_planner *planner, struct oracle_p
     return (planned->rests_until.us - now.us) / 60000000;
 }
 
-static void a_rest_grows_with_marginal_moves_and_shrinks_again(void **state)
+CASE(a_rest_grows_with_marginal_moves_and_shrinks_again)
 {
-    (void)state;
     struct oracle_planner planner = {0};
     struct oracle_planned *planned = oracle_planner_key(&planner, kv_slice_of_text("key"));
     for (uint64_t minutes = 1; minutes <= 16; minutes *= 2) {
@@ -128,9 +119,8 @@ static void a_rest_grows_with_marginal_moves_and_shrinks_again(void **state)
 }
 
 /* Sixteen shops come together, and then one of them gets six times the sales of the others. */
-static void an_overload_that_the_planner_has_caused_is_ended_by_few_moves(void **state)
+CASE(an_overload_that_the_planner_has_caused_is_ended_by_few_moves)
 {
-    (void)state;
     enum { USED = 16 * SHOP };
     static struct world world = {.together = SHOP};
     const kv_group_set serving = kv_group_set_without(kv_group_set_up_to(2), KV_GROUP_ORACLE);
@@ -167,9 +157,8 @@ static void an_overload_that_the_planner_has_caused_is_ended_by_few_moves(void *
     oracle_planner_clear(&world.planner);
 }
 
-static void commands_that_come_in_bursts_are_planned_for(void **state)
+CASE(commands_that_come_in_bursts_are_planned_for)
 {
-    (void)state;
     static struct world world = {.together = SHOP};
     const kv_group_set serving = kv_group_set_without(kv_group_set_up_to(2), KV_GROUP_ORACLE);
     bool ready = false;
@@ -190,15 +179,4 @@ static void commands_that_come_in_bursts_are_planned_for(void **state)
     oracle_planner_clear(&world.planner);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(shops_come_together_without_ping_pong_and_in_balance),
-        cmocka_unit_test(random_pairs_are_never_moved),
-        cmocka_unit_test(what_a_person_has_placed_stays),
-        cmocka_unit_test(a_rest_grows_with_marginal_moves_and_shrinks_again),
-        cmocka_unit_test(an_overload_that_the_planner_has_caused_is_ended_by_few_moves),
-        cmocka_unit_test(commands_that_come_in_bursts_are_planned_for),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner as the oracle's leader drives it: hints come in, and MOVEs go out. No MOVE is ever
  * executed, so every plan finds the keys at their homes. [W2-W4] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <time.h>
-
-#include <cmocka.h>
 
 #include "multicast/base/prng.h"
 #include "multicast/wire/packer.h"
 #include "oracle/core/oracle_internal.h"
+#include "tests/support/cases.h"
 
 enum { PARTITIONS = 4, SHOPS = 200, SHOP_KEYS = 10, HINT_SAMPLES = 100, TURNS_MAX = 5000 };
 
@@ -108,7 +104,7 @@ static int teardown(void **state)
 
 /* This test prints the longest stall, but asserts only what does not depend on the machine's
  * speed. */
-static void full_tables_are_planned_in_many_slices(void **state)
+CASE(full_tables_are_planned_in_many_slices)
 {
     struct leader *leader = *state;
     const struct oracle_drive *drive = &leader->oracle->drive;
@@ -130,7 +126,7 @@ static void full_tables_are_planned_in_many_slices(void **state)
     print_message("%u slices, longest stall %.1f ms\n", slices, (double)leader->stall_us / 1000);
 }
 
-static void a_leader_can_step_down_after_any_slice(void **state)
+CASE(a_leader_can_step_down_after_any_slice)
 {
     struct leader *leader = *state;
     const struct oracle_drive *drive = &leader->oracle->drive;
@@ -155,7 +151,7 @@ static void a_leader_can_step_down_after_any_slice(void **state)
     run_until(leader, ORACLE_DRIVE_MOVING);
 }
 
-static void no_key_is_sent_to_a_partition_that_retires_during_a_plan(void **state)
+CASE(no_key_is_sent_to_a_partition_that_retires_during_a_plan)
 {
     struct leader *leader = *state;
     const kv_group_id retired = {PARTITIONS};
@@ -169,7 +165,7 @@ static void no_key_is_sent_to_a_partition_that_retires_during_a_plan(void **stat
     assert_int_equal(kv_group_set_count(leader->targets), PARTITIONS - 1);
 }
 
-static void rebalance_off_drops_the_plan_while_a_partition_is_emptied(void **state)
+CASE(rebalance_off_drops_the_plan_while_a_partition_is_emptied)
 {
     struct leader *leader = *state;
     struct oracle_machine *oracle = leader->oracle;
@@ -197,7 +193,7 @@ static uint64_t pause_after_move_us(struct leader *leader)
     return leader->now.us - end.us;
 }
 
-static void moves_take_an_eighth_of_the_time_unless_a_partition_waits_to_retire(void **state)
+CASE(moves_take_an_eighth_of_the_time_unless_a_partition_waits_to_retire)
 {
     struct leader *leader = *state;
     leader->oracle->directory.wanted.retired = kv_group_set_of((kv_group_id){PARTITIONS});
@@ -209,7 +205,7 @@ static void moves_take_an_eighth_of_the_time_unless_a_partition_waits_to_retire(
 }
 
 /* The commands go on spanning partitions, which must not be taken for a change of the workload. */
-static void a_plan_that_is_only_shown_keeps_the_counts(void **state)
+CASE(a_plan_that_is_only_shown_keeps_the_counts)
 {
     struct leader *leader = *state;
     const struct oracle_drive *drive = &leader->oracle->drive;
@@ -222,19 +218,4 @@ static void a_plan_that_is_only_shown_keeps_the_counts(void **state)
     assert_int_equal(leader->moves, 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(full_tables_are_planned_in_many_slices, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_leader_can_step_down_after_any_slice, setup, teardown),
-        cmocka_unit_test_setup_teardown(no_key_is_sent_to_a_partition_that_retires_during_a_plan,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(rebalance_off_drops_the_plan_while_a_partition_is_emptied,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(a_plan_that_is_only_shown_keeps_the_counts, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(
-            moves_take_an_eighth_of_the_time_unless_a_partition_waits_to_retire, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner's targets on chirper's graphs, in the model of planner_model.h. [W2-W4] */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/unit/oracle/planner_model.h"
 
 /* Partitions per post, relative to the ideal placement: a minute after the start or a change. */
@@ -56,9 +51,8 @@ static void check_steady(struct model_settings settings)
     model_destroy(&model);
 }
 
-static void separate_communities_are_found_and_then_left_alone(void **state)
+CASE(separate_communities_are_found_and_then_left_alone)
 {
-    (void)state;
     struct model_settings settings = chirper(1000, 8, 8);
     settings.shape.locality = 1;
     struct model *model = model_new(&settings);
@@ -67,18 +61,16 @@ static void separate_communities_are_found_and_then_left_alone(void **state)
     model_destroy(&model);
 }
 
-static void communities_of_ten_thousand_users_are_found(void **state)
+CASE(communities_of_ten_thousand_users_are_found)
 {
-    (void)state;
     struct model_settings settings = chirper(10000, 8, 8);
     settings.commands_per_second = 1500;
     check_steady(settings);
 }
 
 /* Each partition has more commands than it samples, and most keys are rarely used. */
-static void a_busy_cluster_is_planned_within_two_minutes_and_then_left_alone(void **state)
+CASE(a_busy_cluster_is_planned_within_two_minutes_and_then_left_alone)
 {
-    (void)state;
     struct model_settings settings = chirper(10000, 8, 8);
     settings.commands_per_second = 6000;
     struct model *model = model_new(&settings);
@@ -92,9 +84,8 @@ static void a_busy_cluster_is_planned_within_two_minutes_and_then_left_alone(voi
     model_destroy(&model);
 }
 
-static void communities_that_change_every_two_minutes_are_followed(void **state)
+CASE(communities_that_change_every_two_minutes_are_followed)
 {
-    (void)state;
     const struct model_settings settings = chirper(1000, 8, 8);
     struct model *model = model_new(&settings);
     check_minute(model, STEADY_RATIO_MAX);
@@ -106,54 +97,35 @@ static void communities_that_change_every_two_minutes_are_followed(void **state)
     model_destroy(&model);
 }
 
-static void unequal_communities_are_found(void **state)
+CASE(unequal_communities_are_found)
 {
-    (void)state;
     struct model_settings settings = chirper(1000, 8, 8);
     settings.shape.skew = 4;
     check_corrected(settings);
 }
 
-static void more_communities_than_partitions_are_found(void **state)
+CASE(more_communities_than_partitions_are_found)
 {
-    (void)state;
     check_steady(chirper(1000, 40, 8));
 }
 
-static void fewer_communities_than_partitions_are_split(void **state)
+CASE(fewer_communities_than_partitions_are_split)
 {
-    (void)state;
     check_steady(chirper(1000, 4, 8));
 }
 
-static void a_key_in_every_post_does_not_merge_communities(void **state)
+CASE(a_key_in_every_post_does_not_merge_communities)
 {
-    (void)state;
     struct model_settings settings = chirper(1000, 8, 8);
     settings.shape.bot_share = 1;
     check_steady(settings);
 }
 
-static void communities_are_found_on_2_3_and_32_partitions(void **state)
+CASE(communities_are_found_on_2_3_and_32_partitions)
 {
-    (void)state;
     check_steady(chirper(500, 2, 2));
     check_steady(chirper(500, 3, 3));
     check_corrected(chirper(2000, 32, 32));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(separate_communities_are_found_and_then_left_alone),
-        cmocka_unit_test(communities_of_ten_thousand_users_are_found),
-        cmocka_unit_test(a_busy_cluster_is_planned_within_two_minutes_and_then_left_alone),
-        cmocka_unit_test(communities_that_change_every_two_minutes_are_followed),
-        cmocka_unit_test(unequal_communities_are_found),
-        cmocka_unit_test(more_communities_than_partitions_are_found),
-        cmocka_unit_test(fewer_communities_than_partitions_are_split),
-        cmocka_unit_test(a_key_in_every_post_does_not_merge_communities),
-        cmocka_unit_test(communities_are_found_on_2_3_and_32_partitions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A member's offset compensates for skew while that lasts, and for no longer. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/order/order_clock.h"
+#include "tests/support/cases.h"
 
 #define SECOND_US UINT64_C(1000000)
 #define START_US  (1900000000 * SECOND_US)
@@ -26,9 +20,8 @@ static void run(struct order_clock *clock, uint64_t total_us, uint64_t each_us)
     }
 }
 
-static void a_lead_shrinks_at_one_rate_however_often_events_come(void **state)
+CASE(a_lead_shrinks_at_one_rate_however_often_events_come)
 {
-    (void)state;
     for (uint64_t each_us = 1; each_us <= SECOND_US; each_us *= 10) {
         struct order_clock clock = behind_by(SECOND_US, 0);
         run(&clock, 2 * SECOND_US, each_us);
@@ -38,17 +31,15 @@ static void a_lead_shrinks_at_one_rate_however_often_events_come(void **state)
     }
 }
 
-static void lasting_skew_stays_compensated_through_any_pause(void **state)
+CASE(lasting_skew_stays_compensated_through_any_pause)
 {
-    (void)state;
     struct order_clock clock = behind_by(SECOND_US, SECOND_US / 10);
     run(&clock, 3600 * SECOND_US, SECOND_US);
     assert_int_equal(clock.offset_us, SECOND_US / 10);
 }
 
-static void setting_the_clock_never_adds_to_a_lead(void **state)
+CASE(setting_the_clock_never_adds_to_a_lead)
 {
-    (void)state;
     struct order_clock clock = behind_by(600 * SECOND_US, 600 * SECOND_US);
     order_clock_advance(&clock, (kv_clock){START_US + 400 * SECOND_US}, 0, (kv_clock){0});
     assert_int_equal(clock.offset_us, 200 * SECOND_US);
@@ -58,9 +49,8 @@ static void setting_the_clock_never_adds_to_a_lead(void **state)
     assert_int_equal(clock.offset_us, 0);
 }
 
-static void only_the_log_brings_a_time_that_is_hours_ahead(void **state)
+CASE(only_the_log_brings_a_time_that_is_hours_ahead)
 {
-    (void)state;
     struct order_clock clock = behind_by(7200 * SECOND_US, 0);
     order_clock_advance(&clock, clock.wall, 0, (kv_clock){START_US + ORDER_LEAD_US});
     assert_int_equal(clock.offset_us, 0);
@@ -68,13 +58,4 @@ static void only_the_log_brings_a_time_that_is_hours_ahead(void **state)
     assert_int_equal(clock.offset_us, 7200 * SECOND_US);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_lead_shrinks_at_one_rate_however_often_events_come),
-        cmocka_unit_test(lasting_skew_stays_compensated_through_any_pause),
-        cmocka_unit_test(setting_the_clock_never_adds_to_a_lead),
-        cmocka_unit_test(only_the_log_brings_a_time_that_is_hours_ahead),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

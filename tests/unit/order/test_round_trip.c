@@ -1,19 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The first retry follows what is measured (multicast rule 43). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "multicast/base/round_trip.h"
+#include "tests/support/cases.h"
 
 #define LEAST_US 50000
 
-static void on_a_slow_link_soon_nothing_is_said_twice(void **state)
+CASE(on_a_slow_link_soon_nothing_is_said_twice)
 {
-    (void)state;
     struct kv_round_trip trip = {0};
     for (int i = 0; i < 100; i++) {
         assert_true(i < 10 || kv_round_trip_retry_us(trip, LEAST_US) > 200000);
@@ -21,19 +14,11 @@ static void on_a_slow_link_soon_nothing_is_said_twice(void **state)
     }
 }
 
-static void one_long_wait_changes_nothing(void **state)
+CASE(one_long_wait_changes_nothing)
 {
-    (void)state;
     struct kv_round_trip trip = {1000};
     kv_round_trip_note(&trip, 60000000, LEAST_US);
     assert_int_equal(kv_round_trip_retry_us(trip, LEAST_US), LEAST_US);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(on_a_slow_link_soon_nothing_is_said_twice),
-        cmocka_unit_test(one_long_wait_changes_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

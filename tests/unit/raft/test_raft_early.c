@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A leader whose process has ended is replaced before the timeout, and a living one stays. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/support/raft_cluster.h"
 
 #define SEEDS 100
@@ -54,9 +48,8 @@ static uint64_t term_of(uint32_t node)
     return raft_term(cluster_raft(&cluster, node)).value;
 }
 
-static void near_and_distant_voters_elect_early_and_in_one_term(void **state)
+CASE(near_and_distant_voters_elect_early_and_in_one_term)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         open_led_by_1(seed < SEEDS / 2 ? 3 : 5, seed, 100 + seed % 10 * CLUSTER_MS);
         const uint64_t term = term_of(1);
@@ -70,9 +63,8 @@ static void near_and_distant_voters_elect_early_and_in_one_term(void **state)
     }
 }
 
-static void silence_for_one_timeout_and_no_less_starts_the_turns(void **state)
+CASE(silence_for_one_timeout_and_no_less_starts_the_turns)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         const uint64_t delay_us = 100 + seed % 10 * CLUSTER_MS;
         open_led_by_1(seed < SEEDS / 2 ? 3 : 5, seed, delay_us);
@@ -87,9 +79,8 @@ static void silence_for_one_timeout_and_no_less_starts_the_turns(void **state)
     }
 }
 
-static void the_longest_log_wins_early_although_the_other_voter_notices_late(void **state)
+CASE(the_longest_log_wins_early_although_the_other_voter_notices_late)
 {
-    (void)state;
     for (uint32_t ahead = 2; ahead <= 3; ahead++) {
         const uint32_t behind = 5 - ahead;
         open_led_by_1(3, ahead, 100);
@@ -107,9 +98,8 @@ static void the_longest_log_wins_early_although_the_other_voter_notices_late(voi
     }
 }
 
-static void a_split_vote_is_repeated_early(void **state)
+CASE(a_split_vote_is_repeated_early)
 {
-    (void)state;
     open_led_by_1(3, 1, 100);
     const uint64_t term = term_of(1);
     crash_leader();
@@ -125,9 +115,8 @@ static void a_split_vote_is_repeated_early(void **state)
     cluster_close(&cluster);
 }
 
-static void a_minority_with_wrong_reports_deposes_nobody(void **state)
+CASE(a_minority_with_wrong_reports_deposes_nobody)
 {
-    (void)state;
     open_led_by_1(5, 1, 100);
     cluster.cut[1][2] = true;
     for (uint32_t i = 0; i < 100; i++) {
@@ -143,9 +132,8 @@ static void a_minority_with_wrong_reports_deposes_nobody(void **state)
     cluster_close(&cluster);
 }
 
-static void a_replica_that_lags_leads_only_if_no_other_can(void **state)
+CASE(a_replica_that_lags_leads_only_if_no_other_can)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         const uint32_t lagging = 2 + seed % 2;
         const uint32_t other = 5 - lagging;
@@ -164,9 +152,8 @@ static void a_replica_that_lags_leads_only_if_no_other_can(void **state)
     }
 }
 
-static void a_pre_candidate_gives_way_to_a_newer_log_of_the_same_length(void **state)
+CASE(a_pre_candidate_gives_way_to_a_newer_log_of_the_same_length)
 {
-    (void)state;
     for (uint32_t node = 2; node <= 3; node++) { /* One of them has the earlier turn. */
         open_led_by_1(3, 1, 100);
         const struct raft *raft = cluster_raft(&cluster, node);
@@ -186,9 +173,8 @@ static void a_pre_candidate_gives_way_to_a_newer_log_of_the_same_length(void **s
 }
 
 /* A leader grants a pre-vote only if that is marked as a transfer. */
-static void no_pre_vote_deposes_a_leader_that_was_elected_early(void **state)
+CASE(no_pre_vote_deposes_a_leader_that_was_elected_early)
 {
-    (void)state;
     open_led_by_1(3, 1, 100);
     crash_leader();
     report_to_all(0);
@@ -207,17 +193,4 @@ static void no_pre_vote_deposes_a_leader_that_was_elected_early(void **state)
     cluster_close(&cluster);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(near_and_distant_voters_elect_early_and_in_one_term),
-        cmocka_unit_test(silence_for_one_timeout_and_no_less_starts_the_turns),
-        cmocka_unit_test(the_longest_log_wins_early_although_the_other_voter_notices_late),
-        cmocka_unit_test(a_split_vote_is_repeated_early),
-        cmocka_unit_test(a_minority_with_wrong_reports_deposes_nobody),
-        cmocka_unit_test(a_replica_that_lags_leads_only_if_no_other_can),
-        cmocka_unit_test(a_pre_candidate_gives_way_to_a_newer_log_of_the_same_length),
-        cmocka_unit_test(no_pre_vote_deposes_a_leader_that_was_elected_early),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

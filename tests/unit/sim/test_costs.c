@@ -2,13 +2,8 @@
 /* These tests count what a command on d partitions costs a healthy simulated cluster of three
  * nodes: clients' requests, messages apart from Raft's, and log entries summed over all
  * replicas. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "tests/sim/sim.h"
+#include "tests/support/cases.h"
 
 /* Digits of a seed of the profile `wide`. */
 #define READS      10
@@ -40,9 +35,8 @@ static struct cost cost_of(uint64_t seed)
     return cost;
 }
 
-static void a_write_takes_two_entries_per_group_and_four_messages_per_pair(void **state)
+CASE(a_write_takes_two_entries_per_group_and_four_messages_per_pair)
 {
-    (void)state;
     static const struct {
         uint64_t groups;
         double exchanges;
@@ -55,35 +49,23 @@ static void a_write_takes_two_entries_per_group_and_four_messages_per_pair(void 
     }
 }
 
-static void a_read_takes_two_requests_per_group_and_nothing_else(void **state)
+CASE(a_read_takes_two_requests_per_group_and_nothing_else)
 {
-    (void)state;
     const struct cost cost = cost_of(READS + 4);
     assert_true(cost.requests <= 1.1 * 2 * 4);
     assert_true(cost.exchanges < 0.1 && cost.entries < 0.2); /* elections and probes */
 }
 
-static void below_the_level_each_vote_has_its_own_entry(void **state)
+CASE(below_the_level_each_vote_has_its_own_entry)
 {
-    (void)state;
     assert_true(cost_of(LOW_LEVEL + 4).entries >= 3 * 4 * 4);
 }
 
-static void each_value_is_logged_only_by_the_replicas_of_its_group(void **state)
+CASE(each_value_is_logged_only_by_the_replicas_of_its_group)
 {
-    (void)state;
     const struct cost cost = cost_of(VALUES_100 + 8);
     assert_true(cost.body_bytes <= 3 * 8 * (100 + 120)); /* a value; the keys and the votes */
     assert_int_equal(cost.hollow, 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_write_takes_two_entries_per_group_and_four_messages_per_pair),
-        cmocka_unit_test(a_read_takes_two_requests_per_group_and_nothing_else),
-        cmocka_unit_test(each_value_is_logged_only_by_the_replicas_of_its_group),
-        cmocka_unit_test(below_the_level_each_vote_has_its_own_entry),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

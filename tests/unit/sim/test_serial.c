@@ -1,14 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The search for a serial order reaches a verdict, and the right one. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "multicast/base/prng.h"
 #include "tests/sim/node/serial.h"
 #include "tests/sim/sim_report.h"
+#include "tests/support/cases.h"
 
 #define DOUBTS 60
 
@@ -26,9 +21,8 @@ static struct serial_operation put(uint64_t began, uint64_t ended, uint32_t key,
     return operation;
 }
 
-static void a_stale_read_is_found_after_many_writes_in_doubt(void **state)
+CASE(a_stale_read_is_found_after_many_writes_in_doubt)
 {
-    (void)state;
     for (uint32_t i = 0; i < DOUBTS; i++) {
         history[i] = put(i, SERIAL_UNKNOWN, i % SERIAL_KEYS, 100 + i);
     }
@@ -45,9 +39,8 @@ static void a_stale_read_is_found_after_many_writes_in_doubt(void **state)
 }
 
 /* The writes put and delete all sets of keys, so no two are alike. */
-static void writes_in_doubt_that_nobody_observes_cost_nothing(void **state)
+CASE(writes_in_doubt_that_nobody_observes_cost_nothing)
 {
-    (void)state;
     for (uint32_t i = 0; i < DOUBTS; i++) {
         history[i] = put(i, SERIAL_UNKNOWN, i % SERIAL_KEYS, 100 + i);
         history[i].writes |= i;
@@ -61,9 +54,8 @@ static void writes_in_doubt_that_nobody_observes_cost_nothing(void **state)
 
 /* The read must come before the second put. A search that notices this only at the read's end
  * first tries all sets of the deletes, each of which does something else to three other keys. */
-static void a_long_read_is_placed_without_trying_all_writes_in_doubt(void **state)
+CASE(a_long_read_is_placed_without_trying_all_writes_in_doubt)
 {
-    (void)state;
     uint32_t count = 0;
     for (uint32_t i = 0; i < 27; i++, count++) {
         history[count] = put(0, SERIAL_UNKNOWN, 2, 0);
@@ -129,9 +121,8 @@ static struct serial_operation draw_operation(struct kv_prng *prng)
     return operation;
 }
 
-static void the_search_agrees_with_trying_every_order(void **state)
+CASE(the_search_agrees_with_trying_every_order)
 {
-    (void)state;
     struct kv_prng prng;
     uint32_t possible = 0;
     kv_prng_init(&prng, 1);
@@ -147,9 +138,8 @@ static void the_search_agrees_with_trying_every_order(void **state)
     assert_in_range(possible, RANDOM_HISTORIES / 4, RANDOM_HISTORIES * 3 / 4);
 }
 
-static void giving_up_on_more_than_one_history_in_a_hundred_fails(void **state)
+CASE(giving_up_on_more_than_one_history_in_a_hundred_fails)
 {
-    (void)state;
     struct sim_report report = {0};
     sim_report_verdict(&report, SIM_JUDGE_SERIAL, /* decided */ false);
     sim_report_verdict(&report, SIM_JUDGE_SERIAL, /* decided */ true);
@@ -158,14 +148,4 @@ static void giving_up_on_more_than_one_history_in_a_hundred_fails(void **state)
     assert_true(sim_verdicts_print(SIM_JUDGE_SERIAL, (struct sim_verdicts){100, 1}));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_stale_read_is_found_after_many_writes_in_doubt),
-        cmocka_unit_test(writes_in_doubt_that_nobody_observes_cost_nothing),
-        cmocka_unit_test(a_long_read_is_placed_without_trying_all_writes_in_doubt),
-        cmocka_unit_test(the_search_agrees_with_trying_every_order),
-        cmocka_unit_test(giving_up_on_more_than_one_history_in_a_hundred_fails),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

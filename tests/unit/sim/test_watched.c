@@ -1,14 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The check of watches excuses the changes that a gap names, and no other difference. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "tests/sim/node/os.h"
 #include "tests/sim/node/watched.h"
+#include "tests/support/cases.h"
 
 static jmp_buf rejected;
 
@@ -56,17 +52,15 @@ static bool accepts(const char *from_start, const char *from_listing)
     return true;
 }
 
-static void either_watch_may_lack_what_its_later_gap_names(void **state)
+CASE(either_watch_may_lack_what_its_later_gap_names)
 {
-    (void)state;
     assert_true(accepts("1234", "234"));
     assert_true(accepts("1234", "34g"));
     assert_true(accepts("134g", "234"));
 }
 
-static void a_gap_excuses_no_other_difference(void **state)
+CASE(a_gap_excuses_no_other_difference)
 {
-    (void)state;
     static const char *const wrong[] = {"34", "34h", "4g", "43g", "9g", "1g", "334g"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         assert_false(accepts("1234", wrong[i]));
@@ -76,11 +70,4 @@ static void a_gap_excuses_no_other_difference(void **state)
     assert_false(accepts("143g", "234"));
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(either_watch_may_lack_what_its_later_gap_names),
-        cmocka_unit_test(a_gap_excuses_no_other_difference),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

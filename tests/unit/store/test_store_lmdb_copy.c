@@ -1,12 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A packed copy of a checkpoint has the same content, and a store goes on from it. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "partition/store/store_lmdb_internal.h"
+#include "tests/support/cases.h"
 #include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES (UINT64_C(1) << 30)
@@ -25,9 +20,8 @@ static enum status copy(struct lmdb_fixture *source, struct lmdb_fixture *target
     return status;
 }
 
-static void a_store_goes_on_from_a_smaller_copy(void **state)
+CASE(a_store_goes_on_from_a_smaller_copy)
 {
-    (void)state;
     struct lmdb_fixture *source = lmdb_fixture_new(1, MAP_BYTES);
     struct lmdb_fixture *target = lmdb_fixture_new(1, MAP_BYTES);
     struct store_lmdb_sizes before, after;
@@ -56,9 +50,8 @@ static void a_store_goes_on_from_a_smaller_copy(void **state)
 }
 
 /* LMDB holds a transaction's pages in memory. */
-static void a_large_copy_takes_several_transactions(void **state)
+CASE(a_large_copy_takes_several_transactions)
 {
-    (void)state;
     static const uint8_t value[1 << 16];
     struct lmdb_fixture *source = lmdb_fixture_new(2, MAP_BYTES);
     struct lmdb_fixture *target = lmdb_fixture_new(2, MAP_BYTES);
@@ -80,9 +73,8 @@ static void a_large_copy_takes_several_transactions(void **state)
 }
 
 /* Otherwise the copy would get a new, matching digest, and scrubbing would never find the loss. */
-static void a_checkpoint_that_lacks_a_row_is_not_copied(void **state)
+CASE(a_checkpoint_that_lacks_a_row_is_not_copied)
 {
-    (void)state;
     struct lmdb_fixture *source = lmdb_fixture_new(3, MAP_BYTES);
     struct lmdb_fixture *target = lmdb_fixture_new(3, MAP_BYTES);
     lmdb_fixture_change(source, KEYS, KEYS);
@@ -93,12 +85,4 @@ static void a_checkpoint_that_lacks_a_row_is_not_copied(void **state)
     lmdb_fixture_destroy(&target);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_store_goes_on_from_a_smaller_copy),
-        cmocka_unit_test(a_large_copy_takes_several_transactions),
-        cmocka_unit_test(a_checkpoint_that_lacks_a_row_is_not_copied),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scrub finds what the disk has lost beneath the cache (Z14), and a crash is not blamed on an
  * intact file (Z13). This program replaces pread and pwrite, to play a disk with a bad page. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -16,6 +11,7 @@
 #include "multicast/file/file_mapped.h"
 #include "multicast/file/file_pages.h"
 #include "partition/store/store_lmdb_page.h"
+#include "tests/support/cases.h"
 #include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES   (UINT64_C(1) << 30)
@@ -97,7 +93,7 @@ static off_t last_page(const struct store_lmdb_view *view, bool used)
     return (off_t)(number * view->page_bytes);
 }
 
-static void a_scrub_rewrites_a_cached_page_that_the_disk_has_lost(void **state)
+CASE(a_scrub_rewrites_a_cached_page_that_the_disk_has_lost)
 {
     struct lmdb_fixture *fixture = *state;
     const int direct = open_file(fixture, O_RDONLY | O_DIRECT);
@@ -123,7 +119,7 @@ static void a_scrub_rewrites_a_cached_page_that_the_disk_has_lost(void **state)
 }
 
 /* The file has the flipped bit, and O_DIRECT flips it back. */
-static void a_scrub_never_writes_a_bad_cached_page(void **state)
+CASE(a_scrub_never_writes_a_bad_cached_page)
 {
     struct lmdb_fixture *fixture = *state;
     const struct store_lmdb_view *view = fixture->view;
@@ -153,7 +149,7 @@ static uint64_t cached_pages(const struct store_lmdb_view *view)
     return count;
 }
 
-static void a_scrub_leaves_the_cache_as_it_was(void **state)
+CASE(a_scrub_leaves_the_cache_as_it_was)
 {
     struct lmdb_fixture *fixture = *state;
     const uint64_t all = cached_pages(fixture->view);
@@ -183,7 +179,7 @@ static enum status meet_bus_error(void *address)
     return STATUS_OK;
 }
 
-static void a_sector_that_stays_unreadable_is_damage(void **state)
+CASE(a_sector_that_stays_unreadable_is_damage)
 {
     struct lmdb_fixture *fixture = *state;
     struct store_lmdb *again = NULL;
@@ -203,7 +199,7 @@ static enum status crash_in_lookup(const struct lmdb_fixture *fixture)
     return base.ops->get(base.state, kv_slice_of((const void *)16, 8), &(struct kv_map_row){0});
 }
 
-static void a_crash_is_blamed_only_on_a_file_that_fails_a_check(void **state)
+CASE(a_crash_is_blamed_only_on_a_file_that_fails_a_check)
 {
     struct lmdb_fixture *fixture = *state;
     const struct store_lmdb_view *view = fixture->view;
@@ -215,16 +211,4 @@ static void a_crash_is_blamed_only_on_a_file_that_fails_a_check(void **state)
     assert_int_equal(crash_in_lookup(fixture), STATUS_CORRUPT);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_scrub_rewrites_a_cached_page_that_the_disk_has_lost),
-        TEST(a_scrub_never_writes_a_bad_cached_page),
-        TEST(a_scrub_leaves_the_cache_as_it_was),
-        TEST(a_sector_that_stays_unreadable_is_damage),
-        TEST(a_crash_is_blamed_only_on_a_file_that_fails_a_check),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

@@ -1,12 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scrub runs in slices, with checkpoints between them, and still verifies every row (Z9). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "partition/store/store_lmdb_internal.h"
+#include "tests/support/cases.h"
 #include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES   (UINT64_C(1) << 30)
@@ -28,7 +23,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void checkpoints_between_slices_keep_the_sum_right(void **state)
+CASE(checkpoints_between_slices_keep_the_sum_right)
 {
     struct lmdb_fixture *fixture = *state;
     struct store_lmdb_scrub scrub = {0};
@@ -63,7 +58,7 @@ static enum status finish(struct lmdb_fixture *fixture, bool *ret_read_again)
 }
 
 /* All replicas would compute it wrongly at once. */
-static void a_wrong_running_sum_is_no_damage(void **state)
+CASE(a_wrong_running_sum_is_no_damage)
 {
     struct lmdb_fixture *fixture = *state;
     bool read_again = false;
@@ -74,7 +69,7 @@ static void a_wrong_running_sum_is_no_damage(void **state)
     assert_false(read_again);
 }
 
-static void a_row_that_the_file_has_lost_is_damage(void **state)
+CASE(a_row_that_the_file_has_lost_is_damage)
 {
     struct lmdb_fixture *fixture = *state;
     struct store_lmdb_write *write = NULL;
@@ -86,7 +81,7 @@ static void a_row_that_the_file_has_lost_is_damage(void **state)
     assert_int_equal(finish(fixture, &read_again), STATUS_CORRUPT);
 }
 
-static void an_interrupt_ends_only_one_slice_early(void **state)
+CASE(an_interrupt_ends_only_one_slice_early)
 {
     struct lmdb_fixture *fixture = *state;
     struct store_lmdb_scrub scrub;
@@ -100,15 +95,4 @@ static void an_interrupt_ends_only_one_slice_early(void **state)
     assert_false(scrub.read_again);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(checkpoints_between_slices_keep_the_sum_right),
-        TEST(a_wrong_running_sum_is_no_damage),
-        TEST(an_interrupt_ends_only_one_slice_early),
-        TEST(a_row_that_the_file_has_lost_is_damage),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(setup, teardown)

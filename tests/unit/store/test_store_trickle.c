@@ -1,14 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A write hands its pages to the disk while it goes on, and leaves nothing behind. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <sys/stat.h>
 
+#include "tests/support/cases.h"
 #include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES  (UINT64_C(1) << 30)
@@ -29,9 +25,8 @@ int sync_file_range(int fd, off64_t offset, off64_t count, unsigned flags)
     return 0;
 }
 
-static void a_large_commit_goes_to_the_disk_in_portions(void **state)
+CASE(a_large_commit_goes_to_the_disk_in_portions)
 {
-    (void)state;
     struct lmdb_fixture *fixture = lmdb_fixture_new(1, MAP_BYTES);
     uint8_t *blob = kv_alloc_zero(1, BLOB_BYTES);
     lmdb_fixture_freeze(fixture);
@@ -47,9 +42,4 @@ static void a_large_commit_goes_to_the_disk_in_portions(void **state)
     lmdb_fixture_destroy(&fixture);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_large_commit_goes_to_the_disk_in_portions)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

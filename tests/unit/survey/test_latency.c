@@ -1,16 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Histograms of times. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "client/survey/latency.h"
+#include "tests/support/cases.h"
 
-static void a_bound_belongs_to_its_bucket(void **state)
+CASE(a_bound_belongs_to_its_bucket)
 {
-    (void)state;
     struct latency latency = {0};
     for (uint32_t i = 0; i < LATENCY_BUCKETS; i++) {
         latency_add(&latency, latency_bounds_us[i]);
@@ -18,9 +12,8 @@ static void a_bound_belongs_to_its_bucket(void **state)
     }
 }
 
-static void quantiles_of_an_even_spread_are_exact(void **state)
+CASE(quantiles_of_an_even_spread_are_exact)
 {
-    (void)state;
     struct latency latency = {0};
     assert_true(latency_quantile_ms(&latency, 0.5) == 0);
     for (uint64_t us = 1; us <= 10000; us++) {
@@ -30,9 +23,8 @@ static void quantiles_of_an_even_spread_are_exact(void **state)
     assert_in_range(latency_quantile_ms(&latency, 0.99) * 1000, 9899, 9900);
 }
 
-static void a_gain_is_what_came_in_between_and_never_negative(void **state)
+CASE(a_gain_is_what_came_in_between_and_never_negative)
 {
-    (void)state;
     struct latency latency = {0};
     struct latency gain = {0};
     latency_add(&latency, 1);
@@ -48,12 +40,4 @@ static void a_gain_is_what_came_in_between_and_never_negative(void **state)
     json_decref(late);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_bound_belongs_to_its_bucket),
-        cmocka_unit_test(quantiles_of_an_even_spread_are_exact),
-        cmocka_unit_test(a_gain_is_what_came_in_between_and_never_negative),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

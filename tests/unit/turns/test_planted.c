@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Without any one rule of the runner, the random programs differ or hang. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
+#include "tests/support/cases.h"
 #include "tests/unit/turns/planted.h"
 #include "tests/unit/turns/programs.h"
 
@@ -62,19 +57,12 @@ static void assert_found(enum planted bug, const char *text)
     }
 }
 
-static void each_planted_bug_is_found(void **state)
+CASE(each_planted_bug_is_found)
 {
-    (void)state;
     assert_true(turn_waits_behind_two_readers());
 #define X(NAME, text) assert_found(PLANTED_##NAME, text);
     PLANTED_MAP(X)
 #undef X
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_planted_bug_is_found),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

@@ -1,14 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The runner gives one result whatever the timing [U1-U7], and the choice finds the cheapest
  * setting [A2]. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "multicast/turns/turns_choice.h"
 #include "multicast/turns/turns_runner.h"
+#include "tests/support/cases.h"
 #include "tests/unit/turns/programs.h"
 
 enum { SEEDS = 4000, TIMINGS = 4, THREADS_EVERY = 10 };
@@ -23,7 +18,7 @@ static void assert_same(struct programs programs, struct programs_result expecte
     }
 }
 
-static void a_batch_has_one_result_or_is_given_up_everywhere(void **state)
+CASE(a_batch_has_one_result_or_is_given_up_everywhere)
 {
     uint32_t given_up = 0;
     (void)state;
@@ -35,7 +30,7 @@ static void a_batch_has_one_result_or_is_given_up_everywhere(void **state)
     assert_in_range(given_up, SEEDS / 100, SEEDS / 2);
 }
 
-static void a_service_refuses_the_same_locks_and_leaves_the_same_calls_waiting(void **state)
+CASE(a_service_refuses_the_same_locks_and_leaves_the_same_calls_waiting)
 {
     uint32_t refused = 0;
     uint32_t waiting = 0;
@@ -50,9 +45,8 @@ static void a_service_refuses_the_same_locks_and_leaves_the_same_calls_waiting(v
     assert_true(refused > SEEDS / 10 && waiting > SEEDS / 10);
 }
 
-static void named_locks_give_the_result_of_the_order(void **state)
+CASE(named_locks_give_the_result_of_the_order)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS / 4; seed++) {
         const struct programs_result in_order = programs_simulate(
             (struct programs){.seed = seed, .mode = TURNS_DECLARED, .width = 1}, 0);
@@ -71,7 +65,7 @@ static void wait_for_ever(struct turns_task *task)
                     (struct turns_event){.kind = TURNS_WAIT, .lock = &lock, .condition = &never});
 }
 
-static void no_more_calls_wait_than_the_limit(void **state)
+CASE(no_more_calls_wait_than_the_limit)
 {
     static struct turns_task tasks[TURNS_WAITING_MAX + 3];
     struct turns_runner runner;
@@ -85,7 +79,7 @@ static void no_more_calls_wait_than_the_limit(void **state)
     turns_runner_close(&runner);
 }
 
-static void the_choice_follows_a_load_that_changes(void **state)
+CASE(the_choice_follows_a_load_that_changes)
 {
     static const struct turns_setting best[] = {
         {TURNS_TURNS, 4, 0}, {TURNS_ORDER, 1, 0}, {TURNS_DECLARED, 2, 0}};
@@ -104,14 +98,4 @@ static void the_choice_follows_a_load_that_changes(void **state)
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_batch_has_one_result_or_is_given_up_everywhere),
-        cmocka_unit_test(a_service_refuses_the_same_locks_and_leaves_the_same_calls_waiting),
-        cmocka_unit_test(named_locks_give_the_result_of_the_order),
-        cmocka_unit_test(no_more_calls_wait_than_the_limit),
-        cmocka_unit_test(the_choice_follows_a_load_that_changes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)

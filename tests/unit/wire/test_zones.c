@@ -1,15 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Labels and leader preferences in the cluster map. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <string.h>
 
 #include "multicast/wire/codec.h"
 #include "multicast/wire/zones.h"
+#include "tests/support/cases.h"
 
 static struct wire_directory map, other;
 
@@ -47,9 +42,8 @@ static size_t recode(void)
     return size;
 }
 
-static void a_preference_is_read_as_people_type_it(void **state)
+CASE(a_preference_is_read_as_people_type_it)
 {
-    (void)state;
     static const char *const forms[][2] = {{"a", "a"},  {" a , b\t3 ", "a,b 3"}, {",a,,b,", "a,b"},
                                            {"any", ""}, {"b any", "b"},          {"", ""}};
     begin();
@@ -59,9 +53,8 @@ static void a_preference_is_read_as_people_type_it(void **state)
     }
 }
 
-static void an_unknown_place_is_named(void **state)
+CASE(an_unknown_place_is_named)
 {
-    (void)state;
     static const char *const forms[][2] = {
         {"a d", "d"}, {"5", "5"}, {"any a", "any"}, {"A", "A"}, {"4294967297", "4294967297"}};
     char stored[WIRE_PREFERENCE_BYTES_MAX + 1];
@@ -78,9 +71,8 @@ static void an_unknown_place_is_named(void **state)
     assert_int_equal(unknown.size, 0);
 }
 
-static void a_groups_own_choices_come_before_those_for_all(void **state)
+CASE(a_groups_own_choices_come_before_those_for_all)
 {
-    (void)state;
     begin();
     prefer(WIRE_PREFERENCE_OF_ALL, "a,b");
     prefer(2, "4 c");
@@ -91,9 +83,8 @@ static void a_groups_own_choices_come_before_those_for_all(void **state)
                 rank(2, 1) < WIRE_RANK_UNNAMED);
 }
 
-static void a_shared_zone_weighs_more_than_any_shared_machines(void **state)
+CASE(a_shared_zone_weighs_more_than_any_shared_machines)
 {
-    (void)state;
     const uint32_t zone = wire_crowding((struct wire_site){"a", "x"}, (struct wire_site){"a", "y"});
     const uint32_t machine =
         wire_crowding((struct wire_site){"", "x"}, (struct wire_site){"", "x"});
@@ -102,9 +93,8 @@ static void a_shared_zone_weighs_more_than_any_shared_machines(void **state)
     assert_int_equal(wire_crowding((struct wire_site){"", ""}, (struct wire_site){"", ""}), 0);
 }
 
-static void what_an_earlier_program_cannot_read_survives_its_change(void **state)
+CASE(what_an_earlier_program_cannot_read_survives_its_change)
 {
-    (void)state;
     begin();
     prefer(1, "b");
     (void)recode();
@@ -128,9 +118,8 @@ static void fill(char *text, size_t size)
     text[size - 1] = '\0';
 }
 
-static void the_largest_map_fits_its_limit(void **state)
+CASE(the_largest_map_fits_its_limit)
 {
-    (void)state;
     struct wire_wanted *wanted = begin();
     struct wire_config most = {.count = KV_MEMBERS_MAX};
     for (uint16_t i = 0; i < KV_MEMBERS_MAX; i++) {
@@ -183,9 +172,8 @@ static void the_largest_map_fits_its_limit(void **state)
     assert_in_range(recode(), 1, 120 * 1024 - 1024);
 }
 
-static void a_placed_tag_stays_until_its_partition_retires(void **state)
+CASE(a_placed_tag_stays_until_its_partition_retires)
 {
-    (void)state;
     struct wire_wanted *wanted = begin();
     wanted->placed = (struct wire_placed_tags){true, 1, {{.partition = 2, .size = 3, "{a}"}}};
     assert_true(wire_wanted_follow_tags(wanted));
@@ -214,9 +202,8 @@ static void a_placed_tag_stays_until_its_partition_retires(void **state)
     assert_int_equal(wire_homes_count(&wanted->homes, (kv_group_id){2}), 0);
 }
 
-static void a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it(void **state)
+CASE(a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it)
 {
-    (void)state;
     static struct wire_message sent;
     static struct wire_message received;
     sent.kind = WIRE_MESSAGE_WELCOME;
@@ -235,17 +222,4 @@ static void a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it(
     }
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_preference_is_read_as_people_type_it),
-        cmocka_unit_test(an_unknown_place_is_named),
-        cmocka_unit_test(a_groups_own_choices_come_before_those_for_all),
-        cmocka_unit_test(a_shared_zone_weighs_more_than_any_shared_machines),
-        cmocka_unit_test(what_an_earlier_program_cannot_read_survives_its_change),
-        cmocka_unit_test(the_largest_map_fits_its_limit),
-        cmocka_unit_test(a_placed_tag_stays_until_its_partition_retires),
-        cmocka_unit_test(a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+CASES_MAIN(NULL, NULL)
