@@ -82,7 +82,7 @@ deps-all:
 	@cmake/install-dependencies.sh --all
 
 ##@ Test
-.PHONY: test soak release-check test-zeromq check test-slow test-long
+.PHONY: test test-change soak release-check test-zeromq check test-slow test-long
 
 # docs/internals/testing.md describes the tiers. "slow" is the earlier name of the gate.
 ALSO :=
@@ -94,6 +94,14 @@ test: ## the quick tests; ALSO=gate adds those of CI; ends with "N passed, N fai
 	$(if $(filter share-%,$(ALSO)),$(warning the long tests have no shares now; 'make soak' runs them))
 	@cmake/install-dependencies.sh $(if $(ALSO),--ci,--quick)
 	@KV_TARGET=$(if $(ALSO),all,kv_quick) $(RUN) $(if $(filter-out 0,$(STRICT)),--strict) -L '^(quick$(if $(ALSO),|gate))$$'
+
+SINCE ?= HEAD
+
+test-change: ## the tests of any tier that belong to your changes; SINCE=COMMIT includes later commits; MINUTES limits it
+	@cmake/install-dependencies.sh --quick
+	@cmake --preset release -B $(BUILD) >/dev/null
+	@needs="$$(python3 -B tests/runner/main.py $(BUILD) --since '$(SINCE)' --area '$(AREA)' --needs)" && \
+		if [ -n "$$needs" ]; then cmake/install-dependencies.sh "$$needs" && $(RUN) --since '$(SINCE)'; fi
 
 soak: deps-all ## all other tests, in pieces that can be resumed; MINUTES=30 and AREA="backup restore" limit it
 	@$(RUN) --soak

@@ -52,6 +52,54 @@ class Runner(unittest.TestCase):
         self.assertEqual(done.returncode, code, done.stdout)
         return done.stdout
 
+    def commit(self, *changed):
+        for name in changed:
+            (self.top / name).parent.mkdir(exist_ok=True)
+            self.append(name, "# an edit")
+        settings = "-c user.name=test -c user.email=test@example.com -c commit.gpgsign=false".split()
+        for words in ["init"], ["add", "--force", "."], ["commit", "-m", "a change"]:
+            subprocess.run(["git", "-C", self.top, *settings, *words], check=True, capture_output=True)
+
+    def make_history(self):
+        for name, labels in ("far", "system;soak"), ("near", "story;gate"), ("other", "system;quick"), ("rare", "operate;extras"):
+            self.script(name, "", tier=f'"{labels}"')
+        self.commit()
+        self.commit("oracle/a.c", "build/far.sh", "build/near.sh")
+        self.commit("oracle/a.c", "build/near.sh")
+        self.commit("client/b.c", "build/other.sh")
+
+    def test_a_change_runs_the_tests_that_were_committed_with_its_files_and_the_closest_first(self):
+        self.make_history()
+        self.append("oracle/a.c", "a change")
+        self.assertEqual(self.says(0, "--since=HEAD", "--list").split(), ["near", "far"])
+        self.commit("build/rare.sh")
+        self.assertIn("3 passed", self.says(0, "--since=HEAD~"))
+        self.assertIn("no time for: rare near far\n", self.says(0, "--since=HEAD~", "--minutes=1e-12"))
+
+    def test_a_new_file_takes_the_tests_of_its_folder(self):
+        self.make_history()
+        self.append("client/new.c", "")
+        self.assertEqual(self.says(0, "--since=HEAD", "--list").split(), ["other"])
+
+    def test_a_change_needs_only_the_packages_of_its_tests(self):
+        self.make_history()
+        for name, needs in ("client/b.c", "--quick"), ("oracle/a.c", "--checks"), ("build/rare.sh", "--all"):
+            self.append(name, "")
+            self.assertEqual(self.says(0, "--since=HEAD", "--needs").strip(), needs)
+
+    def test_a_change_without_history_or_tests_names_the_soak(self):
+        self.script("a", "")
+        self.assertRegex(self.says(1, "--since=HEAD"), "lacks the history.*make soak AREA=")
+        self.commit()
+        self.assertRegex(self.says(0, "--since=HEAD"), "No test belongs.*make soak AREA=")
+        self.assertIn("SINCE must name a commit", self.says(1, "--since=typo"))
+
+    def test_a_test_that_waits_starts_early_and_its_wait_costs_no_budget(self):
+        self.declare("computes", "true", cost=5)
+        self.declare("waits", "true", cost="0.1 9999")
+        self.assertEqual(self.says(0, "--list").split(), ["waits", "computes"])
+        self.says(0, program="check_tiers.py")
+
     def test_a_timeout_runs_once_more_is_named_and_keeps_the_logs_of_that_moment(self):
         self.script("a", f"""mkdir $work/gate; echo first >$work/gate/log; trap 'echo later >>$work/gate/log; complain x >/dev/null; finish' EXIT
             {LATE_ONCE}""")

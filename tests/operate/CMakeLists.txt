@@ -14,5 +14,6 @@ if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # nobody packages those
   kv_script(operate packages packages.sh TIMEOUT 1200)
   # `cmake --install` writes libkv.pc in the build directory.
   set_tests_properties(operate.first_week operate.first_week_fresh operate.packages PROPERTIES RESOURCE_LOCK install)
+  kv_label(extras operate.first_week_fresh operate.packages)
   kv_script(operate chart kubernetes/lint.sh)
 endif()

@@ -9,6 +9,7 @@ import sys
 import time
 from pathlib import Path
 
+import related
 import schedule
 import tables
 
@@ -23,8 +24,10 @@ def parse():
     parser.add_argument("--strict", action="store_true", help="a skip fails, unless tests/skips.txt lists it")
     parser.add_argument("--soak", action="store_true", help="run the soak's pieces, and note each in tests/ledger.txt")
     parser.add_argument("--release", action="store_true", help="of the soak, run what has not passed since the last feature")
-    parser.add_argument("--minutes", type=float, default=math.inf, help="of the soak, start no piece after that time")
+    parser.add_argument("--minutes", type=float, default=math.inf, help="with --soak or --since, start no test after that time")
     parser.add_argument("--area", default="", help="only names that contain one of these words")
+    parser.add_argument("--since", help="only the tests of real processes that belong to the changes since this commit")
+    parser.add_argument("--needs", action="store_true", help="print the tests' option for cmake/install-dependencies.sh, and run nothing")
     parser.add_argument("--list", action="store_true", help="print the names, and run nothing")
     parser.add_argument("--record", action="store_true", help="copy the CPU seconds of the latest runs to tests/tiers.txt, and run nothing")
     if not os.environ.get("KV_PATIENCE", "1").lstrip("0").isdigit():
@@ -32,8 +35,8 @@ def parse():
     options, selection = parser.parse_known_args()
     if unknown := [word for word in selection if word.startswith("-") and word not in SELECTORS]:
         parser.error(f"{unknown[0]} is unknown; of ctest's options, only {', '.join(SELECTORS)} apply")
-    if not options.minutes > 0 or options.minutes != math.inf and not options.soak:
-        parser.error("MINUTES must be above 0, and limits only the soak")
+    if not options.minutes > 0 or options.minutes != math.inf and not (options.soak or options.since):
+        parser.error("MINUTES must be above 0, and limits only the soak and test-change")
     return options, selection
 
 
@@ -45,6 +48,12 @@ def in_area(tests, area):
     return [test for test in tests if not words or any(word in test.name.lower() for word in words)]
 
 
+def needs_of(tests):
+    if any("extras" in test.labels for test in tests):
+        return "--all"
+    return "--quick" if all("quick" in test.labels for test in tests) else "--checks"
+
+
 class Report:
     def __init__(self, total):
         self.total, self.results, self.notes = total, {}, []
@@ -54,7 +63,7 @@ class Report:
         logs /= test.name
         print(f"[{len(self.results)}/{self.total}] {result.verdict:7} {test.name} ({result.seconds:.1f} s, CPU {result.cpu_seconds:.1f} s)")
         if result.verdict == "passed":
-            (logs / "cpu").write_text(f"{result.cpu_seconds:.1f}")
+            (logs / "cpu").write_text(tables.durations_of(result))
         if result.reasons:
             self.notes.append(f"{result.verdict}: {test.name}: {'; '.join(result.reasons)}")
         if result.verdict in ("late", "failed") and result.seconds:
@@ -72,13 +81,15 @@ class Report:
 def run_once(tests, options):
     logs, report = options.build / "logs", Report(len(tests))
 
-    def run(some):
-        for test, result in schedule.run(some, logs):
+    def run(some, until=math.inf):
+        for test, result in schedule.run(some, logs, until):
             if options.strict and result.verdict == "skipped" and not tables.may_skip(test, result.reasons):
                 result = schedule.Result("failed", ["tests/skips.txt does not allow this skip", *result.reasons])
             report.add(test, result, logs)
 
-    run(tests)
+    run(tests, time.monotonic() + 60 * options.minutes)
+    if left := [test.name for test in tests if test not in report.results]:
+        report.notes.append(f"MINUTES left no time for: {' '.join(left)}")
     for test in [test for test, result in report.results.items() if result.verdict == "late"][:RETRIES_MAX]:
         run([test])
         report.notes.append(f"retried: {test.name} ran once more, alone: {report.results[test].verdict}")
@@ -111,7 +122,7 @@ def record(tests, tiers, logs):
     for test in tests:
         row = tiers.setdefault(test.name, ["gate", "-"])
         if (cpu := logs / test.name / "cpu").exists():
-            row[1] = cpu.read_text()
+            row[1:] = cpu.read_text().split()
     tiers.save()
 
 
@@ -123,15 +134,21 @@ def main():
     if not tests:
         sys.exit("No test is selected. Unit tests need cmocka, and tests/tiers.txt lists the names.")
     # Those that need the machine for themselves start first, then the builds, then the longest.
-    tests.sort(key=lambda test: (-test.slots.get("clusters", 1), -len(test.slots), not test.provides, -tables.cost_of(tiers, test)))
+    tests.sort(key=lambda test: (-test.slots.get("clusters", 1), -len(test.slots), not test.provides, -tables.length_of(tiers, test)))
     if options.soak:
         tests, ledger, source = tables.pieces_of(tests), tables.Ledger(), tables.source_hash()
     chosen = in_area(tests, options.area)
+    if options.since:
+        chosen = [test for test in related.since(options.since, tests) if test in chosen]
+        if not chosen:
+            return print(f"No test belongs to the changes since {options.since}; SINCE=COMMIT looks further back. {related.ADVICE}", file=sys.stderr)
     if options.soak:
         if options.release and not options.list:
             ledger.freeze()
         chosen = ledger.by_urgency(ledger.owed(chosen) if options.release else ledger.unfinished(chosen, source) or chosen)
     chosen = schedule.fixtures_first(chosen, tests)
+    if options.needs:
+        return print(needs_of(chosen))
     if options.list:
         return print(*(test.name for test in chosen), sep="\n")
     report = run_soak(chosen, options, source) if options.soak else run_once(chosen, options)
@@ -146,7 +163,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     # A user's settings must not lead a test to a real cluster, nor make's into the makes that tests run.
     for name in ("KV_ENDPOINTS", "KV_CLUSTER", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS",
-                 "MAKEFLAGS", "MAKELEVEL", "AREA", "MINUTES"):
+                 "MAKEFLAGS", "MAKELEVEL", "AREA", "MINUTES", "SINCE"):
         os.environ.pop(name, None)
     try:
         sys.exit(main())

@@ -9,6 +9,7 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 Run = collections.namedtuple("Run", "result date source seconds seed product test cause", defaults=[""] * 8)
+WAIT_S_MIN = 10  # A shorter wait hardly delays the end of a run.
 PRODUCT_FOLDERS = "bench", "client", "cmake", "multicast", "oracle", "partition"
 # A release needs these pieces after the last change to its product: the sanitizers, the live
 # application, the upgrades with their rollbacks, and the data of all releases.
@@ -41,9 +42,24 @@ class Table(dict):
         new.replace(self.path)
 
 
+def durations_of(result):
+    """The figures for a row of tiers.txt. Only a test that mostly waits gets its elapsed seconds."""
+    mostly_waits = result.seconds > 2 * result.cpu_seconds + WAIT_S_MIN
+    return f"{result.cpu_seconds:.1f}" + (f" {result.seconds:.0f}" if mostly_waits else "")
+
+
+def figures_of(tiers, test):
+    return [float(word) for word in tiers.get(test.name.split("@")[0], [])[1:] if word != "-"] or [0]
+
+
 def cost_of(tiers, test):
     """Its recorded CPU seconds; 0 if it has none."""
-    return float(tiers.get(test.name.split("@")[0], ["-"])[-1].replace("-", "0"))
+    return figures_of(tiers, test)[0]
+
+
+def length_of(tiers, test):
+    """About how many seconds it runs."""
+    return max(figures_of(tiers, test))
 
 
 def wants_seed(test):

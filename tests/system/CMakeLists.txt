@@ -14,6 +14,7 @@ if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
   kv_script(system imitated_machines imitated_machines.sh TIMEOUT 900)
   kv_heavy(system.imitated_machines)
   kv_label(direct system.imitated_machines)
+  kv_label(extras system.imitated_machines)
 endif()
 
 # A client of users.sh and keys.sh.
