@@ -16,6 +16,8 @@ struct kv_variant {
 };
 kv_status kv_submit_variant(kv_client *client, const kv_op *op, struct kv_variant variant,
                             kv_done done, void *context);
+kv_status kv_execute_variant(kv_client *client, const kv_op *op, struct kv_variant variant,
+                             kv_result **ret);
 
 /* Narrow client->command, which is a LOCKS, as far as the cluster's feature level allows. It then
  * borrows from `op`. Call this inside of kv_try. */

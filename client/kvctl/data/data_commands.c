@@ -214,9 +214,11 @@ static const struct kvctl_command commands[] = {
      "  kvctl snapshot close $at\n"},
     {"begin", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(YES)), 0,
      kvctl_run_begin, "read, decide and write in one transaction, line by line",
-     "Runs each line of stdin at once: get KEY, put KEY VALUE, delete KEY, scan [FROM [TO]], count "
-     "[FROM [TO]] or delete-range FROM TO. Reads see the earlier lines' writes, but nobody else "
-     "does until the line 'commit'; 'abort' discards them. A get of a missing key prints an empty "
+     "Runs each line of stdin at once: get KEY, put KEY VALUE, incr KEY [N], delete KEY, scan "
+     "[FROM "
+     "[TO]], count [FROM [TO]] or delete-range FROM TO. Reads see the earlier lines' writes, but "
+     "nobody else does until the line 'commit'; 'abort' discards them. An incr prints nothing, and "
+     "does not read its key. A get of a missing key prints an empty "
      "line. Exit code 4, with nothing written, if another client has changed what was "
      "read.\n" DELETE_ALL_TEXT "\n"
      "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n",

@@ -60,8 +60,8 @@ enum kvctl_exit kvctl_run_snapshot_close(const struct kvctl_command *command,
 /* ---- begin ---- */
 
 #define LINES_TEXT                                                                                 \
-    "get KEY, put KEY VALUE, delete KEY, scan [FROM [TO]], count [FROM [TO]], delete-range FROM "  \
-    "TO, commit or abort"
+    "get KEY, put KEY VALUE, incr KEY [N], delete KEY, scan [FROM [TO]], count [FROM [TO]], "      \
+    "delete-range FROM TO, commit or abort"
 
 static const struct line_form {
     const char *word;
@@ -71,6 +71,7 @@ static const struct line_form {
     {"get", KV_OP_GET, 1, 1},       {"put", KV_OP_PUT, 2, 2},
     {"delete", KV_OP_DELETE, 1, 1}, {"scan", KV_OP_SCAN, 0, 2},
     {"count", KV_OP_COUNT, 0, 2},   {"delete-range", KV_OP_DELETE_RANGE, 2, 2},
+    {"incr", KV_OP_INCR, 1, 2},
 };
 
 struct conversation {
@@ -211,6 +212,13 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
         count - 1 > form->most) {
         return refuse(talk, "a line is one of " LINES_TEXT);
     }
+    int64_t addend = form->code == KV_OP_INCR ? 1 : 0;
+    if (form->code == KV_OP_INCR && count == 3) {
+        count--; /* The number has no encoding. */
+        if (!format_integer_parse(words[count], &addend)) {
+            return refuse(talk, "incr takes a decimal 64-bit integer after its key");
+        }
+    }
     kv_bytes given[2] = {0};
     for (int i = 1; i < count; i++) {
         struct kv_buffer *bytes = &talk->arguments[i - 1];
@@ -226,8 +234,12 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
         !kvctl_delete_all_confirm(options, "begin", talk->terminal)) {
         return refuse(talk, "it was not confirmed");
     }
-    talk->request->op = (kv_op){
-        .code = form->code, .key = given[0], .value = given[1], .from = given[0], .to = given[1]};
+    talk->request->op = (kv_op){.code = form->code,
+                                .key = given[0],
+                                .value = given[1],
+                                .from = given[0],
+                                .to = given[1],
+                                .number = addend};
     if (request_fence_stops(kvctl_fence(), &talk->request->op)) {
         return kvctl_fail(options, KVCTL_EXIT_CONDITION,
                           "begin: line %u: LOCKED: this job has locked the key, and begin takes no "
@@ -252,6 +264,9 @@ static enum kvctl_exit commit(struct conversation *talk)
     const kv_status status = kv_tx_commit(talk->tx);
     find_holder(talk, status);
     talk->request->op = (kv_op){.code = KV_OP_TXN};
+    if (status == KV_NOT_A_NUMBER || status == KV_OVERFLOW) { /* libkv's error names the key. */
+        return kvctl_fail_status(options, talk->client, status, "begin");
+    }
     if (status != KV_OK) {
         return kvctl_request_fail(talk->request, talk->client, status, NULL);
     }

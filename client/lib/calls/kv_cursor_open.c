@@ -3,7 +3,7 @@
  * know a client from inside, because a failure leaves its text there. */
 #include "client/lib/kv_cursor.h"
 #include "client/lib/kv_internal.h"
-#include "client/lib/kv_tx.h"
+#include "client/lib/tx/kv_tx.h"
 
 static kv_status explain(kv_client *client, kv_status status)
 {

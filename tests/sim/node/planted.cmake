@@ -203,25 +203,25 @@ mutate(client/lib/kv_snapshot.c
   "prefix, positions, snapshot->count,"
   "prefix, positions, PLANTED(WATCH_FROM_NOW) ? 0 : snapshot->count,")
 
-mutate(client/lib/kv_tx.c
+mutate(client/lib/tx/kv_tx.c
   "if (tx->keys[i]->read) {"
   "if (tx->keys[i]->read && !PLANTED(READS_NOT_RECHECKED)) {")
 
-mutate(client/lib/kv_tx.c
+mutate(client/lib/tx/kv_tx.c
   "bool overlaid = own != NULL &&"
   "bool overlaid = !PLANTED(NO_OWN_WRITES) && own != NULL &&")
 
-mutate(client/lib/kv_tx.c
+mutate(client/lib/tx/kv_tx.c
   "command->key_count == count + tx->guards"
   "PLANTED(READS_NOT_RECHECKED) || @OLD@")
-mutate(client/lib/kv_tx.c
+mutate(client/lib/tx/kv_tx.c
   "guard == tx->steps + tx->guards"
   "PLANTED(ABSENT_NOT_GUARDED) || @OLD@")
-mutate(client/lib/kv_tx.c
+mutate(client/lib/tx/kv_tx.c
   "if (key->read) {"
   "if (key->read && (key->version_size > 0 || tx->op != NULL || !PLANTED(ABSENT_NOT_GUARDED))) {")
 
-mutate(client/lib/kv_transact.c
+mutate(client/lib/tx/kv_transact.c
   "return status == KV_CONFLICT ||"
   "return (PLANTED(RETRY_IN_DOUBT) && status == KV_IN_DOUBT) || status == KV_CONFLICT ||")
 
@@ -239,9 +239,9 @@ mutate(partition/command/range.c
   "sum->high += other.high;"
   "sum->high = !PLANTED(GUARD_NEWEST_VERSION) ? sum->high + other.high : other.high > sum->high ? other.high : sum->high;")
 
-mutate(client/lib/kv_tx.c
-  "status = add_range(tx, covered, /* deletes */ false, digest);"
-  "uint8_t planted_room[KV_KEY_BYTES_MAX]; status = add_range(tx, PLANTED(GUARD_ENDS_AT_LAST_ROW) && !page->more && stored->count > 0 ? through(page, stored->rows[stored->count - 1].key, planted_room) : covered, false, digest);")
+mutate(client/lib/tx/kv_tx_scan.c
+  "status = kv_tx_add_range(tx, covered, /* deletes */ false, digest);"
+  "uint8_t planted_room[KV_KEY_BYTES_MAX]; status = kv_tx_add_range(tx, PLANTED(GUARD_ENDS_AT_LAST_ROW) && !page->more && stored->count > 0 ? through(page, stored->rows[stored->count - 1].key, planted_room) : covered, false, digest);")
 
 mutate(partition/engine/engine_fence.c
   "if (front != fence->run && (touches(fence, front) || fences_conflict(fence, front->fenced.fence))) {"

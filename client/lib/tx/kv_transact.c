@@ -2,7 +2,7 @@
 /* kv_transact: repeats a transaction until it commits. The body may throw a C++ exception, so this
  * file is compiled with -fexceptions, and cleans up by attributes. */
 #include "client/lib/kv_internal.h"
-#include "client/lib/kv_tx.h"
+#include "client/lib/tx/kv_tx.h"
 
 /* The longest pause before the first retry of kv_transact; it doubles until it passes the limit. */
 #define RETRY_US     1000
@@ -43,7 +43,10 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
                 kv_set_error(
                     client,
                     "another client has changed what the transaction read, and no time is left to "
-                    "retry; if quicker rivals keep winning, lock the keys and call kv_tx_use_lock");
+                    "retry; add to totals with KV_OP_INCR instead of reading them, or run the "
+                    "logic as a "
+                    "procedure; if all its keys are known beforehand, lock them and call "
+                    "kv_tx_use_lock");
             }
             return status;
         }

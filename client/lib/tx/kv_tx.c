@@ -1,86 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_tx: optimistic transactions. Writes are buffered, each read is checked against all earlier
  * ones, and the commit is one TXN that is guarded by what was read.
- * [docs/internals/protocol/snapshots.md, SN12 to SN14, SN19]
+ * [docs/internals/protocol/snapshots.md, SN12 to SN14, SN19, SN25]
  *
  * All work runs inside of kv_try, so whatever it allocates hangs on the transaction. */
-#include "client/lib/kv_internal.h"
-#include "client/lib/kv_tx.h"
+#include "client/lib/tx/kv_tx.h"
 
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/tx/kv_tx_internal.h"
+
 /* A read without the log fetches the earlier values again; above this many bytes it is ordered. */
 #define REREAD_BYTES_MAX 65536
 
-enum tx_write { TX_UNWRITTEN, TX_PUT, TX_DELETE };
-
-struct tx_key {
-    bool read;
-    uint8_t version_size; /* 0: it was absent */
-    uint8_t version[KV_VERSION_BYTES];
-    enum tx_write write;
-    struct kv_buffer value;
-    size_t size;
-    uint8_t bytes[];
-};
-
-struct tx_range {
-    bool deletes; /* the transaction deletes the range; otherwise it has read it */
-    struct wire_range range;
-    uint8_t digest[WIRE_DIGEST_BYTES];
-    uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
-};
-
-struct kv_tx {
-    kv_client *client;
-    kv_status failure; /* the first one, which every later call returns */
-    char error[KV_ERROR_BYTES_MAX];
-    bool ended;
-    uint32_t key_count, range_count;
-    uint32_t guards, writes; /* keys and ranges */
-    size_t read_bytes, written_bytes;
-    bool has_life; /* a PUT has fixed the next two */
-    uint32_t ttl_ms;
-    kv_token session;
-    kv_token lock; /* zero: none */
-
-    /* The state of the kv_tx_execute or kv_tx_commit that is running. */
-    const kv_op *op;
-    kv_result **ret;
-    kv_status status;
-    uint64_t until_us;
-    uint32_t fetched_count;
-    kv_result *fetched[KV_TXN_STEPS_MAX + 2]; /* that `rows` borrow from */
-
-    /* These arrays are not cleared: only the elements below their counts are ever set. */
-    struct tx_key *keys[KV_TXN_STEPS_MAX]; /* ascending */
-    struct tx_range ranges[WIRE_RANGES_MAX];
-    struct wire_row rows[KV_COMMAND_KEYS_MAX];
-    uint32_t wanted[KV_COMMAND_KEYS_MAX]; /* the rows that must come from the store */
-    kv_step steps[KV_TXN_STEPS_MAX + 1];
-};
-
-static kv_slice slice_of(kv_bytes bytes)
-{
-    return kv_slice_of(bytes.data, bytes.size);
-}
-
-static kv_bytes bytes_of(kv_slice slice)
-{
-    return kv_bytes_of(slice.data, slice.size);
-}
-
-static kv_slice name_of(const struct tx_key *key)
-{
-    return kv_slice_of(key->bytes, key->size);
-}
-
 /* ---- What the transaction has read and written ---- */
 
-/* The place of the first key that is not below this one. */
-static uint32_t place_of(const kv_tx *tx, kv_slice key)
+uint32_t kv_tx_place_of(const kv_tx *tx, kv_slice key)
 {
     uint32_t low = 0, high = tx->key_count;
     while (low < high) {
@@ -94,19 +31,10 @@ static uint32_t place_of(const kv_tx *tx, kv_slice key)
     return low;
 }
 
-static struct tx_key *find(const kv_tx *tx, kv_slice key)
+struct tx_key *kv_tx_find(const kv_tx *tx, kv_slice key)
 {
-    const uint32_t at = place_of(tx, key);
+    const uint32_t at = kv_tx_place_of(tx, key);
     return at < tx->key_count && kv_slice_equal(name_of(tx->keys[at]), key) ? tx->keys[at] : NULL;
-}
-
-static kv_status too_large(kv_tx *tx)
-{
-    kv_set_error(tx->client,
-                 "a transaction has at most %u reads and writes, %u ranges and %d bytes; read a "
-                 "snapshot, or split the transaction",
-                 kv_client_steps_max(tx->client), kv_ranges_max(tx->client), KV_BODY_BYTES_MAX);
-    return KV_TOO_LARGE;
 }
 
 static bool is_full(const kv_tx *tx)
@@ -117,7 +45,7 @@ static bool is_full(const kv_tx *tx)
 
 static struct tx_key *add(kv_tx *tx, kv_slice key)
 {
-    const uint32_t at = place_of(tx, key);
+    const uint32_t at = kv_tx_place_of(tx, key);
     KV_ASSERT(tx->key_count < KV_TXN_STEPS_MAX);
     KV_ASSERT(at == tx->key_count || kv_slice_compare(key, name_of(tx->keys[at])) < 0);
     struct tx_key *added = kv_alloc_zero(1, sizeof *added + key.size);
@@ -129,7 +57,7 @@ static struct tx_key *add(kv_tx *tx, kv_slice key)
     return added;
 }
 
-static kv_slice keep_bound(uint8_t to[KV_KEY_BYTES_MAX], kv_slice bound)
+kv_slice kv_tx_keep_bound(uint8_t to[KV_KEY_BYTES_MAX], kv_slice bound)
 {
     if (bound.size > 0) {
         memmove(to, bound.data, bound.size);
@@ -157,8 +85,8 @@ static struct tx_range *find_neighbour(kv_tx *tx, struct wire_range range, bool 
 
 /* Pages that follow each other make one guard, because digests add up. An empty range has no keys
  * to guard or delete, and joining one whose bounds are reversed would shrink its neighbour. */
-static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
-                           struct wire_digest digest)
+kv_status kv_tx_add_range(kv_tx *tx, struct wire_range range, bool deletes,
+                          struct wire_digest digest)
 {
     if (wire_range_is_empty(range)) {
         return KV_OK;
@@ -172,7 +100,7 @@ static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
         }
         wire_digest_add(&digest, wire_digest_read(kept->digest));
     } else if (tx->range_count >= kv_ranges_max(tx->client) || is_full(tx)) {
-        return too_large(tx);
+        return kv_tx_too_large(tx);
     } else {
         kept = &tx->ranges[tx->range_count++];
         if (deletes) {
@@ -182,17 +110,16 @@ static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
         }
     }
     kept->deletes = deletes;
-    kept->range.from = keep_bound(kept->from, range.from);
-    kept->range.to = keep_bound(kept->to, range.to);
+    kept->range.from = kv_tx_keep_bound(kept->from, range.from);
+    kept->range.to = kv_tx_keep_bound(kept->to, range.to);
     wire_digest_write(digest, kept->digest);
     return KV_OK;
 }
 
-/* Return true if the transaction's own writes decide the key; then *ret is its row. */
-static bool is_overlaid(const kv_tx *tx, kv_slice key, struct wire_row *ret)
+bool kv_tx_is_overlaid(const kv_tx *tx, kv_slice key, struct wire_row *ret)
 {
-    const struct tx_key *own = find(tx, key);
-    bool overlaid = own != NULL && own->write != TX_UNWRITTEN;
+    const struct tx_key *own = kv_tx_find(tx, key);
+    bool overlaid = own != NULL && (own->write == TX_PUT || own->write == TX_DELETE);
     *ret = (struct wire_row){.key = key, .present = overlaid && own->write == TX_PUT};
     if (ret->present) {
         ret->value = kv_buffer_slice(&own->value);
@@ -203,23 +130,17 @@ static bool is_overlaid(const kv_tx *tx, kv_slice key, struct wire_row *ret)
     return overlaid;
 }
 
-static kv_status conflict(kv_tx *tx)
-{
-    kv_set_error(tx->client, "another client has changed what the transaction read");
-    return KV_CONFLICT;
-}
-
 /* The key was seen with this version, in the same state as all earlier reads. */
 static kv_status note_read(kv_tx *tx, kv_slice key, kv_bytes version, size_t value_size)
 {
-    struct tx_key *known = find(tx, key);
+    struct tx_key *known = kv_tx_find(tx, key);
     if (known != NULL && known->read) {
         return kv_slice_equal(slice_of(version), kv_slice_of(known->version, known->version_size))
                    ? KV_OK
-                   : conflict(tx);
+                   : kv_tx_conflict(tx);
     }
     if (is_full(tx)) {
-        return too_large(tx);
+        return kv_tx_too_large(tx);
     }
     if (known == NULL) {
         known = add(tx, key);
@@ -250,17 +171,15 @@ static kv_result **next_fetched(kv_tx *tx)
     return &tx->fetched[tx->fetched_count++];
 }
 
-static kv_status fetch(kv_tx *tx, kv_op op, const kv_result **ret)
+kv_status kv_tx_fetch(kv_tx *tx, kv_op op, struct kv_variant variant, const kv_result **ret)
 {
     kv_result **kept = next_fetched(tx);
-    op.deadline_us = tx->until_us;
-    const kv_status status = kv_execute(tx->client, &op, kept);
+    const kv_status status = kv_execute_variant(tx->client, &op, variant, kept);
     *ret = *kept;
     return status;
 }
 
-/* As fetch, for client->command. */
-static kv_status fetch_command(kv_tx *tx, kv_policy policy, const kv_result **ret)
+kv_status kv_tx_fetch_command(kv_tx *tx, kv_policy policy, const kv_result **ret)
 {
     kv_result **kept = next_fetched(tx);
     const struct kv_sending sending = {
@@ -270,7 +189,7 @@ static kv_status fetch_command(kv_tx *tx, kv_policy policy, const kv_result **re
     return status;
 }
 
-static void forget_fetched(kv_tx *tx)
+void kv_tx_forget_fetched(kv_tx *tx)
 {
     while (tx->fetched_count > 0) {
         kv_result_free(tx->fetched[--tx->fetched_count]);
@@ -278,7 +197,7 @@ static void forget_fetched(kv_tx *tx)
 }
 
 /* Run the steps that stand after the guards in tx->steps, if all reads still hold. */
-static kv_status run_guarded(kv_tx *tx, kv_op op, const kv_result **ret)
+static kv_status run_guarded(kv_tx *tx, kv_op op, enum wire_form form, const kv_result **ret)
 {
     kv_step *guard = tx->steps;
     for (uint32_t i = 0; i < tx->key_count; i++) {
@@ -300,11 +219,15 @@ static kv_status run_guarded(kv_tx *tx, kv_op op, const kv_result **ret)
     op.steps = tx->steps + tx->guards;
     op.policy = KV_POLICY_EXCHANGE;
     op.token = tx->lock;
-    const kv_status status = fetch(tx, op, ret);
-    return status == KV_OK && kv_result_number(*ret) == 0 ? conflict(tx) : status;
+    op.deadline_us = tx->until_us;
+    const kv_status status = kv_tx_fetch(tx, op, (struct kv_variant){.form = form}, ret);
+    if (status != KV_OK) {
+        return kv_tx_explain(tx, &op, status, *ret);
+    }
+    return kv_result_number(*ret) == 0 ? kv_tx_conflict(tx) : KV_OK;
 }
 
-/* ---- Keys ---- */
+/* ---- Reads ---- */
 
 /* [SN19] Read the wanted keys and all earlier ones at one moment, without the log. False: that is
  * not possible. */
@@ -335,7 +258,7 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
         }
     }
     KV_ASSERT(command->key_count == count + tx->guards); /* SN12: all earlier reads */
-    if (fetch_command(tx, KV_POLICY_EXCHANGE, &found) != KV_OK) {
+    if (kv_tx_fetch_command(tx, KV_POLICY_EXCHANGE, &found) != KV_OK) {
         return false;
     }
     *ret = KV_OK;
@@ -358,7 +281,7 @@ static kv_status read_ordered(kv_tx *tx, uint32_t count)
         const uint32_t room = max > tx->guards ? (max - tx->guards) / 2 : 0;
         const kv_result *found = NULL;
         if (room == 0) {
-            return too_large(tx);
+            return kv_tx_too_large(tx);
         }
         part = count - done < room ? count - done : room;
         for (uint32_t i = 0; i < part; i++) {
@@ -366,7 +289,7 @@ static kv_status read_ordered(kv_tx *tx, uint32_t count)
             tx->steps[tx->guards + 2 * i] = (kv_step){.code = KV_STEP_GET, .key = key};
             tx->steps[tx->guards + 2 * i + 1] = (kv_step){.code = KV_STEP_STAT, .key = key};
         }
-        status = run_guarded(tx, (kv_op){.step_count = 2 * part}, &found);
+        status = run_guarded(tx, (kv_op){.step_count = 2 * part}, WIRE_FORM_PLAIN, &found);
         if (status == KV_TOO_LARGE && tx->guards + 2 * part > KV_BATCH_KEYS_MAX) {
             /* The values exceed one answer, or the cluster's level allows fewer steps. */
             max = tx->guards + 2 <= KV_BATCH_KEYS_MAX ? KV_BATCH_KEYS_MAX : 0;
@@ -382,22 +305,61 @@ static kv_status read_ordered(kv_tx *tx, uint32_t count)
     return status;
 }
 
+kv_status kv_tx_check(kv_tx *tx)
+{
+    const kv_result *checked = NULL;
+    return run_guarded(tx, (kv_op){0}, WIRE_FORM_PLAIN, &checked);
+}
+
+/* Do to the row what an INCR does. Its new value is in `room`. */
+static kv_status increment_row(kv_tx *tx, struct wire_row *row, int64_t addend,
+                               char room[KV_NUMBER_BYTES_MAX])
+{
+    int64_t number = 0;
+    if (row->present && !kv_number_parse(row->value, &number)) {
+        return kv_tx_bad_increment(tx, KV_NOT_A_NUMBER, row->key);
+    }
+    if (__builtin_add_overflow(number, addend, &number)) {
+        return kv_tx_bad_increment(tx, KV_OVERFLOW, row->key);
+    }
+    const size_t size = kv_number_format(number, room);
+    *row = (struct wire_row){.key = row->key, .value = kv_slice_of(room, size), .present = true};
+    return KV_OK;
+}
+
+kv_status kv_tx_add_increments(kv_tx *tx, uint32_t count)
+{
+    kv_status status = KV_OK;
+    for (uint32_t i = 0; i < count && status == KV_OK; i++) {
+        struct tx_key *own = kv_tx_find(tx, tx->rows[i].key);
+        if (own != NULL && own->write == TX_INCR) {
+            status = increment_row(tx, &tx->rows[i], own->addend, own->sum);
+        }
+    }
+    return status;
+}
+
 static kv_status get(kv_tx *tx, const kv_bytes *keys, uint32_t count)
 {
     kv_status status = KV_OK;
     uint32_t wanted = 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (!is_overlaid(tx, slice_of(keys[i]), &tx->rows[i])) {
+        if (!kv_tx_is_overlaid(tx, slice_of(keys[i]), &tx->rows[i])) {
             tx->wanted[wanted++] = i;
         }
     }
     if (wanted > 0 && !read_unordered(tx, wanted, &status)) {
         status = read_ordered(tx, wanted);
     }
+    if (status == KV_OK) {
+        status = kv_tx_add_increments(tx, count);
+    }
     return status != KV_OK ? status
                            : kv_give_rows(tx->client, tx->op->code,
                                           &(kv_result){.count = count, .rows = tx->rows}, tx->ret);
 }
+
+/* ---- Writes ---- */
 
 static void unwrite(kv_tx *tx, struct tx_key *key)
 {
@@ -406,56 +368,84 @@ static void unwrite(kv_tx *tx, struct tx_key *key)
     }
     tx->written_bytes -= key->value.size;
     key->write = TX_UNWRITTEN;
+    key->addend = 0;
     kv_buffer_clear(&key->value);
 }
 
-/* Buffer a put, or with the value NULL a delete. */
-static kv_status set(kv_tx *tx, kv_slice name, const kv_bytes *value)
+/* Buffer a write in place of the key's earlier one. Only a put has a value. */
+static kv_status set(kv_tx *tx, kv_slice name, enum tx_write write, kv_bytes value)
 {
-    struct tx_key *key = find(tx, name);
+    struct tx_key *key = kv_tx_find(tx, name);
     if (key != NULL) {
         unwrite(tx, key);
     }
-    tx->written_bytes += value == NULL ? 0 : value->size;
+    tx->written_bytes += value.size;
     if (is_full(tx) || tx->written_bytes > KV_BODY_BYTES_MAX) {
-        return too_large(tx);
+        return kv_tx_too_large(tx);
     }
     if (key == NULL) {
         key = add(tx, name);
     }
-    key->write = value == NULL ? TX_DELETE : TX_PUT;
+    key->write = write;
     tx->writes++;
-    if (value != NULL) {
-        kv_buffer_append(&key->value, value->data, value->size);
-    }
+    kv_buffer_append(&key->value, value.data, value.size);
     return KV_OK;
+}
+
+/* The commit gives its one TTL or lease to every key that it sets, also by INCR. */
+static bool fix_life(kv_tx *tx, const kv_op *op)
+{
+    const bool fits =
+        !tx->has_life || (op->ttl_ms == tx->ttl_ms && op->session.clock == tx->session.clock);
+    tx->has_life = true;
+    tx->ttl_ms = op->ttl_ms;
+    tx->session = op->session;
+    return kv_require(
+        tx->client, fits,
+        "all puts of a transaction must have the same ttl or lease, and so must its increments");
 }
 
 static kv_status write_keys(kv_tx *tx, const kv_op *op)
 {
     const bool puts = op->code != KV_OP_DELETE;
-    const bool several = op->code != KV_OP_PUT && op->count > 0;
-    kv_status status = KV_OK;
-    if (puts && tx->has_life &&
-        (op->ttl_ms != tx->ttl_ms || op->session.clock != tx->session.clock)) {
-        kv_set_error(tx->client, "all puts of a transaction must have the same ttl or lease");
+    const enum tx_write write = puts ? TX_PUT : TX_DELETE;
+    if (puts && !fix_life(tx, op)) {
         return KV_INVALID;
     }
-    if (puts) {
-        tx->has_life = true;
-        tx->ttl_ms = op->ttl_ms;
-        tx->session = op->session;
+    if (op->code == KV_OP_PUT || op->count == 0) {
+        return set(tx, slice_of(op->key), write, puts ? op->value : (kv_bytes){0});
     }
-    if (!several) {
-        return set(tx, slice_of(op->key), puts ? &op->value : NULL);
-    }
+    kv_status status = KV_OK;
     for (uint32_t i = 0; i < op->count && status == KV_OK; i++) {
-        status = set(tx, slice_of(op->keys[i]), puts ? &op->values[i] : NULL);
+        status = set(tx, slice_of(op->keys[i]), write, puts ? op->values[i] : (kv_bytes){0});
     }
     return status;
 }
 
-/* ---- Ranges ---- */
+/* [SN25] */
+static kv_status increment(kv_tx *tx, const kv_op *op)
+{
+    const kv_slice name = slice_of(op->key);
+    if (!fix_life(tx, op)) {
+        return KV_INVALID;
+    }
+    struct wire_row row;
+    if (kv_tx_is_overlaid(tx, name, &row)) {
+        char room[KV_NUMBER_BYTES_MAX];
+        const kv_status status = increment_row(tx, &row, op->number, room);
+        return status == KV_OK ? set(tx, name, TX_PUT, bytes_of(row.value)) : status;
+    }
+    const struct tx_key *earlier = kv_tx_find(tx, name);
+    int64_t addend = 0;
+    if (__builtin_add_overflow(earlier == NULL ? 0 : earlier->addend, op->number, &addend)) {
+        return kv_tx_bad_increment(tx, KV_OVERFLOW, name);
+    }
+    const kv_status status = set(tx, name, TX_INCR, (kv_bytes){0});
+    if (status == KV_OK) {
+        kv_tx_find(tx, name)->addend = addend;
+    }
+    return status;
+}
 
 static kv_status delete_range(kv_tx *tx, struct wire_range range)
 {
@@ -464,163 +454,7 @@ static kv_status delete_range(kv_tx *tx, struct wire_range range)
             unwrite(tx, tx->keys[i]);
         }
     }
-    return add_range(tx, range, /* deletes */ true, (struct wire_digest){0});
-}
-
-/* A page of the store with the transaction's writes laid over it. */
-struct page {
-    bool reverse;
-    uint32_t limit;
-    struct wire_range rest; /* still to be read */
-    uint8_t bound[KV_KEY_BYTES_MAX];
-    bool more;
-    uint32_t count; /* the number of rows in tx->rows */
-};
-
-/* The part of the rest up to and including this key. */
-static struct wire_range through(const struct page *page, kv_slice key,
-                                 uint8_t room[KV_KEY_BYTES_MAX])
-{
-    return wire_range_common(page->rest, page->reverse
-                                             ? (struct wire_range){key, {0}}
-                                             : (struct wire_range){{0}, wire_key_after(key, room)});
-}
-
-/* The keys that a merge has yet to pass, in the order of its page. */
-struct merging {
-    bool reverse;
-    const struct wire_row *stored, *stored_end;
-    uint32_t own_low, own_high; /* places in tx->keys */
-};
-
-/* Take the next key off one side or both. *ret_stored is its row in the store, or NULL. */
-static kv_slice take_next_key(const kv_tx *tx, struct merging *rest,
-                              const struct wire_row **ret_stored)
-{
-    *ret_stored = NULL;
-    if (rest->own_low >= rest->own_high) {
-        *ret_stored = rest->stored++;
-        return (*ret_stored)->key;
-    }
-    const kv_slice own = name_of(tx->keys[rest->reverse ? rest->own_high - 1 : rest->own_low]);
-    int order = 1; /* negative: the stored key comes first */
-    if (rest->stored != rest->stored_end) {
-        order = rest->reverse ? kv_slice_compare(own, rest->stored->key)
-                              : kv_slice_compare(rest->stored->key, own);
-    }
-    if (order >= 0 && rest->reverse) {
-        rest->own_high--;
-    } else if (order >= 0) {
-        rest->own_low++;
-    }
-    if (order > 0) {
-        return own;
-    }
-    *ret_stored = rest->stored++;
-    return (*ret_stored)->key;
-}
-
-/* Fill tx->rows from the stored rows and the own keys within `covered`. Returns the last key that
- * it has passed if the limit has stopped it, else nothing; *digest covers the stored rows so
- * far. */
-static kv_slice merge(kv_tx *tx, struct page *page, const kv_result *stored,
-                      struct wire_range covered, struct wire_digest *digest)
-{
-    struct merging rest = {
-        .reverse = page->reverse,
-        .stored = stored->rows,
-        .stored_end = stored->count == 0 ? stored->rows : stored->rows + stored->count,
-        .own_low = place_of(tx, covered.from),
-        .own_high = covered.to.size == 0 ? tx->key_count : place_of(tx, covered.to)};
-    kv_slice last = {0};
-    page->count = 0;
-    while (rest.stored != rest.stored_end || rest.own_low < rest.own_high) {
-        if (page->count == page->limit) {
-            return last;
-        }
-        struct wire_row *row = &tx->rows[page->count];
-        const struct wire_row *stored_row;
-        last = take_next_key(tx, &rest, &stored_row);
-        const bool overlaid = is_overlaid(tx, last, row);
-        if (stored_row != NULL) {
-            wire_digest_add_row(digest, last, stored_row->stat);
-        }
-        if (stored_row != NULL && !overlaid) {
-            *row = *stored_row;
-        }
-        if (tx->op->code == KV_OP_KEYS) {
-            row->value.size = 0;
-        }
-        if (row->present) {
-            page->count++;
-        }
-    }
-    return (kv_slice){0};
-}
-
-/* [SN12, SN14] Read a page, guard what it covers, and check that with all earlier reads. */
-static kv_status read_page(kv_tx *tx, struct page *page)
-{
-    const kv_op_code code = tx->op->code == KV_OP_COUNT ? KV_OP_KEYS : tx->op->code;
-    const kv_op op = {.code = code,
-                      .from = bytes_of(page->rest.from),
-                      .to = bytes_of(page->rest.to),
-                      .limit = page->limit};
-    const kv_result *stored = NULL, *checked = NULL;
-    struct wire_digest digest = {0};
-    uint8_t room[KV_KEY_BYTES_MAX];
-    forget_fetched(tx);
-    (void)kv_read_op(tx->client, &op); /* The bounds have been checked. */
-    tx->client->command->number |= WIRE_SCAN_VERSIONS;
-    kv_status status = fetch_command(tx, KV_POLICY_DEFAULT, &stored);
-    if (status != KV_OK) {
-        return status;
-    }
-    struct wire_range covered =
-        stored->more ? through(page, stored->rows[stored->count - 1].key, room) : page->rest;
-    const kv_slice cut = merge(tx, page, stored, covered, &digest);
-    if (cut.size > 0) {
-        covered = through(page, cut, room);
-    }
-    page->more = stored->more || cut.size > 0;
-    status = add_range(tx, covered, /* deletes */ false, digest);
-    if (page->reverse) {
-        page->rest.to = keep_bound(page->bound, covered.from);
-    } else {
-        page->rest.from = keep_bound(page->bound, covered.to);
-    }
-    return status == KV_OK ? run_guarded(tx, (kv_op){0}, &checked) : status;
-}
-
-static struct wire_range range_of_op(const kv_op *op, uint8_t room[WIRE_RANGE_ROOM_BYTES])
-{
-    return wire_range_fit((struct wire_range){slice_of(op->from), slice_of(op->to)}, room);
-}
-
-static kv_status scan(kv_tx *tx, const kv_op *op)
-{
-    const bool counts = op->code == KV_OP_COUNT;
-    uint8_t room[WIRE_RANGE_ROOM_BYTES];
-    struct page page = {.reverse = op->code == KV_OP_SCAN_REVERSE,
-                        .limit = counts ? KV_SCAN_ROWS_MAX : tx->client->command->limit,
-                        .rest = range_of_op(op, room),
-                        .more = true};
-    int64_t total = 0;
-    if (wire_range_is_empty(page.rest)) {
-        page.more = false;
-    }
-    while (page.more && (counts || page.count == 0)) {
-        const kv_status status = read_page(tx, &page);
-        if (status != KV_OK) {
-            return status;
-        }
-        total += page.count;
-    }
-    kv_result result = {.count = counts ? 0 : page.count,
-                        .more = page.more,
-                        .number = counts ? total : 0,
-                        .rows = tx->rows};
-    return kv_give_rows(tx->client, op->code, &result, tx->ret);
+    return kv_tx_add_range(tx, range, /* deletes */ true, (struct wire_digest){0});
 }
 
 /* ---- Calls ---- */
@@ -645,14 +479,18 @@ static kv_status execute(kv_tx *tx)
     if (op->code == KV_OP_PUT || op->code == KV_OP_MPUT || op->code == KV_OP_DELETE) {
         return write_keys(tx, op);
     }
+    if (op->code == KV_OP_INCR) {
+        return increment(tx, op);
+    }
     if (op->code == KV_OP_DELETE_RANGE) {
         uint8_t room[WIRE_RANGE_ROOM_BYTES];
         return delete_range(tx, range_of_op(op, room));
     }
     if (kv_reads_range(op->code)) {
-        return scan(tx, op);
+        return kv_tx_scan(tx, op);
     }
-    kv_set_error(tx->client, "a transaction takes only reads, put, mput, delete and range deletes");
+    kv_set_error(tx->client,
+                 "a transaction takes only reads, put, mput, incr, delete and range deletes");
     return KV_INVALID;
 }
 
@@ -660,6 +498,7 @@ static kv_status execute(kv_tx *tx)
 static kv_status commit(kv_tx *tx)
 {
     const kv_result *done = NULL;
+    enum wire_form form = WIRE_FORM_PLAIN;
     kv_step *step = tx->steps + tx->guards;
     for (uint32_t i = 0; i < tx->range_count; i++) {
         if (tx->ranges[i].deletes) {
@@ -668,7 +507,10 @@ static kv_status commit(kv_tx *tx)
     }
     for (uint32_t i = 0; i < tx->key_count; i++) {
         const struct tx_key *key = tx->keys[i];
-        if (key->write != TX_UNWRITTEN) {
+        if (key->write == TX_INCR) {
+            *step++ = kv_step_number(KV_STEP_INCR, bytes_of(name_of(key)), key->addend);
+            form = tx->client->sealed == NULL ? WIRE_TXN_NAMES_STEP : WIRE_FORM_PLAIN;
+        } else if (key->write != TX_UNWRITTEN) {
             *step++ = kv_step_of(key->write == TX_PUT ? KV_STEP_PUT : KV_STEP_DELETE,
                                  bytes_of(name_of(key)), bytes_of(kv_buffer_slice(&key->value)));
         }
@@ -678,7 +520,7 @@ static kv_status commit(kv_tx *tx)
                       .no_wait = tx->lock.clock == 0,
                       .ttl_ms = tx->ttl_ms,
                       .session = tx->session};
-    return tx->writes == 0 ? KV_OK : run_guarded(tx, op, &done);
+    return tx->writes == 0 ? KV_OK : run_guarded(tx, op, form, &done);
 }
 
 static void work(kv_client *client, void *context)
@@ -711,7 +553,7 @@ static kv_status call(kv_tx *tx, const kv_op *op, kv_result **ret)
     tx->status = KV_CLOSED;
     tx->ended = op == NULL;
     (void)kv_try(tx->client, work, tx);
-    forget_fetched(tx);
+    kv_tx_forget_fetched(tx);
     if (op != NULL && kv_status_in_doubt(tx->status)) {
         tx->status = KV_UNAVAILABLE; /* only a commit changes anything */
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_tx: what the rest of the library needs of a transaction. */
-#ifndef CLIENT_LIB_KV_TX_H
-#define CLIENT_LIB_KV_TX_H
+#ifndef CLIENT_LIB_TX_KV_TX_H
+#define CLIENT_LIB_TX_KV_TX_H
 
 #include "client/lib/kv.h"
 
