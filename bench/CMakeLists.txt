@@ -73,7 +73,13 @@ if(KV_ZOOKEEPER_LIBRARY AND KV_ZOOKEEPER_INCLUDE)
   target_link_libraries(kv_bench_drivers PUBLIC ${KV_ZOOKEEPER_LIBRARY})
 endif()
 
-kv_program(kvbench main.c apps/bank.c apps/chirper.c apps/counter.c apps/placement.c apps/service_run.c LIBS kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
+# The order-entry workload. Only scripts/tpcc.py compiles tpcc/store_postgres.c.
+kv_library(kv_tpcc
+  tpcc/check.c tpcc/command.c tpcc/draw.c tpcc/load.c tpcc/report.c tpcc/store_kv.c tpcc/tables.c
+  tpcc/terminals.c tpcc/transactions.c tpcc/tx.c
+  LIBS kv_bench_model kv_endpoints kv_client Threads::Threads)
+
+kv_program(kvbench main.c apps/bank.c apps/chirper.c apps/counter.c apps/placement.c apps/service_run.c LIBS kv_tpcc kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
 install(TARGETS kvbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 kv_program(kvbare micro/bare.c)

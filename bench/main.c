@@ -15,6 +15,7 @@
 #include "bench/report/page.h"
 #include "bench/report/report.h"
 #include "bench/apps/service.h"
+#include "bench/tpcc/tpcc.h"
 #include "client/endpoints/endpoints.h"
 #include "partition/command/kv_number.h"
 
@@ -324,6 +325,9 @@ int main(int argc, char **argv)
     }
     if (argc > 1 && strcmp(argv[1], "placement") == 0) {
         return placement_main(argc - 1, argv + 1);
+    }
+    if (argc > 1 && strcmp(argv[1], "tpcc") == 0) {
+        return tpcc_main(&tpcc_store_kv, argc - 1, argv + 1);
     }
     if (argc > 1 && strcmp(argv[1], "report") == 0) {
         return page_main(argc - 1, argv + 1);

@@ -43,7 +43,7 @@ case "${1:-}" in
 --kubernetes) wanted="$programs $packages buildah mmdebstrap python3 git jq curl openssl redis-tools iproute2" ;;
 --first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;
 --all) wanted="$("$0" --first-week --list) libclang-rt-dev $redis_apps buildah qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
-gnuplot-nox python3-eventlet python3-gevent" ;;
+gnuplot-nox python3-eventlet python3-gevent postgresql libpq-dev" ;;
 *) wanted="$programs $tests" ;;
 esac
 

@@ -579,6 +579,7 @@ void bench_options_help(FILE *out)
           "       kvbench load | run -P FILE [-p NAME=VALUE] [-threads N] [-target N] [-s]\n"
           "       kvbench bank | counter | chirper | shops | placement [options]    (see kvbench "
           "bank --help)\n"
+          "       kvbench tpcc [options]    (order entry; see kvbench tpcc --help)\n"
           "       kvbench report FILE... >PAGE.html    (of results in JSON)\n"
           "Load records into a cluster, run a workload on them, and report throughput and "
           "latency.\n\n"

@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* store_kv: runs the application on kv_transact, with each warehouse's tag in its own partition. */
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "bench/tpcc/tpcc.h"
+#include "client/endpoints/endpoints.h"
+#include "client/lib/admin/kv_directory.h"
+#include "multicast/base/assert.h"
+
+#define CONNECT_MS_MIN 5000
+#define STATUS_MS      2000
+#define MOVE_POLL_US   20000
+
+/* A snapshot is lost when one of its nodes stops. */
+#define SNAPSHOT_ATTEMPTS_MAX 5
+
+struct connection {
+    struct tpcc_tx base;
+    kv_client *client;
+    uint64_t timeout_ms;
+
+    /* The running attempt has either a transaction or a snapshot. */
+    kv_tx *tx;
+    kv_snapshot *snapshot;
+    tpcc_body *body;
+    void *context;
+    kv_status read_status;
+};
+
+static struct connection *connection_of(struct tpcc_tx *tx)
+{
+    return (struct connection *)tx;
+}
+
+static kv_bytes bytes_of(const char *text)
+{
+    return kv_bytes_of(text, strlen(text));
+}
+
+/* ---- Reads and writes ---- */
+
+static bool get(struct tpcc_tx *tx, struct tpcc_row *rows, uint32_t count, enum tpcc_intent intent)
+{
+    struct connection *connection = connection_of(tx);
+    char names[TPCC_ROWS_MAX][TPCC_KEY_BYTES];
+    kv_bytes keys[TPCC_ROWS_MAX];
+    kv_result *result = NULL;
+    (void)intent; /* The commit checks every read. */
+    KV_ASSERT(connection->snapshot == NULL);
+    for (uint32_t i = 0; i < count; i++) {
+        keys[i] = kv_bytes_of(names[i], tpcc_encode_key(rows[i].key, names[i]));
+    }
+    const kv_op op = {KV_OP_MGET, .keys = keys, .count = count};
+    connection->read_status = kv_tx_execute(connection->tx, &op, &result);
+    for (uint32_t i = 0; i < count; i++) {
+        if (kv_result_present(result, i)) {
+            const kv_bytes value = kv_result_value(result, i);
+            tpcc_decode_value(value.data, value.size, &rows[i]);
+        }
+    }
+    kv_result_free(result);
+    return connection->read_status == KV_OK;
+}
+
+static bool scan_range(struct tpcc_tx *tx, const char *from, const char *to,
+                       const struct tpcc_scan *scan, struct tpcc_row *ret, uint32_t *ret_count)
+{
+    struct connection *connection = connection_of(tx);
+    const kv_op op = {scan->reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN, .from = bytes_of(from),
+                      .to = bytes_of(to), .limit = scan->limit};
+    kv_cursor *cursor = NULL;
+    const kv_result *page = NULL;
+    uint32_t count = 0;
+    connection->read_status = connection->snapshot != NULL
+                                  ? kv_snapshot_cursor(connection->snapshot, &op, &cursor)
+                                  : kv_tx_cursor(connection->tx, &op, &cursor);
+    if (connection->read_status != KV_OK) {
+        return false;
+    }
+    bool is_intact = true;
+    while (is_intact && count < scan->limit && kv_cursor_next(cursor, &page)) {
+        for (uint32_t i = 0; is_intact && count < scan->limit && i < kv_result_count(page); i++) {
+            const kv_bytes key = kv_result_key(page, i), value = kv_result_value(page, i);
+            is_intact = tpcc_take_row(tx, key.data, key.size, value.data, value.size, &ret[count]);
+            count++;
+        }
+    }
+    connection->read_status = kv_cursor_status(cursor);
+    kv_cursor_close(&cursor);
+    *ret_count = count;
+    return is_intact && connection->read_status == KV_OK;
+}
+
+/* A transaction remembers a write's failure, and its commit returns it. */
+static void buffer_write(struct tpcc_tx *tx, const kv_op *op)
+{
+    KV_ASSERT(connection_of(tx)->snapshot == NULL);
+    (void)kv_tx_execute(connection_of(tx)->tx, op, NULL);
+}
+
+static void put(struct tpcc_tx *tx, const char *key, const char *value)
+{
+    buffer_write(tx, &(kv_op){KV_OP_PUT, .key = bytes_of(key), .value = bytes_of(value)});
+}
+
+static void remove_key(struct tpcc_tx *tx, const char *key)
+{
+    buffer_write(tx, &(kv_op){KV_OP_DELETE, .key = bytes_of(key)});
+}
+
+static void add(struct tpcc_tx *tx, const char *key, int64_t amount)
+{
+    buffer_write(tx, &(kv_op){KV_OP_INCR, .key = bytes_of(key), .number = amount});
+}
+
+static const struct tpcc_tx_functions FUNCTIONS = {get, scan_range, put, remove_key, add};
+
+/* ---- Transactions ---- */
+
+/* KV_DECLINED stands for the application's own decision not to commit. */
+static kv_status attempt(kv_tx *tx, void *context)
+{
+    struct connection *connection = context;
+    connection->tx = tx;
+    connection->read_status = KV_OK;
+    if (connection->body(&connection->base, connection->context) == TPCC_COMMITTED) {
+        return KV_OK;
+    }
+    return connection->read_status == KV_OK ? KV_DECLINED : connection->read_status;
+}
+
+static kv_status read_snapshot(struct connection *connection)
+{
+    kv_status status = KV_SNAPSHOT_TOO_OLD;
+    for (int i = 0; i < SNAPSHOT_ATTEMPTS_MAX && status == KV_SNAPSHOT_TOO_OLD; i++) {
+        status = kv_snapshot_open(connection->client, bytes_of(TPCC_PREFIX),
+                                  bytes_of(TPCC_PREFIX_END), 0, &connection->snapshot);
+        if (status == KV_OK) {
+            status = attempt(NULL, connection);
+        }
+        kv_snapshot_close(&connection->snapshot);
+    }
+    return status;
+}
+
+static enum tpcc_outcome transact(struct tpcc_tx *tx, enum tpcc_access access, tpcc_body *body,
+                                  void *context)
+{
+    struct connection *connection = connection_of(tx);
+    connection->body = body;
+    connection->context = context;
+    const kv_status status = access == TPCC_SNAPSHOT
+                                 ? read_snapshot(connection)
+                                 : kv_transact(connection->client, attempt, connection, 0);
+    if (status == KV_OK) {
+        return TPCC_COMMITTED;
+    }
+    if (status == KV_DECLINED) {
+        return tx->met_damage ? TPCC_FAILED : TPCC_ROLLED_BACK;
+    }
+    snprintf(tx->error, sizeof tx->error, "%s: %s", kv_status_name(status),
+             kv_client_error(connection->client));
+    return kv_status_in_doubt(status) ? TPCC_IN_DOUBT : TPCC_FAILED;
+}
+
+/* ---- The cluster ---- */
+
+static enum bench_end open_connection(const struct tpcc_settings *settings, uint64_t timeout_ms,
+                                      struct tpcc_tx **ret)
+{
+    const struct kv_endpoints_options given = {settings->endpoints, settings->cluster};
+    struct kv_endpoints endpoints;
+    struct kv_endpoints_error error;
+    if (kv_endpoints_find(&given, &endpoints, &error) != STATUS_OK) {
+        fprintf(stderr, "kvbench: %s\n", error.text);
+        return BENCH_END_USAGE;
+    }
+    const kv_client_options options = {.struct_size = sizeof options,
+                                       .timeout_ms = timeout_ms,
+                                       .cluster_name = endpoints.cluster,
+                                       .cluster_path = settings->cluster};
+    const uint64_t connect_ms = MAX(settings->timeout_ms, CONNECT_MS_MIN);
+    const kv_op first = {KV_OP_GET, .key = bytes_of(TPCC_PREFIX),
+                         .deadline_us = kv_now_us() + connect_ms * 1000};
+    kv_client *client = NULL;
+    kv_status status = kv_client_open(endpoints.list, &options, &client);
+    if (status == KV_OK) {
+        status = kv_execute(client, &first, NULL);
+    }
+    if (status != KV_OK && status != KV_NOT_FOUND) {
+        fprintf(stderr, "kvbench: %s: %s\n", endpoints.list, kv_client_error(client));
+        kv_client_close(&client);
+    }
+    kv_endpoints_close(&endpoints);
+    if (client == NULL) {
+        return BENCH_END_UNAVAILABLE;
+    }
+    struct connection *connection = kv_alloc(sizeof *connection);
+    *connection =
+        (struct connection){.base.store = &FUNCTIONS, .client = client, .timeout_ms = timeout_ms};
+    *ret = &connection->base;
+    return BENCH_END_OK;
+}
+
+static void close_connection(struct tpcc_tx *tx)
+{
+    kv_client_close(&connection_of(tx)->client);
+    kv_free(tx);
+}
+
+static kv_bytes tag_of(int64_t warehouse, char room[TPCC_KEY_BYTES])
+{
+    snprintf(room, TPCC_KEY_BYTES, TPCC_PREFIX "%" PRId64 "}", warehouse);
+    return bytes_of(room);
+}
+
+/* Deal the tags out to the partitions. The run is correct wherever they are, so this may fail. */
+static void place_tags(struct connection *connection, struct wire_directory *map, int64_t count)
+{
+    kv_client *client = connection->client;
+    char room[TPCC_KEY_BYTES];
+    kv_group_set serving = {0}, left = {0};
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        serving.bits |= UINT64_C(1) << map->homes.of[bucket];
+    }
+    for (int64_t warehouse = 1; warehouse <= count; warehouse++) {
+        if (left.bits == 0) {
+            left = serving;
+        }
+        const kv_bytes tag = tag_of(warehouse, room);
+        const uint32_t partition = kv_group_set_take(&left).value;
+        if (kv_move_tag(client, tag, partition) != KV_OK) {
+            fprintf(stderr, "kvbench: warning: the tags from %s on stay at their homes: %s\n", room,
+                    kv_client_error(client));
+            return;
+        }
+        const uint64_t until_us = kv_now_us() + connection->timeout_ms * 1000;
+        while (kv_directory_get(client, map) == KV_OK &&
+               kv_client_home_of(client, tag) != partition && kv_now_us() < until_us) {
+            usleep(MOVE_POLL_US);
+        }
+    }
+}
+
+static void warn_of_sharing(const kv_client *client, int64_t warehouses)
+{
+    char room[TPCC_KEY_BYTES];
+    kv_group_set used = {0};
+    for (int64_t warehouse = 1; warehouse <= warehouses; warehouse++) {
+        used.bits |= UINT64_C(1) << kv_client_home_of(client, tag_of(warehouse, room));
+    }
+    if (kv_group_set_count(used) < warehouses) {
+        fprintf(stderr,
+                "kvbench: warning: some warehouses share a partition; to give each its own, load "
+                "them into a cluster with %" PRId64 " partitions\n",
+                warehouses);
+    }
+}
+
+static enum bench_end prepare(struct tpcc_tx *tx, int64_t warehouses, bool will_load)
+{
+    struct connection *connection = connection_of(tx);
+    struct wire_directory *map = kv_alloc(sizeof *map);
+    enum bench_end end = BENCH_END_UNAVAILABLE;
+    if (kv_directory_get(connection->client, map) != KV_OK) {
+        fprintf(stderr, "kvbench: cannot read the cluster map: %s\n",
+                kv_client_error(connection->client));
+    } else if (!map->homes.tags) {
+        fputs("kvbench: tpcc needs hash tags, which are off; run 'kvctl tags enable', which is "
+              "permanent, or start another cluster with 'kvctl cluster start --tags'\n",
+              stderr);
+    } else {
+        if (will_load) {
+            place_tags(connection, map, warehouses);
+        }
+        warn_of_sharing(connection->client, warehouses);
+        end = BENCH_END_OK;
+    }
+    kv_free(map);
+    return end;
+}
+
+static int64_t count_log_entries(struct tpcc_tx *tx)
+{
+    kv_cluster_status *status = NULL;
+    uint64_t committed[KV_GROUPS_MAX] = {0};
+    int64_t total = 0;
+    if (kv_cluster_status_get(connection_of(tx)->client, STATUS_MS, &status) != KV_OK) {
+        return -1;
+    }
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.group < KV_GROUPS_MAX && member.commit > committed[member.group]) {
+            total += (int64_t)(member.commit - committed[member.group]);
+            committed[member.group] = member.commit;
+        }
+    }
+    kv_cluster_status_free(status);
+    return total;
+}
+
+const struct tpcc_store tpcc_store_kv = {open_connection, close_connection, transact, prepare,
+                                         count_log_entries};
