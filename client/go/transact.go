@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"sort"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -57,6 +58,8 @@ type write struct {
 	value    []byte // Nil is a deletion.
 	expire   Step
 	keepsTTL bool
+	adds     bool // The write is an increment, which has only an addend.
+	addend   int64
 }
 
 // Tx is one attempt of Transact, for one goroutine. Its reads see one moment, and its own writes.
@@ -73,7 +76,7 @@ type Tx struct {
 	ranges   map[[3]string]bool // These are among the guards.
 	values   map[string][]byte
 	writes   map[string]write
-	err      error // A failed read prevents the commit, even if it is ignored.
+	err      error // A failed read or sum prevents the commit, even if it is ignored.
 }
 
 // Transact runs a function and commits its writes, and repeats that on a conflict.
@@ -98,7 +101,9 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		}
 		e := fail(ErrConflict, "CONFLICT",
 			"other clients kept changing what was read; not executed; "+
-				"if they keep winning, lock the keys and run it under that lock")
+				"add to totals with tx.Incr instead of reading them, or run the logic as a "+
+				"procedure; if all its keys are known beforehand, "+
+				"lock the keys and run it under that lock")
 		if time.Since(began) >= c.timeout() {
 			return e
 		}
@@ -143,6 +148,10 @@ func (tx *Tx) commit() (bool, error) {
 		keeps = keeps || w.keepsTTL
 	}
 	for key, w := range tx.writes {
+		if w.adds {
+			txn.Then = append(txn.Then, StepIncr(key, w.addend))
+			continue
+		}
 		if w.value == nil || keeps && !w.keepsTTL {
 			txn.Then = append(txn.Then, StepDelete(key))
 		}
@@ -176,14 +185,19 @@ func (tx *Tx) MGet(keys []string) ([][]byte, error) {
 	}
 	values := make([][]byte, len(keys))
 	for i, key := range keys {
-		if value := tx.values[key]; value != nil {
+		if w := tx.writes[key]; w.adds {
+			values[i] = decimal(tx.sum(key, tx.values[key], w.addend))
+		} else if value := tx.values[key]; value != nil {
 			values[i] = clone(value)
 		}
+	}
+	if tx.err != nil {
+		return nil, tx.err
 	}
 	return values, nil
 }
 
-// List reads a range within the transaction's prefix. A key that it has put has no version.
+// List reads a range within the transaction's prefix. A key that it changed has no version.
 func (tx *Tx) List(keys Range) ([]Entry, error) {
 	if keys.Prefix == "" {
 		keys.Prefix = tx.scope.Prefix
@@ -197,10 +211,15 @@ func (tx *Tx) List(keys Range) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
+	stored := map[string]bool{}
+	for _, entry := range entries {
+		stored[entry.Key] = true
+	}
 	for key, w := range tx.writes {
-		if w.value != nil && keys.Start <= key && (key < keys.End || keys.End == "") {
+		isNew := w.value != nil || w.adds && !stored[key]
+		if isNew && keys.Start <= key && (key < keys.End || keys.End == "") {
 			entry := Entry{Key: key}
-			if !keys.KeysOnly {
+			if !keys.KeysOnly && !w.adds {
 				entry.Value = clone(w.value)
 			}
 			entries = append(entries, entry)
@@ -209,7 +228,19 @@ func (tx *Tx) List(keys Range) ([]Entry, error) {
 	sort.Slice(entries, func(i, j int) bool {
 		return (entries[i].Key < entries[j].Key) != keys.Reverse
 	})
-	return entries[:shorter(len(entries), keys.limit())], nil
+	entries = entries[:shorter(len(entries), keys.limit())]
+	for i, entry := range entries {
+		if w := tx.writes[entry.Key]; w.adds {
+			entries[i] = Entry{Key: entry.Key}
+			if !keys.KeysOnly {
+				entries[i].Value = decimal(tx.sum(entry.Key, entry.Value, w.addend))
+			}
+		}
+	}
+	if tx.err != nil {
+		return nil, tx.err
+	}
+	return entries, nil
 }
 
 // Put writes a key at the commit, without a TTL or lease.
@@ -223,7 +254,41 @@ func (tx *Tx) PutTTL(key string, value []byte, ttl time.Duration) {
 // PutKeepTTL writes a key at the commit, and keeps its TTL or lease.
 func (tx *Tx) PutKeepTTL(key string, value []byte) {
 	earlier, written := tx.writes[key]
-	tx.write(key, write{clone(value), earlier.expire, earlier.keepsTTL || !written})
+	keeps := earlier.keepsTTL || earlier.adds || !written
+	tx.write(key, write{value: clone(value), expire: earlier.expire, keepsTTL: keeps})
+}
+
+// Incr adds to a number at the commit. This causes no conflict, unless the key is also read.
+// Transact fails with ErrConflict if the value is no number, or the sum overflows.
+func (tx *Tx) Incr(key string, by int64) {
+	w, written := tx.writes[key]
+	if written && !w.adds {
+		w.value = decimal(tx.sum(key, w.value, by))
+	} else {
+		w = write{adds: true, addend: tx.sum(key, decimal(w.addend), by)}
+	}
+	tx.write(key, w)
+}
+
+func decimal(number int64) []byte { return strconv.AppendInt(nil, number, 10) }
+
+// sum adds as the store does, which takes only a number's shortest form. A failure sets tx.err.
+func (tx *Tx) sum(key string, value []byte, by int64) int64 {
+	if value == nil {
+		return by
+	}
+	var code, why string
+	switch number, err := strconv.ParseInt(string(value), 10, 64); {
+	case err != nil || string(decimal(number)) != string(value):
+		code, why = "NOT_A_NUMBER", "the value is not a decimal 64-bit integer"
+	case (number+by < number) != (by < 0):
+		code, why = "OVERFLOW", "the sum does not fit in 64 bits"
+	default:
+		return number + by
+	}
+	text := fmt.Sprintf("incr of %q failed: %s; nothing was written", key, why)
+	tx.err = first(tx.err, fail(ErrConflict, code, text))
+	return 0
 }
 
 // Delete deletes a key at the commit.
@@ -237,7 +302,9 @@ func (tx *Tx) write(key string, w write) {
 		panic(errEnded)
 	}
 	tx.writes[key] = w
-	tx.values[key] = w.value
+	if !w.adds {
+		tx.values[key] = w.value
+	}
 }
 
 func (tx *Tx) reading(read func() error) error {
@@ -416,7 +483,7 @@ func (tx *Tx) ask(keys []string, brief bool) ([]*Entry, error) {
 	return nil, errRerun
 }
 
-// scan leaves out the keys that the transaction has written.
+// scan leaves out the keys that the transaction has put or deleted.
 func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 	if err := tx.requireInside(keys.Prefix); err != nil {
 		return nil, err
@@ -427,14 +494,20 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 			"tx.List cannot run under a lock, which covers no range; list the keys "+
 				"beforehand and read them with tx.MGet, or leave out the lock")
 	}
+	replaced := 0
+	for _, w := range tx.writes {
+		if !w.adds {
+			replaced++
+		}
+	}
 	for more := keys.End == "" || keys.Start < keys.End; more && len(entries) < keys.limit(); {
-		rows := shorter(keys.limit()-len(entries), guardedPageRows) + len(tx.writes)
+		rows := shorter(keys.limit()-len(entries), guardedPageRows) + replaced
 		var p page
 		if err := tx.send(keys.pageRequest(rows, tx.snapshot), &p); err != nil {
 			return nil, err
 		}
 		for _, entry := range p.entries() {
-			if _, written := tx.writes[entry.Key]; !written {
+			if w, written := tx.writes[entry.Key]; !written || w.adds {
 				entries = append(entries, entry)
 			}
 		}

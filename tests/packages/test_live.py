@@ -43,6 +43,18 @@ class Apart(Default):
     cluster = ("--replicas", 1)
 
 
+class InTag(Live):
+    cluster = ("--tags",)
+
+    def test_no_rule_is_broken_if_all_ranges_lie_in_one_tag(self):
+        app = Application(drivers_of_checkout(self.work), self.gate, prefix="{live}/", workers=8, rest_s=0.3, decks=1)
+        app.has_tags = True
+        with app:
+            faults.disturb(app, list(proxy.ODDS))
+        self.assertEqual(app.violations, {})
+        self.assertIn("transact", {call for _, call in app.successes})
+
+
 class OnRelease(Live):
     @classmethod
     def setUpClass(cls):

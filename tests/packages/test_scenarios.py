@@ -3,6 +3,7 @@ import concurrent.futures
 import os
 import unittest.mock
 
+import increments
 import scenarios
 from harness import Stage, drivers_of_checkout
 from rig import Case
@@ -10,6 +11,7 @@ from rig import Case
 
 class Languages(Case):
     listeners = ("http",)
+    tag = ""
 
     def __init_subclass__(cls, table):
         for number, scenario in enumerate(table):
@@ -22,7 +24,7 @@ class Languages(Case):
 
     def play(self, number, scenario):
         def play_in(language):
-            with Stage(self.drivers[language], self.gate, f"{language}/{number}/") as stage:
+            with Stage(self.drivers[language], self.gate, f"{self.tag}{language}/{number}/") as stage:
                 scenario(stage)
 
         with concurrent.futures.ThreadPoolExecutor(len(self.drivers)) as threads:
@@ -31,7 +33,7 @@ class Languages(Case):
                     outcome.result()
 
 
-class Quick(Languages, table=scenarios.QUICK):
+class Quick(Languages, table=scenarios.QUICK + increments.QUICK):
     pass
 
 
@@ -39,11 +41,17 @@ class Slow(Languages, table=scenarios.SLOW):
     pass
 
 
+class InTag(Languages, table=[*increments.ALL,
+                              scenarios.a_transaction_checks_each_kind_of_read_against_each_kind_before_it,
+                              scenarios.a_transaction_guards_its_ranges_and_sets_or_keeps_ttls]):
+    cluster, tag = (*Case.cluster, "--tags"), "{tag}"
+
+
 class Calm(Languages, table=scenarios.CALM):
     pass
 
 
-class Released(Languages, table=scenarios.RELEASED):
+class Released(Languages, table=scenarios.RELEASED + increments.QUICK):
     @classmethod
     def setUpClass(cls):
         if not os.path.exists(os.environ["KV_RELEASED"] + "/built"):

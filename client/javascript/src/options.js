@@ -39,6 +39,7 @@ export const OPERATIONS = {
   'tx.mget': [[]],
   'tx.items': [RANGE],
   'tx.put': [['ttl', 'keepTtl'], WRITE],
+  'tx.incr': [[], WRITE],
   'tx.delete': [[], CONDITIONS],
 };
 /** A hold is recognized by this field.

@@ -2,7 +2,7 @@
 // One attempt of an optimistic transaction. Each read is guarded by the versions of the earlier
 // ones, so the function never sees half of another transaction. Where that does not work, the
 // function goes on in a snapshot that agrees with those reads.
-import { Denied, Invalid, KvError, Lost, Unavailable } from './errors.js';
+import { Conflict, Denied, Invalid, KvError, Lost, Unavailable } from './errors.js';
 import { checked, takesNone } from './options.js';
 import {
   TXN,
@@ -38,6 +38,11 @@ const SNAPSHOT_ATTEMPT_MS = 2000;
 const SNAPSHOT_PAUSE_MS = 5000;
 // Each page takes one of the 32 range guards of a commit, so pages are large.
 const PAGE_ROWS = 10000;
+// The store takes only this form of a 64-bit integer for a number.
+const NUMBER = /^(0|-?[1-9]\d{0,18})$/;
+
+/** @type {(number: bigint) => boolean} */
+const isInt64 = (number) => BigInt.asIntN(64, number) === number;
 
 const rerun = () =>
   new Lost('SNAPSHOT_TOO_OLD', 'the transaction must run again; let this error pass');
@@ -77,13 +82,18 @@ export class Transaction {
     return attempt.offer(async () => {
       const names = toKeys(keys).map(hex);
       const own = names.map((name) => attempt.writes.get(name));
+      const addends = names.map((name) => attempt.addends.get(name));
       await attempt.reading(() => attempt.read(names.filter((_, i) => !own[i])));
       const values = own.map((write, i) => (write ? write.value : attempt.values.get(names[i])));
-      return values.map((value) => value && toBytes(value));
+      return values.map((value, i) => {
+        const by = addends[i];
+        if (by !== undefined) return toBytes(attempt.sum(names[i], value, by));
+        return value && toBytes(value);
+      });
     });
   }
 
-  /** List a range within the transaction's prefix. A key that it has put has no version.
+  /** List a range within the transaction's prefix. A key that it changed has no version.
    * @param {Data} prefix @param {import('./client.js').Range} options */
   items(prefix = '', options = {}) {
     const { attempt } = this;
@@ -91,9 +101,10 @@ export class Transaction {
       const { start = '', end = '', limit = Infinity, reverse } = checked('tx.items', options);
       const name = hex(prefix) || attempt.plan.prefix;
       const [low, high] = bounds(name, hex(start), hex(end));
-      const own = new Map(
-        [...attempt.writes].filter(([key]) => low <= key && (key < high || !high)),
-      );
+      /** @type {(pair: [string, unknown]) => boolean} */
+      const isInside = ([key]) => low <= key && (key < high || !high);
+      const own = new Map([...attempt.writes].filter(isInside));
+      const addends = new Map([...attempt.addends].filter(isInside));
       const stored = await attempt.reading(() => {
         attempt.requireInside(name);
         if (attempt.plan.lockToken) {
@@ -110,8 +121,14 @@ export class Transaction {
         if (value) entries.set(key, { key: fromHex(key), value: toBytes(value), version: '' });
         else entries.delete(key);
       }
-      const sorted = [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
-      return (reverse ? sorted.reverse() : sorted).slice(0, limit);
+      const sorted = [...new Set([...entries.keys(), ...addends.keys()])].sort();
+      return (reverse ? sorted.reverse() : sorted).slice(0, limit).map((key) => {
+        const entry = entries.get(key);
+        const by = addends.get(key);
+        if (by === undefined) return /** @type {Entry} */ (entry);
+        const value = toBytes(attempt.sum(key, entry && entry.value, by));
+        return { key: fromHex(key), value, version: '' };
+      });
     });
   }
 
@@ -126,6 +143,23 @@ export class Transaction {
     }
     const lifetime = (keepTtl && writes.get(hex(key))) || { ttl, keepTtl };
     writes.set(hex(key), { ...lifetime, value: toBytes(value) });
+    this.attempt.addends.delete(hex(key));
+  }
+
+  /** Add to a number at the commit. This causes no conflict, unless the key is also read.
+   * @param {Data} key @param {number | bigint} by @param {{}} options */
+  incr(key, by = 1, options = {}) {
+    const { attempt } = this;
+    checked('tx.incr', options);
+    attempt.requireRunning();
+    if (typeof by !== 'bigint' && !Number.isSafeInteger(by)) {
+      throw new Invalid('INVALID', `tx.incr takes an exact integer or a bigint, not "${by}"`);
+    }
+    const name = hex(key);
+    const write = attempt.writes.get(name);
+    const sum = attempt.sum(name, write ? write.value : attempt.addends.get(name), BigInt(by));
+    if (write) attempt.writes.set(name, { ...write, value: toBytes(sum) });
+    else attempt.addends.set(name, BigInt(sum));
   }
 
   /** Delete a key at the commit.
@@ -134,6 +168,7 @@ export class Transaction {
     checked('tx.delete', options);
     this.attempt.requireRunning();
     this.attempt.writes.set(hex(key), {});
+    this.attempt.addends.delete(hex(key));
   }
 }
 
@@ -156,6 +191,24 @@ export class Attempt {
     this.values = new Map();
     /** @type {Map<string, {value?: Uint8Array, ttl?: number, keepTtl?: boolean}>} */
     this.writes = new Map();
+    /** These keys are not in `writes`.
+     * @type {Map<string, bigint>} */
+    this.addends = new Map();
+  }
+
+  /** Add as the store does. A failure prevents the commit, even if the function catches it.
+   * @param {string} key @param {Uint8Array | bigint | undefined} value @param {bigint} by */
+  sum(key, value, by) {
+    const text = value === undefined ? '0' : String(value);
+    const isNumber = NUMBER.test(text) && isInt64(BigInt(text));
+    if (isNumber && isInt64(BigInt(text) + by)) return String(BigInt(text) + by);
+    const [code, why] = isNumber
+      ? ['OVERFLOW', 'the sum does not fit in 64 bits']
+      : ['NOT_A_NUMBER', 'the value is not a decimal 64-bit integer'];
+    const message = `incr of "${fromHex(key)}" failed: ${why}; nothing was written`;
+    const error = new Conflict(code, message);
+    this.failure = this.failure || error;
+    throw error;
   }
 
   /** @template T @param {(tx: Transaction) => T | Promise<T>} body */
@@ -179,7 +232,7 @@ export class Attempt {
   commit() {
     const keeps = [...this.writes.values()].some((write) => write.keepTtl);
     /** @type {Step[]} */
-    const steps = [];
+    const steps = [...this.addends].map(([name, by]) => ['incr', fromHex(name), by]);
     for (const [name, { value, ttl, keepTtl }] of this.writes) {
       const key = fromHex(name);
       if (!value || (keeps && !keepTtl)) steps.push(['delete', key]);

@@ -19,11 +19,11 @@ Self = TypeVar("Self")  # Python 3.10 has no typing.Self.
 
 
 class AsyncTransaction:
-    """A Transaction whose reads are awaited. `put` and `delete` are not."""
+    """A Transaction whose reads are awaited. `put`, `incr` and `delete` are not."""
 
     def __init__(self, inner: Transaction) -> None:
         self._inner = inner
-        self.put, self.delete = inner.put, inner.delete
+        self.put, self.incr, self.delete = inner.put, inner.incr, inner.delete
 
     get = awaited(Transaction.get)
     mget = awaited(Transaction.mget)

@@ -14,13 +14,15 @@ attempt fails for another reason, the read notices a lock only after that longer
 """
 
 import math
+import operator
+import re
 import sys
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
-from ._errors import Denied, Error, Invalid, Lost, Unavailable
+from ._errors import Conflict, Denied, Error, Invalid, Lost, Unavailable
 from ._forms import blocking, result_of
 from ._http import Gateways, Request
 from ._lanes import Place
@@ -49,6 +51,8 @@ SECOND_ATTEMPT_S = 2
 SNAPSHOT_ATTEMPT_S, SNAPSHOT_PAUSE_S = 2, 5
 # Each page takes one of the 32 range guards of a commit, so pages are large.
 PAGE_ROWS = 10000
+# The store takes only this form of a 64-bit integer for a number.
+NUMBER, INT64 = re.compile(rb"0|-?[1-9][0-9]{0,18}"), range(-(2**63), 2**63)
 
 
 @dataclass
@@ -95,6 +99,7 @@ class Transaction:
         self._guards: list[Step] = []
         self._values: dict[bytes, bytes | None] = {}
         self._writes: dict[bytes, Write] = {}
+        self._addends: dict[bytes, int] = {}  # These keys are not in _writes.
 
     @blocking
     async def get(self, key: Data) -> bytes | None:
@@ -106,6 +111,7 @@ class Transaction:
         """Read several values with one request."""
         names = to_keys(keys)
         own = {key: self._writes[key].value for key in names if key in self._writes}
+        addends = {key: self._addends[key] for key in names if key in self._addends}
 
         async def read() -> None:
             new = [
@@ -116,6 +122,7 @@ class Transaction:
                 self._values[key] = entry.value if entry else None
 
         await self._in_turn(read)
+        own |= {key: self._sum(key, self._values[key], by) for key, by in addends.items()}
         return [own[key] if key in own else self._values[key] for key in names]
 
     @blocking
@@ -128,10 +135,11 @@ class Transaction:
         limit: int | None = None,
         reverse: bool = False,
     ) -> list[Entry]:
-        """List a range within the transaction's prefix. A key that it has put has no version."""
+        """List a range within the transaction's prefix. A key that it changed has no version."""
         name = to_bytes(prefix) or self._plan.prefix
         low, high = bounds(name, to_bytes(start), to_bytes(end))
         own = {k: w.value for k, w in self._writes.items() if low <= k and (k < high or not high)}
+        addends = {k: by for k, by in self._addends.items() if low <= k and (k < high or not high)}
 
         async def scan() -> list[Entry]:
             self._require_inside(name)
@@ -145,9 +153,13 @@ class Transaction:
                 low, high, sys.maxsize if limit is None else limit + len(own), reverse
             )
 
-        entries = [entry for entry in await self._in_turn(scan) if entry.key not in own]
-        entries += [Entry(key, value, "") for key, value in own.items() if value is not None]
-        return sorted(entries, reverse=reverse)[:limit]
+        entries = {key: Entry(key, b"0", "") for key in addends}
+        entries |= {entry.key: entry for entry in await self._in_turn(scan) if entry.key not in own}
+        entries |= {key: Entry(key, value, "") for key, value in own.items() if value is not None}
+        return [
+            Entry(key, self._sum(key, entry.value, addends[key]), "") if key in addends else entry
+            for key, entry in sorted(entries.items(), reverse=reverse)[:limit]
+        ]
 
     def put(
         self, key: Data, value: Data, *, ttl: float | None = None, keep_ttl: bool = False
@@ -160,11 +172,36 @@ class Transaction:
         if keep_ttl and key in self._writes:
             write = self._writes[key]._replace(value=write.value)
         self._writes[key] = write
+        self._addends.pop(key, None)
 
     def delete(self, key: Data) -> None:
         """Delete a key at the commit."""
         self._require_running()
         self._writes[to_bytes(key)] = Write(None)
+        self._addends.pop(to_bytes(key), None)
+
+    def incr(self, key: Data, by: int = 1) -> None:
+        """Add to a number at the commit. This causes no conflict, unless the key is also read."""
+        self._require_running()
+        key, by = to_bytes(key), operator.index(by)
+        if write := self._writes.get(key):
+            self._writes[key] = write._replace(value=self._sum(key, write.value, by))
+        else:
+            self._addends[key] = int(self._sum(key, b"%d" % self._addends.get(key, 0), by))
+
+    def _sum(self, key: bytes, value: bytes | None, by: int) -> bytes:
+        """Add as the store does. A failure prevents the commit, even if the function catches it."""
+        if value is None:
+            value = b"0"
+        if not NUMBER.fullmatch(value) or int(value) not in INT64:
+            code, why = "NOT_A_NUMBER", "the value is not a decimal 64-bit integer"
+        elif int(value) + by not in INT64:
+            code, why = "OVERFLOW", "the sum does not fit in 64 bits"
+        else:
+            return b"%d" % (int(value) + by)
+        error = Conflict(code, f"incr of {key!r} failed: {why}; nothing was written")
+        self._failure = self._failure or error
+        raise error
 
     async def _run(self, function: Callable[["Transaction"], Awaitable[T]]) -> T:
         try:
@@ -183,7 +220,7 @@ class Transaction:
     def _steps(self) -> tuple[list[Step], bool]:
         """`keep_ttl` covers a whole commit, so the other keys lose their TTLs by a deletion."""
         keeps = any(write.keeps_ttl for write in self._writes.values())
-        steps: list[Step] = []
+        steps: list[Step] = [("incr", key, by) for key, by in self._addends.items()]
         for key, write in self._writes.items():
             if write.value is None or (keeps and not write.keeps_ttl):
                 steps.append(("delete", key))

@@ -212,6 +212,11 @@ func (c command) runIn(tx *kv.Tx) any {
 		return rows
 	case c.Op == "add":
 		_ = c.add(tx)
+	case c.Op == "incr": // Packages before 0.11 skip it.
+		if adder, has := any(tx).(interface{ Incr(string, int64) }); has {
+			by, _ := strconv.ParseInt(c.By, 10, 64)
+			adder.Incr(c.Key, by)
+		}
 	case c.Op == "delete":
 		tx.Delete(c.Key)
 	case c.KeepTTL:

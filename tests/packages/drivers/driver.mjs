@@ -78,6 +78,8 @@ const IN_TRANSACTION = {
   get: (tx, { key }) => tx.get(key).then(text),
   mget: async (tx, { keys }) => (await tx.mget(keys)).map(text),
   put: (tx, line) => tx.put(line.key, line.value, optionsOf(line)),
+  // Packages before 0.11 skip it. A failure must prevent the commit by itself.
+  incr: (tx, { key, by }) => (async () => tx.incr(key, BigInt(by)))().catch(() => {}),
   delete: (tx, { key }) => tx.delete(key),
   items: async (tx, line) => (await tx.items(line.prefix, optionsOf(line))).map(({ key, value }) => [text(key), text(value)]),
 };

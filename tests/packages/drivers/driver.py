@@ -110,6 +110,10 @@ async def add(tx, keys, amounts):
 
 async def script(lines, **options):
     async def step(tx, op, **fields):
+        if op == "incr":  # Packages before 0.11 skip it. A failure must prevent the commit by itself.
+            with contextlib.suppress(kvclient.Conflict):
+                return tx.incr(fields["key"], int(fields["by"])) if hasattr(tx, op) else None
+            return None
         result = await got(add(tx, **fields) if op == "add" else getattr(tx, op)(**fields))
         return [[each.key, each.value] for each in result] if op == "items" else result
 

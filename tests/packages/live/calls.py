@@ -215,6 +215,10 @@ class Card(contextlib.ExitStack):
         lifetime, fields = self.given("tx.put.", ttl=0.2, keep_ttl=True), {**self.given(prefix=self.app.prefix), **self.fence(*accounts)}
         if self.has("tx.delete"):
             lines.append({"op": "delete", "key": self.key})
+        if self.has("tx.incr"):  # The reads see these sums, unless they are in another bank.
+            bank = self.bank if "lock" in fields else self.random.choice([self.bank, self.app.banks[0]])
+            pair = self.random.sample([key for key in self.app.accounts if key.startswith(bank)], 2)
+            lines[:0] = [{"op": "incr", "key": key, "by": str(by)} for key, by in zip(pair, (-amount, amount))]
         if self.has("tx.put") or lifetime or fields.keys() - {"prefix"}:
             lines += [{"op": "add", "keys": self.random.sample(accounts, 2), "amounts": [-amount, amount]},
                       {"op": "put", "key": self.key, "value": self.name, **lifetime}]

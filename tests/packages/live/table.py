@@ -25,7 +25,7 @@ CALLS = {
     "where": [],
     "txn": [*LIFETIMES, "guards", "otherwise", "lock", "leader"],
     "transact": ["prefix", "lock", "leader", "tx.get", "tx.mget", "tx.items", "tx.put", "tx.put.ttl", "tx.put.keep_ttl", "tx.delete",
-                 *(f"tx.items.{option}" for option in RANGE)],
+                 "tx.incr", *(f"tx.items.{option}" for option in RANGE)],
     "lock": ["ttl", "wait", "shared"],
     "lease": ["ttl"],
     "elect": ["ttl"],
