@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* settings: see the header. */
+/* settings: collects a cluster's users and settings as sorted rows, compares the source's rows with
+ * the target's, and words the kvctl command that removes each difference. */
 #include "client/mirror/settings.h"
 
 #include <inttypes.h>
@@ -22,12 +23,13 @@
 #define LINE_BYTES  (NAME_BYTES + 2 * STATE_BYTES + 256)
 #define FIELDS      6
 
-/* Such rights have this in place of their prefixes. */
+/* Rights that exceed STATE_BYTES have this text in place of their prefixes. */
 #define TOO_LONG " (too long to record)"
 
-/* Commands run in this order: a rotation removes the password, and a mode needs tags. The last two
- * kinds are no differences. OWN_PASSWORD is one that only the target had at the last comparison.
- * OUTSIDE has a user's rights beyond the mirror's prefix, and is never written. */
+/* The kinds are in the order in which their commands must run: a rotation removes the password, and
+ * a mode needs tags. The last two are never reported. OWN_PASSWORD is a password that only the
+ * target had at the last comparison. OUTSIDE holds a user's rights beyond the mirror's prefix, and
+ * is never written. */
 enum kind {
     USER,
     REVOCATION,
@@ -46,17 +48,18 @@ static const char *const kind_names[KINDS] = {"user",         "revocation", "pas
                                               "procedures",   "mode",       "placed-tag", "freeze",
                                               "own-password", "outside"};
 
-/* The numbers of a password are generations, and those of a revocation are times. */
+/* One user or setting. `number`, `seen` and `needed` are generations of the user in a row for a
+ * password, and times in a row for a revocation. */
 struct row {
     enum kind kind;
     char name[NAME_BYTES];
     char state[STATE_BYTES]; /* OUTSIDE: empty if the rights cannot be divided at the prefix */
     uint64_t number;         /* PLACED_TAG: the partition */
-    /* A password: the target's at the last comparison. REVOCATION: the target's that repeated it,
-     * or 0 while that is owed. */
+    /* For a password, the target's generation at the last comparison. For a revocation, the time at
+     * which the target repeated it, or 0 if it has not yet. */
     uint64_t seen;
-    uint64_t needed; /* The target's password or revocation is old if it is below this. */
-    uint64_t secret; /* PASSWORD: tells equal hashes; never written (MR5) */
+    uint64_t needed; /* The target is out of date while its `number` is below this. */
+    uint64_t secret; /* PASSWORD: a digest of the hash, to compare; never written (MR5) */
 };
 
 static size_t count_of(const struct mirror_settings *settings)
@@ -118,7 +121,7 @@ static bool is_quotable(uint8_t byte)
     return byte >= ' ' && byte <= '~' && byte != '\'' && byte != '\\';
 }
 
-/* Append the bytes as one word of bash, which cannot be taken for anything else. */
+/* Append the bytes as one quoted word, in which bash expands nothing. */
 static void append_word(struct kv_buffer *ret, kv_slice word)
 {
     bool is_plain = true;
@@ -155,7 +158,7 @@ static int compare_slices(const void *left, const void *right)
     return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
 }
 
-/* Give the options of `user add`. Return false if they do not fit. This takes the prefixes. */
+/* Write the rights as options of `user add`, and close `prefixes`. Return whether they fit. */
 static bool describe_rights(enum wire_user_role role, struct kv_buffer *prefixes,
                             char ret[STATE_BYTES])
 {
@@ -177,8 +180,9 @@ static void append_prefix(struct kv_buffer *ret, kv_slice prefix)
     append_word(ret, prefix);
 }
 
-/* Divide a user's rights at the prefix. Return false if the user does not belong to the prefix. A
- * user without prefixes belongs to its cluster, and not to one tenant. */
+/* Add a USER row for the user's rights within the mirror's prefix, and an OUTSIDE row for any
+ * others. Return whether there is a USER row. A user without prefixes gets one only if the whole
+ * cluster is mirrored. */
 static bool collect_rights(struct mirror_settings *settings, struct wire_user user, kv_slice prefix)
 {
     struct kv_buffer inside = {0}, outside = {0};
@@ -246,7 +250,7 @@ static void collect_tags(struct mirror_settings *settings, kv_slice prefix,
             (void)add(settings, MODE, tag, turns_mode_name(procedures->modes[i].mode));
         }
     }
-    /* The target may have other partitions, so only the placing itself is compared. */
+    /* The target may have other partitions, so a tag differs only if one side has not placed it. */
     for (uint32_t i = 0; i < placed->count; i++) {
         const kv_slice tag = wire_placed_slice(&placed->of[i]);
         if (mirror_prefixes_meet(tag, prefix)) {
@@ -266,7 +270,8 @@ void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
     if (mirror_prefixes_meet(prefix, kv_slice_of_text("{"))) {
         collect_tags(settings, prefix, map);
     }
-    /* A freeze of the whole prefix is a step of a switch, and must not be repeated. */
+    /* A freeze of the whole prefix is a step of a planned switch, which the target must not
+     * copy. */
     for (uint32_t i = 0; i < map->wanted.freezes.count; i++) {
         const struct wire_freeze *freeze = &map->wanted.freezes.of[i];
         if (freeze->size > prefix.size && freeze->kind != WIRE_FREEZE_BUT_MIRROR &&
@@ -285,9 +290,9 @@ static uint64_t rise(uint64_t from, uint64_t to)
     return to > from ? to - from : 0;
 }
 
-/* One change at the target makes up for all that it owed at the last comparison. A change that came
- * before that comparison does not count for a later one of the source. Without such a comparison,
- * the generations of two clusters say nothing about each other. */
+/* Decide whether the target's password (`own`) is older than the source's (`row`). The generations
+ * of two clusters are unrelated, so this counts each side's changes since the last comparison. The
+ * target needs one change for each of the source's, and one more if it was already out of date. */
 static void follow_password(struct row *row, const struct row *own,
                             const struct mirror_settings *earlier, bool is_first)
 {
@@ -308,8 +313,9 @@ static void follow_password(struct row *row, const struct row *own,
     row->needed = is_old && own->secret != row->secret ? own->number + 1 : 0;
 }
 
-/* A later revocation that a first comparison finds at the target may have had its own cause, so it
- * does not count as a repetition. */
+/* Note whether the target (`own`) has repeated the source's revocation (`row`). A later revocation
+ * that a first comparison finds at the target may have had its own cause, so its time is not
+ * recorded as that of a repetition. */
 static void follow_revocation(struct row *row, const struct row *own,
                               const struct mirror_settings *earlier, bool is_first)
 {
@@ -348,7 +354,8 @@ void mirror_settings_follow(struct mirror_settings *source, const struct mirror_
     settle(source);
 }
 
-/* A row with the number 0 matches nothing. */
+/* Swap the two sides of each row. If the target was out of date, the row gets the number 0, which
+ * matches no password or revocation. */
 void mirror_settings_reverse(struct mirror_settings *settings)
 {
     for (size_t i = 0; i < count_of(settings); i++) {
@@ -442,7 +449,8 @@ static const char *prefixes_of(const char *rights)
     return prefixes != NULL ? prefixes : "";
 }
 
-/* `user add` replaces all of a user's rights, so the command repeats those to other keys. */
+/* `user add` replaces all of a user's rights, so the command also lists the prefixes that the user
+ * has outside the mirror. */
 static void add_user(struct comparison *comparison, const struct row *user, const char *why,
                      const char *option)
 {
@@ -486,7 +494,8 @@ static uint64_t partition_for(kv_group_set serving, uint64_t wanted)
     return kv_group_set_take(&serving).value;
 }
 
-/* `own` is the target's row for the source's, or NULL. */
+/* Find what the target must do to match a row of the source. `own` is the target's row of the same
+ * kind and name, or NULL. */
 static void judge_wanted(struct comparison *comparison, const struct row *row,
                          const struct row *own)
 {
@@ -524,7 +533,8 @@ static void judge_wanted(struct comparison *comparison, const struct row *row,
     }
 }
 
-/* Only the target has this row. Hash tags cannot be disabled, and a revocation grants nothing. */
+/* Find the command that removes a row which only the target has. There is none for hash tags, which
+ * cannot be disabled, or for a revocation, which grants nothing. */
 static void judge_surplus(struct comparison *comparison, const struct row *own)
 {
     if (own->kind == USER) {
@@ -548,7 +558,7 @@ static void judge_surplus(struct comparison *comparison, const struct row *own)
     }
 }
 
-/* One rotation mends a revocation, and removes the password too. */
+/* Return whether the row is a password that the target will lose when it repeats a revocation. */
 static bool is_rotated_anyway(const struct mirror_settings *source,
                               const struct mirror_settings *target, const struct row *row)
 {

@@ -39,9 +39,6 @@ struct node_loop {
 /* Run one iteration of the loop. Return whether the next one is due at once. */
 bool node_turn(struct node *node);
 
-/* Return when the next iteration is due, if no input arrives. */
-kv_instant node_deadline(const struct node *node);
-
 /* ---- node_receive.c ---- */
 
 /* Check and route a bounded batch of the frames that have arrived. */
@@ -63,6 +60,20 @@ static inline bool node_timers_run(struct node *node, enum node_stage stage)
         node_timers_fire(node, stage);
     }
     return due;
+}
+
+/* Return when the next iteration is due, if no input arrives. */
+kv_instant node_deadline(const struct node *node);
+
+static inline kv_instant application_deadline(const struct node_member *member)
+{
+    return member->application.ops->deadline(member->application.state);
+}
+
+/* A round and its sync are not due while their entries wait. */
+static inline kv_instant after_gathering(const struct node *node, kv_instant due)
+{
+    return due.us > node->gather.until.us ? due : node->gather.until;
 }
 
 /* ---- node_replicas.c ---- */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_timers: all periodic work of the node.
+/* node_timers: all periodic work of the node, and the time of its next turn.
  *
  * A timer runs in the first turn in which its period has passed and its stage is due. The first
  * timer of a stage sets the stage's period, and the timers of a stage run in the table's order.
@@ -124,4 +124,21 @@ void node_timers_fire(struct node *node, enum node_stage stage)
         }
     }
     KV_ASSERT(first != NULL);
+}
+
+kv_instant node_deadline(const struct node *node)
+{
+    kv_instant deadline = kv_instant_min(node->stop_by, node_watch_deadline(node));
+    if (node_peers_want_ticks(node)) {
+        deadline = kv_instant_min(deadline, node->loop->stage_due[NODE_STAGE_PEERS]);
+    }
+    deadline = kv_instant_min(deadline, after_gathering(node, node_sync_deadline(node)));
+    deadline = kv_instant_min(deadline, node_admission_deadline(node));
+    deadline = kv_instant_min(deadline, node_outbox_deadline(&node->outbox));
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const kv_instant ordering = after_gathering(node, order_deadline(node->members[i].order));
+        deadline = kv_instant_min(deadline, ordering);
+        deadline = kv_instant_min(deadline, application_deadline(&node->members[i]));
+    }
+    return deadline;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_forecast: votes ahead of their turn (docs/internals/protocol/multicast.md, rule 42).
+/* engine_forecast: a group's vote on a multi-group command, sent before the command is delivered
+ * (docs/internals/protocol/multicast.md, rule 42).
  *
- * A forecast is no vote until its message is delivered with the timestamp that it names. Until then
- * it stands here and nowhere else: it is neither saved, logged nor acknowledged, and when it is
- * lost the vote is sent again like any other. */
+ * A forecast counts as a vote only once its command is delivered with the timestamp that it names.
+ * Until then it is only in memory, and is not saved, logged or acknowledged. If it is lost, the
+ * vote is sent again like any other. */
 #ifndef PARTITION_ENGINE_ENGINE_FORECAST_H
 #define PARTITION_ENGINE_ENGINE_FORECAST_H
 
@@ -14,8 +15,8 @@ struct engine_event;
 struct engine_owed;
 struct engine_run;
 
-/* The last one to or from a group. There is one at a time: the next needs this message delivered
- * there. */
+/* The latest forecast to or from one group. A sender has one at a time, because it delivers this
+ * command before it forecasts the next. */
 struct engine_forecast {
     kv_message_id id;
     kv_timestamp timestamp;
@@ -26,14 +27,16 @@ struct engine_forecasts {
     struct engine_forecast said[KV_GROUPS_MAX], heard[KV_GROUPS_MAX];
 };
 
-/* Vote now, if nothing can change the vote before the message's turn. */
+/* Send a forecast for the event's command, if nothing can change the vote before its turn. */
 void engine_forecast_say(struct engine *engine, const struct engine_event *event);
+
+/* Keep another group's forecast, and count it at once if its command has been delivered. */
 void engine_forecast_hear(struct engine *engine, const struct wire_forecast *heard);
 
-/* At the delivery: what was heard for this very timestamp is a vote. */
+/* Count as votes the received forecasts that name this delivered command and its timestamp. */
 void engine_forecast_redeem(struct engine *engine, struct engine_run *run);
 
-/* At the turn: whether this vote has left already. */
+/* Return whether a vote that is now due has already been sent as a forecast. */
 bool engine_forecast_was_said(const struct engine *engine, const struct engine_run *run,
                               const struct engine_owed *owed);
 
