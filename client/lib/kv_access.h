@@ -30,6 +30,10 @@ kv_status kv_user_set(kv_client *client, const kv_user *user, const char *passwo
 kv_status kv_user_remove(kv_client *client, const char *name);
 kv_status kv_user_rotate(kv_client *client, const char *name, const char *password);
 
+/* Change only a user's password: its role, prefixes and certificates stay. A different password
+ * ends its logins. KV_NOT_FOUND: there is no such user. */
+kv_status kv_user_set_password(kv_client *client, const char *name, const char *password);
+
 /* Call `each` for every user; and for what admins have asked of a node, oldest first (Unix time).
  * Its arguments last for the call. */
 kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_user *user),

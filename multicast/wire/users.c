@@ -169,7 +169,7 @@ static struct wire_user changed(struct wire_user user, enum wire_user_change cha
     case WIRE_USER_REMOVE:
         return (struct wire_user){
             .name = user.name, .since_us = since_us, .generation = user.generation + 1};
-    case WIRE_USER_ROTATE:
+    case WIRE_USER_ROTATE: /* With a since_us of 0, this changes only the password. */
         user.since_us = since_us;
         user.generation++;
         user.hash = wanted.hash;

@@ -38,7 +38,7 @@ ARGUMENTS = {
     "user add": "name --role reader",
     "backup": "new.backup",
 }
-INPUT = {"begin": "get k\n", "pipe": '{"op":"get","key":"k"}\n'}
+INPUT = {"begin": "get k\n", "pipe": '{"op":"get","key":"k"}\n', "user password": "secret\n"}
 
 # These accept --endpoints, but read only files or need the file of a service.
 WITHOUT_CLUSTER = {"backup check", "service receipt", "service verify"}

@@ -66,6 +66,27 @@ same "its own" OK "$out"
 logged_in_put b/1
 has "another's" "outside the user's prefixes" "$out"
 
+say "a change of the password changes nothing else, and adds no user"
+users="$(kvctl user list)"
+expect 0 kvctl user password ann <<<"open sesame"
+logged_in_put a/1
+same "a login after the same password" OK "$out"
+refused "requires the admin role" as ann kvctl user password ann <<<"new sesame"
+expect 2 kvctl user password ann </dev/null
+expect 3 kvctl user password eve <<<"new sesame"
+expect 0 kvctl user password ann <<<"new sesame"
+same "the users" "$users" "$(kvctl user list)"
+login_has_ended() { logged_in_put a/1 && [[ "$out" = *"the login is no longer valid"* ]]; }
+await 20 login_has_ended
+expect 0 as ann kvctl get a/1
+expect 1 guest login "$last" ann "open sesame" </dev/null
+ended="$COPROC_PID"
+kill "$ended"
+wait "$ended"
+coproc guest login "$last" ann "new sesame"
+logged_in_put a/1
+same "a login with the new password" OK "$out"
+
 say "a watch shows the user's keys, and ends with the user; so does a login"
 as ann kvctl watch --timeout 60s >"$work/watched" 2>"$work/watcher" &
 watcher=$!
@@ -88,6 +109,7 @@ expect 1 grep hidden "$work/watched"
 logged_in_put a/1
 has "login" "the login is no longer valid" "$out"
 kill "$COPROC_PID"
+expect 3 kvctl user password ann <<<"new sesame"
 
 say "old certificates stay dead: behind a return, a rotation, a restart, and on an emptied node"
 expect 0 kvctl user add ann --role reader
@@ -106,6 +128,7 @@ expect 0 as bob kvctl get d
 say "what was done and refused is told, and no secret"
 expect 0 kvctl audit
 has "audit" "admin  user add ann: writer, 2 prefixes, a password" "$out"
+has "audit" "admin  user password ann" "$out"
 has "audit" "admin  checkpoint" "$out"
 has "audit" "admin  compact" "$out"
 expect 0 status_is '[.nodes[].refused] | add > 0'

@@ -6,7 +6,7 @@
 #include "client/kvctl/cli/command.h"
 
 /* `detail` of kvctl_run_user. */
-enum kvctl_user_act { KVCTL_USER_ADD, KVCTL_USER_REMOVE, KVCTL_USER_ROTATE };
+enum kvctl_user_act { KVCTL_USER_ADD, KVCTL_USER_REMOVE, KVCTL_USER_ROTATE, KVCTL_USER_PASSWORD };
 
 extern const struct kvctl_command_group kvctl_admin_commands;
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* users: user add, remove, rotate and list; audit. */
+/* users: user add, password, remove, rotate and list; audit. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -10,6 +10,7 @@
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 #include "client/survey/survey.h"
+#include "multicast/base/assert.h"
 
 /* Longer input on stdin is taken for a wrong file, not for a password. */
 #define PASSWORD_BYTES_MAX 1024
@@ -32,10 +33,12 @@ static enum kvctl_exit read_password(const struct kvctl_options *options, struct
     sound = sound && end + strspn(end, "\r\n") == (char *)text->data + text->size - 1;
     *end = '\0';
     *ret = line;
-    return sound ? KVCTL_EXIT_OK
-                 : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                              "--password expects one line of at most %d bytes on stdin",
-                              PASSWORD_BYTES_MAX);
+    return sound
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(
+                     options, KVCTL_EXIT_USAGE, "%s expects one line of at most %d bytes on stdin",
+                     kvctl_given(options, KVCTL_OPTION_PASSWORD) ? "--password" : "user password",
+                     PASSWORD_BYTES_MAX);
 }
 
 /* In which ways `user add` gives an existing user more than it had. */
@@ -100,22 +103,36 @@ static kv_status add(kv_client *client, const struct kvctl_options *options, con
     return status;
 }
 
+static kv_status change(kv_client *client, const struct kvctl_options *options,
+                        enum kvctl_user_act act, const char *name, const char *password)
+{
+    switch (act) {
+    case KVCTL_USER_ADD:
+        return add(client, options, name, password);
+    case KVCTL_USER_REMOVE:
+        return kv_user_remove(client, name);
+    case KVCTL_USER_ROTATE:
+        return kv_user_rotate(client, name, password);
+    case KVCTL_USER_PASSWORD:
+        return kv_user_set_password(client, name, password);
+    }
+    KV_UNREACHABLE();
+}
+
 enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
     const char *name = kvctl_arguments_of(command, options).words[0];
+    const enum kvctl_user_act act = (enum kvctl_user_act)command->detail;
     struct kv_buffer text = {0};
     const char *password = NULL;
     kv_client *client = NULL;
-    enum kvctl_exit code = kvctl_given(options, KVCTL_OPTION_PASSWORD)
+    enum kvctl_exit code = act == KVCTL_USER_PASSWORD || kvctl_given(options, KVCTL_OPTION_PASSWORD)
                                ? read_password(options, &text, &password)
                                : KVCTL_EXIT_OK;
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &client) : code;
     if (code == KVCTL_EXIT_OK) {
-        const kv_status status =
-            command->detail == KVCTL_USER_ADD      ? add(client, options, name, password)
-            : command->detail == KVCTL_USER_REMOVE ? kv_user_remove(client, name)
-                                                   : kv_user_rotate(client, name, password);
+        const kv_status status = change(client, options, act, name, password);
         code = status == KV_OK ? code : kvctl_fail_status(options, client, status, command->name);
     }
     if (code == KVCTL_EXIT_OK && options->output == KVCTL_OUTPUT_JSON) {
@@ -123,7 +140,7 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
                          json_pack("{ssssss}", "op", command->name, "status", "ok", "user", name));
     } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         puts("OK");
-        if (command->detail != KVCTL_USER_REMOVE) {
+        if (act == KVCTL_USER_ADD || act == KVCTL_USER_ROTATE) {
             kvctl_note(options, "note: create its certificate with 'kvctl keygen user %s'", name);
         }
         if (kv_client_key_ends(client) == 0) {

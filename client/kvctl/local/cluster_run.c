@@ -236,13 +236,14 @@ static enum kvctl_exit ensure_user(const struct run *run)
         !(is_stored && kv_slice_equal(kv_buffer_slice(&password), kv_slice_of_text(chosen)))) {
         kvctl_warn(run->cluster->options,
                    "cluster run: " PASSWORD_VARIABLE " is not used, because the user gate has a "
-                   "password already; to use it, run 'kvctl user remove gate' and restart");
+                   "password already; to use it, run 'kvctl user remove gate' and restart, which "
+                   "makes gate a writer of all keys");
     }
     if (code == KVCTL_EXIT_OK && access(file.text, F_OK) == 0) {
         printf("password file: %s\n", file.text);
     } else if (code == KVCTL_EXIT_OK) {
         printf("the password of the user gate is no longer stored here; for a new one, run "
-               "'kvctl user remove gate' and restart\n");
+               "'kvctl user password gate'\n");
     }
     if (code == KVCTL_EXIT_OK) {
         printf("identity for kvctl: %s\n", path_of(run, KEYS_ADMIN_FILE).text);

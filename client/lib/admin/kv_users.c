@@ -69,6 +69,7 @@ static void await_obeyed(kv_client *client, int64_t version)
 struct change {
     enum wire_user_change kind;
     struct wire_user user;
+    bool keeps_certificates;
 };
 
 static void prepare_change(kv_client *client, void *context)
@@ -101,7 +102,8 @@ static kv_status send_change(kv_client *client, struct change change, const char
     }
     change.user.name = kv_slice_of_text(name);
     change.user.hash = kv_slice_of_text(hash);
-    change.user.since_us = kv_unix_us(); /* the admin's clock, which also dates certificates */
+    /* The admin's clock also dates certificates, and none was issued before time 0. */
+    change.user.since_us = change.keeps_certificates ? 0 : kv_unix_us();
     status = kv_try(client, prepare_change, &change)
                  ? kv_execute_command(client, (struct kv_sending){0}, &result)
                  : KV_CLOSED;
@@ -152,6 +154,22 @@ static kv_status set_with_password(kv_client *client, struct change change, cons
     return status == KV_OK && !has_it ? send_change(client, change, name, password) : status;
 }
 
+/* The change names no rights, so it cannot undo what another admin does meanwhile. The present
+ * password is not sent, because a new hash would end the user's logins. */
+static kv_status replace_password(kv_client *client, struct change change, const char *name,
+                                  const char *password)
+{
+    struct wire_users users = {0};
+    const kv_status status = kv_users_fetch(client, &users);
+    const struct wire_user *old = find_with_password(&users, name);
+    const bool has_it = old != NULL && is_password_of(client, old, password);
+    if (has_it) { /* An earlier call may have ended in doubt only a moment ago. */
+        await_obeyed(client, (int64_t)users.version);
+    }
+    wire_users_close(&users);
+    return status == KV_OK && !has_it ? send_change(client, change, name, password) : status;
+}
+
 static kv_status change_user(kv_client *client, struct change change, const char *name,
                              const char *password)
 {
@@ -166,6 +184,10 @@ static kv_status change_user(kv_client *client, struct change change, const char
     }
     if (password != NULL && password[0] == '\0') {
         return invalid(client, "the password is empty");
+    }
+    if (change.keeps_certificates) {
+        return password == NULL ? invalid(client, "the password is NULL")
+                                : replace_password(client, change, name, password);
     }
     return change.kind == WIRE_USER_SET && password != NULL
                ? set_with_password(client, change, name, password)
@@ -210,6 +232,12 @@ kv_status kv_user_remove(kv_client *client, const char *name)
 kv_status kv_user_rotate(kv_client *client, const char *name, const char *password)
 {
     return change_user(client, (struct change){.kind = WIRE_USER_ROTATE}, name, password);
+}
+
+kv_status kv_user_set_password(kv_client *client, const char *name, const char *password)
+{
+    const struct change change = {.kind = WIRE_USER_ROTATE, .keeps_certificates = true};
+    return change_user(client, change, name, password);
 }
 
 struct fetched {

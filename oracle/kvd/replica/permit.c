@@ -41,8 +41,9 @@ static void describe_for_audit(const struct wire_command *command,
                  (int)user.name.size, (const char *)user.name.data, wire_user_role_name(user.role),
                  user.prefix_count, user.hash.size > 0 ? ", a password" : "");
     } else {
+        const char *rotation = user.since_us == 0 ? "password" : "rotate";
         snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "user %s %.*s",
-                 change == WIRE_USER_REMOVE ? "remove" : "rotate", (int)user.name.size,
+                 change == WIRE_USER_REMOVE ? "remove" : rotation, (int)user.name.size,
                  (const char *)user.name.data);
     }
 }
