@@ -20,7 +20,7 @@ redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl
 etcd-server etcd-client python3-jsonschema"
 clients="tzdata python3-pip python3-setuptools python3-wheel nodejs node-typescript"
 checks="ccache clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
-$clients eslint golang-go go-staticcheck"
+$clients eslint golang-go go-staticcheck lua-check ruby php-cli"
 packages="debhelper"
 redis_apps="python3-django-redis python3-channels-redis python3-celery python3-limits ruby-sidekiq php-cli php-redis
 php-symfony-messenger php-symfony-redis-messenger haproxy"

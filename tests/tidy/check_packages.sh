@@ -1,22 +1,24 @@
 #!/usr/bin/env bash
-# The client packages and the console pass their type checkers. All their JavaScript, and their tests', passes
+# The client packages, the console and the status page pass their type checkers. All JavaScript passes
 # ESLint, and all Go passes gofmt and go vet. check_scripts.sh runs flake8.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. tests/tidy/files.sh
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 GOCACHE="$(cmake/cache-directory.sh go || echo "$work/go")"
 export GOCACHE GOPROXY=off
 
 /usr/bin/python3 -m mypy --strict --python-version 3.10 --cache-dir=/dev/null client/python/kvclient
-tsc --project client/javascript --outDir "$work"
+for project in $(project_files tsconfig.json); do
+    tsc --project "$project" --outDir "$work" --skipDefaultLibCheck
+done
 # Only Debian's own build of Node.js looks for ESLint's modules there by itself.
-NODE_PATH=/usr/share/nodejs eslint --no-eslintrc --config tests/tidy/eslint.json --format unix \
-    --ext .js,.mjs client/javascript tests/packages bench/scripts/packages
-tsc --project client/gate/http/console
-NODE_PATH=/usr/share/nodejs eslint --no-eslintrc --config tests/tidy/eslint.json --format unix \
-    --env browser client/gate/http/console
-for module in client/go tests/packages/drivers bench/scripts/packages; do
+lint() { NODE_PATH=/usr/share/nodejs xargs eslint --no-eslintrc --config tests/tidy/eslint.json --format unix "$@"; }
+in_browser='/(console|page)/'
+later_files '*.js' '*.mjs' '*.cjs' | grep -vE "$in_browser" | lint
+later_files '*.js' '*.mjs' '*.cjs' | grep -E "$in_browser" | lint --env browser
+for module in $(project_files go.mod | xargs dirname); do
     gofmt -d "$module" | diff /dev/null -
     (cd "$module" && go vet .)
 done

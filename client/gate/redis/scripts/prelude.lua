@@ -2,6 +2,7 @@
 -- The globals that a script sees, as in Redis 7.0, and the function that runs a script.
 -- One user's scripts share a process, so the globals are read-only. Users are kept apart by their
 -- processes, not by this file.
+-- luacheck: globals bit collectgarbage math.randomseed table.insert, read globals cmsgpack struct
 local redis, cjson = ...
 local getinfo = debug.getinfo
 local READ_ONLY = "Attempt to modify a readonly table"
