@@ -15,6 +15,7 @@ case "$release" in
     0.7) held=28 ;;
     0.8) held=32 ;;
     0.9) held=34 ;;
+    0.10) held=35 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()
@@ -33,7 +34,8 @@ door() { sed -n "s/^$2 //p" "$work/$1.gate"; }
 has_seen() { cut -f5 "$work/$1.watch" | grep -x "$count"; }
 
 # Nodes before 0.10 do not count what the oracle runs, so the share of the others would mislead.
-top_lacks_oracle_share() { kvctl top --count 1 --interval 200ms -o json | strict_jq -en 'input | .rate > 0 and .oracle_share == null'; }
+# The oracle's share is unknown while a node from before level 35 runs.
+top_fits_the_release() { kvctl top --count 1 --interval 200ms -o json | strict_jq -en "input | .rate > 0 and (.oracle_share == null) == ($held < 35)"; }
 
 # Each program of each version adds one to a key that moves.
 use_programs() {
@@ -54,7 +56,7 @@ roll() {
         KV_LEVEL_MAX=$held expect 0 kvctl cluster restart $node --kvd "${bins[$1]}/kvd" --timeout 60s
         await 60 kvctl status
         [ $node != 2 ] || use_programs
-        [ $node != 2 ] || await 60 top_lacks_oracle_share
+        [ $node != 2 ] || await 60 top_fits_the_release
     done
     await 30 status_is ".level == $held"
 }

@@ -1,4 +1,4 @@
-// Package released compiles only while the structs of releases 0.8 and 0.9 keep their fields.
+// Package released compiles only while the structs of releases 0.8 to 0.10 keep their fields.
 // A program cannot write such a literal of the other structs, which have unexported fields.
 package released
 
