@@ -39,6 +39,11 @@ ADDS = """set NEW 1; setex NEW 9 1; psetex NEW 9 1; mset NEW 1; msetnx NEW 1; se
 TESTED_APART = "multi exec script evalsha evalsha_ro flushdb flushall"
 WITHOUT_DATA = """discard unwatch select reset quit subscribe psubscribe unsubscribe punsubscribe ping echo auth hello client time config command function
     kv.call ssubscribe sunsubscribe role lastsave module cluster readonly readwrite asking sentinel"""
+ROUTES = """GET /; GET /v1/openapi.json; GET /livez; GET /readyz; GET /metrics; GET /v1/keys; DELETE /v1/keys; GET /v1/keys/{key}; PUT /v1/keys/{key};
+    DELETE /v1/keys/{key}; GET /v1/key; PUT /v1/key; DELETE /v1/key; DELETE /v1/snapshots/{name}; GET /v1/watch; GET /v1/history; POST /v1/txn;
+    POST /v1/pipe; GET /v1/locks; POST /v1/locks; PUT /v1/locks/{token}; DELETE /v1/locks/{token}; PUT /v1/leases/{id}; DELETE /v1/leases/{id};
+    GET /v1/tags; POST /v1/where"""
+ROUTES_THAT_ADD_OR_PLACE = "POST /v1/call; POST /v1/leases; POST /v1/create; POST /v1/move; PUT /v1/tags/{tag}; DELETE /v1/tags/{tag}"
 
 DUMPS = {b"+string": ("get",), b"+none": ("get",), b"+list": ("lrange", 0, -1), b"+hash": ("hlen",), b"+set": ("scard",), b"+zset": ("zrange", 0, -1),
          b"+stream": ("xrange", "-", "+")}
@@ -50,6 +55,16 @@ def rows(table):
 
 def is_error(reply):
     return reply[:1] == b"-"
+
+
+class Tables(WebCase):
+    def test_the_tables_have_every_command(self):
+        names = {row[0] for table in (FINDS, REMOVES, ADDS) for row in rows(table)} | set(TESTED_APART.split() + WITHOUT_DATA.split())
+        self.assertEqual({name[1:].decode() for name in Wire(self.gate.redis)("command", "list")[1:]}, names)
+
+    def test_the_tables_have_every_route(self):
+        routes = [[route["method"], route["path"]] for route in self.expect(200, "GET", "/")["routes"]]
+        self.assertCountEqual(routes, rows(ROUTES) + rows(ROUTES_THAT_ADD_OR_PLACE))
 
 
 class FullCase(WebCase):
@@ -123,10 +138,6 @@ class FullCase(WebCase):
 
 
 class FullDisk(FullCase):
-    def test_the_tables_have_every_command(self):
-        names = {row[0] for table in (FINDS, REMOVES, ADDS) for row in rows(table)} | set(TESTED_APART.split() + WITHOUT_DATA.split())
-        self.assertEqual({name[1:].decode() for name in self.wire("command", "list")[1:]}, names)
-
     def test_every_redis_command_finds_and_removes_as_with_room_and_none_adds(self):
         def outcome(command, keys):
             reply = self.wire(*command)
@@ -205,7 +216,7 @@ class FullDisk(FullCase):
             first = ask(route, status, *request, Idempotency_Key=str(request), **more)
             self.assertEqual(ask(route, status, *request, Idempotency_Key=str(request), **more), first)
 
-        routes = {f"{route['method']} {route['path']}" for route in self.expect(200, "GET", "/")["routes"]}
+        routes = {" ".join(row) for row in rows(ROUTES)}
         kvctl("keep-history", "web0", "--for=1h", "-q")
         kvctl("mput", *(word for i in range(10) for word in (f"web{i}", i)))
         lease = self.expect(201, "POST", "/v1/leases", {"ttl": "10m"})["lease"]
@@ -245,8 +256,7 @@ class FullDisk(FullCase):
             routes.discard(route)
             until(lambda: json.load(self.send(route.split()[0], *request, gate=self.hasty, Idempotency_Key=route).getresponse()).get("error") == "NO_SPACE")
         self.assertEqual(kvctl("scan", "--prefix=web"), "")
-        placing = {"POST /v1/create", "POST /v1/move", "PUT /v1/tags/{tag}", "DELETE /v1/tags/{tag}"}
-        self.assertEqual(routes - placing, {"POST /v1/call", "POST /v1/leases"}, "only routes that add or place data are left")
+        self.assertEqual(routes, set(), "these routes were not tried")
 
 
 class ScriptCursors(FullCase):

@@ -6,6 +6,14 @@ kv_python(operate console test_console.Tasks test_console.Access TIMEOUT 600)
 kv_python(operate console_routes test_console.Routes)
 kv_python(operate console_million test_console.Million TIMEOUT 600)
 kv_script(operate bucket bucket.sh TIMEOUT 600)
+kv_python(operate alerts_table test_alerts.Table)
+
+# These cases guard a main promise or a right in CI. The soak runs their whole modules.
+kv_python(operate console.main test_console.Tasks.test_the_second_of_two_editors_sees_both_values)
+kv_python(operate page.main test_page.Page.test_the_picture_shows_leaders_load_and_moves)
+kv_python(operate backups.main
+  test_backups.Backups.test_the_last_ones_are_kept_small_and_restore_their_moment
+  test_backups.Backups.test_an_encrypted_series_needs_its_key_and_shows_no_data)
 
 if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # nobody packages those
   kv_script(operate dependencies dependencies.sh)

@@ -1,14 +1,22 @@
 """A real Prometheus scrapes a real cluster with the rules of docs/examples; each alert is caused. Only their waiting times are cut."""
+import inspect
 import json
 import os
 import re
 import shutil
 import time
+import unittest
 import urllib.parse
 
 from rig import SMALL_LOG, SOURCE, Case, fetch_json, kill, kvctl, monitors, restart, run, until
 
 EXAMPLES = SOURCE / "docs/examples"
+
+
+class Table(unittest.TestCase):
+    def test_every_alert_has_a_case(self):
+        names = re.findall(r"alert: (\w+)", (EXAMPLES / "alerts.yml").read_text())
+        self.assertEqual(set(names), set(re.findall(r'[( ]"(Kv\w+)"', inspect.getsource(Alerts))))
 
 
 class Alerts(Case):

@@ -9,11 +9,18 @@ from rig import Case
 
 
 class Table(unittest.TestCase):
+    languages = table.names_in_python, table.names_in_go
+
     def test_every_public_call_and_option_has_a_row_or_an_exemption(self):
-        for names in map(list, (table.names_in_python(), table.names_in_javascript(), table.names_in_go())):
+        for names in (list(names_in()) for names_in in self.languages):
             self.assertGreater(len(names), 60)
             self.assertEqual([name for name in names if not table.has_row(name)], [])
         self.assertFalse(any(map(table.has_row, ["rename", "put colour", "tx.put lease", "client colour", "hold.extend"])))
+
+
+class JavaScriptTable(Table):
+    """This needs Node.js, which `make test` does not install."""
+    languages = (table.names_in_javascript,)
 
 
 class Live(Case):

@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import time
+import unittest
 
 from harness import drivers_of_checkout
 from live import actions, commands
@@ -44,11 +45,15 @@ class Beside(Case):
         self.assertEqual({rule: cases[:10] for rule, cases in app.violations.items()}, {})
 
 
-class Few(Beside):
+class Table(unittest.TestCase):
     def test_every_command_has_a_row_or_an_exemption(self):
         self.assertGreater(len(commands.names()), 100)
         self.assertEqual([name for name in commands.names() if not commands.has_row(name)], [])
         self.assertFalse(any(map(commands.has_row, ["rename", "node drain", "service grow"])))
+
+
+class Few(Beside):
+    pass
 
 
 class Data(Beside):

@@ -9,7 +9,7 @@ kv_program(kvd-liar kvd_liar.c LIBS kv_bft_store -Wl,--wrap=link_send,--wrap=eng
   -Wl,--wrap=replica_maybe_propose,--wrap=replica_maybe_vote,--wrap=bft_vote_pack,--wrap=bft_store_plan)
 
 # SCRIPT or SCRIPT.ARGUMENT. Services have TLS.
-foreach(test addresses backup_age clients distant features.process liars.machine liars.process life.crash life.process operator
+foreach(test addresses backup_age clients distant features.process liars.machine liars.process liars.process.main life.crash life.process operator
     certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures shared)
   string(REPLACE . ";" words ${test})
   list(POP_FRONT words script)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # With one kvd that lies, in a service of the kind ${1:-process}, clients see only right answers, and tend replaces it.
+# With "main" as the second argument, it only lies in its replies.
 source "$(dirname "$0")/lib.sh"
 kind=${1:-process} count=3 spare=d rest="b c"
 [ "$kind" = machine ] && count=4 spare=e rest="b c d"
@@ -13,6 +14,10 @@ for lie in replies logs silence; do
     touch "$liar/lie-$lie"
     history_grows
     rm "$liar/lie-$lie"
+    if [ "${2:-}" = main ]; then
+        check_history
+        done_
+    fi
 done
 await 120 serves_at "a $rest"
 
