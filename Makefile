@@ -242,8 +242,11 @@ coverage: deps-checks ## line coverage of the tests
 	@ctest --test-dir $(BUILD)/coverage -j $(JOBS) -LE soak >/dev/null || true
 	@tests/coverage.sh $(BUILD)/coverage
 
-reference: all ## regenerate the tables in docs/reference from the code
+reference: all ## regenerate the tables in docs/reference, and the list of unsupported Redis commands
+	@cmake/install-dependencies.sh --quick
 	@KV_BIN="$(abspath $(BUILD))/bin" bash tests/stories/reference_pages.sh --write
+	@cd tests/gate && KV_BIN="$(abspath $(BUILD))/bin" KV_REWRITE=1 bash ../support/unittest.sh \
+		test_redis.BesideRedis.test_the_manual_lists_the_commands_of_redis_7_0_that_the_gateway_lacks
 
 screenshots: all ## make the manual's pictures of the console and the status page, with Chromium
 	@tests/operate/screenshots.sh $(BUILD)/bin

@@ -288,7 +288,7 @@ class BesideRedis(Case):
         if "KV_REWRITE" in os.environ:
             page.write_text(before + wanted + after)
         else:
-            self.assertEqual(listed, wanted, "run this test with KV_REWRITE=1")
+            self.assertEqual(listed, wanted, "run 'make reference'")
 
     def test_a_script_survives_what_redis_has_fixed_in_its_lua(self):
         names = ", ".join(f"a{i}" for i in range(150))
