@@ -6,6 +6,7 @@ target_compile_definitions(kvsim-bft-planted PRIVATE HAS_PLANTED)
 
 foreach(kind process machine)
   kv_compute(sim bft_core.${kind} kvsim-bft --${kind} --seeds 400 --first 1)
+  kv_compute(sim fresh.bft_${kind} kvsim-bft --${kind} --seeds 2000)
 endforeach()
 
 kv_compute(sim bft_core.mutants kvsim-bft-planted --all-planted --first 1)

@@ -14,9 +14,10 @@ kv_plant(kv_planted_multicast mutants.cmake LIBS kv_sim_command kv_order kv_wire
 kv_program(kvsim-multicast-mutants mutants_main.c multicast_main.c LIBS kv_planted_multicast kv_multicast_sim)
 target_compile_definitions(kvsim-multicast-mutants PRIVATE MULTICAST_MUTANTS)
 
-# Seeds are fixed here, so that a test fails for everybody or for nobody; fresh ones: kvsim multicast --seeds N.
+# Seeds are fixed here, so that a test fails for everybody or for nobody; only the soak takes fresh ones.
 if(KV_TESTS)
   kv_compute(sim multicast kvsim multicast --seeds 3000 --first 1 --jobs 2)
+  kv_compute(sim fresh.multicast kvsim multicast --seeds 3000 --jobs 2)
   kv_compute(sim multicast_replay ${CMAKE_CURRENT_SOURCE_DIR}/replay.sh $<TARGET_FILE:kvsim-multicast-mutants>)
   kv_compute(sim multicast_mutants kvsim-multicast-mutants --all-planted --first 1 --jobs 2)
   kv_compute(sim multicast_mutants_rare kvsim-multicast-mutants --all-planted --long --first 1 --jobs 2)

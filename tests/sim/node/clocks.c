@@ -28,6 +28,7 @@
 #define ERROR_US_MAX     (UINT64_C(10) * 365 * 86400 * OS_SECOND)
 #define SKEW_US          (200 * OS_MS)
 #define LONG_TTL_MS      480000
+#define HISTORY_MS       1800000 /* This is longer than all slips together. */
 #define SHORT_TTL_MS     1500
 
 /* Every node hears all clocks within this time. */
@@ -119,6 +120,13 @@ static void expect_note(bool expected)
         os_fail("clocks", "status exits with %d, or %s a lead", exit_status,
                 expected ? "does not show" : "shows");
     }
+}
+
+static uint64_t history_start_us(void)
+{
+    kv_history_facts facts;
+    provoked_expect_ok(client, kv_history_describe(client, (kv_bytes){0}, &facts));
+    return facts.since_us;
 }
 
 /* Some neighbouring nodes, whose clocks are all wrong by the same time. */
@@ -274,8 +282,13 @@ void clocks_run(void)
         provoked_expect_ok(client, kv_create(client, pair[i], pair[i], i + 1));
     }
     os_sleep(2 * HEARD_US);
+    provoked_expect_ok(client, kv_history_keep(client, (kv_bytes){0}, HISTORY_MS, 0, 0));
+    const uint64_t since_us = history_start_us();
     for (uint32_t i = 0; i < SLIPS; i++) {
         let_clocks_slip();
+    }
+    if (history_start_us() != since_us) {
+        os_fail("clocks", "the history has lost changes that are younger than its age");
     }
     wake_all_machines();
     if (world.level_held == 0 && world.replicas == 1 && world.nodes >= 3) {

@@ -7,6 +7,7 @@ while read -r checker bug; do
 done <<'END'
 alarm checkpoint_file_sync
 client client_stays
+clocks h6_trims_by_own_clock
 commands split_hint_unversioned
 digest mixed_restores
 durable ack_before_sync
@@ -20,6 +21,7 @@ locks lw2_waiter_not_kept
 minority stale_needs_leader
 ordered ow12_from_store
 overload expired_is_begun
+pipeline ko1_range_escapes
 raft bootstrap_again
 read read_not_confirmed_again
 redis r7_reads_unguarded

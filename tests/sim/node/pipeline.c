@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pipeline: a client with kv_client_keep_order raises and reads a few counters among the faults,
- * and cancels some operations. Another client locks and moves those keys. [client.md, KO1 to
- * KO4] */
+ * and cancels some operations. Another client locks and moves those keys. The first client also
+ * deletes a range between a put and a get of a key in it. [client.md, KO1 to KO4] */
 #include <inttypes.h>
+#include <string.h>
 
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/ordered.h"
@@ -60,6 +61,35 @@ static void judge(const struct piped all[OPERATIONS], uint32_t key)
     }
 }
 
+static void on_status(void *context, kv_status status, kv_result *result)
+{
+    (void)result;
+    *(kv_status *)context = status;
+}
+
+/* The range delete names no key, so only its range can keep it between the other two. The key is
+ * new each time, because a write in doubt may land later. */
+static void check_range(kv_client *client)
+{
+    char name[32];
+    char room[sizeof name];
+    (void)snprintf(name, sizeof name, "piped-%" PRIu64, os.now);
+    const kv_bytes key = kv_bytes_of(name, strlen(name));
+    const kv_op ops[] = {{KV_OP_PUT, .key = key},
+                         {KV_OP_DELETE_RANGE, .from = key, .to = kv_prefix_end(key, room)},
+                         {KV_OP_GET, .key = key}};
+    kv_status statuses[3];
+    for (uint32_t i = 0; i < 3; i++) {
+        statuses[i] = kv_submit(client, &ops[i], on_status, &statuses[i]);
+    }
+    while (kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, -1);
+    }
+    if (statuses[0] == KV_OK && statuses[1] == KV_OK && statuses[2] == KV_OK) {
+        os_fail("pipeline", "a get finds a key whose range was deleted after its put");
+    }
+}
+
 static void disturb(kv_client *other)
 {
     const kv_bytes *key = &keys[os_between(0, KEYS - 1)];
@@ -89,6 +119,9 @@ void pipeline_run(uint64_t until)
         }
         for (uint32_t key = 0; key < KEYS; key++) {
             judge(all, key);
+        }
+        if (world.level_held == 0) {
+            check_range(client);
         }
         os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
     }

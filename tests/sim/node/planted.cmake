@@ -506,6 +506,12 @@ mutate(partition/kv/history/history_rows.c
 mutate(client/lib/calls/kv_sequence.c
   "return own->awaited > 0;"
   "return own->awaited > 0 && !PLANTED(KO1_NOT_KEPT);")
+mutate(client/lib/calls/kv_sequence.c
+  "|| command->ranges.count > 0"
+  "|| (command->ranges.count > 0 && !PLANTED(KO1_RANGE_ESCAPES))")
+mutate(partition/kv/history/history_tracks.c
+  "age_ms < kv_wall_us(machine)"
+  "age_ms < (PLANTED(H6_TRIMS_BY_OWN_CLOCK) ? kv_unix_us() : kv_wall_us(machine))")
 mutate(multicast/node/base/node_median.c
   "median->count = count;"
   "median->count = PLANTED(CK2_OWN_CLOCK_TRUSTED) ? 1 : count;")

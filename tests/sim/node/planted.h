@@ -6,6 +6,7 @@
 
 #include <unistd.h> /* for the planted passages */
 
+#include "multicast/base/clock.h"
 #include "tests/sim/node/sizes.h"
 #include "tests/sim/sim_planted.h"
 
@@ -40,6 +41,7 @@
     X(BACKLOG_GOES_FIRST, "backlog_goes_first", 300)                                               \
     X(LW1_ORDERED_WAITS, "lw1_ordered_waits", 100)                                                 \
     X(KO1_NOT_KEPT, "ko1_not_kept", 100)                                                           \
+    X(KO1_RANGE_ESCAPES, "ko1_range_escapes", 100)                                                 \
     X(LW2_WAITER_NOT_KEPT, "lw2_waiter_not_kept", 100)                                             \
     X(LW3_LOCK_OVERTAKES, "lw3_lock_overtakes", 100)                                               \
     X(LW4_TURN_OUT_OF_ORDER, "lw4_turn_out_of_order", 100)                                         \
@@ -190,6 +192,7 @@
 /* These are for the profile of clocks.h. */
 #define PLANTED_CLOCKS_MAP(X)                                                                      \
     X(CK2_OWN_CLOCK_TRUSTED, "ck2_own_clock_trusted", 20)                                          \
+    X(H6_TRIMS_BY_OWN_CLOCK, "h6_trims_by_own_clock", 40)                                          \
     X(CK4_STEP_ADDS_TO_OFFSET, "ck4_step_adds_to_offset", 20)                                      \
     X(CK5_LEAD_STAYS, "ck5_lead_stays", 20)                                                        \
     X(CK5_SKEW_SHRINKS, "ck5_skew_shrinks", 100)                                                   \
