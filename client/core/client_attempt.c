@@ -124,7 +124,7 @@ void client_on_no(struct client *client, struct client_operation *operation, str
             client_ask_map(client, 0); /* [snapshots.md, SN16] there may be more partitions */
         }
         client_resolve_all(operation);
-        if (verdict == WIRE_VERDICT_LOCK_LOST) {
+        if (verdict == WIRE_VERDICT_LOCK_LOST || verdict == WIRE_VERDICT_LOCKED) {
             operation->noes = CLIENT_NOES_MAX;
         } else if (verdict == WIRE_VERDICT_DEFERRED && operation->exec &&
                    operation->op == WIRE_OP_MOVE) {

@@ -43,6 +43,10 @@
 /* Answers STALE and PINNED to one operation before the oracle is asked to run it [placement C1]. */
 #define CLIENT_NOES_MAX 3
 
+/* After this many of them, a TXN's ranges go to all partitions instead of their homes. The second
+ * try has a fresh map, so a tag that it misses is probably divided by a split. */
+#define CLIENT_HOME_TRIES_MAX 2
+
 /* How long the oracle's word on how full partitions are is good: long enough that a burst of creates asks once, short enough
  * that the creates of others are seen before they matter. */
 #define CLIENT_LOADS_US (1000 * 1000)

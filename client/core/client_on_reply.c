@@ -382,6 +382,19 @@ static bool client_awaits_target(struct client *client, const struct client_oper
     return command->policy == WIRE_POLICY_BORROW && !kv_group_equal(from, command->target);
 }
 
+/* Return whether an attempt through the oracle might escape this LOCKED or LOCK_LOST. */
+static bool client_needs_oracle(struct client *client, const struct client_operation *operation)
+{
+    if (client->answer->verdict == WIRE_VERDICT_LOCK_LOST) {
+        /* Perhaps it only went to the wrong partition, which does not know the token: the oracle knows the right one. */
+        return !operation->exec && !operation->aimed && client_can_exec(operation);
+    }
+    /* [snapshots.md, SN23] The oracle orders a range delete after the end of an unlocked lock. */
+    return operation->never_ordered &&
+           !kv_group_set_has(operation->destinations, KV_GROUP_ORACLE) &&
+           wire_ranges_delete(&client_decode(client, client_body_of(operation))->ranges);
+}
+
 static void client_on_answered(struct client *client, struct client_operation *operation,
                                struct client_leg *leg, const struct client_response *response)
 {
@@ -423,7 +436,6 @@ static void client_on_answered(struct client *client, struct client_operation *o
     case WIRE_VERDICT_NOT_A_NUMBER:
     case WIRE_VERDICT_OVERFLOW:
     case WIRE_VERDICT_TOO_LARGE:
-    case WIRE_VERDICT_LOCKED:
     case WIRE_VERDICT_SESSION_ENDED:
     case WIRE_VERDICT_DECLINED:
     case WIRE_VERDICT_TIMED_OUT:
@@ -431,9 +443,9 @@ static void client_on_answered(struct client *client, struct client_operation *o
     case WIRE_VERDICT_TOO_OLD:
         client_on_verdict(client, operation, response->reply);
         return;
+    case WIRE_VERDICT_LOCKED:
     case WIRE_VERDICT_LOCK_LOST:
-        /* Perhaps it only went to the wrong partition, which does not know the token: the oracle knows the right one. */
-        if (!operation->exec && !operation->aimed && client_can_exec(operation)) {
+        if (client_needs_oracle(client, operation)) {
             client_on_no(client, operation, leg);
         } else {
             client_on_verdict(client, operation, response->reply);

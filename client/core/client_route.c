@@ -71,6 +71,21 @@ void client_route_alone(struct client_operation *operation, kv_group_id group)
     operation->exec = false;
 }
 
+void client_route_ranges(const struct client *client, const struct client_operation *operation,
+                         struct wire_ranges *ranges)
+{
+    bool have_homes =
+        client->level.number >= WIRE_LEVEL_RANGE_HOMES && operation->noes < CLIENT_HOME_TRIES_MAX;
+    ranges->span = client->partitions;
+    for (uint32_t i = 0; i < ranges->count && have_homes; i++) {
+        ranges->of[i].home = client_partition_of_range(client, ranges->of[i].range);
+        have_homes = ranges->of[i].home.value != 0;
+    }
+    for (uint32_t i = 0; i < ranges->count && !have_homes; i++) {
+        ranges->of[i].home = (kv_group_id){0};
+    }
+}
+
 /* Leave out the keys that have a final verdict, or belong to a later part. */
 static void client_keep_pending(const struct client_operation *operation,
                                 struct wire_command *command)
@@ -127,7 +142,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
     if (is_too_new) {
         command->form = WIRE_FORM_PLAIN; /* Its failed step stays unnamed. */
     }
-    command->ranges.span = client->partitions;
+    client_route_ranges(client, operation, &command->ranges);
     command->owner_count = operation->exec ? 0 : command->key_count;
     memcpy(command->owners, client->owners, command->owner_count);
     if (client->homes_move) {
@@ -139,7 +154,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
         return false;
     }
     operation->destinations = wire_command_destinations(command, client->founded);
-    if (kv_group_set_count(operation->destinations) == 1) {
+    if (kv_group_set_count(operation->destinations) == 1 && command->ranges.count == 0) {
         command->owner_count = 0;
     }
     if (wire_command_has_token(command) && !operation->exec &&

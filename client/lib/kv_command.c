@@ -526,7 +526,7 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
     return KV_INVALID;
 }
 
-static kv_status kv_check_total(kv_client *client)
+kv_status kv_check_total(kv_client *client)
 {
     const struct wire_command *command = client->command;
     const uint32_t steps = wire_command_step_count(command);

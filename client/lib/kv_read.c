@@ -22,7 +22,7 @@ struct reading {
     bool shared;
     bool has_one_key, has_gets, has_stats;
     kv_op txn;
-    uint32_t count;
+    uint32_t count, range_count;
     kv_bytes *keys;
     struct wire_row *rows;
     kv_step steps[];
@@ -46,8 +46,14 @@ static const kv_step *step_at(const kv_op *op, uint32_t i)
 static kv_bytes operand_of(const kv_step *step)
 {
     const bool has_value =
+        step->code == KV_GUARD_RANGE ||
         wire_step_operands((enum wire_step_kind)step->code) == WIRE_OPERANDS_VALUE;
     return has_value ? step->value : (kv_bytes){0};
+}
+
+static kv_bytes digest_of(const kv_step *step)
+{
+    return step->code == KV_GUARD_RANGE ? step->expect : (kv_bytes){0};
 }
 
 static bool needs_stat(const kv_step *step)
@@ -71,7 +77,7 @@ static struct reading *reading_new(kv_client *client, const kv_op *op)
     size_t key_bytes = 0, value_bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
         key_bytes += step_at(op, i)->key.size;
-        value_bytes += operand_of(step_at(op, i)).size;
+        value_bytes += operand_of(step_at(op, i)).size + digest_of(step_at(op, i)).size;
     }
     const size_t size = count * (sizeof(kv_step) + sizeof(kv_bytes) + sizeof(struct wire_row)) +
                         key_bytes + value_bytes;
@@ -93,7 +99,10 @@ static struct reading *reading_new(kv_client *client, const kv_op *op)
         reading->keys[i] = keep(&room, step->key);
         reading->steps[i] = kv_step_of(step->code, reading->keys[i], keep(&room, operand_of(step)));
         reading->steps[i].number = step->number;
-        reading->has_one_key = reading->has_one_key && step->key.size == reading->keys[0].size &&
+        reading->steps[i].expect = keep(&room, digest_of(step));
+        reading->range_count += step->code == KV_GUARD_RANGE;
+        reading->has_one_key = reading->has_one_key && reading->range_count == 0 &&
+                               step->key.size == reading->keys[0].size &&
                                memcmp(step->key.data, reading->keys[0].data, step->key.size) == 0;
         reading->has_gets = reading->has_gets || !needs_stat(step);
         reading->has_stats = reading->has_stats || needs_stat(step);
@@ -106,9 +115,15 @@ static bool make_rows(struct reading *reading, const kv_result *found)
 {
     const int64_t now_ms = reading->txn.stale_ok ? 0 : (int64_t)(kv_unix_us() / 1000);
     bool sound = true;
+    uint32_t ranges = 0;
     for (uint32_t i = 0; i < reading->count; i++) {
-        const uint32_t row = reading->has_one_key && reading->has_stats ? 0 : i;
+        const uint32_t row = reading->has_one_key && reading->has_stats ? 0 : i - ranges;
         struct wire_row *made = &reading->rows[i];
+        if (reading->steps[i].code == KV_GUARD_RANGE) {
+            *made = found->rows[reading->count - reading->range_count + ranges];
+            ranges++;
+            continue;
+        }
         *made = (struct wire_row){.key = kv_slice_of(reading->keys[i].data, reading->keys[i].size),
                                   .present = kv_result_present(found, row)};
         if (!made->present) {
@@ -131,6 +146,9 @@ bool kv_result_tells_ttl(const kv_result *result, uint32_t row)
 
 static bool holds(const kv_step *guard, const struct wire_row *row)
 {
+    if (guard->code == KV_GUARD_RANGE) {
+        return kv_slice_equal(row->value, kv_slice_of(guard->expect.data, guard->expect.size));
+    }
     const struct wire_step step = {.kind = (enum wire_step_kind)guard->code,
                                    .value = kv_slice_of(guard->value.data, guard->value.size),
                                    .number = guard->number};
@@ -189,8 +207,35 @@ static bool may_have_level(const kv_client *client, unsigned level)
     return client->discovery.welcomes == 0 || client_level(client->core).number >= level;
 }
 
+/* [snapshots.md, SN24] Turn client->command from the TXN into an MGET with the same ranges. */
+static kv_status submit_with_ranges(struct reading *reading)
+{
+    kv_client *client = reading->client;
+    struct wire_command *command = client->command;
+    KV_ASSERT(command->op == WIRE_OP_TXN && command->ranges.count == reading->range_count);
+    const struct wire_ranges ranges = command->ranges;
+    wire_command_begin(command, WIRE_OP_MGET); /* The TXN has left room for a key of each step. */
+    command->form = WIRE_MGET_VERSIONS;
+    command->ranges = ranges;
+    for (uint32_t i = 0; i < ranges.count; i++) {
+        command->ranges.of[i].digest = (struct wire_digest){0};
+    }
+    for (const kv_step *step = reading->steps; step < reading->steps + reading->count; step++) {
+        if (step->code != KV_GUARD_RANGE) {
+            command->keys[command->key_count++] = kv_slice_of(step->key.data, step->key.size);
+        }
+    }
+    const struct kv_sending sending = {.deadline_us = reading->txn.deadline_us,
+                                       .policy = KV_POLICY_EXCHANGE};
+    const kv_status status = kv_check_total(client);
+    return status == KV_OK ? kv_submit_command(client, sending, on_read, reading) : status;
+}
+
 static kv_status submit_reading(struct reading *reading)
 {
+    if (reading->range_count > 0) {
+        return submit_with_ranges(reading);
+    }
     kv_client *client = reading->client;
     struct kv_variant variant = {.shared = reading->shared, .apart = true, .checks_ends = true};
     kv_op op = {.code = KV_OP_MGET,
@@ -303,6 +348,17 @@ static bool has_valid_steps(const kv_client *client, const kv_op *op)
     return valid;
 }
 
+/* Return whether a TXN has range guards and only reads; then it is client->command. Its `no_wait`
+ * does not matter, because an MGET with ranges never waits. */
+static bool is_read_with_ranges(kv_client *client, const kv_op *op)
+{
+    return op->code == KV_OP_TXN && op->number != WIRE_TXN_GUARDS_NAMES && op->session.clock == 0 &&
+           kv_steps_only_read(op->steps, op->step_count) &&
+           kv_steps_only_read(op->otherwise, op->otherwise_count) &&
+           may_have_level(client, WIRE_LEVEL_RANGE_HOMES) && kv_check_op(client, op) == KV_OK &&
+           client->command->ranges.count > 0;
+}
+
 static bool may_fail(const kv_step *steps, uint32_t count)
 {
     bool may = false;
@@ -335,8 +391,9 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
         return submit_locks(client, op, done, context);
     }
     /* A reading may need a second operation, which would lose its place in the order. */
-    const bool reads = !client->spent && client->sealed == NULL && !client->keeps_order &&
-                       done != NULL && kv_is_plain_read(op) && has_valid_steps(client, op);
+    const bool reads =
+        !client->spent && client->sealed == NULL && !client->keeps_order && done != NULL &&
+        (kv_is_plain_read(op) ? has_valid_steps(client, op) : is_read_with_ranges(client, op));
     struct reading *reading = reads ? reading_new(client, op) : NULL;
     if (reading != NULL) {
         reading->done = done;

@@ -78,7 +78,8 @@ static inline bool kv_is_plain_read(const kv_op *op)
 /* As kv_submit, or with `shared` as kv_submit_shared, except for these operations:
  *
  * A plain read, as above. With stale_ok, any replicas may answer it, or an MGET; the parts of
- * several partitions are then not of one moment.
+ * several partitions are then not of one moment. A TXN that only reads and has range guards is
+ * also tried without the log, but is never stale.
  *
  * The number of a TXN that a step has failed is that of WIRE_TXN_NAMES_STEP, from feature level 27.
  * From level 28, a TXN may instead be given the `number` WIRE_TXN_GUARDS_NAMES.

@@ -104,11 +104,13 @@ enum {
     WIRE_LEVEL_EXPIRIES = WIRE_LEVEL_FROZEN,
     /* TAGS may leave outdated forwarding entries, which PRUNE removes in steps. */
     WIRE_LEVEL_PRUNE = 35,
+    /* A range may name its one partition, and an MGET may ask for the digests of ranges. */
+    WIRE_LEVEL_RANGE_HOMES = 36,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_PRUNE
+#define WIRE_VERSION     WIRE_LEVEL_RANGE_HOMES
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* command: what a client asks a machine to do, and what it answers: the bodies of messages.
  *
- * Encoded and decoded by command_codec.c, in one form only (deterministic: equal structs give equal bytes).
+ * Encoded and decoded by command_codec.c and answer_codec.c, in one form only (deterministic: equal structs give equal bytes).
  * Decoded slices borrow from the encoded bytes. Which groups a command goes to and what each of them has to do with
  * each key is derived from it in footprint.h. */
 #ifndef KV_COMMAND_COMMAND_H

@@ -180,10 +180,12 @@ kv_group_set wire_command_destinations(const struct wire_command *command, uint3
         set.bits |= kv_group_set_of(KV_GROUP_ORACLE).bits;
     }
     if (command->ranges.count > 0) {
-        /* [SN15, SN17] With one partition the oracle takes part too, so that there are votes. */
-        const kv_group_set all = kv_group_set_up_to(command->ranges.span);
-        const bool oracle = wire_ranges_delete(&command->ranges) || command->ranges.span == 1;
-        set.bits |= oracle ? all.bits : kv_group_set_without(all, KV_GROUP_ORACLE).bits;
+        /* [SN15, SN17] With one partition the oracle takes part too, so that there are votes.
+         * [SN23] Ranges with homes need no votes, and none of their keys is placed. */
+        const bool oracle = !wire_ranges_have_homes(&command->ranges) &&
+                            (wire_ranges_delete(&command->ranges) || command->ranges.span == 1);
+        set.bits |= wire_ranges_partitions(&command->ranges).bits;
+        set.bits |= oracle ? kv_group_set_of(KV_GROUP_ORACLE).bits : 0;
     }
     return set;
 }

@@ -145,6 +145,27 @@ uint32_t wire_ranges_used(const struct wire_ranges *ranges, enum wire_range_use 
     return count;
 }
 
+kv_group_set wire_ranges_partitions(const struct wire_ranges *ranges)
+{
+    if (ranges->count > 0 && !wire_ranges_have_homes(ranges)) {
+        return kv_group_set_without(kv_group_set_up_to(ranges->span), KV_GROUP_ORACLE);
+    }
+    kv_group_set homes = {0};
+    for (uint32_t i = 0; i < ranges->count; i++) {
+        homes.bits |= kv_group_set_of(ranges->of[i].home).bits;
+    }
+    return homes;
+}
+
+bool wire_ranges_only_ask(const struct wire_ranges *ranges)
+{
+    bool asks = !wire_ranges_delete(ranges);
+    for (uint32_t i = 0; i < ranges->count; i++) {
+        asks = asks && wire_digest_equal(ranges->of[i].digest, (struct wire_digest){0});
+    }
+    return asks;
+}
+
 bool wire_ranges_conflict(const struct wire_ranges *ranges, struct wire_range range, bool write)
 {
     for (const struct wire_range_step *own = ranges->of; own < ranges->of + ranges->count; own++) {
@@ -170,11 +191,16 @@ void wire_pack_ranges(struct kv_buffer *packer, const struct wire_ranges *ranges
     wire_pack_array(packer, 1 + ranges->count);
     wire_pack_uint(packer, ranges->span);
     for (uint32_t i = 0; i < ranges->count; i++) {
-        wire_pack_array(packer, RANGE_FIELDS);
+        const bool has_home = ranges->of[i].home.value != 0;
+        KV_ASSERT(has_home == wire_ranges_have_homes(ranges));
+        wire_pack_array(packer, has_home ? RANGE_FIELDS + 1 : RANGE_FIELDS);
         wire_pack_uint(packer, ranges->of[i].use);
         wire_pack_bytes(packer, ranges->of[i].range.from);
         wire_pack_bytes(packer, ranges->of[i].range.to);
         wire_pack_digest(packer, ranges->of[i].digest);
+        if (has_home) {
+            wire_pack_uint(packer, ranges->of[i].home.value);
+        }
     }
 }
 
@@ -186,10 +212,15 @@ void wire_read_ranges(struct wire_reader *reader, struct wire_ranges *ret)
     ret->span = (uint32_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     for (uint32_t i = 0; i < ret->count; i++) {
         struct wire_range_step *step = &ret->of[i];
-        wire_read_arity(reader, RANGE_FIELDS);
+        const uint32_t size = wire_read_array(reader, RANGE_FIELDS + 1);
+        const bool has_home = size > RANGE_FIELDS;
+        wire_reader_require(reader, size >= RANGE_FIELDS);
         step->use = (enum wire_range_use)wire_read_uint(reader, WIRE_RANGE_GUARD);
         step->range.from = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
         step->range.to = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
         step->digest = wire_read_digest(reader);
+        step->home.value = has_home ? (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1) : 0;
+        wire_reader_require(reader, has_home == (step->home.value != 0) &&
+                                        has_home == wire_ranges_have_homes(ret));
     }
 }

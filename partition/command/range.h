@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* range: ranges of keys, their digests, and the ranges of a TXN. Pure.
+/* range: ranges of keys, their digests, and the ranges of a TXN or MGET. Pure.
  * Rules: docs/internals/protocol/snapshots.md. */
 #ifndef PARTITION_COMMAND_RANGE_H
 #define PARTITION_COMMAND_RANGE_H
 
 #include "multicast/base/bytes.h"
+#include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
 #include "partition/command/op.h"
 
@@ -62,13 +63,26 @@ enum wire_range_use { WIRE_RANGE_DELETE_THEN, WIRE_RANGE_DELETE_ELSE, WIRE_RANGE
 
 struct wire_ranges {
     uint32_t count;
-    uint32_t span; /* the TXN goes to partitions 1 to `span` */
+    uint32_t span; /* ranges without homes go to partitions 1 to `span` */
     struct wire_range_step {
         enum wire_range_use use;
+        kv_group_id home; /* [SN23] the partition that is believed to have it all, or 0 */
         struct wire_range range;
         struct wire_digest digest; /* that a guard expects; else zero */
     } of[WIRE_RANGES_MAX];
 };
+
+/* Either all ranges of a command have a home, or none has. */
+static inline bool wire_ranges_have_homes(const struct wire_ranges *ranges)
+{
+    return ranges->count > 0 && ranges->of[0].home.value != 0;
+}
+
+/* Return the partitions that the ranges need. */
+kv_group_set wire_ranges_partitions(const struct wire_ranges *ranges);
+
+/* [SN24] Return whether these may be the ranges of an MGET: guards whose digests are zero. */
+bool wire_ranges_only_ask(const struct wire_ranges *ranges);
 
 uint32_t wire_ranges_used(const struct wire_ranges *ranges, enum wire_range_use use);
 
@@ -83,7 +97,7 @@ bool wire_ranges_conflict(const struct wire_ranges *ranges, struct wire_range ra
 /* Return whether the ranges conflict with a command that reads or writes one key. */
 bool wire_ranges_conflict_key(const struct wire_ranges *ranges, kv_slice key, bool write);
 
-/* [span, [use, from, to, digest] ...] */
+/* [span, [use, from, to, digest] ...]; a home follows its range's digest. */
 void wire_pack_ranges(struct kv_buffer *packer, const struct wire_ranges *ranges);
 void wire_read_ranges(struct wire_reader *reader, struct wire_ranges *ret);
 

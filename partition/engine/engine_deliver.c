@@ -142,8 +142,8 @@ static void engine_deliver_opened(struct engine *engine, const struct engine_eve
         engine_on_settle(engine, *calls);
     } else if (engine->footprint.elastic.at_once ||
                (alone && refusal == WIRE_VERDICT_OK && engine->footprint.token.clock.value == 0 &&
-                !engine->footprint.elastic.frozen && !engine->gate.closed &&
-                (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
+                !engine->footprint.elastic.fences && !engine->footprint.elastic.frozen &&
+                !engine->gate.closed && (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
                 !engine_job_may_go_out(engine) && engine_queue_is_free(engine) &&
                 (!engine_slice_is_over(engine) || engine->footprint.count == 0))) {
         engine_deliver_now(engine, session, reply);

@@ -87,7 +87,8 @@ void engine_emit_read(struct engine *engine, uint64_t token, kv_timestamp timest
         .token = token,
         .timestamp = timestamp,
         .answer = engine_effects_copy(effects, answer),
-        .wide = engine->footprint.everything || engine->footprint.count > 1,
+        .wide = engine->footprint.everything || engine->footprint.count > 1 ||
+                engine->footprint.elastic.ranges != NULL,
         .again = answer.size == 0};
 }
 

@@ -192,6 +192,12 @@ void engine_on_read(struct engine *engine, uint64_t token, kv_slice body)
         engine_emit_read(engine, token, engine->cursor, engine_read_opened(engine, false));
         return;
     }
+    if (engine->footprint.elastic.ranges != NULL &&
+        !(engine_queue_is_free(engine) && engine_ranges_are_free(engine))) {
+        engine_answer_verdict(engine, WIRE_VERDICT_DEFERRED); /* [snapshots.md, SN24] */
+        engine_emit_read(engine, token, engine->cursor, kv_buffer_slice(&engine->answer_bytes));
+        return;
+    }
     const bool everything = engine->footprint.everything;
     if (everything ? engine_scan_is_free(engine) : engine_queue_is_free(engine)) {
         engine_read_answer(engine, token, engine->cursor);

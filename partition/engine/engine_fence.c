@@ -30,15 +30,27 @@ struct engine_fence {
     LIST_ENTRY(engine_fence) link;
 };
 
+/* A bucket can hold keys of any range, but a range with a home lies in its tag's bucket. The
+ * variable of births has a number above all buckets, and is written when tags are enabled. */
+static bool ranges_meet_bucket(const struct wire_ranges *ranges, kv_slice variable)
+{
+    const uint32_t bucket = (uint32_t)variable.data[0] << 8 | variable.data[1];
+    bool meets = !wire_ranges_have_homes(ranges) || bucket >= KV_BUCKETS;
+    for (uint32_t i = 0; i < ranges->count && !meets; i++) {
+        meets = wire_bucket_of(wire_tag_of(ranges->of[i].range.from)) == bucket;
+    }
+    return meets;
+}
+
 static bool ranges_cover(const struct wire_ranges *ranges, kv_slice key, bool write)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
     if (key.size == MACHINE_TAG_VARIABLE_BYTES) {
         return wire_ranges_conflict(ranges, wire_range_of_prefix(wire_tag_of(key), room), true);
     }
-    /* a bucket can hold keys of any range */
     return key.size <= KV_KEY_BYTES_MAX ? wire_ranges_conflict_key(ranges, key, write)
-                                        : write && key.size == MACHINE_ELASTIC_VARIABLE_BYTES;
+                                        : write && key.size == MACHINE_ELASTIC_VARIABLE_BYTES &&
+                                              ranges_meet_bucket(ranges, key);
 }
 
 static bool covers(const struct engine_fence *fence, kv_slice key, bool write)
@@ -101,6 +113,21 @@ bool engine_fence_is_free(const struct engine *engine)
         }
     }
     return true;
+}
+
+static bool meets_any(const struct engine_fence *fence, const struct engine_run_list *list)
+{
+    const struct engine_run *run = TAILQ_FIRST(list);
+    while (run != NULL && !touches(fence, run) && !fences_conflict(fence, run->fenced.fence)) {
+        run = TAILQ_NEXT(run, link);
+    }
+    return run != NULL;
+}
+
+bool engine_ranges_are_free(const struct engine *engine)
+{
+    const struct engine_fence fence = {.ranges = *engine->footprint.elastic.ranges};
+    return !meets_any(&fence, &engine->held) && !meets_any(&fence, &engine->waiting);
 }
 
 bool engine_fence_is_stuck(const struct engine *engine, struct machine_variable variable)
@@ -293,6 +320,15 @@ static void note_decision(struct engine *engine, const struct engine_fence *fenc
     }
 }
 
+/* [SN15] Below feature level 21, any slow command in front may itself be waiting for a lock. */
+static enum wire_verdict refusal_of(const struct engine_fence *fence)
+{
+    const bool is_locked =
+        fence->met_lock ||
+        (fence->impatient && (!fence->run->lined || engine_lock_is_ahead(fence->run)));
+    return fence->ranges.count == 0 || is_locked ? WIRE_VERDICT_LOCKED : WIRE_VERDICT_DEFERRED;
+}
+
 /* Append the leader's decision on a fence once nothing is in front of it, it has met a lock, or it
  * has waited too long. Return when to call this again. */
 static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence, bool batch_held)
@@ -300,14 +336,13 @@ static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence
     struct engine_run *run = fence->run;
     const bool first = run->blocked == 1;
     const kv_instant patience = patient_until(engine, fence, batch_held);
-    const bool may_retry = fence->ranges.count > 0 && !fence->met_lock && !fence->impatient;
-    enum wire_verdict verdict = may_retry ? WIRE_VERDICT_DEFERRED : WIRE_VERDICT_LOCKED;
     if (!kv_instant_reached(fence->quiet_until, engine->now)) {
         return fence->quiet_until;
     }
     if (!first && !fence->met_lock && !kv_instant_reached(patience, engine->now)) {
         return patience;
     }
+    enum wire_verdict verdict = refusal_of(fence);
     kv_buffer_clear(&fence->payload);
     if (first && !fence->met_lock) {
         engine_run_open(engine, run);

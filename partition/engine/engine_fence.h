@@ -43,6 +43,9 @@ struct engine_fences {
 /* Return whether no fence stands in the way of the opened footprint. */
 bool engine_fence_is_free(const struct engine *engine);
 
+/* [SN24] Return whether no lock or unfinished command could change the opened read's ranges. */
+bool engine_ranges_are_free(const struct engine *engine);
+
 /* Return whether a stuck fence covers the variable. */
 bool engine_fence_is_stuck(const struct engine *engine, struct machine_variable variable);
 

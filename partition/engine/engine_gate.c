@@ -26,7 +26,9 @@ enum engine_open engine_open_of(const struct engine_run *run)
 {
     switch (run->state) {
     case ENGINE_RUN_QUEUED:
-        return !run->mere && !run->gated && kv_group_set_count(run->destinations) > 1
+        /* Another replica may already have executed a fence, whose decision it has seen. */
+        return !run->mere && !run->gated &&
+                       (kv_group_set_count(run->destinations) > 1 || run->awaits.bits != 0)
                    ? ENGINE_OPEN_JOINT
                    : ENGINE_OPEN_NOTHING;
     case ENGINE_RUN_GRANTED:

@@ -216,6 +216,11 @@ void engine_places_enter(struct engine *engine, struct engine_run *run)
     }
 }
 
+bool engine_lock_is_ahead(const struct engine_run *run)
+{
+    return engine_locks_ahead(run, NULL) > 0;
+}
+
 /* A fence and a batch are decided by their leader. */
 bool engine_lock_is_awaited(const struct engine_run *run)
 {

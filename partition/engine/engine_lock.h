@@ -68,6 +68,9 @@ bool engine_lock_has_waiters(const struct engine *engine);
 bool engine_lock_is_awaited(const struct engine_run *run);
 void engine_lock_stop_waiting(struct engine *engine, struct engine_run *run);
 
+/* Return whether a lock, held or not, is ahead of the run in the queue of one of its keys. */
+bool engine_lock_is_ahead(const struct engine_run *run);
+
 /* While loading: repeat L10 and L12 for the commands that they concerned before this serial. */
 void engine_lock_reload_waiters(struct engine *engine, kv_timestamp serial);
 

@@ -80,7 +80,8 @@ struct machine_elastic {
 
     kv_group_id receipt; /* is told of its delivery [F2]; 0: nobody */
     /* Not NULL: the fence takes these instead of a bucket. Its decision only lets it vote, and is
-     * LOCKED rather than DEFERRED after a long wait if it is `impatient` [snapshots.md, SN15]. */
+     * LOCKED rather than DEFERRED after a long wait for a lock if it is `impatient` [snapshots.md,
+     * SN15]. A read with ranges is no fence, and is DEFERRED instead of waiting [SN24]. */
     const struct wire_ranges *ranges;
     bool impatient;
 };

@@ -58,9 +58,11 @@ static void add_votes(struct kv_machine *machine, const struct machine_vote *vot
         }
     } else if (!said_no) {
         const enum wire_verdict verdict = kv_vote(machine);
-        /* It was OK at the command's turn, and its keys have not changed since. */
-        KV_ASSERT(verdict == WIRE_VERDICT_OK || kv_is_damaged(machine));
-        placement_tally_add(&machine->tally, WIRE_VERDICT_OK, &machine->own);
+        /* It was OK at the command's turn, and its keys have not changed since. A TXN with
+         * ranges and one destination has not voted before. [snapshots.md, SN23] */
+        const bool is_alone = kv_group_set_count(machine->context.destinations) == 1;
+        KV_ASSERT(verdict == WIRE_VERDICT_OK || is_alone || kv_is_damaged(machine));
+        placement_tally_add(&machine->tally, is_alone ? verdict : WIRE_VERDICT_OK, &machine->own);
     }
     for (uint32_t i = 0; i < count; i++) {
         if (may_be_plain && votes[i].verdict == WIRE_VERDICT_OK && votes[i].payload.size == 0) {

@@ -216,6 +216,9 @@ enum wire_verdict kv_ranges_decide(const struct kv_machine *machine);
 enum wire_verdict kv_ranges_vote(struct kv_machine *machine);
 void kv_ranges_execute(struct kv_machine *machine);
 
+/* [SN24] Put the digests of an MGET's ranges into own.shares, or say why it must be ordered. */
+enum wire_verdict kv_ranges_read(struct kv_machine *machine);
+
 /* ---- kv_places.c ---- */
 
 /* A key gets another value, or goes, by the command that is open: in the rows, and for those who watch. A move is no such change. False:
@@ -268,7 +271,7 @@ kv_group_id kv_home_of(const struct kv_machine *machine, kv_slice key);
 
 /* [tags.md, TG3] Return the partition that has the whole range of the open command, or 0. Only an
  * answer that names this partition is certain. */
-kv_group_id kv_home_of_range(const struct kv_machine *machine);
+kv_group_id kv_home_of_range(const struct kv_machine *machine, struct wire_range range);
 
 /* [B1] Whether the command that is open relies on this partition as the home of key i, and it is not; then *ret is the hint. */
 bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret);

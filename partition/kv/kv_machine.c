@@ -27,7 +27,8 @@ static bool opens_read(struct kv_machine *machine, struct machine_footprint *ret
         return true;
     }
     if (!wire_op_is_access(command->op) || command->exec || command->owner_count > 0 ||
-        command->policy != WIRE_POLICY_EXCHANGE || command->ranges.count > 0) {
+        command->policy != WIRE_POLICY_EXCHANGE ||
+        (command->ranges.count > 0 && command->op != WIRE_OP_MGET)) {
         return false;
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
@@ -36,6 +37,9 @@ static bool opens_read(struct kv_machine *machine, struct machine_footprint *ret
         }
     }
     placement_footprint(command, &machine->context, machine->partitions, ret);
+    if (command->ranges.count > 0) {
+        ret->elastic.ranges = &command->ranges;
+    }
     return true;
 }
 
@@ -214,7 +218,8 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
         kv_frozen_execute(machine);
     } else if (op == WIRE_OP_TICK) {
         ret->verdict = WIRE_VERDICT_OK; /* time has passed at its delivery */
-    } else if (kv_group_set_count(machine->context.destinations) == 1) {
+    } else if (kv_group_set_count(machine->context.destinations) == 1 &&
+               machine->command.ranges.count == 0) {
         kv_branch_reset(machine);
         kv_alone_execute(machine, ret);
     } else {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_ranges: a partition's part in the range guards and range deletes of a TXN.
- * [snapshots.md, SN14 to SN18] The engine's fence keeps the ranges still from vote to execution. */
+ * [snapshots.md, SN14 to SN18, SN23, SN24] The engine's fence keeps the ranges still from vote to
+ * execution. */
 #include "partition/kv/kv_internal.h"
 #include "partition/store/store_walk.h"
 
@@ -26,13 +27,24 @@ static uint64_t recorded_bytes(const struct kv_machine *machine, struct wire_ran
     return bytes;
 }
 
+/* [SN16, SN23] Return whether this partition knows that the command may miss rows of the range. */
+static bool is_misrouted(const struct kv_machine *machine, const struct wire_range_step *step)
+{
+    const struct wire_ranges *ranges = &machine->command.ranges;
+    if (step->home.value == 0) {
+        return kv_left_span(&machine->left, step->range) > ranges->span;
+    }
+    return kv_group_equal(step->home, machine->group) &&
+           !kv_group_equal(kv_home_of_range(machine, step->range), machine->group);
+}
+
 /* [SN16] Replicas may remember different departures, so only the leader may judge this. */
 enum wire_verdict kv_ranges_decide(const struct kv_machine *machine)
 {
     const struct wire_ranges *ranges = &machine->command.ranges;
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < ranges->count; i++) {
-        if (kv_left_span(&machine->left, ranges->of[i].range) > ranges->span) {
+        if (is_misrouted(machine, &ranges->of[i])) {
             return WIRE_VERDICT_STALE;
         }
         if (machine->history.count > 0 && ranges->of[i].use != WIRE_RANGE_GUARD) {
@@ -59,7 +71,11 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
             if (machine->command.form == WIRE_TXN_GUARDS_NAMES) {
                 row.version = (kv_timestamp){0};
             }
-            if (!kv_is_hidden(machine, row.key)) {
+            const struct kv_bond bond = kv_bond_of(&machine->bonds, row.key);
+            if (machine->context.read && bond.end_ms != 0) {
+                return WIRE_VERDICT_DEFERRED; /* [R6] It expires without a change of its version. */
+            }
+            if (!kv_bond_hides(&bond, machine->context.timestamp)) {
                 kv_digest_row(&own->shares[i], &row);
             }
         }
@@ -71,6 +87,13 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
         machine->range_rows[branch] = rows[branch];
     }
     return rows[WIRE_RANGE_GUARD] > WIRE_RANGE_ROWS_MAX ? WIRE_VERDICT_TOO_LARGE : WIRE_VERDICT_OK;
+}
+
+enum wire_verdict kv_ranges_read(struct kv_machine *machine)
+{
+    KV_ASSERT(machine->context.read);
+    const enum wire_verdict verdict = kv_ranges_decide(machine);
+    return verdict == WIRE_VERDICT_OK ? kv_ranges_vote(machine) : verdict;
 }
 
 static void remove_watched(void *machine, kv_slice key)

@@ -50,9 +50,9 @@ void kv_tags_prune(struct kv_machine *machine, uint64_t rows_max)
     }
 }
 
-kv_group_id kv_home_of_range(const struct kv_machine *machine)
+kv_group_id kv_home_of_range(const struct kv_machine *machine, struct wire_range range)
 {
-    const kv_slice tag = wire_tag_of_range(&machine->homes, wire_command_range(&machine->command));
+    const kv_slice tag = wire_tag_of_range(&machine->homes, range);
     if (tag.size == 0) {
         return (kv_group_id){0};
     }

@@ -71,7 +71,7 @@ void placement_footprint(const struct wire_command *command, const struct machin
         ret->awaits = ret->tells = confirms ? others : (kv_group_set){0};
         ret->ends = (kv_session_id){command->token};
     }
-    if (others.bits == 0) {
+    if (others.bits == 0 && (command->ranges.count == 0 || context->read)) {
         for (uint32_t i = 0; i < command->key_count; i++) {
             ret->variables[i] = (struct machine_variable){
                 .key = command->keys[i],

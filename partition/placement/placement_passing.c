@@ -34,7 +34,8 @@ static bool blocks(const struct wire_command *command)
 {
     const enum wire_op op = command->op;
     return op == WIRE_OP_MARK || op == WIRE_OP_TAGS || op == WIRE_OP_SESSION_CLOSE ||
-           op == WIRE_OP_BIRTH || op == WIRE_OP_HANDOVER || command->ranges.count > 0;
+           op == WIRE_OP_BIRTH || op == WIRE_OP_HANDOVER ||
+           (command->ranges.count > 0 && !wire_ranges_have_homes(&command->ranges));
 }
 
 static bool passes(const struct wire_entry *entry, const struct wire_command *command)
@@ -63,6 +64,9 @@ enum order_passing placement_classify(void *context, const struct wire_entry *en
     for (uint32_t i = 0; i < command->key_count; i++) {
         const kv_slice key = command->keys[i];
         add_key(ret_keys, wire_has_tag(key) ? wire_tag_of(key) : key);
+    }
+    for (uint32_t i = 0; i < command->ranges.count; i++) {
+        add_key(ret_keys, wire_tag_of(command->ranges.of[i].range.from));
     }
     if (wire_command_has_session(command)) {
         add_lease_session(ret_keys, command->session);

@@ -14,6 +14,11 @@ def settled_reads():
     return partition_metric("kv_group_reads_total")
 
 
+def log_entries():
+    groups = json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"]
+    return sum(group["members"][0]["commit"] for group in groups)
+
+
 class Packages(Case):
     listeners = ("http",)
 
@@ -38,6 +43,20 @@ class Costs(Packages):
             self.check(f"{language}, commands for a put", ordered_commands, lambda i: client.put(key=f"a{i}", value="10"), 1.1)
             self.check(f"{language}, commands for an incr", ordered_commands, lambda i: client.incr(key=f"b{i}", by="1"), 1.1)
             self.check(f"{language}, reads for a transfer", settled_reads, lambda i: client.add(keys=[f"a{i}", f"b{i}"], amounts=[-1, 1]), 4)
+
+
+class InTag(Packages):
+    cluster = ("--nodes", 1, "--partitions", 4, "--tags")
+    check = Costs.check
+
+    def test_scans_and_later_reads_take_no_log_entry_and_their_commit_few(self):
+        kvctl("mput", "{a}q/1", "1", "{a}q/2", "2", "{a}last", "2")
+        scan = {"op": "items", "prefix": "{a}q/", "limit": 1}
+        reads = [scan, {"op": "get", "key": "{a}last"}, {**scan, "reverse": True}]
+        lines = [*reads, {"op": "incr", "key": "{a}total", "by": "1"}]
+        for language, client in self.clients.items():
+            self.check(f"{language}, entries for reads", log_entries, lambda _: client.script(lines=reads), 0.5)
+            self.check(f"{language}, entries with a commit", log_entries, lambda _: client.script(lines=lines), 2.5)
 
 
 class Independence(Packages):

@@ -229,23 +229,11 @@ static kv_status run_guarded(kv_tx *tx, kv_op op, enum wire_form form, const kv_
 
 /* ---- Reads ---- */
 
-/* [SN19] Read the wanted keys and all earlier ones at one moment, without the log. False: that is
- * not possible. */
-static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
+/* Make client->command an MGET of the wanted keys and of all earlier reads. False: it would be too
+ * large, or the cluster does not know it. */
+static bool begin_reread(kv_tx *tx, uint32_t count)
 {
-    kv_client *client = tx->client;
-    struct wire_command *command = client->command;
-    const kv_result *found = NULL;
-    if (client->sealed != NULL || client_level(client->core).number < WIRE_LEVEL_RANGES ||
-        tx->lock.clock != 0 || tx->read_bytes > REREAD_BYTES_MAX ||
-        tx->guards + count > kv_client_steps_max(client)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < tx->range_count; i++) {
-        if (!tx->ranges[i].deletes) {
-            return false;
-        }
-    }
+    struct wire_command *command = tx->client->command;
     wire_command_begin(command, WIRE_OP_MGET);
     wire_command_reserve(command, count + tx->guards);
     command->form = WIRE_MGET_VERSIONS;
@@ -257,12 +245,50 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
             command->keys[command->key_count++] = name_of(tx->keys[i]);
         }
     }
-    KV_ASSERT(command->key_count == count + tx->guards); /* SN12: all earlier reads */
-    if (kv_tx_fetch_command(tx, KV_POLICY_EXCHANGE, &found) != KV_OK) {
+    command->ranges.span = 0; /* The core sets it. */
+    for (uint32_t i = 0; i < tx->range_count; i++) {
+        if (!tx->ranges[i].deletes) {
+            command->ranges.of[command->ranges.count++] =
+                (struct wire_range_step){.use = WIRE_RANGE_GUARD, .range = tx->ranges[i].range};
+        }
+    }
+    KV_ASSERT(command->key_count + command->ranges.count == count + tx->guards); /* SN12 */
+    const unsigned needed = command->ranges.count > 0 ? WIRE_LEVEL_RANGE_HOMES : WIRE_LEVEL_RANGES;
+    return client_level(tx->client->core).number >= needed && kv_check_total(tx->client) == KV_OK;
+}
+
+/* [SN24] `digest` is the first of the answer's rows for the ranges. */
+static bool ranges_hold(const kv_tx *tx, const struct wire_row *digest)
+{
+    for (const struct tx_range *kept = tx->ranges; kept < tx->ranges + tx->range_count; kept++) {
+        if (kept->deletes) {
+            continue;
+        }
+        if (!kv_slice_equal(digest->value, kv_slice_of(kept->digest, sizeof kept->digest))) {
+            return false;
+        }
+        digest++;
+    }
+    return true;
+}
+
+/* [SN19] Read the wanted keys, and all earlier keys and ranges, at one moment and without the log.
+ * False: they must be read through the log. Otherwise *ret is the outcome. */
+static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
+{
+    kv_client *client = tx->client;
+    const kv_result *found = NULL;
+    if (client->sealed != NULL || tx->lock.clock != 0 || tx->read_bytes > REREAD_BYTES_MAX ||
+        tx->guards + count > kv_client_steps_max(client) || !begin_reread(tx, count)) {
         return false;
     }
-    *ret = KV_OK;
-    for (uint32_t i = 0; i < found->count && *ret == KV_OK; i++) {
+    const uint32_t key_count = client->command->key_count;
+    *ret = kv_tx_fetch_command(tx, KV_POLICY_EXCHANGE, &found);
+    if (*ret != KV_OK) {
+        return !kv_may_wait(client, tx->until_us); /* Without time left, its error says why. */
+    }
+    *ret = ranges_hold(tx, found->rows + key_count) ? KV_OK : kv_tx_conflict(tx);
+    for (uint32_t i = 0; i < key_count && *ret == KV_OK; i++) {
         const struct wire_row *row = &found->rows[i];
         *ret = note_read(tx, row->key, kv_result_version(found, i), row->value.size);
         if (i < count) {
@@ -308,6 +334,10 @@ static kv_status read_ordered(kv_tx *tx, uint32_t count)
 kv_status kv_tx_check(kv_tx *tx)
 {
     const kv_result *checked = NULL;
+    kv_status status = KV_OK;
+    if (read_unordered(tx, /* count */ 0, &status)) {
+        return status;
+    }
     return run_guarded(tx, (kv_op){0}, WIRE_FORM_PLAIN, &checked);
 }
 

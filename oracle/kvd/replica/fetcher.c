@@ -59,7 +59,7 @@ static bool skips_values(const struct wire_command *command, uint32_t item)
     if (command->op == WIRE_OP_SCAN) {
         return (command->number & (WIRE_SCAN_KEYS | WIRE_SCAN_COUNT)) != 0;
     }
-    if (command->op == WIRE_OP_TXN) {
+    if (command->op == WIRE_OP_TXN || command->ranges.count > 0) {
         return item >= command->key_count;
     }
     const unsigned step = wire_op_row(command->op)->step;

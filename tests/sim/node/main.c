@@ -131,6 +131,9 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_PART_LEAVES_UNNOTED] = WORLD_NEEDS_SPLITS,
     [PLANTED_ORACLE_IGNORES_EDGE] = WORLD_NEEDS_SPLITS,
     [PLANTED_SPLIT_HINT_UNVERSIONED] = WORLD_NEEDS_SPLITS,
+    [PLANTED_SN23_HOME_UNCHECKED] = WORLD_NEEDS_TAGS,
+    [PLANTED_SN23_BUCKET_IGNORED] = WORLD_NEEDS_TAGS,
+    [PLANTED_SN24_NOT_COMPARED] = WORLD_NEEDS_TAGS,
     [PLANTED_H2_POSITION_NOT_LOADED] = WORLD_NEEDS_HISTORY,
     [PLANTED_H3_MARKS_IGNORED] = WORLD_NEEDS_HISTORY,
     [PLANTED_H5_SINCE_UNSET] = WORLD_NEEDS_HISTORY,
@@ -232,6 +235,7 @@ static void start(struct job *job)
     world.sliced = slices_all ? WORLD_SLICED_EVERYWHERE : WORLD_SLICED_UNDECIDED;
     world.need = need_of(sim_planted);
     world.with_splits = with_splits || world.need == WORLD_NEEDS_SPLITS;
+    world.with_tags |= world.need == WORLD_NEEDS_TAGS;
     world.with_history |= world.need == WORLD_NEEDS_HISTORY;
 #ifndef PLANTED_IN_CORES
     world.needed_task = needed_tasks[sim_planted];
@@ -262,11 +266,11 @@ static void add_verdicts(struct sim_report *report, uint64_t seed, struct totals
 
 static void print_violation(const struct job *job, const struct sim_report *report)
 {
-    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s%s%s%s", job->seed, report->checker,
+    printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s%s%s%s%s%s%s", job->seed, report->checker,
            report->text, sim_command_replay(&options, job->seed).text,
            slices_all ? " --slices" : "", with_splits ? " --with-splits" : "",
            world.with_bundles ? " --with-bundles" : "", world.with_actions ? " --with-actions" : "",
-           world.with_history ? " --with-history" : "");
+           world.with_history ? " --with-history" : "", world.with_tags ? " --with-tags" : "");
     if (job->schedule != 0) {
         printf(" --schedule %" PRIu64, job->schedule);
     }
@@ -584,6 +588,8 @@ int main(int argc, char **argv)
          NULL},
         {"with-bundles", "let clients bundle MPUTs and transactions", &world.with_bundles, NULL},
         {"with-history", "keep a history, and compare it with a model", &world.with_history, NULL},
+        {"with-tags", "give the keys tags that move, in transactions, backups and splits",
+         &world.with_tags, NULL},
         {"with-actions", "let the operator always act on keys, in cluster and catch-up",
          &world.with_actions, NULL},
         {"schedule", "N: run a seed's scenario with other delays; the default is 0", NULL,

@@ -212,7 +212,7 @@ mutate(client/lib/tx/kv_tx.c
   "bool overlaid = !PLANTED(NO_OWN_WRITES) && own != NULL &&")
 
 mutate(client/lib/tx/kv_tx.c
-  "command->key_count == count + tx->guards"
+  "command->key_count + command->ranges.count == count + tx->guards"
   "PLANTED(READS_NOT_RECHECKED) || @OLD@")
 mutate(client/lib/tx/kv_tx.c
   "guard == tx->steps + tx->guards"
@@ -257,8 +257,18 @@ mutate(partition/engine/engine_fence.c
   ": !PLANTED(FENCE_IGNORES_HANDOVER) && write && key.size ==")
 
 mutate(partition/kv/kv_ranges.c
-  "> ranges->span) {"
-  "> ranges->span && !PLANTED(FENCE_MISSES_NEW_PARTITION)) {")
+  "> ranges->span;"
+  "> ranges->span && !PLANTED(FENCE_MISSES_NEW_PARTITION);")
+
+mutate(partition/kv/kv_ranges.c
+  "return kv_group_equal(step->home, machine->group) &&"
+  "@OLD@ !PLANTED(SN23_HOME_UNCHECKED) &&")
+mutate(partition/engine/engine_fence.c
+  "range.from)) == bucket"
+  "@OLD@ && !PLANTED(SN23_BUCKET_IGNORED)")
+mutate(client/lib/tx/kv_tx.c
+  "*ret = ranges_hold("
+  "*ret = PLANTED(SN24_NOT_COMPARED) || ranges_hold(")
 
 mutate(partition/kv/kv_ranges.c
   "kv_drop_stub(machine, key);"

@@ -99,6 +99,9 @@
     X(FENCE_IS_PASSED, "fence_is_passed", 100)                                                     \
     X(FENCE_IGNORES_HANDOVER, "fence_ignores_handover", 600)                                       \
     X(FENCE_MISSES_NEW_PARTITION, "fence_misses_new_partition", 600)                               \
+    X(SN23_HOME_UNCHECKED, "sn23_home_unchecked", 600)                                             \
+    X(SN23_BUCKET_IGNORED, "sn23_bucket_ignored", 600)                                             \
+    X(SN24_NOT_COMPARED, "sn24_not_compared", 600)                                                 \
     X(CLEAR_KEEPS_STUBS, "clear_keeps_stubs", 100)                                                 \
     X(CLEAR_TAKES_NAMED_KEYS, "clear_takes_named_keys", 100)                                       \
     X(READ_ONCE, "read_once", 2000)

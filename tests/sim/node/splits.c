@@ -32,7 +32,7 @@ static struct {
 
 void splits_draw_world(void)
 {
-    if (world.with_splits) {
+    if (world.with_splits || world.with_tags) {
         world.partitions = MAX(world.partitions, 2);
         world.level_held = 0;
         world.procedures =
@@ -105,12 +105,30 @@ static void lengthen(char name[SPLITS_NAME_BYTES])
     }
 }
 
+/* The first keys get a tag in BUCKET, and the others, if any, a tag that stays where it is. */
+static void add_tags(char names[][SPLITS_NAME_BYTES], uint32_t count)
+{
+    const uint32_t moving = os_one_in(2) ? count : (uint32_t)os_between(2, count - 2);
+    char tag[sizeof "{65535}"] = "{0}";
+    for (uint16_t n = 1; wire_bucket_of(kv_slice_of_text(tag)) != BUCKET; n++) {
+        (void)snprintf(tag, sizeof tag, "{%u}", n);
+    }
+    for (uint32_t key = 0; key < count; key++) {
+        (void)snprintf(names[key], SPLITS_NAME_BYTES, "%st%c", key < moving ? tag : "{b}",
+                       '0' + (int)key);
+    }
+    operator_insist("tags enable --yes");
+}
+
 void splits_begin(char names[][SPLITS_NAME_BYTES], uint32_t count)
 {
+    if (world.with_tags && !world.ordered) {
+        add_tags(names, count + 1);
+    }
     if (!world.splits) {
         return;
     }
-    for (uint32_t key = 0; key < count; key++) {
+    for (uint32_t key = 0; key < count && !world.with_tags; key++) {
         lengthen(names[key]);
     }
     operator_insist("partition split on");
@@ -134,7 +152,7 @@ static void move(uint32_t bucket)
 
 void splits_maybe_move(void)
 {
-    if ((world.splits || world.with_splits) && os_one_in(4)) {
+    if ((world.splits || world.with_splits || world.with_tags) && os_one_in(4)) {
         move(world.with_splits ? (uint32_t)os_between(0, CROWDS - 1) : BUCKET);
     }
 }
@@ -249,7 +267,7 @@ void splits_end(void)
 {
     char names[OWN_KEYS][SPLITS_NAME_BYTES];
     kv_bytes keys[OWN_KEYS];
-    if (world.splits || world.with_splits) {
+    if (world.splits || world.with_splits || world.with_tags) {
         await_arrival();
     }
     if (!world.with_splits) {

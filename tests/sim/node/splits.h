@@ -32,7 +32,9 @@ void splits_draw_world(void);
 /* With the option, any change of the cluster map allows splits, and may move crowded buckets. */
 void splits_amend(struct wire_directory *next, bool used[KV_BUCKETS]);
 
-/* Allow splits, and lengthen the caller's names in place so that they share a bucket. */
+/* Allow splits, and lengthen the caller's names in place so that they share a bucket.
+ * With --with-tags, the names and the bound after them get one or two tags instead. The first tag
+ * keeps moving, and a split may divide it. */
 void splits_begin(char names[][SPLITS_NAME_BYTES], uint32_t count);
 
 /* Now and then, ask for another home, whether the bucket has arrived at the last one or not. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* transactions: see the header. Key i is "t" and the digit i, so a range is a run of bits. */
+/* transactions: see the header. Key i has "t" and the digit i, so a range is a run of bits. */
 #include "tests/sim/node/transactions.h"
 
 #include "client/lib/kv.h"
@@ -30,6 +30,8 @@
 #define BURSTS_MAX       2
 
 #define WATCHES_MAX      64
+#define PREFIX           kv_bytes_of(names[0], 1)
+#define PREFIX_END       kv_bytes_of(names[0][0] == 't' ? "u" : "|", 1)
 
 static char names[SERIAL_KEYS + 1][SPLITS_NAME_BYTES] = {"t0", "t1", "t2", "t3", "t4", "t5", "t6"};
 
@@ -85,7 +87,7 @@ static uint32_t number_of(kv_bytes bytes)
 
 static uint32_t index_of(kv_bytes key)
 {
-    return (uint32_t)(((const char *)key.data)[1] - '0');
+    return (uint32_t)(((const char *)memchr(key.data, 't', key.size))[1] - '0');
 }
 
 static kv_bytes write_new(struct serial_operation *operation, uint32_t key, struct value *room)
@@ -264,14 +266,13 @@ static void run_listing(kv_client *client)
     struct reader reader = {.operation = &operation};
     kv_watch *watch = NULL;
     kv_change change;
-    kv_status status = kv_snapshot_open(client, kv_bytes_of("t", 1), kv_bytes_of("u", 1),
-                                        KV_SNAPSHOT_FOR_WATCH, &reader.snapshot);
+    kv_status status =
+        kv_snapshot_open(client, PREFIX, PREFIX_END, KV_SNAPSHOT_FOR_WATCH, &reader.snapshot);
     operation.ended = record_moment();
     status = status == KV_OK ? read_pages(&reader, (struct span){0, SERIAL_KEYS}, /* whole */ true)
                              : status;
     serial_add(&operation);
-    if (status == KV_OK &&
-        kv_snapshot_watch(reader.snapshot, kv_bytes_of("t", 1), &watch) == KV_OK &&
+    if (status == KV_OK && kv_snapshot_watch(reader.snapshot, PREFIX, &watch) == KV_OK &&
         run.watch_count < WATCHES_MAX) {
         struct watched *watched = &run.watches[run.watch_count++];
         for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
@@ -542,8 +543,7 @@ static int watch_all(void *stop)
     kv_client *client = clients_open(1000);
     kv_watch *watch = NULL;
     kv_change change;
-    while (kv_watch_open(client, kv_bytes_of("t", 1), start, world.partitions, 1000, &watch) !=
-           KV_OK) {
+    while (kv_watch_open(client, PREFIX, start, world.partitions, 1000, &watch) != KV_OK) {
         os_sleep(100 * OS_MS);
     }
     for (uint32_t quiet = 0; quiet < 8; quiet += *(bool *)stop) {

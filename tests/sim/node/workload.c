@@ -347,9 +347,16 @@ static kv_status transfer(kv_tx *tx, void *unused)
     for (int64_t i = 0, money = (int64_t)os_between(1, 100); i < 2 && status == KV_OK;
          i++, money = -money) {
         kv_op op = {.code = KV_OP_GET, .key = request.keys[os_between(0, ACCOUNTS - 1)]};
+        const int64_t added = os_one_in(2) ? 0 : money - (int64_t)os_between(0, 1);
+        if (added != 0) {
+            status = kv_tx_execute(tx, &(kv_op){KV_OP_INCR, .key = op.key, .number = added}, NULL);
+        }
+        if (added == money) {
+            continue;
+        }
         (void)kv_tx_execute(tx, &op, &result); /* a failure stays with the transaction */
         (void)snprintf(request.texts[0].of, sizeof request.texts[0].of, "%" PRId64,
-                       number_of(kv_result_value(result, 0)) + money);
+                       number_of(kv_result_value(result, 0)) + money - added);
         kv_result_free(result);
         op.code = KV_OP_PUT;
         op.value = bytes_of(request.texts[0].of);

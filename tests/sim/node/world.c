@@ -169,6 +169,7 @@ static bool meets_need(void)
     case WORLD_NEEDS_OVERLOAD:
     case WORLD_NEEDS_SPLITS:
     case WORLD_NEEDS_HISTORY:
+    case WORLD_NEEDS_TAGS:
     case WORLD_NEEDS_SLOW_LINKS:
     case WORLD_NEEDS_LONE_REPLICA: /* world_run has seen to it */
         return true;
@@ -299,8 +300,8 @@ void world_run(void)
     draw_machines();
     overload_draw();
     world.old_waits = !world.bft && !world.splits && !world.with_splits && !world.ordered &&
-                      !world.with_history && !world.with_actions && world.level_held == 0 &&
-                      os_one_in(world.transactions ? 2 : 4);
+                      !world.with_history && !world.with_actions && !world.with_tags &&
+                      world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     if (world.clocks) {
         clocks_draw_world();

@@ -63,6 +63,7 @@ enum world_need {
     WORLD_NEEDS_OVERLOAD, /* every world then has it */
     WORLD_NEEDS_SPLITS,   /* every world then has them */
     WORLD_NEEDS_HISTORY,  /* every world then has one */
+    WORLD_NEEDS_TAGS,     /* every world then has them */
     WORLD_NEEDS_SLOW_LINKS,
     WORLD_NEEDS_APART /* a group on nodes of its own */
 };
@@ -104,21 +105,22 @@ extern struct world {
         WORLD_SLICED_MOSTLY,
         WORLD_SLICED_EVERYWHERE
     } sliced;
-    bool lacks_checkpoints;  /* alarms are in order */
-    bool transactions;       /* the profile of transactions.h */
-    bool backups;            /* that of backups.h, which includes it */
-    bool splits;             /* that of splits.h, which includes it too */
-    bool with_splits;        /* the option of splits.h, in any profile */
-    bool with_bundles;       /* new clients set the option bundle_transactions */
-    bool with_actions;       /* every plan has the task of operator_actions.c */
-    bool with_history;       /* the option of ../history/historian.h */
-    bool ordered;            /* that of ordered.h, which uses its worlds */
-    bool clocks_differ;      /* by so much that a client's writes need not keep their order */
-    bool bft;                /* the profile of bft.h */
-    bool gateways;           /* the profile of ../gate/run.h */
-    bool clocks;             /* the profile of clocks.h */
-    bool provoked;           /* the profile of provoked.h */
-    bool catch_up;           /* the profile in which every task lets a node come back */
+    bool lacks_checkpoints; /* alarms are in order */
+    bool transactions;      /* the profile of transactions.h */
+    bool backups;           /* that of backups.h, which includes it */
+    bool splits;            /* that of splits.h, which includes it too */
+    bool with_splits;       /* the option of splits.h, in any profile */
+    bool with_tags;     /* the keys of transactions.h have one or two tags, as splits.h describes */
+    bool with_bundles;  /* new clients set the option bundle_transactions */
+    bool with_actions;  /* every plan has the task of operator_actions.c */
+    bool with_history;  /* the option of ../history/historian.h */
+    bool ordered;       /* that of ordered.h, which uses its worlds */
+    bool clocks_differ; /* by so much that a client's writes need not keep their order */
+    bool bft;           /* the profile of bft.h */
+    bool gateways;      /* the profile of ../gate/run.h */
+    bool clocks;        /* the profile of clocks.h */
+    bool provoked;      /* the profile of provoked.h */
+    bool catch_up;      /* the profile in which every task lets a node come back */
     enum world_need need;    /* end at once in a world that lacks this */
     const char *needed_task; /* end at once unless the operator plans this; may be NULL */
     bool tells_decisions;    /* the trace shows the protocol cores' decisions */
