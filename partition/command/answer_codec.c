@@ -119,7 +119,7 @@ enum status wire_answer_decode(kv_slice bytes, struct wire_answer *ret)
     if (fields == ANSWER_FIELDS_ALL && reader.status == STATUS_OK) {
         ret->place_count = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
         wire_answer_reserve(ret, ret->place_count);
-        wire_reader_require(&reader, ret->place_count > 0); /* else the field is not there */
+        wire_reader_require(&reader, ret->place_count > 0); /* An empty list is left out. */
         for (uint32_t i = 0; i < ret->place_count && reader.status == STATUS_OK; i++) {
             read_place(&reader, &ret->places[i]);
         }

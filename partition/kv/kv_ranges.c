@@ -73,7 +73,7 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
             }
             const struct kv_bond bond = kv_bond_of(&machine->bonds, row.key);
             if (machine->context.read && bond.end_ms != 0) {
-                return WIRE_VERDICT_DEFERRED; /* [R6] It expires without a change of its version. */
+                return WIRE_VERDICT_DEFERRED; /* [R6] Expiry changes no version. */
             }
             if (!kv_bond_hides(&bond, machine->context.timestamp)) {
                 kv_digest_row(&own->shares[i], &row);
