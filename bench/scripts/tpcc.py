@@ -131,7 +131,8 @@ def measure(system: str, program: Path, options: argparse.Namespace, results: Re
     with loaded as client:
         for terminals in options.terminals:
             report = json.loads(run(*client, "--terminals", terminals, "--seconds", options.seconds,
-                                    "-o", "json", *["--local"] * options.local))
+                                    "-o", "json", *["--local"] * options.local,
+                                    *["--by-district"] * options.by_district))
             reports = results.setdefault((system, terminals), [])
             reports.append(report)
             print(f"round {len(reports)}, {SYSTEMS[system]}, terminals {terminals}: "
@@ -187,6 +188,7 @@ def read_options() -> argparse.Namespace:
         add("--" + name, type=positive, default=default, metavar="N", help=f"default: {default}")
     add("--terminals", type=positive, nargs="+", default=[1, 40], metavar="N",
         help="for each warehouse; default: 1 40")
+    add("--by-district", action="store_true", help="a delivery takes ten transactions")
     add("--local", action="store_true", help="no transaction uses a second warehouse")
     usual = ["kv", "locks", "serializable"]
     add("--systems", nargs="+", choices=usual, default=usual, help="default: all")

@@ -23,6 +23,7 @@ enum option {
     TERMINALS,
     SECONDS,
     LOCAL,
+    BY_DISTRICT,
     ONLY,
     SEED,
     TIMEOUT,
@@ -41,6 +42,7 @@ static const struct bench_option_text TEXTS[OPTIONS] = {
     {"terminals", 't', "N", 1, "for each warehouse; default: 1"},
     {"seconds", 's', "N", 1, "length of the run; 0 only loads and checks; default: 10"},
     {"local", 0, NULL, 1, "no transaction uses a second warehouse"},
+    {"by-district", 0, NULL, 1, "a delivery takes one transaction for each district"},
     {"only", 0, "KIND", 1, "new-order, payment, order-status, delivery or stock-level"},
     {"seed", 0, "N", 1, "seed of the requests; default: 1"},
     {"timeout", 0, "TIME", 1, "how long a transaction is retried; default: 5s"},
@@ -93,6 +95,9 @@ static const char *set_option(void *context, int option, const char *text)
         return set_number(text, 0, BENCH_SECONDS_MAX, &settings->seconds);
     case LOCAL:
         settings->is_local = true;
+        return NULL;
+    case BY_DISTRICT:
+        settings->is_by_district = true;
         return NULL;
     case ONLY:
         return set_kind(text, &settings->only);

@@ -52,6 +52,25 @@ static enum tpcc_outcome attempt(struct tpcc_tx *tx, void *context)
     return tpcc_execute(tx, &terminal->request, &answer);
 }
 
+/* Clause 2.7.4.1 of TPC-C lets a delivery take up to ten transactions. They count as one, with the
+ * retries of all. */
+static enum tpcc_outcome serve(struct terminal *terminal)
+{
+    const struct tpcc_run *run = terminal->shared->run;
+    struct tpcc_request *request = &terminal->request;
+    const bool reads = request->kind == TPCC_ORDER_STATUS || request->kind == TPCC_STOCK_LEVEL;
+    request->is_by_district = request->kind == TPCC_DELIVERY && run->settings.is_by_district;
+    for (int64_t done = 1;; done++) {
+        const enum tpcc_outcome outcome = run->store->transact(
+            terminal->tx, reads ? TPCC_READ_ONLY : TPCC_READ_WRITE, attempt, terminal);
+        if (!request->is_by_district || done == TPCC_DISTRICTS || outcome != TPCC_COMMITTED) {
+            return outcome;
+        }
+        request->district = request->district % TPCC_DISTRICTS + 1;
+        terminal->attempts--;
+    }
+}
+
 static void record(struct terminal *terminal, enum tpcc_outcome outcome, uint64_t latency_us)
 {
     struct shared *shared = terminal->shared;
@@ -88,10 +107,8 @@ static void *run_terminal(void *context)
         request->id = id;
         request->time = (int64_t)(kv_unix_us() / KV_US_PER_S);
         terminal->attempts = 0;
-        const bool reads = request->kind == TPCC_ORDER_STATUS || request->kind == TPCC_STOCK_LEVEL;
         const uint64_t began_us = kv_monotonic_us();
-        const enum tpcc_outcome outcome = run->store->transact(
-            terminal->tx, reads ? TPCC_READ_ONLY : TPCC_READ_WRITE, attempt, terminal);
+        const enum tpcc_outcome outcome = serve(terminal);
         record(terminal, outcome, kv_monotonic_us() - began_us);
         if (outcome == TPCC_FAILED) {
             usleep(PAUSE_AFTER_FAILURE_US);

@@ -233,11 +233,14 @@ static enum tpcc_outcome order_status(struct tpcc_tx *tx, const struct tpcc_requ
 /* ---- Delivery ---- */
 
 /* Read the oldest undelivered order of each district that has one. */
-static bool read_oldest_orders(struct tpcc_tx *tx, int64_t w, struct tpcc_row ret[TPCC_DISTRICTS],
-                               uint32_t *ret_count)
+static bool read_oldest_orders(struct tpcc_tx *tx, const struct tpcc_request *request,
+                               struct tpcc_row ret[TPCC_DISTRICTS], uint32_t *ret_count)
 {
     uint32_t count = 0;
-    for (int64_t d = 1; d <= TPCC_DISTRICTS; d++) {
+    const int64_t w = request->warehouse;
+    const int64_t first = request->is_by_district ? request->district : 1;
+    const int64_t last = request->is_by_district ? request->district : TPCC_DISTRICTS;
+    for (int64_t d = first; d <= last; d++) {
         const struct tpcc_scan oldest = {.from = TPCC_KEY(TPCC_UNDELIVERED, w, d),
                                          .to = TPCC_KEY(TPCC_UNDELIVERED, w, d + 1),
                                          .limit = 1,
@@ -277,7 +280,7 @@ static enum tpcc_outcome delivery(struct tpcc_tx *tx, const struct tpcc_request 
     const int64_t w = request->warehouse;
     struct tpcc_row orders[TPCC_DISTRICTS];
     uint32_t order_count = 0;
-    if (!read_oldest_orders(tx, w, orders, &order_count)) {
+    if (!read_oldest_orders(tx, request, orders, &order_count)) {
         return TPCC_FAILED;
     }
 

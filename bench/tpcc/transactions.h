@@ -30,6 +30,7 @@ struct tpcc_request {
     } customer;
     int64_t amount;      /* PAYMENT */
     int64_t carrier;     /* DELIVERY */
+    bool is_by_district; /* DELIVERY: only in `district`, instead of all */
     int64_t threshold;   /* STOCK_LEVEL */
     uint32_t line_count; /* NEW_ORDER; the items are distinct */
     struct tpcc_line {
