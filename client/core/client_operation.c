@@ -389,9 +389,11 @@ static const char *client_why_sent(const struct client *client,
     bool busy = false;
     bool overloaded = false;
     bool held = false;
+    bool has_leader = false; /* A follower has named one, which is slow to answer. */
     for (uint32_t i = 0; i < operation->leg_count; i++) {
         const struct client_leg *leg = client_leg_see(operation, i);
         sent = sent || leg->state != CLIENT_LEG_PAUSED;
+        has_leader = client->groups[leg->group.value].named.value != 0;
         busy = busy || leg->busy > 0;
         overloaded = overloaded || leg->overloaded;
         held = held || (leg->state == CLIENT_LEG_HELD && client_links_moves(client, leg));
@@ -408,10 +410,12 @@ static const char *client_why_sent(const struct client *client,
         return sent || !busy ? client_silent_groups
                              : "none of the groups that own the keys accepted the operation";
     }
-    return sent   ? client_silent_group
-           : busy ? "the group that owns the key is busy, or gets no answer from another group "
-                    "that the command needs"
-                  : "no answer from the group that owns the key, which has no leader";
+    if (sent || (has_leader && !busy)) {
+        return client_silent_group;
+    }
+    return busy ? "the group that owns the key is busy, or gets no answer from another group "
+                  "that the command needs"
+                : "no answer from the group that owns the key, which has no leader";
 }
 
 /* Why an operation has no answer at its deadline. */

@@ -18,6 +18,10 @@
 /* Rounds after which keys that keep expiring no longer keep a snapshot from opening (SN6). */
 #define ROUNDS_STRICT 4
 
+/* [calls.md, DR3] A round that takes longer may have waited for procedure calls, whose leader then
+ * holds further ones back. */
+#define DRAINED_US 20000
+
 /* The snapshot waits this long for an optional answer, if the node is near. */
 #define BRIEF_US 100000
 
@@ -240,9 +244,12 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
     const int64_t past_bits =
         snapshot->past.at_us != 0 ? WIRE_VIEW_UNDATED | WIRE_VIEW_KEEP_DATE : 0;
     bool asks_oracle = true; /* The oracle only holds back moves, and may be down. */
+    uint32_t unpaused = ROUNDS_UNPAUSED;
+    bool has_drained = false;
     for (uint32_t number = 1;; number++) {
-        const bool pauses = may_pause && number > ROUNDS_UNPAUSED;
+        const bool pauses = may_pause && number > unpaused;
         const uint64_t began_us = kv_now_us();
+        const uint64_t quick_us = soon_us(snapshot, DRAINED_US);
         const uint64_t until_us = extended_us(snapshot->client, deadline_us);
         const uint64_t answer_us =
             MIN(until_us,
@@ -253,6 +260,7 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
                      g == 0 ? MIN(answer_us, soon_us(snapshot, BRIEF_US)) : answer_us);
         }
         kv_status status = await_replies(snapshot);
+        has_drained = has_drained || (!pauses && kv_now_us() >= quick_us);
         if (number > ROUNDS_STRICT) {
             note_dates(snapshot);
         }
@@ -268,8 +276,11 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
                          may_pause ? "could not be paused for long enough" : "were not paused");
         }
         const bool over = status != KV_OK || round.stable;
-        if (pauses && (over || round.wait_us > 0)) {
+        if ((pauses || has_drained) && (over || round.wait_us > 0)) {
             tell_all(snapshot, WIRE_VIEW_RESUME);
+        }
+        if (has_drained && round.wait_us > 0) {
+            unpaused = number + 1; /* The pauses would end before the calls have drained again. */
         }
         if (over) {
             return status;

@@ -57,8 +57,9 @@
 
 /* ---- Procedures ---- */
 
-#define NOTE_CALLS       "calls"       /* CALLS REDONE, and BATCHES for each mode */
-#define NOTE_CALLS_ALARM "calls_alarm" /* the reason why a batch is held */
+#define NOTE_CALLS        "calls"        /* CALLS REDONE, and BATCHES for each mode */
+#define NOTE_CALL_THREADS "call_threads" /* THREADS BUSY, and the BATCHES that ran ahead */
+#define NOTE_CALLS_ALARM  "calls_alarm"  /* the reason why a batch is held */
 #define NOTE_FROZEN_CALLS                                                                          \
     "frozen_calls.%u"                    /* the number of a group's frozen tags that have calls */
 #define NOTE_MODULE_LOOKS "module_looks" /* the number of searches for modules */

@@ -30,6 +30,7 @@ struct thread {
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static LIST_HEAD(, thread) idle;
+static struct turns_pool_size size;
 
 /* False: none has come. */
 static bool wait_for_work(struct thread *thread)
@@ -38,6 +39,7 @@ static bool wait_for_work(struct thread *thread)
     pthread_mutex_lock(&mutex);
     thread->work = NULL;
     LIST_INSERT_HEAD(&idle, thread, link);
+    size.busy--;
     pthread_mutex_unlock(&mutex);
     while (taken &&
            sem_timedwait(&thread->bell, &(struct timespec){time(NULL) + IDLE_SECONDS, 0}) != 0) {
@@ -45,6 +47,7 @@ static bool wait_for_work(struct thread *thread)
         taken = thread->work != NULL;
         if (!taken) {
             LIST_REMOVE(thread, link);
+            size.threads--;
         }
         pthread_mutex_unlock(&mutex);
     }
@@ -87,6 +90,8 @@ void turns_pool_run(void (*work)(void *context), void *context)
 {
     pthread_mutex_lock(&mutex);
     struct thread *thread = LIST_FIRST(&idle);
+    size.threads += thread == NULL;
+    size.busy++;
     if (thread != NULL) {
         LIST_REMOVE(thread, link);
         thread->work = work;
@@ -98,4 +103,12 @@ void turns_pool_run(void (*work)(void *context), void *context)
     } else {
         start(work, context);
     }
+}
+
+struct turns_pool_size turns_pool_size(void)
+{
+    pthread_mutex_lock(&mutex);
+    const struct turns_pool_size now = size;
+    pthread_mutex_unlock(&mutex);
+    return now;
 }

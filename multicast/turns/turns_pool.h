@@ -12,4 +12,10 @@
  * it does without memory. */
 void turns_pool_run(void (*work)(void *context), void *context);
 
+struct turns_pool_size {
+    uint32_t threads; /* An idle thread exits after ten seconds. */
+    uint32_t busy;
+};
+struct turns_pool_size turns_pool_size(void);
+
 #endif

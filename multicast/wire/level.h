@@ -106,11 +106,14 @@ enum {
     WIRE_LEVEL_PRUNE = 35,
     /* A range may name its one partition, and an MGET may ask for the digests of ranges. */
     WIRE_LEVEL_RANGE_HOMES = 36,
+    /* In the mode `auto`, calls run ahead of their turn, in batches that older nodes would run
+     * serially. */
+    WIRE_LEVEL_AHEAD = 37,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_RANGE_HOMES
+#define WIRE_VERSION     WIRE_LEVEL_AHEAD
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -7,12 +7,29 @@
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/packer.h"
 
+/* Logging an outcome costs the nodes about this much, and this much for each byte. */
+#define SHARE_NS      250000
+#define SHARE_BYTE_NS 100
+
+/* The outcomes of shorter calls are logged only for a replica that lags. */
+#define SHARED_CALL_NS 1000000
+
 void calls_batch_free(struct calls_batch *batch)
 {
     kv_free(batch->spared.keys);
     kv_buffer_close(&batch->bytes);
     kv_buffer_close(&batch->outcome);
     kv_free(batch);
+}
+
+/* A call may be slow by accident, so its procedure must have been slow before. */
+bool calls_batch_is_worth_sharing(const struct calls_batch *batch, bool has_lagging_peer)
+{
+    const size_t size = batch->outcome.size;
+    const bool is_slow = batch->expected_ns >= SHARED_CALL_NS &&
+                         batch->work_ns / batch->plan.count >= SHARED_CALL_NS;
+    return size > 0 && size <= KV_VALUE_BYTES_MAX && (is_slow || has_lagging_peer) &&
+           batch->work_ns >= SHARE_NS + SHARE_BYTE_NS * size;
 }
 
 void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, uint32_t count)

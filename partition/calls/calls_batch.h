@@ -10,6 +10,8 @@
 #ifndef PARTITION_CALLS_CALLS_BATCH_H
 #define PARTITION_CALLS_CALLS_BATCH_H
 
+#include <stdatomic.h>
+
 #include "multicast/base/fetch.h"
 #include "multicast/wire/reader.h"
 #include "partition/command/call.h"
@@ -41,17 +43,23 @@ struct calls_batch {
     /* Add the pages that `read` needs to a round. NULL: it needs none. */
     void (*fetch)(const struct calls_batch *batch, kv_slice key, struct kv_fetch *fetch);
     void *machine;
-    bool cancelled; /* then nothing is read any more */
+    atomic_bool cancelled; /* then nothing is read, and no call begins any more */
+    uint64_t expected_ns;  /* the recent time of one such call; 0: not known */
 
     /* The thread that runs the batch fills in the remaining fields. */
     struct kv_buffer outcome; /* empty: its calls have FAILED */
     uint64_t took_ns;
+    uint64_t work_ns, longest_ns; /* the sum of the calls' own times, and the longest of them */
     uint32_t cores;
+    bool ran_ahead;
     bool redone;                    /* the batch was aborted, and ran again in order */
     uint8_t steps[WIRE_PLAN_STEPS]; /* that were taken in a row; 0: not seen */
 };
 
 void calls_batch_free(struct calls_batch *batch);
+
+/* [SH1] Return whether a leader that has run the batch should log its outcome. */
+bool calls_batch_is_worth_sharing(const struct calls_batch *batch, bool has_lagging_peer);
 
 struct calls_end {
     uint32_t call;

@@ -2,15 +2,25 @@
 /* calls_closer: see the header. */
 #include "partition/calls/calls_closer.h"
 
+#include "partition/engine/engine.h"
+
 /* Between two looks at all tags, for CLOSEs that are lost and calls whose time is over: that of a
  * TICK. */
 #define SWEEP_US    100000
 
 #define STEPS_FIRST 2
 
+/* [DR2] A read holds a tag back for about this many of the tag's own batches. */
+#define DRAIN_BATCHES 4
+
+static uint32_t slot_of(kv_slice tag)
+{
+    return wire_bucket_of(tag) % CALLS_CHOICES;
+}
+
 static struct turns_choice *choice_of(struct calls_closer *closer, kv_slice tag)
 {
-    return &closer->choices[wire_bucket_of(tag) % CALLS_CHOICES];
+    return &closer->choices[slot_of(tag)];
 }
 
 static void sweep(struct calls_table *table, const struct machine_lead *lead)
@@ -30,32 +40,53 @@ static void sweep(struct calls_table *table, const struct machine_lead *lead)
     }
 }
 
+/* [DR2] A much quicker tag goes on until the slower ones have drained. */
+static bool yields_to_read(const struct calls_closer *closer, const struct calls_tag *tag,
+                           const struct engine *engine)
+{
+    uint64_t others_us = 0;
+    if (!engine_drains_tag(engine, calls_tag_name(tag), &others_us)) {
+        return false;
+    }
+    const uint64_t last_ns = closer->paces[slot_of(calls_tag_name(tag))].took_ns;
+    const uint64_t batch_ns = calls_window_batch_ns(&closer->window, tag, last_ns);
+    return others_us * 1000 <= DRAIN_BATCHES * batch_ns;
+}
+
 /* [waiting.md, SK5] A batch that waits for one key would hold all others of its tag. */
-static bool wants_close(const struct calls_tag *tag, const struct engine *engine)
+static bool wants_close(const struct calls_closer *closer, const struct calls_tag *tag,
+                        const struct engine *engine)
 {
     return tag->closing.batches < CALLS_BATCHES_AHEAD &&
            (tag->closing.expected > 0 || (tag->open > 0 && tag->closing.batches == 0)) &&
-           !engine_tag_is_stuck(engine, calls_tag_name(tag));
+           !engine_tag_is_stuck(engine, calls_tag_name(tag)) &&
+           !yields_to_read(closer, tag, engine);
 }
 
-static unsigned modes_of(const struct calls_tag *tag, const struct wire_procedures *procedures)
+/* Return the mode, width and size of the tag's next batch. This may change `choice`. */
+static struct turns_setting choose(const struct calls_closer *closer, struct turns_choice *choice,
+                                   const struct calls_tag *tag, const struct machine_lead *lead)
 {
+    const struct wire_procedures *procedures = &lead->directory->wanted.procedures;
+    const uint32_t cores = closer->cores == 0 ? 1 : closer->cores;
     for (uint32_t i = 0; i < procedures->mode_count; i++) {
         if (kv_slice_equal(kv_slice_of_text(procedures->modes[i].tag), calls_tag_name(tag))) {
-            return TURNS_BIT(procedures->modes[i].mode);
+            return turns_choose(choice, TURNS_BIT(procedures->modes[i].mode), cores);
         }
     }
-    return TURNS_BIT(TURNS_ORDER) | TURNS_BIT(TURNS_TURNS) |
-           (tag->closing.named ? TURNS_BIT(TURNS_DECLARED) : 0);
+    if (engine_level(lead->engine).number >= WIRE_LEVEL_AHEAD) {
+        return calls_pace_next(&closer->paces[slot_of(calls_tag_name(tag))]);
+    }
+    const unsigned declared = tag->closing.named ? TURNS_BIT(TURNS_DECLARED) : 0;
+    return turns_choose(choice, TURNS_BIT(TURNS_ORDER) | TURNS_BIT(TURNS_TURNS) | declared, cores);
 }
 
 static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_table *table,
-                                const struct calls_tag *tag,
-                                const struct wire_procedures *procedures)
+                                const struct calls_tag *tag, const struct machine_lead *lead)
 {
+    const struct wire_procedures *procedures = &lead->directory->wanted.procedures;
     const struct turns_setting setting =
-        turns_choose(choice_of(closer, calls_tag_name(tag)), modes_of(tag, procedures),
-                     closer->cores == 0 ? 1 : closer->cores);
+        choose(closer, choice_of(closer, calls_tag_name(tag)), tag, lead);
     struct wire_plan plan = {.mode = setting.mode,
                              .width = setting.width,
                              .count = setting.count,
@@ -78,34 +109,32 @@ static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_
 /* [CW1] The calls of a slow tag wait until just before their CLOSE. A setting that is tried again
  * must get a full batch, or it could never prove to be better. */
 static void foresee(struct calls_closer *closer, const struct calls_tag *tag,
-                    const struct wire_procedures *procedures)
+                    const struct machine_lead *lead)
 {
     struct turns_choice copy = *choice_of(closer, calls_tag_name(tag));
-    const struct turns_setting next =
-        turns_choose(&copy, modes_of(tag, procedures), closer->cores == 0 ? 1 : closer->cores);
-    calls_window_foresee(&closer->window, tag, next.width);
+    calls_window_foresee(&closer->window, tag, choose(closer, &copy, tag, lead).count);
 }
 
 const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct calls_table *table,
                                           const struct machine_lead *lead, struct wire_plan *ret)
 {
     struct calls_tag *tag;
-    if (kv_instant_reached(closer->sweep_at, lead->now)) {
+    if (kv_instant_reached(closer->sweep_at, lead->now) || lead->has_drained) {
         closer->sweep_at = kv_instant_add(lead->now, SWEEP_US);
         sweep(table, lead);
         calls_window_sweep(&closer->window);
     }
     /* A copy of the directory that does not know of tags is too old to name the files. */
     while ((tag = TAILQ_FIRST(&table->stirred)) != NULL &&
-           !(lead->directory->homes.tags && wants_close(tag, lead->engine))) {
+           !(lead->directory->homes.tags && wants_close(closer, tag, lead->engine))) {
         if (tag->closing.is_slow) {
-            foresee(closer, tag, &lead->directory->wanted.procedures);
+            foresee(closer, tag, lead);
         }
         calls_table_stir(table, tag, false);
         calls_table_tidy(table, tag);
     }
     if (tag != NULL) {
-        *ret = plan_of(closer, table, tag, &lead->directory->wanted.procedures);
+        *ret = plan_of(closer, table, tag, lead);
         calls_window_close(tag, ret);
         tag->closing.expected -=
             tag->closing.expected < ret->count ? tag->closing.expected : ret->count;
@@ -119,6 +148,7 @@ void calls_closer_learn(struct calls_closer *closer, const struct calls_batch *b
 {
     const struct wire_plan *plan = &batch->plan;
     closer->cores = batch->cores;
+    calls_pace_learn(&closer->paces[slot_of(batch->tag)], batch);
     turns_choice_learn(choice_of(closer, batch->tag),
                        (struct turns_setting){plan->mode, plan->width, plan->count},
                        batch->took_ns);

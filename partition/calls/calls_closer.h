@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_closer: when a leader closes a batch, and with which plan. No part of the state: a CLOSE
  * too many does nothing, and one that is lost is ordered again. Pure.
- * [docs/internals/protocol/calls.md, G3, A1-A3] */
+ * [docs/internals/protocol/calls.md, G3, A1-A3, DR2] */
 #ifndef PARTITION_CALLS_CALLS_CLOSER_H
 #define PARTITION_CALLS_CALLS_CLOSER_H
 
-#include "multicast/turns/turns_choice.h"
+#include "partition/calls/calls_pace.h"
 #include "partition/calls/calls_window.h"
 #include "partition/engine/machine_calls.h"
 
@@ -19,6 +19,7 @@ struct calls_closer {
     uint32_t cores; /* 0: not known yet */
     uint8_t steps[WIRE_PLAN_STEPS];
     struct turns_choice choices[CALLS_CHOICES];
+    struct calls_pace paces[CALLS_CHOICES];
     struct calls_window window;
 };
 

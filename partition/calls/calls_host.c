@@ -24,6 +24,7 @@
 /* The keeper looks at files and batches so often. Time is counted in its rounds: a process that was
  * stopped has not run. */
 #define ROUNDS_PER_SECOND 4
+#define KEEPERS           1U
 #define LINE_BYTES        1024
 /* A file that is missing is asked for several times a second. After this time nobody needs it. */
 #define MISSING_NS UINT64_C(3000000000)
@@ -52,6 +53,7 @@ struct calls_host {
     bool keeps, closing, ending;
     bool suspect_runs; /* one with a strike: a second end must be known to be its doing */
     uint64_t calls, redone, batches[TURNS_VERIFY + 1];
+    uint64_t ahead; /* batches of the mode `order` whose calls ran ahead */
 
     /* The node's thread alone has these. */
     uint32_t out, queues_out; /* batches that have not been taken back, and their queues */
@@ -82,14 +84,6 @@ static void set_why(struct job *job, const struct file_error *why)
     job->why = *why;
 }
 
-static bool is_cancelled(const struct job *job)
-{
-    pthread_mutex_lock(&job->queue->latch);
-    const bool cancelled = job->batch->cancelled;
-    pthread_mutex_unlock(&job->queue->latch);
-    return cancelled;
-}
-
 static void run_again(const struct calls_host *host, const struct job *job,
                       struct calls_setting setting)
 {
@@ -99,7 +93,7 @@ static void run_again(const struct calls_host *host, const struct job *job,
     setting.dawdles = true;
     calls_run(batch, &setting);
     if (!kv_slice_equal(kv_buffer_slice(&first), kv_buffer_slice(&batch->outcome)) &&
-        !is_cancelled(job)) {
+        !batch->cancelled) {
         raise_alarm(host, batch,
                     "gave a different result when run again, so it FAILED; see what kv_procedure.h "
                     "forbids");
@@ -160,9 +154,17 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
     host->suspect_runs = host->suspect_runs && job->strikes == 0;
     calls_strikes_end(&host->strikes, slot);
     host->calls += batch->plan.count;
+    host->ahead += batch->ran_ahead;
     host->redone += batch->redone || batch->in_order;
     host->batches[batch->plan.count == 1 && batch->plan.mode != TURNS_VERIFY ? TURNS_ORDER
                                                                              : batch->plan.mode]++;
+}
+
+/* A small machine has two lanes for each core, as in the other modes, because calls may wait for
+ * the disk. [RA5] A faulty procedure may crash on a state that log order would not show it. */
+static uint32_t lanes_for(const struct calls_host *host, const struct job *job)
+{
+    return job->strikes > 0 ? 1 : MAX(host->cores, MIN(2 * host->cores, TURNS_WIDTH_MAX));
 }
 
 /* Run a job, or return false if it must be held. The caller holds the host's mutex. */
@@ -172,10 +174,11 @@ static bool serve(struct calls_host *host, struct job *job)
     struct file_error why = {""};
     job->rounds = 0;
     pthread_mutex_unlock(&host->mutex);
-    const bool cancelled = is_cancelled(job);
+    const bool cancelled = job->batch->cancelled;
     const bool found = !cancelled && find_modules(host, &job->batch->plan, &setting, &why);
     pthread_mutex_lock(&host->mutex);
     if (found && may_run(host, job, &why)) {
+        setting.lanes = lanes_for(host, job);
         run(host, job, &setting);
         return true;
     }
@@ -401,6 +404,11 @@ void calls_host_notes(struct calls_host *host,
              NOTE_CALLS "=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
              host->calls, host->redone, host->batches[TURNS_ORDER], host->batches[TURNS_DECLARED],
              host->batches[TURNS_TURNS], host->batches[TURNS_VERIFY]);
+    }
+    if (host->keeps) {
+        const struct turns_pool_size pool = turns_pool_size();
+        note(ret, NOTE_CALL_THREADS "=%u %u %" PRIu64, pool.threads - MIN(pool.threads, KEEPERS),
+             pool.busy - MIN(pool.busy, KEEPERS), host->ahead);
     }
     pthread_mutex_unlock(&host->mutex);
     calls_modules_files(&host->modules, &files);

@@ -43,6 +43,9 @@ static void charge(struct calls_task *task, size_t size)
 {
     require(task, size <= CALLS_MEMORY_BYTES_MAX && task->memory + size <= CALLS_MEMORY_BYTES_MAX,
             "a call may read and use at most 32 MiB");
+    if (task->attempt->ahead != NULL && !calls_ahead_charge(task, size + BLOCK_COST)) {
+        leave(task, CALLS_PUT_OFF, (kv_text){0});
+    }
     task->memory += size + BLOCK_COST;
 }
 
@@ -77,6 +80,9 @@ static void lock(struct calls_task *task, struct calls_row *row, bool alone)
         usleep((useconds_t)(kv_monotonic_ns() % DAWDLE_US_MAX));
     }
     if (task->attempt->mode != TURNS_ORDER && !turns_ask(&task->task, event)) {
+        leave(task, CALLS_PUT_OFF, (kv_text){0});
+    }
+    if (task->attempt->ahead != NULL && alone && !calls_ahead_write(task, row)) {
         leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
 }
@@ -145,14 +151,25 @@ static kv_text read_stored(struct calls_task *task, const struct calls_row *row)
     return value;
 }
 
+static kv_text read_row(struct calls_task *task, struct calls_row *row)
+{
+    const bool is_ahead = task->attempt->ahead != NULL;
+    if (is_ahead && !calls_ahead_read(task, row)) {
+        leave(task, CALLS_PUT_OFF, (kv_text){0});
+    }
+    const bool is_changed = row->changed;
+    const kv_text value = row->present ? copy_of(task, kv_buffer_slice(&row->value)) : (kv_text){0};
+    if (is_ahead) {
+        pthread_mutex_unlock(&task->attempt->mutex);
+    }
+    return is_changed ? value : read_stored(task, row);
+}
+
 static kv_text value_of(struct calls_task *task, const char *name, bool alone)
 {
     struct calls_touch *touch = touch_of(task, name, alone);
-    const struct calls_row *row = touch->row;
     if (!touch->known) {
-        touch->value = !row->changed  ? read_stored(task, row)
-                       : row->present ? copy_of(task, kv_buffer_slice(&row->value))
-                                      : (kv_text){0};
+        touch->value = read_row(task, touch->row);
         touch->known = true;
         charge(task, touch->value.size);
         turns_row_behind(&task->row);
@@ -271,6 +288,8 @@ void calls_inside_run(struct calls_task *task)
         on_again,    on_signal, on_run,  on_memory, on_time_us, on_random};
     task->call.does = &functions;
     task->verdict = WIRE_VERDICT_OK;
+    task->memory = 0;
+    task->depth = 0;
     task->argument = copy_of(task, task->asked->asked.argument);
     kv_prng_init(&task->prng, task->asked->timestamp.clock.value * KV_GROUPS_MAX +
                                   task->asked->timestamp.group.value);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome,
- * calls_inside.c what a procedure can do. */
+ * calls_inside.c what a procedure can do, and calls_ahead.c the threads of the mode `auto`. */
 #ifndef PARTITION_CALLS_CALLS_INTERNAL_H
 #define PARTITION_CALLS_CALLS_INTERNAL_H
 
@@ -12,12 +12,14 @@
 #include "multicast/turns/turns_runner.h"
 #include "partition/calls/calls_run.h"
 
-/* A key that a call of the batch has named or touched. Its lock guards the rest. */
+/* A key that a call of the batch has named or touched. Its lock guards the rest, or the attempt's
+ * mutex if calls run ahead. */
 struct calls_row {
     struct turns_lock lock;
     bool changed, present;
     struct kv_buffer value;
     const struct calls_task *named_by; /* the last one, before any has begun */
+    uint64_t readers, writers; /* sets of the calls that run ahead; a writer may only intend to */
     UT_hash_handle hh;
     uint8_t key[];
 };
@@ -39,12 +41,14 @@ struct calls_task {
     enum wire_verdict verdict;
     struct kv_buffer text, signals;
     struct turns_row row;
+    uint64_t own_ns; /* the time of its last run, without its waits for calls that run ahead */
 
     /* While it runs. */
     jmp_buf out;
     struct calls_touch *touches; /* uthash, by key */
     struct calls_block *blocks;
     size_t memory;
+    uint64_t waited_ns;
     kv_text argument, answer;
     uint32_t depth;
     struct kv_prng prng;
@@ -57,6 +61,7 @@ struct calls_attempt {
     pthread_mutex_t mutex;     /* guards `rows` */
     struct calls_row *rows;    /* uthash: the overlay */
     atomic_size_t keys, bytes; /* totals of the calls that have ended */
+    struct calls_ahead *ahead; /* NULL: no call runs ahead */
     struct calls_task tasks[];
 };
 
@@ -67,5 +72,24 @@ struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name);
  * forget what it has touched. */
 void calls_inside_run(struct calls_task *task);
 void calls_inside_forget(struct calls_task *task);
+
+/* ---- calls_run.c ---- */
+
+/* Run a call, whose writes stay its own. */
+void calls_task_compute(struct calls_task *task);
+/* Make its writes part of the overlay, or put it off if the batch has no room for them. */
+void calls_task_end(struct calls_task *task);
+
+/* ---- calls_ahead.c ---- */
+
+/* Compute and end the calls of the attempt, with the result that log order gives. */
+void calls_ahead_run(struct calls_attempt *attempt);
+
+/* A call that runs ahead asks these before it uses a row or more memory. Each may wait for earlier
+ * calls. False: the call is stale, and must leave. After calls_ahead_read, the caller holds the
+ * attempt's mutex if the result is true. */
+bool calls_ahead_write(struct calls_task *task, struct calls_row *row);
+bool calls_ahead_read(struct calls_task *task, struct calls_row *row);
+bool calls_ahead_charge(struct calls_task *task, size_t bytes);
 
 #endif

@@ -8,6 +8,9 @@
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_internal.h"
 
+/* [RA5] Shorter calls gain less from threads than the handoffs cost. */
+#define AHEAD_NS_MIN 100000
+
 struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name)
 {
     const kv_slice tag = attempt->batch->tag;
@@ -86,16 +89,21 @@ static void pass_signal_on(struct calls_task *task)
     }
 }
 
-static void run_task(struct turns_task *base)
+void calls_task_compute(struct calls_task *task)
 {
-    struct calls_task *task = (struct calls_task *)base;
-    const enum turns_mode mode = task->attempt->mode;
+    const uint64_t began_ns = kv_monotonic_ns();
+    task->waited_ns = 0;
     if (task->asked->revoked) {
         task->verdict = WIRE_VERDICT_DECLINED;
         task->answer = kv_text_of("the user's rights were revoked while the call waited");
     } else {
         calls_inside_run(task);
     }
+    task->own_ns = kv_monotonic_ns() - began_ns - task->waited_ns;
+}
+
+void calls_task_end(struct calls_task *task)
+{
     make_room(task);
     if (task->verdict == WIRE_VERDICT_OK) {
         join_overlay(task);
@@ -107,6 +115,14 @@ static void run_task(struct turns_task *base)
     }
     kv_buffer_append(&task->text, task->answer.data, task->answer.size);
     calls_inside_forget(task);
+}
+
+static void run_task(struct turns_task *base)
+{
+    struct calls_task *task = (struct calls_task *)base;
+    const enum turns_mode mode = task->attempt->mode;
+    calls_task_compute(task);
+    calls_task_end(task);
     if (mode != TURNS_ORDER && task->verdict == CALLS_PUT_OFF) {
         (void)turns_ask(base, (struct turns_event){.kind = TURNS_GIVE_UP});
     } else if (mode >= TURNS_TURNS && (task->verdict == CALLS_PARKED || task->signals.size > 0)) {
@@ -158,11 +174,18 @@ static bool run_on_threads(struct calls_attempt *attempt)
 /* Those behind one that is put off are, too. */
 static void run_in_order(struct calls_attempt *attempt)
 {
-    for (uint32_t i = 0; i < attempt->batch->plan.count &&
+    for (uint32_t i = 0; i < attempt->batch->plan.count && !attempt->batch->cancelled &&
                          (i == 0 || attempt->tasks[i - 1].verdict != CALLS_PUT_OFF);
          i++) {
         run_task(&attempt->tasks[i].task);
     }
+}
+
+static bool may_run_ahead(const struct calls_batch *batch, const struct calls_setting *setting)
+{
+    const struct wire_plan *plan = &batch->plan;
+    return plan->mode == TURNS_ORDER && plan->width > 1 && plan->count > 1 && setting->lanes > 1 &&
+           (batch->expected_ns == 0 || batch->expected_ns >= AHEAD_NS_MIN);
 }
 
 static int compare_rows(const void *left, const void *right)
@@ -177,6 +200,8 @@ static void write_outcome(const struct calls_attempt *attempt)
     struct calls_end ends[TURNS_CALLS_MAX];
     struct wire_row rows[KV_BATCH_KEYS_MAX];
     size_t changed = 0;
+    batch->work_ns = 0;
+    batch->longest_ns = 0;
     for (uint32_t i = 0; i < batch->plan.count; i++) {
         const struct calls_task *task = &attempt->tasks[i];
         uint8_t *steps = &batch->steps[wire_plan_slot(task->asked->asked.procedure)];
@@ -188,6 +213,8 @@ static void write_outcome(const struct calls_attempt *attempt)
         ends[at] = (struct calls_end){i, task->verdict, kv_buffer_slice(&task->text),
                                       kv_buffer_slice(&task->signals)};
         *steps = (uint8_t)MIN(MAX(*steps, task->row.longest), UINT8_MAX);
+        batch->work_ns += task->own_ns;
+        batch->longest_ns = MAX(batch->longest_ns, task->own_ns);
     }
     for (const struct calls_row *row = attempt->rows; row != NULL; row = row->hh.next) {
         if (row->changed) {
@@ -235,7 +262,10 @@ static bool run_as(enum turns_mode mode, struct calls_batch *batch,
         attempt->tasks[i] = (struct calls_task){
             .attempt = attempt, .asked = &batch->calls[i], .verdict = CALLS_PUT_OFF};
     }
-    if (mode == TURNS_ORDER) {
+    batch->ran_ahead = may_run_ahead(batch, setting);
+    if (batch->ran_ahead) {
+        calls_ahead_run(attempt);
+    } else if (mode == TURNS_ORDER) {
         run_in_order(attempt);
     }
     const bool done = mode == TURNS_ORDER || run_on_threads(attempt);

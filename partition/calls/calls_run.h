@@ -13,8 +13,10 @@
  * they must fit into a value of a SETTLE. */
 #define CALLS_OUTCOME_BYTES_MAX  KV_BODY_BYTES_MAX
 #define CALLS_VERIFIED_BYTES_MAX (KV_VALUE_BYTES_MAX - 4096)
-/* The limit on all that one call reads, writes and allocates. A batch may run eight at a time. */
+/* The limit on all that one call reads, writes and allocates; and on what the calls that run ahead
+ * of it hold together. The other modes run at most eight at a time. */
 #define CALLS_MEMORY_BYTES_MAX ((size_t)32 * 1024 * 1024)
+#define CALLS_AHEAD_BYTES_MAX  ((TURNS_WIDTH_MAX - 1) * CALLS_MEMORY_BYTES_MAX)
 /* Procedures inside of one another: a circle of them must not overflow the stack. */
 #define CALLS_DEPTH_MAX 16
 
@@ -22,7 +24,8 @@ struct calls_setting {
     const kv_procedure *modules[WIRE_MODULES_MAX]; /* the plan's modules */
     const char *files[WIRE_MODULES_MAX];           /* file names for the log; may be NULL */
     pthread_mutex_t *latch;                        /* held by whoever steps the machine */
-    bool dawdles;                                  /* calls are delayed at random */
+    uint32_t lanes; /* calls that may compute at once if they run ahead; below 2: none does */
+    bool dawdles;   /* calls are delayed at random */
 };
 
 /* Fills in the outcome, and what was measured. */

@@ -7,8 +7,8 @@
 /* One batch has a weight of 1/SMOOTHING in a smoothed time. */
 #define SMOOTHING 4
 
-/* A batch of slow calls has this many for each of its threads (turns_choice_size). */
-#define ROUNDS 2
+/* No plan has fewer calls. */
+#define COUNT_MIN 2U
 
 static uint32_t slot_of(kv_slice name)
 {
@@ -34,7 +34,7 @@ static bool is_full(const struct calls_window *window, const struct calls_tag *t
         return false;
     }
     /* Calls that were woken, or ordered by a former leader, are open without being expected. */
-    const uint32_t batch = ROUNDS * MAX(1U, window->widths[slot_of(calls_tag_name(tag))]);
+    const uint32_t batch = MAX(COUNT_MIN, window->counts[slot_of(calls_tag_name(tag))]);
     const uint32_t closed = MIN(tag->open, CALLS_BATCHES_AHEAD * batch);
     const uint32_t waiting = MAX(closing->expected, tag->open - closed);
     return waiting >= batch && waiting * call_ns >= CALLS_WINDOW_NS;
@@ -73,9 +73,16 @@ void calls_window_close(struct calls_tag *tag, const struct wire_plan *plan)
     closing->is_slow = MIN(closing->expected, plan->count) * closing->call_ns >= CALLS_WINDOW_NS;
 }
 
-void calls_window_foresee(struct calls_window *window, const struct calls_tag *tag, uint32_t width)
+void calls_window_foresee(struct calls_window *window, const struct calls_tag *tag, uint32_t count)
 {
-    window->widths[slot_of(calls_tag_name(tag))] = (uint8_t)width;
+    window->counts[slot_of(calls_tag_name(tag))] = (uint8_t)count;
+}
+
+uint64_t calls_window_batch_ns(const struct calls_window *window, const struct calls_tag *tag,
+                               uint64_t last_ns)
+{
+    const uint64_t ns = MAX(last_ns, or_slow(tag->closing.call_ns));
+    return ns * (1 + window->out / MAX(1U, window->threads));
 }
 
 static struct calls_cost *cost_of(struct calls_window *window, const struct calls_batch *batch,
@@ -84,11 +91,24 @@ static struct calls_cost *cost_of(struct calls_window *window, const struct call
     return &window->costs[slot_of(batch->calls[call].asked.procedure)];
 }
 
-void calls_window_begin(struct calls_window *window, const struct calls_batch *batch)
+static bool is_new_procedure(const struct calls_batch *batch, uint32_t call)
+{
+    return call == 0 || !kv_slice_equal(batch->calls[call].asked.procedure,
+                                        batch->calls[call - 1].asked.procedure);
+}
+
+void calls_window_begin(struct calls_window *window, struct calls_batch *batch)
 {
     struct calls_cost *cost = cost_of(window, batch, 0);
+    uint64_t work_ns = 0;
     cost->starting -= cost->starting > 0;
     cost->out++;
+    window->out++;
+    for (uint32_t i = 0; i < batch->plan.count; i++) {
+        cost = i > 0 && is_new_procedure(batch, i) ? cost_of(window, batch, i) : cost;
+        work_ns += or_slow(cost->own_ns);
+    }
+    batch->expected_ns = work_ns / batch->plan.count;
 }
 
 static uint64_t smooth(uint64_t smoothed_ns, uint64_t ns)
@@ -102,12 +122,13 @@ void calls_window_end(struct calls_window *window, const struct calls_batch *bat
     struct calls_cost *first = cost_of(window, batch, 0);
     KV_ASSERT(first->out > 0);
     first->out--;
+    window->out--;
     for (uint32_t i = 0; !batch->cancelled && i < batch->plan.count; i++) {
-        if (i == 0 ||
-            !kv_slice_equal(batch->calls[i].asked.procedure, batch->calls[i - 1].asked.procedure)) {
+        if (is_new_procedure(batch, i)) {
             struct calls_cost *cost = cost_of(window, batch, i);
             cost->call_ns = smooth(cost->call_ns, batch->took_ns / batch->plan.count);
             cost->batch_ns = smooth(cost->batch_ns, batch->took_ns);
+            cost->own_ns = smooth(cost->own_ns, batch->work_ns / batch->plan.count);
         }
     }
 }

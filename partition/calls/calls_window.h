@@ -17,15 +17,17 @@
 /* One batch of a tag runs, and the next is ready. */
 #define CALLS_BATCHES_AHEAD 2
 
-/* Procedures share their figures by the hash of their names, and tags their widths. */
+/* Procedures share their figures by the hash of their names, and tags their sizes. */
 #define CALLS_WINDOW_SLOTS 256
 
 /* Zero-initialise this struct. */
 struct calls_window {
     uint32_t threads; /* the partition's share of the node's threads; 0: every call has room */
-    uint8_t widths[CALLS_WINDOW_SLOTS]; /* width of a tag's next plan; 0: not known */
+    uint32_t out;     /* batches that are with the threads */
+    uint8_t counts[CALLS_WINDOW_SLOTS]; /* calls in a tag's next plan; 0: not known */
     struct calls_cost {
         uint64_t call_ns, batch_ns; /* smoothed times; 0: not known yet */
+        uint64_t own_ns;            /* one call's own time, which may overlap with others */
         uint32_t out;               /* batches that are with the threads */
         uint32_t starting;          /* batches that will be there after a commit */
     } costs[CALLS_WINDOW_SLOTS];
@@ -44,11 +46,17 @@ void calls_window_expect(struct calls_window *window, struct calls_tag *tag, kv_
 /* Note that a CLOSE with this plan is ordered, before it is deducted from the tag's calls. */
 void calls_window_close(struct calls_tag *tag, const struct wire_plan *plan);
 
-/* Note the width that the tag's next plan is likely to have. */
-void calls_window_foresee(struct calls_window *window, const struct calls_tag *tag, uint32_t width);
+/* Note the number of calls that the tag's next plan is likely to have. */
+void calls_window_foresee(struct calls_window *window, const struct calls_tag *tag, uint32_t count);
 
-/* Note that a batch goes to the threads, and that it has come back or was cancelled. */
-void calls_window_begin(struct calls_window *window, const struct calls_batch *batch);
+/* Estimate how long the tag's next batch takes, with its wait for a thread. `last_ns` is the time
+ * of its last one, or 0. */
+uint64_t calls_window_batch_ns(const struct calls_window *window, const struct calls_tag *tag,
+                               uint64_t last_ns);
+
+/* Note that a batch goes to the threads, which sets its `expected_ns`; and that it has come back or
+ * was cancelled. */
+void calls_window_begin(struct calls_window *window, struct calls_batch *batch);
 void calls_window_end(struct calls_window *window, const struct calls_batch *batch);
 
 /* [CW4] Forget the batches that were to start. They may wait for a lock, or have been lost. */

@@ -89,7 +89,7 @@ static void engine_on_event(struct engine *engine, const struct engine_event *ev
         engine_on_worked(engine, event->token, event->job);
         break;
     case ENGINE_EVENT_BATCH:
-        engine_on_batch(engine, event->job);
+        engine_on_batch(engine, event->job, event->has_lagging_peer);
         break;
     case ENGINE_EVENT_TICK:
         engine_on_tick(engine);
@@ -133,6 +133,9 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     engine_run_ready(engine);
     engine_on_event(engine, event);
     engine_run_ready(engine);
+    if (event->kind == ENGINE_EVENT_DELIVER && event->position % ENGINE_SAMPLE_EVERY == 0) {
+        engine_sample_begin(engine, event->position);
+    }
     if ((event->failed.bits | engine->stuck.failed.bits) != 0) {
         engine_stuck_review(engine, event->failed);
     }

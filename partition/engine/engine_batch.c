@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_batch: from the turn of a batch to the answers of its calls. [Q3, Q6, G3, J4-J6]
+/* engine_batch: from the turn of a batch to the answers of its calls. [Q3, Q6, G3, J4-J6, SH1,
+ * SH2]
  *
  * It stays GRANTED while it is out. Nothing of what it computes is saved: one that is loaded runs
  * anew. */
 #include "partition/engine/engine_internal.h"
+
+/* A replica with a backlog looks at it again this often, because a batch may have been held. */
+#define BACKLOG_LOOK_US 100000
 
 enum engine_round engine_batch_round(const struct engine_batch *batch)
 {
@@ -36,6 +40,7 @@ bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch)
         engine->machine.ops->calls->take(engine->machine.state, round == ENGINE_ROUND_REDO);
     if (batch->job != NULL) {
         batch->active = true;
+        batch->since = engine->now;
         TAILQ_INSERT_TAIL(&engine->batches.active, batch, of_active);
         engine->batches.at.us = 0;
         engine_emit_batch(engine, batch->job);
@@ -69,14 +74,47 @@ void engine_batch_free(struct engine *engine, struct engine_batch *batch)
     kv_free(batch);
 }
 
-void engine_on_batch(struct engine *engine, struct calls_batch *job)
+/* Without a session, as a TICK: the order remembers nothing of it. False: the body is empty. */
+static bool order(struct engine *engine, const struct kv_buffer *body)
+{
+    if (body->size == 0) {
+        return false;
+    }
+    const uint64_t parts[] = {engine->group.value, engine->cursor.clock.value, engine->now.us,
+                              ++engine->batches.ordered};
+    engine->batches.order_count++;
+    *engine_emit_submit(engine) = (struct machine_dispatch){
+        .id = {.sequence = engine_hash(parts, sizeof parts) >> 1 | 1, .attempt = KV_ATTEMPT_OWN},
+        .destinations = kv_group_set_of(engine->group),
+        .body = kv_buffer_slice(body)};
+    return true;
+}
+
+/* [SH1] A replica that has yet to finish the batch takes this outcome. No answer waits for it. */
+static void share_outcome(struct engine *engine, const struct engine_batch *batch)
+{
+    const struct machine_calls settle = {.kind = MACHINE_CALLS_SETTLE,
+                                         .tag = engine_tag_name(batch->tag),
+                                         .batch = batch->run->timestamp,
+                                         .outcome = kv_buffer_slice(&batch->own.outcome)};
+    kv_buffer_clear(&engine->batches.shared);
+    engine->machine.ops->calls->settle(engine->machine.state, &settle, &engine->batches.shared);
+    (void)order(engine, &engine->batches.shared);
+}
+
+void engine_on_batch(struct engine *engine, struct calls_batch *job, bool has_lagging_peer)
 {
     struct engine_batch *batch = TAILQ_FIRST(&engine->batches.active);
     while (batch != NULL && batch->job != job) {
         batch = TAILQ_NEXT(batch, of_active);
     }
+    const bool shares = batch != NULL && engine->leads && !batch->verifies &&
+                        engine->machine.ops->calls->is_worth_sharing(job, has_lagging_peer);
     engine->machine.ops->calls->outcome(engine->machine.state, job,
                                         batch == NULL ? NULL : &batch->own.outcome);
+    if (shares) {
+        share_outcome(engine, batch);
+    }
     if (batch != NULL) {
         batch->job = NULL;
         batch->own.round = engine_batch_round(batch);
@@ -134,26 +172,35 @@ static struct kv_buffer *next_order(struct engine_batches *batches)
     return &batches->orders[batches->order_count];
 }
 
-/* Without a session, as a TICK: the order remembers nothing of it. False: the body is empty. */
-static bool order(struct engine *engine, const struct kv_buffer *body)
+/* [SH2] Return when the oldest batch beyond a leader's limits came, or 0. Only a tag whose first
+ * batch is with the threads counts; any other waits for a lock or another group. */
+static kv_instant find_backlog(const struct engine_batches *batches)
 {
-    if (body->size == 0) {
-        return false;
+    kv_instant since = KV_INSTANT_NEVER;
+    uint32_t out = 0;
+    for (const struct engine_batch *first = TAILQ_FIRST(&batches->active);
+         first != NULL && out <= ENGINE_OUT_BATCHES_MAX; first = TAILQ_NEXT(first, of_active)) {
+        const struct engine_batch *beyond = first->job == NULL ? NULL : first;
+        out += first->job != NULL;
+        for (uint32_t i = 0;
+             out <= ENGINE_OUT_BATCHES_MAX && beyond != NULL && i < ENGINE_TAG_BATCHES_MAX; i++) {
+            beyond = TAILQ_NEXT(beyond, of_tag);
+        }
+        since = beyond == NULL ? since : kv_instant_min(since, beyond->since);
     }
-    const uint64_t parts[] = {engine->group.value, engine->cursor.clock.value, engine->now.us,
-                              ++engine->batches.ordered};
-    engine->batches.order_count++;
-    *engine_emit_submit(engine) = (struct machine_dispatch){
-        .id = {.sequence = engine_hash(parts, sizeof parts) >> 1 | 1, .attempt = KV_ATTEMPT_OWN},
-        .destinations = kv_group_set_of(engine->group),
-        .body = kv_buffer_slice(body)};
-    return true;
+    return since.us == KV_INSTANT_NEVER.us ? (kv_instant){0} : kv_instant_add(since, 1);
+}
+
+kv_instant engine_backlog_since(const struct engine *engine)
+{
+    return engine->batches.backlog_since;
 }
 
 void engine_batches_go_on(struct engine *engine, const struct engine_event *event)
 {
     const struct machine_calls_ops *ops = engine->machine.ops->calls;
-    const struct machine_lead lead = {engine, event->directory, engine->now, engine->clock.now_us};
+    struct machine_lead lead = {engine, event->directory, engine->now, engine->clock.now_us,
+                                engine->drain.has_ended};
     struct engine_batches *batches = &engine->batches;
     struct engine_batch *batch;
     struct kv_buffer *body;
@@ -163,6 +210,10 @@ void engine_batches_go_on(struct engine *engine, const struct engine_event *even
         return;
     }
     answer_calls(engine);
+    batches->backlog_since = find_backlog(batches);
+    if (batches->backlog_since.us != 0) {
+        batches->at = kv_instant_add(engine->now, BACKLOG_LOOK_US);
+    }
     TAILQ_FOREACH(batch, &batches->active, of_active)
     {
         body = batch->verifies ? next_order(batches) : NULL;
@@ -176,7 +227,9 @@ void engine_batches_go_on(struct engine *engine, const struct engine_event *even
     while (more && (body = next_order(batches)) != NULL) {
         batches->at = kv_instant_min(batches->at, ops->close(engine->machine.state, &lead, body));
         more = order(engine, body);
+        lead.has_drained = false;
     }
+    engine->drain.has_ended = false;
 }
 
 void engine_expect(struct engine *engine)
@@ -197,4 +250,5 @@ void engine_batches_close(struct engine_batches *batches)
     for (uint32_t i = 0; i < ENGINE_BATCH_ORDERS_MAX; i++) {
         kv_buffer_close(&batches->orders[i]);
     }
+    kv_buffer_close(&batches->shared);
 }

@@ -3,7 +3,8 @@
  * Q2, Q3, J1-J6]
  *
  * engine_tag.c says who waits for whom, engine_batch.c what a batch does at its turn,
- * engine_verify.c how members agree on its outcome. */
+ * engine_verify.c how members agree on its outcome, and engine_sample.c how they compare their rows
+ * while batches run. */
 #ifndef PARTITION_ENGINE_ENGINE_BATCH_H
 #define PARTITION_ENGINE_ENGINE_BATCH_H
 
@@ -15,6 +16,11 @@ struct engine_tagged;
 
 /* Commands that a leader orders in one step; the others follow with the next. */
 #define ENGINE_BATCH_ORDERS_MAX 64
+
+/* [SH2] A leader leaves two batches of a tag unfinished, and may repeat their CLOSEs if commits are
+ * slow. Its batches wait for no more than a few rounds of its 64 threads at most. */
+#define ENGINE_TAG_BATCHES_MAX 4
+#define ENGINE_OUT_BATCHES_MAX 256
 
 /* The round that a batch has reached through deliveries. It is saved as the first byte of run->no,
  * where an outcome follows it. */
@@ -37,6 +43,7 @@ struct engine_batch {
     struct calls_batch *job; /* the outstanding job, or NULL */
     struct engine_token own;
     struct engine_token *others; /* KV_MEMBERS_MAX, or NULL */
+    kv_instant since;            /* the time of delivery, or of the turn once active */
     kv_instant quiet_until;      /* a token or a verdict has left */
     kv_instant patient_until;    /* 0: no majority has told yet */
     TAILQ_ENTRY(engine_batch) of_tag, of_active;
@@ -46,8 +53,12 @@ TAILQ_HEAD(engine_batch_list, engine_batch);
 struct engine_batches {
     struct engine_tag *tags; /* uthash */
     struct engine_batch_list active;
-    kv_instant at; /* when engine_batches_go_on has something to do; 0: now */
+    kv_instant at;            /* when engine_batches_go_on has something to do; 0: now */
+    kv_instant backlog_since; /* 0: there is none */
     uint64_t ordered, outvoted;
+    struct engine_sample sample;  /* the last complete one */
+    struct engine_sample pending; /* the next one, which lacks changes; position 0: none */
+    struct kv_buffer shared;      /* the body of this step's SETTLE of a finished batch */
     uint32_t order_count;
     struct kv_buffer orders[ENGINE_BATCH_ORDERS_MAX]; /* bodies, of this step */
 };
@@ -78,12 +89,23 @@ bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch);
 struct machine_vote engine_batch_vote(const struct engine *engine,
                                       const struct engine_batch *batch);
 void engine_batch_free(struct engine *engine, struct engine_batch *batch);
-void engine_on_batch(struct engine *engine, struct calls_batch *job);
+void engine_on_batch(struct engine *engine, struct calls_batch *job, bool has_lagging_peer);
 /* A SETTLE or a REDO is delivered. */
 void engine_on_settle(struct engine *engine, struct machine_calls settle);
 /* Behind a step: answers, tokens, and what a leader orders. */
 void engine_batches_go_on(struct engine *engine, const struct engine_event *event);
 void engine_batches_close(struct engine_batches *batches);
+
+/* ---- waits/engine_sample.c ---- */
+
+/* A sample may begin at each multiple of this many deliveries. */
+#define ENGINE_SAMPLE_EVERY 64
+
+/* The message at this position has just been delivered. */
+void engine_sample_begin(struct engine *engine, uint64_t position);
+/* Call these before and after a run executes, if a sample is pending. */
+void engine_sample_before(struct engine *engine, const struct engine_run *run);
+void engine_sample_after(struct engine *engine, const struct engine_run *run);
 
 /* ---- engine_verify.c ---- */
 

@@ -44,6 +44,7 @@ struct engine_event {
     struct wire_entry *entry;
     kv_timestamp timestamp; /* DELIVER: final, unless it is vetoed */
     kv_timestamp cursor;    /* DELIVER, RESOLVED: all up to it is delivered; zero: `timestamp` */
+    bool has_lagging_peer;  /* BATCH: another replica has lately reported that it lags */
     bool vetoed;            /* DELIVER: this group rejects it [isolation.md, I8] */
     kv_message_id id;       /* RESOLVED */
     /* DELIVER: in the group's delivered sequence; 0: nobody will watch. READ: of the last

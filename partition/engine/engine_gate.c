@@ -139,6 +139,7 @@ void engine_on_gate_time(struct engine *engine)
         engine_gate_open(engine);
     } else if (engine->gate.closed) {
         const uint64_t pause_us = GATE_PAUSE_FACTOR * engine_exchanges_us(engine);
+        engine_drain_on_gate(engine);
         engine_gate_open(engine);
         engine->gate.at =
             kv_instant_add(engine->now, pause_us > GATE_PAUSE_US ? pause_us : GATE_PAUSE_US);

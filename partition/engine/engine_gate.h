@@ -77,6 +77,9 @@ bool engine_scan_is_free(struct engine *engine);
 /* Whether a read of this view would wait for a stuck command that has voted. */
 bool engine_scan_is_stuck(const struct engine *engine, const struct machine_view *view);
 
+/* Return whether a batch of the tag could change a key that the view shows. */
+bool engine_view_shows_tag(const struct machine_view *view, kv_slice tag);
+
 /* Whether the execution of a waiting run could change a key of the range. */
 bool engine_run_may_change(const struct engine_run *run, struct wire_range range);
 

@@ -13,6 +13,7 @@
 #include "partition/engine/engine_effects.h"
 #include "multicast/base/round_trip.h"
 #include "partition/engine/engine_batch.h"
+#include "partition/engine/waits/engine_drain.h"
 #include "partition/engine/engine_errand.h"
 #include "partition/engine/engine_fence.h"
 #include "partition/engine/engine_forecast.h"
@@ -105,6 +106,7 @@ struct engine_run {
     bool stuck;  /* engine_stuck.h */
     struct engine_wait wait;
     struct machine_view view; /* of a read of everything */
+    kv_instant drains_since;  /* of the same; 0: it holds back no batches */
     struct engine_fenced fenced;
     struct engine_tagged *tagged; /* its places in the lines of tags */
     struct engine_batch *batch;   /* NULL: it is none */
@@ -171,6 +173,7 @@ struct engine {
     struct engine_releases releases;
     struct engine_errands errands;
     struct engine_batches batches;
+    struct engine_drain drain;
     struct engine_forecasts forecasts;
     struct engine_early *early; /* ENGINE_EARLY_SLOTS of them; NULL until the first is needed */
     struct kv_round_trip round_trip; /* from a vote to its acknowledgement */

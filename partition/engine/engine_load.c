@@ -45,6 +45,8 @@ void engine_clear(struct engine *engine)
     engine->begun = 0;
     engine->gate = (struct engine_gate){.at = KV_INSTANT_NEVER};
     engine->cut = (struct engine_cut){.state = ENGINE_CUT_NONE};
+    engine->batches.sample = engine->batches.pending = (struct engine_sample){0};
+    engine->batches.backlog_since = (kv_instant){0};
     engine->dispatched = 0;
     engine->opened = NULL;
     engine->wake = KV_INSTANT_NEVER;

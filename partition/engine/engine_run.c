@@ -239,8 +239,14 @@ void engine_run_finish(struct engine *engine, struct engine_run *run, const void
 {
     KV_ASSERT(run->state == ENGINE_RUN_GRANTED);
     engine_run_open(engine, run);
+    if (engine->batches.pending.position != 0) {
+        engine_sample_before(engine, run);
+    }
     const enum machine_outcome outcome =
         job == NULL ? engine_run_execute(engine, run) : engine_apply(engine, job);
+    if (engine->batches.pending.position != 0) {
+        engine_sample_after(engine, run);
+    }
     const enum wire_verdict verdict = engine->answer.verdict;
     engine->slice.run_work += (run->place_count + 1) * (uint64_t)ENGINE_PLACE_WORK;
     for (kv_group_set left = run->reports; left.bits != 0;) {

@@ -37,7 +37,7 @@ static bool shows_variable(const struct machine_view *view, kv_slice key)
 }
 
 /* The keys of a batch begin with its tag. */
-static bool shows_tag(const struct machine_view *view, kv_slice tag)
+bool engine_view_shows_tag(const struct machine_view *view, kv_slice tag)
 {
     const kv_slice head =
         kv_slice_of(view->from.data, view->from.size < tag.size ? view->from.size : tag.size);
@@ -58,7 +58,7 @@ static bool shows(const struct machine_view *view, const struct engine_run *run)
         return false;
     }
     if (run->batch != NULL) {
-        return shows_tag(view, engine_tag_name(run->batch->tag));
+        return engine_view_shows_tag(view, engine_tag_name(run->batch->tag));
     }
     /* A command under a token has no places: its lock's stand for them. */
     const bool inside = run->places == NULL && run->inside_count > 0;
@@ -222,6 +222,7 @@ void engine_scan_advance(struct engine *engine)
         } else {
             engine_emit_read(engine, run->token, run->timestamp, (kv_slice){0});
         }
+        engine_drain_on_answer(engine, run);
         engine_run_free(engine, run);
     }
     if (gate->closed && !gate->cuts && !gate_serves) {

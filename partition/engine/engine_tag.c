@@ -144,10 +144,14 @@ void engine_tag_enter(struct engine *engine, struct engine_run *run)
                                         .tag = tag,
                                         .spared = wire_spared_copy(&calls->spared),
                                         .verifies = calls->verifies,
+                                        .since = engine->now,
                                         .behind = true};
     run->blocked++;
     TAILQ_INSERT_TAIL(&tag->batches, run->batch, of_tag);
     tag->batch_count++;
+    if (tag->batch_count > ENGINE_TAG_BATCHES_MAX) {
+        engine->batches.at.us = 0;
+    }
     advance(engine, tag);
 }
 

@@ -98,6 +98,7 @@ struct machine_view {
     } kind;
     kv_slice from, to; /* borrow from the body */
     bool keeps;        /* ROWS: it may leave a view in the machine, which must be swept */
+    bool repeats;      /* ROWS: its client asks again at once, and needs the rows unchanged */
     bool strict;       /* ROWS: it also waits for commands behind a lock [snapshots.md, SN10] */
 };
 

@@ -38,16 +38,37 @@ struct machine_lead {
     const struct wire_directory *directory;
     kv_instant now;
     uint64_t time_us; /* ordered */
+    bool has_drained; /* a read has stopped holding tags back */
 };
 
 /* Batches of a tag that are delivered and not over. */
 uint32_t engine_batches_of(const struct engine *engine, kv_slice tag);
 /* Return whether a new batch of the tag would wait for a failed group (engine_stuck.h). */
 bool engine_tag_is_stuck(const struct engine *engine, kv_slice tag);
+/* [DR1] Return whether a read needs the tag to begin no batch. *ret_others_us is then how long the
+ * oldest batch of another tag in its range has been running. */
+bool engine_drains_tag(const struct engine *engine, kv_slice tag, uint64_t *ret_others_us);
 /* List the tag's keys that are held by a lock, or by a command that waits for one. ret->keys has
  * room for `most` keys, which are borrowed until the next step. */
 void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t most,
                           struct wire_spared *ret);
+
+/* The next three are for the driver. */
+
+/* [DR3] A snapshot is open, or has given up. A TICK may be due now. */
+void engine_drain_end(struct engine *engine);
+
+/* [SH2] Return since when this replica has had more batches to run than a leader leaves
+ * unfinished, or 0. */
+kv_instant engine_backlog_since(const struct engine *engine);
+
+/* Return the digest of the rows after a recent delivery. Every replica gets the same for one
+ * position, also if commands wait. Position 0 means that none is known, or if no command waits,
+ * that it is the last delivery. Machines without calls have the digest 0. */
+struct engine_sample {
+    uint64_t position, digest;
+};
+struct engine_sample engine_rows_sample(const struct engine *engine);
 
 struct machine_calls_ops {
     /* The opened batch, for the driver. NULL: it has no calls. */
@@ -61,7 +82,9 @@ struct machine_calls_ops {
     bool (*answered)(void *state, kv_message_id *ret_id, kv_timestamp *ret_timestamp,
                      struct wire_answer *ret);
 
-    /* A leader's alone. The opened command is about to be ordered. */
+    /* The rest is a leader's alone. Return whether to log the outcome of a finished batch. */
+    bool (*is_worth_sharing)(const struct calls_batch *batch, bool has_lagging_peer);
+    /* The opened command is about to be ordered. */
     void (*expect)(void *state);
     /* Append a CLOSE, if one is due. Returns when to ask again at the latest. */
     kv_instant (*close)(void *state, const struct machine_lead *lead, struct kv_buffer *ret);

@@ -1,11 +1,13 @@
 """The live application finds no broken rule under faults, and finds those that release 0.8 broke."""
+import concurrent.futures
 import os
+import pathlib
 import unittest.mock
 
 from harness import ROOT, drivers_of_checkout
 from live import faults, proxy, table
 from live.application import Application
-from rig import Case
+from rig import Case, kvctl
 
 
 class Table(unittest.TestCase):
@@ -60,6 +62,35 @@ class InTag(Live):
             faults.disturb(app, list(proxy.ODDS))
         self.assertEqual(app.violations, {})
         self.assertIn("transact", {call for _, call in app.successes})
+
+
+class BesideSlowCalls(Live):
+    """The calls take 20 ms, and twice as long on node 1 until it is killed."""
+
+    @classmethod
+    def setUpClass(cls):
+        procedures = pathlib.Path(os.environ["KV_BIN"], "procedures")
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, KVD_PROCEDURES=str(procedures)))
+        super().setUpClass()
+        kvctl("procedures", "use", "unruly", "--timeout=60s")
+        with unittest.mock.patch.dict(os.environ, KV_UNRULY_SLOW=str(procedures)):
+            kvctl("cluster", "restart", 1, "--timeout=60s")
+
+    def test_no_rule_is_broken_and_each_call_counts_once(self):
+        def keep_calling():
+            numbers = []
+            while not app.stopping.is_set():
+                numbers.append(int(app.store.call("{live}", "idle", "20")))
+            return numbers
+
+        app = Application(drivers_of_checkout(self.work), self.gate, prefix="{live}/", workers=8, rest_s=0.3, decks=1)
+        app.has_tags = True
+        with concurrent.futures.ThreadPoolExecutor() as threads, app:
+            callers = [threads.submit(keep_calling) for _ in range(3)]
+            faults.disturb(app, list(proxy.ODDS))
+        numbers = sorted(number for caller in callers for number in caller.result())
+        self.assertEqual(app.violations, {})
+        self.assertEqual(numbers, list(range(1, len(numbers) + 1)))
 
 
 class OnRelease(Live):

@@ -118,6 +118,9 @@ void sim_calls_run(struct sim *sim, const struct sim_node *node, struct calls_ba
     batch->plan = plan;
     batch->cores = 1 + node->id.value;
     batch->took_ns = below(sim, 2 * TURNS_BATCH_NS);
+    /* [SH1] Long calls have their outcomes logged. Only `verify` withstands a faulty leader. */
+    batch->work_ns = node->id.value == FAULTY_NODE ? 0 : batch->took_ns;
+    batch->longest_ns = batch->work_ns / plan.count;
     memset(batch->steps, 1 + (int)below(sim, 3), sizeof batch->steps);
     sim->counters.calls += plan.count;
     sim->counters.batches++;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* unruly: procedures that do what kv_procedure.h forbids, or go beyond its limits. */
+#include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <time.h>
@@ -61,6 +62,19 @@ static void slow(kv_call *call)
                 kv_call_decimal(call, kv_text_number(kv_call_get(call, "count")) + 1));
 }
 
+/* Takes as many milliseconds as the argument says, without using a core, and adds a row. It takes
+ * 20 ms longer in a process whose KV_UNRULY_SLOW names a file that exists. */
+static void idle(kv_call *call)
+{
+    const char *trigger = getenv("KV_UNRULY_SLOW"); // NOLINT(concurrency-mt-unsafe)
+    const int extra_ms = trigger != NULL && access(trigger, F_OK) == 0 ? 20 : 0;
+    (void)poll(NULL, 0, (int)kv_text_number(kv_call_argument(call)) + extra_ms);
+    const int64_t number = kv_text_number(kv_call_get(call, "count")) + 1;
+    kv_call_put(call, "count", kv_call_decimal(call, number));
+    kv_call_put(call, kv_call_decimal(call, number).data, kv_text_of(""));
+    kv_call_answer(call, kv_call_decimal(call, number));
+}
+
 static void endless(kv_call *call)
 {
     (void)call;
@@ -119,4 +133,4 @@ static void upgrade(kv_call *call)
 
 KV_PROCEDURES({"crash", crash}, {"endless", endless}, {"remember", remember}, {"pid", pid},
               {"count", count}, {"fill", fill}, {"nest", nest}, {"upgrade", upgrade},
-              {"fail", fail}, {"slow", slow});
+              {"fail", fail}, {"slow", slow}, {"idle", idle});

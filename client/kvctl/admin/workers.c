@@ -17,9 +17,9 @@ static double mean(uint64_t total_us, uint64_t jobs)
 
 static void print_table(const kv_cluster_status *status, uint32_t only)
 {
-    struct kvctl_table table = {.columns = 8};
-    static const char *const heads[] = {"NODE", "WORKERS", "MODE", "STATE",
-                                        "JOBS", "OUT",     "WAIT", "WORK"};
+    struct kvctl_table table = {.columns = 10};
+    static const char *const heads[] = {"NODE", "WORKERS", "MODE", "STATE",        "JOBS",
+                                        "OUT",  "WAIT",    "WORK", "CALL-THREADS", "CALL-BUSY"};
     for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
         kvctl_table_add(&table, "%s", heads[i]);
     }
@@ -36,6 +36,9 @@ static void print_table(const kv_cluster_status *status, uint32_t only)
         kvctl_table_add(&table, "%llu", (unsigned long long)node.jobs_out);
         kvctl_table_add(&table, "%.1fus", mean(node.jobs_wait_us, node.jobs));
         kvctl_table_add(&table, "%.1fus", mean(node.jobs_work_us, node.jobs));
+        const struct kvctl_call_threads calls = kvctl_health_call_threads(status, i);
+        kvctl_table_add(&table, "%lld", (long long)calls.threads);
+        kvctl_table_add(&table, "%lld", (long long)calls.busy);
     }
     kvctl_table_print(&table, stdout);
 }
@@ -49,6 +52,9 @@ static void print_json(const kv_cluster_status *status, uint32_t only)
             json_t *json = json_object();
             json_object_set_new(json, "node", json_integer(node.node));
             kvctl_health_workers_json(json, node);
+            const struct kvctl_call_threads calls = kvctl_health_call_threads(status, i);
+            json_object_set_new(json, "call_threads", json_integer(calls.threads));
+            json_object_set_new(json, "call_threads_busy", json_integer(calls.busy));
             json_array_append_new(nodes, json);
         }
     }

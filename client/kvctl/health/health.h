@@ -16,6 +16,13 @@ const char *kvctl_group_text(uint32_t group);
 /* The status of a cluster as one JSON object, or as tables on file. */
 json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *health);
 
+/* Return the threads of the procedures of the node at place `i`, those that are at work, and the
+ * batches that have run ahead. All are 0 for older nodes. */
+struct kvctl_call_threads {
+    json_int_t threads, busy, ahead;
+};
+struct kvctl_call_threads kvctl_health_call_threads(const kv_cluster_status *status, uint32_t i);
+
 /* What a node says of its workers, as fields of an object. */
 void kvctl_health_workers_json(json_t *json, kv_node_status node);
 

@@ -80,7 +80,10 @@ struct node_event {
 struct node_application_status {
     uint64_t bundled_puts, bundled_gets; /* operations beyond the first of each bundle */
     uint64_t digest, keys, sessions;
-    uint64_t waiting;       /* delivered messages that have not executed */
+    uint64_t waiting; /* delivered messages that have not executed */
+    /* This is a digest of a part of the state, after the delivery at that position, or 0 if none is
+     * known. While nothing waits, it is that of the last delivery. */
+    uint64_t rows_position, rows_digest;
     uint64_t changed_bytes; /* memory of the rows that have changed since the last freeze */
     uint64_t held; /* requests that wait in the state, although the application is at rest */
     struct wire_level level; /* level after the last delivered LEVEL; zero if none is known */

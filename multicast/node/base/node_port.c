@@ -44,6 +44,16 @@ void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag)
     }
 }
 
+void node_port_note_backlog(const struct node_port *port, kv_instant since)
+{
+    port->member->slice.backlog_since = since;
+}
+
+bool node_port_has_lagging_peer(const struct node_port *port)
+{
+    return !kv_instant_reached(port->member->peer_lags_until, port->now);
+}
+
 void node_port_count_keys(const struct node_port *port, uint64_t keys)
 {
     port->node->slices.keys += keys;

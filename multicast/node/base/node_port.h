@@ -77,6 +77,13 @@ void node_port_return_read(const struct node_port *port, uint64_t token);
  * memory that they take, and a NODE_EVENT_TICK comes when there is more. */
 void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag);
 
+/* Note since when the application's own threads have had work left that the leader has finished,
+ * or 0 if they have none. That counts as lag. */
+void node_port_note_backlog(const struct node_port *port, kv_instant since);
+
+/* Return whether another replica has lately reported that it lags, or has a full disk. */
+bool node_port_has_lagging_peer(const struct node_port *port);
+
 /* Note that a large entry with so many keys has been delivered. */
 void node_port_count_keys(const struct node_port *port, uint64_t keys);
 

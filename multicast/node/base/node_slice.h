@@ -13,7 +13,8 @@ struct node_slice {
     uint64_t lag;      /* The application's last report (node_port_spend). */
     kv_instant
         behind_since; /* Committed commands have waited for a slice since then; 0: none do. */
-    kv_index cold;    /* This entry waits for its pages, and `fetched` is its progress. */
+    kv_instant backlog_since; /* The application's last report (node_port_note_backlog). */
+    kv_index cold;            /* This entry waits for its pages, and `fetched` is its progress. */
     struct kv_fetch_progress fetched;
 };
 

@@ -17,10 +17,18 @@
 #include "multicast/node/membership/node_suspension.h"
 #include "multicast/node/storage/node_storage.h"
 
+/* Replicas compare these series of digests (node_digests.c). The numbers are on the wire. */
+enum node_series {
+    NODE_SERIES_STATE = 0, /* the whole state when nothing waits, by position */
+    NODE_SERIES_ROWS = 1,  /* the rows, also while commands wait, by position */
+    NODE_SERIES_LOG = 2,   /* the position of an idle replica, by log index */
+    NODE_SERIES
+};
+
 struct node_member_membership {
     uint64_t directed; /* This number names the last cluster map that the cores were told of. */
-    struct node_compare compare;
-    uint64_t sampled; /* The last digest was taken at this position. */
+    struct node_compare compare[NODE_SERIES];
+    uint64_t sampled[NODE_SERIES]; /* The last digest was taken at this position. */
     struct node_balance balance;
     bool may_bootstrap;         /* The Raft core was last told this. */
     bool took_part;             /* The replica has known a leader since the node's start. */

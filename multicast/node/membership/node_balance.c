@@ -19,9 +19,12 @@
 #define SUSPENDED_US UINT64_C(3600000000)
 
 /* A full node says so at every tick, and is believed for a few of them. */
-#define FULL_US    (UINT64_C(4) * NODE_BALANCE_TICK_US)
+#define FULL_US (UINT64_C(4) * NODE_BALANCE_TICK_US)
 
-#define RANK_UNFIT (WIRE_RANK_UNNAMED + 1)
+/* A replica that has lagged may simply be slower, and would soon lag again without help. */
+#define PEER_LAGS_US UINT64_C(60000000)
+
+#define RANK_UNFIT   (WIRE_RANK_UNNAMED + 1)
 
 /* A new preference has to wait only this many ticks. */
 #define PROMPT_TICKS 2
@@ -320,6 +323,7 @@ void node_balance_on_peer(struct node *node, const struct wire_message *message)
     }
     if (kv_node_equal(message->as.transfer_request.target, message->from)) {
         note_full(&member->membership->balance, message->from, kv_instant_add(node->now, FULL_US));
+        member->peer_lags_until = kv_instant_add(node->now, PEER_LAGS_US);
     } else {
         member->membership->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
     }

@@ -252,7 +252,12 @@ bool node_suspension_is_stuck(const struct node *node, const struct node_member 
 void node_suspension_alarm(const struct node *node, struct kv_buffer *ret);
 
 /* Return a voter whose state has differed from this replica's ever since *ret_position, or none. */
-kv_node_id node_digests_dissenter(const struct node_member *member, uint64_t *ret_position);
+struct node_dissent {
+    kv_node_id node;
+    const char *unit; /* "position" or "log index" */
+    uint64_t at;
+};
+struct node_dissent node_digests_dissent(const struct node_member *member);
 
 /* These append lines to a status. For each peer, node_links_notes says why it is not connected, and
  * node_pings_notes gives the round trip in microseconds, the retransmissions and the link's

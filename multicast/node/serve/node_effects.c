@@ -80,7 +80,7 @@ static void execute_deliveries(struct node *node, struct node_member *member,
 static bool is_caught_up(const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
-    return !node_is_behind(member) &&
+    return !node_has_backlog(member) &&
            (raft_role(raft) == RAFT_LEADER ? raft_can_serve(raft) : !raft_is_recovering(raft));
 }
 

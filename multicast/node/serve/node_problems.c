@@ -93,14 +93,13 @@ static void note_member(const struct node *node, const struct node_member *membe
                         struct kv_buffer *ret)
 {
     const unsigned group = member->group.value;
-    uint64_t position = 0;
-    const kv_node_id other = node_digests_dissenter(member, &position);
-    if (other.value != 0) {
+    const struct node_dissent dissent = node_digests_dissent(member);
+    if (dissent.node.value != 0) {
         node_problem(ret, PROBLEM_REPLICAS_DIFFER,
                      "its replica of group %u and that of node %u have different states at "
-                     "position %" PRIu64 "; start all replicas, so that a majority decides, or "
+                     "%s %" PRIu64 "; start all replicas, so that a majority decides, or "
                      "move the wrong one's data directory aside and restart it",
-                     group, (unsigned)other.value, position);
+                     group, (unsigned)dissent.node.value, dissent.unit, dissent.at);
     }
     if (is_isolated(node, member)) {
         node_problem(ret, PROBLEM_REPLICA_ISOLATED,

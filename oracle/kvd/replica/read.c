@@ -100,6 +100,9 @@ bool application_stale_read(void *state, kv_slice body, struct node_read_answer 
         return false;
     }
     ret->timestamp = engine_cursor(application->engine);
+    if (application->command.op == WIRE_OP_VIEW) {
+        engine_drain_end(application->engine);
+    }
     if (application->command.op == WIRE_OP_VIEW && application->command.number != WIRE_VIEW_CLOSE) {
         kv_pause_resume(&application->pause, &application->command);
         ret->body = application_short_answer(application, WIRE_VERDICT_OK, 0);

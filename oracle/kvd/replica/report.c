@@ -19,7 +19,10 @@ struct node_application_status application_status(const void *state)
     const struct kv_machine_views views = application->partition.ops == NULL
                                               ? (struct kv_machine_views){0}
                                               : kv_machine_views(&application->partition);
+    const struct engine_sample rows = engine_rows_sample(application->engine);
     return (struct node_application_status){
+        .rows_position = rows.position,
+        .rows_digest = rows.digest,
         .bundled_puts = application->bundled_puts,
         .bundled_gets = application->bundled_gets,
         .views = views.count,

@@ -64,6 +64,8 @@ enum count_scope {
     X(BUNDLES, CLUSTER, "bundles that were answered")                                              \
     X(BUNDLES_SPLIT, CLUSTER, "bundles whose members were submitted singly")                       \
     X(ONE_TRIP_READS, CLUSTER, "reads that confirmers have confirmed")                             \
+    X(RAN_AHEAD, CLUSTER, "batches whose calls have run ahead, at each replica")                   \
+    X(TAKEN_OUTCOMES, CLUSTER, "outcomes that a slower replica has taken from the log")            \
     X(CALLS, BOTH, "procedure calls that were answered")                                           \
     X(KEPT_READS, CATCH_UP, "batches that were read from the kept log")                            \
     X(SNAPSHOT_RESUMED, CATCH_UP, "snapshots that were resumed from a file")                       \

@@ -396,6 +396,7 @@ void hosts_begin(void)
         host->machine->disk->on_durable = check_nodes_on_durable;
         host->machine->disk->context = host;
         procedures_install(host->machine->disk);
+        procedures_draw_speed(host->machine);
     }
     network.on_send = on_send;
     (void)os_spawn(&world.machines[0], "manager", manage, NULL);

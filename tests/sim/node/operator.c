@@ -610,7 +610,7 @@ int operator_run(void *unused)
     }
     if (world.procedures) {
         operator_insist("procedures use " PROCEDURES_FILE);
-        if (!os_one_in(3)) {
+        if (os_one_in(2)) {
             static const char *const modes[] = {"verify", "verify", "verify", "order", "turns"};
             operator_insist(
                 world_format("procedures mode " PROCEDURES_TAG " %s", modes[os_between(0, 4)]).of);

@@ -170,11 +170,11 @@ static void even_by_weight(void)
 
 static void change_setting(void)
 {
-    static const char *const modes[] = {"verify", "order", "turns"};
+    static const char *const modes[] = {"verify", "order", "turns", "auto"};
     static const char *const histories[] = {"--for 1h", "--for 1s", "--forget", "--off"};
     if (world.procedures) {
         (void)try_once(
-            world_format("procedures mode " PROCEDURES_TAG " %s", modes[os_between(0, 2)]));
+            world_format("procedures mode " PROCEDURES_TAG " %s", modes[os_between(0, 3)]));
     }
     if (!world.with_history) { /* That option's historian changes its own setting. */
         (void)os_join(operator_kvctl("keep-history '' %s", histories[os_between(0, 3)]));

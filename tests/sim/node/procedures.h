@@ -15,4 +15,7 @@
 
 void procedures_install(struct disk *disk);
 
+/* Decide whether calls are slow in this run, and whether they are slower still on this machine. */
+void procedures_draw_speed(const struct os_machine *machine);
+
 #endif

@@ -29,6 +29,41 @@ CASE(a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated)
     engine_destroy(&engine);
 }
 
+/* Older nodes would run the large batches serially. */
+CASE(calls_run_ahead_only_from_their_feature_level)
+{
+    static struct calls_closer closer;
+    static const struct wire_directory directory = {.homes.tags = true};
+    const kv_group_id group = {1};
+    struct engine *engine = engine_new(group, kv_machine_new(group, 1), 0);
+    struct machine_lead lead = {.engine = engine, .directory = &directory};
+    struct engine_effects effects = {0};
+    struct calls_table table;
+    struct wire_plan plan;
+    calls_table_init(&table);
+    struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
+    calls_table_add(&table, tag, (kv_message_id){.sequence = 1}, (struct calls_call){0}, 0);
+    for (uint16_t level = WIRE_LEVEL_AHEAD - 1; level <= WIRE_LEVEL_AHEAD; level++) {
+        struct kv_buffer body = {0};
+        wire_level_encode((struct wire_level){level, {1}}, &body);
+        struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_buffer_slice(&body));
+        entry->id = wire_level_id((kv_clock){level});
+        engine_step(engine,
+                    &(struct engine_event){.kind = ENGINE_EVENT_DELIVER,
+                                           .entry = entry,
+                                           .timestamp = {{level}, group}},
+                    &effects);
+        lead.now = closer.sweep_at;
+        assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
+        assert_int_equal(plan.mode == TURNS_ORDER && plan.width > 1, level == WIRE_LEVEL_AHEAD);
+        wire_entry_drop(&entry);
+        kv_buffer_close(&body);
+    }
+    engine_effects_close(&effects);
+    calls_table_clear(&table);
+    engine_destroy(&engine);
+}
+
 /* [Q9] A session from before the first user may seem to belong to any user. */
 CASE(only_a_later_revocation_ends_a_call_from_before_a_restart)
 {

@@ -71,7 +71,7 @@ static void close_batch(void)
 {
     struct calls_tag *tag = tag_of(0);
     calls_window_close(tag, &(struct wire_plan){.count = 2 * WIDTH});
-    calls_window_foresee(&window, tag, WIDTH);
+    calls_window_foresee(&window, tag, 2 * WIDTH);
     tag->closing.expected = 0;
     tag->closing.batches++;
 }

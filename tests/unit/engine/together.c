@@ -80,6 +80,7 @@ void together_close(struct together **closed)
         for (unsigned m = 0; m < TOGETHER_MEMBERS; m++) {
             engine_destroy(&together->members[g][m].engine);
             engine_effects_close(&together->members[g][m].effects);
+            kv_buffer_close(&together->members[g][m].batches);
         }
         for (uint32_t i = 0; i < together->logs[g].count; i++) {
             wire_entry_drop(&together->logs[g].entries[i]);
@@ -303,6 +304,7 @@ static void step(struct together *together, struct together_member *member,
     for (uint32_t i = 0; i < effects->send_count; i++) {
         send(together, member, &effects->sends[i]);
     }
+    kv_buffer_append(&member->batches, effects->batches, effects->batch_count * sizeof(void *));
     together_watch_step(together, member);
     KV_ASSERT(event.leads || (effects->append_count == 0 && effects->submit_count == 0));
     for (uint32_t i = 0; i < effects->append_count; i++) {
@@ -422,6 +424,23 @@ void together_deliver(struct together *together, uint32_t i)
 void together_tick(struct together *together, struct together_member *member)
 {
     step(together, member, (struct engine_event){.kind = ENGINE_EVENT_TICK});
+}
+
+struct calls_batch *together_batch(const struct together_member *member, uint32_t i)
+{
+    void *const *all = (void *const *)member->batches.data;
+    return i < member->batches.size / sizeof *all ? all[i] : NULL;
+}
+
+void together_return_batch(struct together *together, struct together_member *member, uint32_t i,
+                           bool has_lagging_peer)
+{
+    void **all = (void **)member->batches.data;
+    const struct engine_event event = {
+        .kind = ENGINE_EVENT_BATCH, .job = all[i], .has_lagging_peer = has_lagging_peer};
+    member->batches.size -= sizeof *all;
+    memmove(all + i, all + i + 1, member->batches.size - i * sizeof *all);
+    step(together, member, event);
 }
 
 void together_lead(struct together *together, kv_group_id group, uint32_t number)

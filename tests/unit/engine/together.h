@@ -24,7 +24,8 @@ struct together_member {
     struct engine_effects effects;
     uint32_t applied; /* entries of the log */
     uint64_t delivered;
-    bool is_sliced; /* it executes a command only in a TICK, and only one (E13) */
+    struct kv_buffer batches; /* pointers to those that are out, oldest first */
+    bool is_sliced;           /* it executes a command only in a TICK, and only one (E13) */
 };
 
 /* Of a partition's changes (together_watch.h). */
@@ -111,6 +112,11 @@ void together_deliver(struct together *together, uint32_t i);
 void together_drop(struct together *together, uint32_t i);
 
 void together_tick(struct together *together, struct together_member *member);
+
+/* The i-th batch of calls that the member has out, or NULL; it comes back. */
+struct calls_batch *together_batch(const struct together_member *member, uint32_t i);
+void together_return_batch(struct together *together, struct together_member *member, uint32_t i,
+                           bool has_lagging_peer);
 
 /* `number` leads the group from now on. */
 void together_lead(struct together *together, kv_group_id group, uint32_t number);

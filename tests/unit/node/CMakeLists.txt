@@ -11,6 +11,7 @@ kv_test(unit node_memory test_node_memory.c node_rig.c LIBS kv_node Threads::Thr
 kv_test(unit node_membership test_node_membership.c node_rig.c LIBS kv_node)
 kv_test(unit node_fetch test_node_fetch.c node_rig.c
   LIBS kv_node Threads::Threads -Wl,--wrap=net_server_has_lost,--wrap=net_server_is_backed_up)
+kv_test(unit node_backlog test_node_backlog.c node_rig.c LIBS kv_node Threads::Threads)
 kv_test(unit node_slices test_node_slices.c node_rig.c LIBS kv_node Threads::Threads)
 kv_test(unit node_heavy test_node_heavy.c node_rig.c LIBS kv_node
   -Wl,--wrap=net_server_has_lost,--wrap=node_checkpoint_is_behind,--wrap=node_storage_member_facts)

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_pace: see the header. */
+#include "partition/calls/calls_pace.h"
+
+#include <sys/param.h>
+
+#include "multicast/base/assert.h"
+
+/* A batch has room for this many calls in a row. With fewer, it could not show a gain. */
+#define ROUNDS 2
+
+/* Other commands on the tag wait for a batch. It may take this long only if threads speed it up. */
+#define PARALLEL_BATCH_NS UINT64_C(100000000)
+
+/* The next calls may all conflict, and must not reach --procedures-seconds then. So a batch has at
+ * most this much work, or no more calls than a batch of the other modes. */
+#define WORK_NS_MAX UINT64_C(4000000000)
+#define SAFE_CALLS  (ROUNDS * TURNS_WIDTH_MAX)
+
+/* A try may waste a call, which is under 2 % of this many batches. */
+#define REST_BATCHES_MAX 64U
+
+/* Threads pay if they hide this part of the work beside the longest call. */
+#define GAIN_PART 5
+
+struct turns_setting calls_pace_next(const struct calls_pace *pace)
+{
+    return (struct turns_setting){.mode = TURNS_ORDER,
+                                  .width = pace->rest > 0 ? 1 : TURNS_WIDTH_MAX,
+                                  .count = MAX(pace->count, ROUNDS)};
+}
+
+static bool has_gained(const struct calls_batch *batch)
+{
+    return batch->ran_ahead &&
+           batch->took_ns + (batch->work_ns - batch->longest_ns) / GAIN_PART < batch->work_ns;
+}
+
+/* A batch that ends in time may merely have lacked calls, so it does not lower the count. */
+static uint32_t next_count(const struct calls_pace *pace, const struct calls_batch *batch)
+{
+    const uint64_t count = batch->plan.count;
+    const uint64_t took_ns = batch->took_ns + 1;
+    const uint64_t allowed_ns =
+        MAX(ROUNDS * batch->longest_ns, has_gained(batch) ? PARALLEL_BATCH_NS : TURNS_BATCH_NS);
+    const uint64_t fitting = (allowed_ns * count + took_ns / 2) / took_ns;
+    const uint64_t wanted = fitting < count ? fitting : MAX(pace->count, fitting);
+    const uint64_t safe = MAX(SAFE_CALLS, WORK_NS_MAX * count / (batch->work_ns + 1));
+    return (uint32_t)MIN(MIN(wanted, safe), TURNS_CALLS_MAX);
+}
+
+void calls_pace_learn(struct calls_pace *pace, const struct calls_batch *batch)
+{
+    KV_ASSERT(batch->plan.count > 0 && batch->longest_ns <= batch->work_ns);
+    pace->took_ns = batch->took_ns;
+    if (batch->plan.mode != TURNS_ORDER) {
+        return;
+    }
+    pace->count = next_count(pace, batch);
+    if (has_gained(batch)) {
+        pace->rest = 0;
+        pace->penalty = 0;
+    } else if (batch->ran_ahead) {
+        pace->rest = pace->penalty;
+        pace->penalty = MIN(2 * pace->penalty + 1, REST_BATCHES_MAX);
+    } else if (pace->rest > 0) {
+        pace->rest--;
+    }
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_pace: the size of a tag's next batch in the mode `auto`, and whether its calls may run
+ * ahead, from what its last batches took. Only speed depends on it. Pure.
+ * [docs/internals/protocol/calls.md, RA5, RA6] */
+#ifndef PARTITION_CALLS_CALLS_PACE_H
+#define PARTITION_CALLS_CALLS_PACE_H
+
+#include "multicast/turns/turns_choice.h"
+#include "partition/calls/calls_batch.h"
+
+/* Zero-initialise. */
+struct calls_pace {
+    uint32_t count;   /* 0: not known */
+    uint32_t rest;    /* This many more batches run serially. */
+    uint32_t penalty; /* the next rest, if running ahead gains nothing again */
+    uint64_t took_ns; /* the time of the last batch, in any mode */
+};
+
+/* The mode is `order`. A width above 1 lets the calls run ahead. */
+struct turns_setting calls_pace_next(const struct calls_pace *pace);
+
+void calls_pace_learn(struct calls_pace *pace, const struct calls_batch *batch);
+
+#endif

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Replicas keep up with batches of calls, compare their rows meanwhile, and let reads of ranges
+ * pass (protocol/calls.md, SH1 to SH3 and DR1 to DR3). */
+#include <stdio.h>
+
+#include "oracle/core/oracle_machine.h"
+#include "partition/calls/calls_batch.h"
+#include "partition/command/footprint.h"
+#include "tests/support/cases.h"
+#include "tests/unit/engine/commands.h"
+
+#define SLOW_US  100000
+#define CHEAP_US 400
+
+static struct together *together;
+static struct together_member *leader, *follower;
+static kv_slice slow_tag, quick_tag;
+static uint64_t sequence;
+
+static void submit(kv_group_set destinations, bool is_call)
+{
+    const kv_message_id id = command_id(++sequence, 1);
+    struct kv_buffer body = {0};
+    wire_command_encode(&together->command, &body);
+    if (is_call) {
+        assert_true(engine_fits(leader->engine, kv_buffer_slice(&body), id, destinations));
+        engine_expect(leader->engine);
+    }
+    together_order_body(together, id, destinations, sequence - 1, kv_buffer_slice(&body));
+    kv_buffer_close(&body);
+}
+
+static int setup(void **state)
+{
+    static char other[16];
+    (void)command_setup(state);
+    together = *state;
+    sequence = TOGETHER_GROUPS; /* move_bucket takes the first ones. */
+    slow_tag = kv_slice_of_text("{t}");
+    const kv_group_id home = wire_home_of(slow_tag, TOGETHER_PARTITIONS);
+    const unsigned away = home.value % TOGETHER_PARTITIONS + 1;
+    order_level(together, WIRE_LEVEL_AHEAD);
+    /* TAGS needs a map that has changed once. */
+    move_bucket(together, slow_tag, away, (uint8_t)home.value);
+    together->directory = oracle_machine_directory(&together_leader(together, 0)->machine);
+    struct wire_command *tags = command_begin(together, WIRE_OP_TAGS);
+    wire_command_name_homes(tags, &together->directory->homes, TOGETHER_PARTITIONS);
+    submit(wire_command_destinations(tags, TOGETHER_PARTITIONS), false);
+    run_for(together, 300000);
+    assert_true(together->directory->homes.tags);
+    unsigned number = 0;
+    do {
+        (void)snprintf(other, sizeof other, "{u%u}", number++);
+        quick_tag = kv_slice_of_text(other);
+    } while (!kv_group_equal(wire_home_of(quick_tag, TOGETHER_PARTITIONS), home));
+    leader = together_leader(together, home.value);
+    follower = together_follower(together, home.value);
+    return 0;
+}
+
+static void deliver(void)
+{
+    apply_all(together, leader);
+    apply_all(together, follower);
+}
+
+/* The procedure has the name of its tag, so each tag has its own times. */
+static void call(kv_slice tag)
+{
+    wire_command_begin_call(&together->command, tag, (struct wire_call){.procedure = tag}, 0);
+    submit(kv_group_set_of(leader->group), true);
+    deliver();
+}
+
+static uint32_t find_batch(const struct together_member *member, kv_slice tag)
+{
+    uint32_t i = 0;
+    while (together_batch(member, i) != NULL &&
+           !kv_slice_equal(together_batch(member, i)->tag, tag)) {
+        i++;
+    }
+    return i;
+}
+
+static bool is_running(const struct together_member *member, kv_slice tag)
+{
+    return together_batch(member, find_batch(member, tag)) != NULL;
+}
+
+/* End the tag's running batch, whose calls have each taken `us`. It writes one row. */
+static void end_batch(struct together_member *member, kv_slice tag, uint64_t us, bool peer_lags)
+{
+    const uint32_t at = find_batch(member, tag);
+    struct calls_batch *batch = together_batch(member, at);
+    struct calls_end ends[TURNS_CALLS_MAX];
+    for (uint32_t i = 0; i < batch->plan.count; i++) {
+        ends[i] = (struct calls_end){.call = i, .verdict = WIRE_VERDICT_OK};
+    }
+    calls_outcome_begin(&batch->outcome, ends, batch->plan.count);
+    calls_outcome_add_row(&batch->outcome, (struct wire_row){batch->tag, batch->tag, true, NULL});
+    calls_outcome_seal(&batch->outcome);
+    batch->longest_ns = batch->took_ns = 1000 * us;
+    batch->work_ns = batch->longest_ns * batch->plan.count;
+    together_return_batch(together, member, at, peer_lags);
+    deliver();
+}
+
+static void pass(uint64_t us)
+{
+    for (uint64_t passed = 0; passed < us; passed += 10000) {
+        together->now.us += 10000;
+        together_tick(together, leader);
+        deliver();
+    }
+}
+
+static void end_all(struct together_member *member)
+{
+    while (together_batch(member, 0) != NULL) {
+        end_batch(member,
+                  kv_slice_equal(together_batch(member, 0)->tag, slow_tag) ? slow_tag : quick_tag,
+                  CHEAP_US, false);
+    }
+}
+
+static int teardown(void **state)
+{
+    for (uint32_t sweeps = 0; sweeps < 100; sweeps++) { /* These drop the views. */
+        together->now.us += MACHINE_SWEEP_US;
+        together_tick(together, leader);
+    }
+    pass(SLOW_US);
+    end_all(leader);
+    end_all(follower);
+    return command_teardown(state);
+}
+
+/* Leave one batch running at the leader, and one behind it. */
+static void refill(kv_slice tag)
+{
+    call(tag);
+    call(tag);
+}
+
+static void run_at_leader(uint32_t count, uint64_t us, bool peer_lags)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        call(slow_tag);
+        end_batch(leader, slow_tag, us, peer_lags);
+    }
+}
+
+CASE(a_follower_takes_the_outcomes_of_slow_calls_from_the_log)
+{
+    run_at_leader(20, SLOW_US, false);
+    assert_int_equal(engine_unfinished(follower->engine), 0);
+    assert_int_equal(engine_digest(follower->engine), engine_digest(leader->engine));
+    assert_int_equal(engine_backlog_since(follower->engine).us, 0);
+}
+
+CASE(the_outcomes_of_cheap_calls_are_logged_only_for_a_replica_that_lags)
+{
+    run_at_leader(3, CHEAP_US, true);
+    assert_int_equal(engine_unfinished(follower->engine), 0);
+    run_at_leader(1, SLOW_US / 50, false); /* by accident */
+    run_at_leader(1, CHEAP_US, false);
+    assert_int_equal(engine_batches_of(follower->engine, slow_tag), 2);
+}
+
+CASE(batches_that_the_leader_has_finished_are_a_backlog_and_one_long_call_is_none)
+{
+    refill(quick_tag);
+    pass(20 * SLOW_US);
+    assert_int_equal(engine_backlog_since(leader->engine).us, 0);
+    assert_int_equal(engine_backlog_since(follower->engine).us, 0);
+
+    const uint64_t began_us = together->now.us;
+    run_at_leader(10, CHEAP_US, false);
+    assert_int_equal(engine_backlog_since(leader->engine).us, 0);
+    assert_in_range(engine_backlog_since(follower->engine).us, began_us, began_us + 1);
+    end_all(follower);
+    assert_int_equal(engine_backlog_since(follower->engine).us, 0);
+}
+
+/* Return how many of the leader's samples the follower, which stays behind, has matched. */
+static uint32_t compare_under_calls(uint32_t *ret_differing)
+{
+    struct engine_sample seen[400];
+    uint32_t equal = 0;
+    *ret_differing = 0;
+    call(slow_tag);
+    call(slow_tag);
+    end_batch(leader, slow_tag, CHEAP_US, false);
+    for (uint32_t i = 0; i < 400; i++) {
+        call(slow_tag);
+        order_put(together, command_id(++sequence, 1), together_key(leader->group.value, 0),
+                  leader->group.value, "value");
+        end_batch(leader, slow_tag, CHEAP_US, false);
+        end_batch(follower, slow_tag, CHEAP_US, false);
+        assert_true(engine_unfinished(leader->engine) > 0);
+        seen[i] = engine_rows_sample(leader->engine);
+        const struct engine_sample theirs = engine_rows_sample(follower->engine);
+        for (uint32_t k = 0; k <= i && theirs.position != 0; k++) {
+            equal += seen[k].position == theirs.position && seen[k].digest == theirs.digest;
+            *ret_differing +=
+                seen[k].position == theirs.position && seen[k].digest != theirs.digest;
+        }
+    }
+    return equal;
+}
+
+CASE(replicas_that_always_have_batches_compare_their_rows)
+{
+    struct machine_store stores[MACHINE_STORES_MAX];
+    uint32_t differing = 0;
+    assert_true(compare_under_calls(&differing) > 0);
+    assert_int_equal(differing, 0);
+
+    end_all(leader);
+    end_all(follower);
+    (void)follower->machine.ops->stores(follower->machine.state, stores);
+    store_put(stores[0].store, kv_slice_of_text("stray"), slow_tag, (kv_timestamp){{1}, {1}});
+    (void)compare_under_calls(&differing);
+    assert_true(differing > 0);
+    (void)store_remove(stores[0].store, kv_slice_of_text("stray"));
+}
+
+static uint32_t read_everything(enum wire_op op)
+{
+    struct wire_command *command = command_begin(together, op);
+    command->keys[command->key_count++] = (kv_slice){0};
+    command->keys[command->key_count++] = (kv_slice){0};
+    command->limit = op == WIRE_OP_SCAN ? 10 : 0;
+    return together_read(together, leader->group);
+}
+
+static bool is_answered(uint32_t read)
+{
+    return together->reads[read].answered;
+}
+
+/* Run slow calls without a gap until the read is answered. */
+static void read_beside_slow_calls(enum wire_op op)
+{
+    refill(slow_tag);
+    const uint32_t read = read_everything(op);
+    for (uint32_t batches = 0; !is_answered(read); batches++) {
+        assert_in_range(batches, 0, 2);
+        pass(SLOW_US);
+        call(slow_tag);
+        end_batch(leader, slow_tag, SLOW_US, false);
+    }
+}
+
+CASE(slow_calls_yield_to_a_scan_and_go_on_at_once)
+{
+    read_beside_slow_calls(WIRE_OP_SCAN);
+    assert_true(is_running(leader, slow_tag));
+}
+
+CASE(slow_calls_yield_to_a_snapshot_until_it_is_open)
+{
+    read_beside_slow_calls(WIRE_OP_VIEW);
+    pass(SLOW_US);
+    assert_false(is_running(leader, slow_tag));
+    engine_drain_end(leader->engine);
+    together_tick(together, leader);
+    deliver();
+    assert_true(is_running(leader, slow_tag));
+}
+
+CASE(slow_calls_go_on_if_a_snapshot_is_abandoned)
+{
+    read_beside_slow_calls(WIRE_OP_VIEW);
+    pass(10 * SLOW_US);
+    assert_true(is_running(leader, slow_tag));
+}
+
+CASE(a_scan_that_waits_for_a_long_call_does_not_hold_up_a_quicker_tag)
+{
+    call(quick_tag);
+    end_batch(leader, quick_tag, 10 * CHEAP_US, false);
+    call(slow_tag);
+    const uint32_t read = read_everything(WIRE_OP_SCAN);
+    pass(SLOW_US);
+    for (uint32_t i = 0; i < 10; i++) {
+        call(quick_tag);
+        assert_true(is_running(leader, quick_tag));
+        end_batch(leader, quick_tag, 10 * CHEAP_US, false);
+    }
+    assert_false(is_answered(read));
+    end_batch(leader, slow_tag, SLOW_US, false);
+    assert_true(is_answered(read));
+}
+
+CASES_MAIN(setup, teardown)
