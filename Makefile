@@ -305,7 +305,7 @@ bench-placement: everything ## create, move and locate; a placed tenant; the ora
 bench-size: everything ## KEYS=3000000 keys, of which a tenth is cached; OTHER_KVD=FILE adds a column for an older version (root)
 	@bench/scripts/size.py $(BUILD)/bin $(or $(KEYS),3000000) $(or $(ROUNDS),3) $(OTHER_KVD) "$(abspath $(BUILD))/bin/kvd"
 
-bench-calls: everything ## benchmark procedures in each mode, in isolation and on 3 nodes
+bench-calls: everything ## benchmark procedures in each mode, on 3 nodes
 	@bench/scripts/calls.sh $(BUILD)/bin
 
 bench-elastic: everything ## throughput while partitions are added and retired, a node is replaced and keys are rebalanced

@@ -1,61 +1,158 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kvcalls: one procedure in every mode over the same calls, in interleaved rounds.
- *
- *     kvcalls ROUNDS MS            batches in this process, so long for each case of a round
- *     kvcalls ROUNDS ENDPOINTS     calls on a cluster, as bench/scripts/calls.sh prepares it */
+/* kvcalls: closed loops of calls on a cluster, with one tag for each mode, in interleaved rounds.
+ * bench/scripts/calls.sh prepares the cluster, and a second one for comparison. */
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
 #include "bench/micro/calls.h"
+#include "client/lib/kv.h"
+#include "multicast/base/prng.h"
 
-#include <time.h>
+#define ROUNDS_MAX 99
+#define FLYING_MAX 192
+#define ROWS       1000
+#define TIMEOUT_MS 120000
 
-#include "multicast/file/resources.h"
-#include "multicast/turns/turns_pool.h"
-#include "partition/calls/calls_closer.h"
-#include "partition/calls/calls_run.h"
+/* A round is measured after this part of its time has passed. */
+#define WARM_PART 4
 
-extern const kv_procedure kv_procedures_1[];
-
-static const struct calls_load loads[] = {
-    {"sleeps 1 ms", .us = 1000, .rows = 1000, .taken = 2, .sleeps = true},
-    {"the same on 3 rows", .us = 1000, .rows = 3, .taken = 2, .sleeps = true},
-    {"lengths 1 : 9", .us = 400, .rows = 1000, .taken = 2, .sleeps = true, .uneven = true},
-    {"a row that all look at", .us = 1000, .rows = 1000, .taken = 2, .sleeps = true, .looks = true},
-    {"four rows each", .us = 1000, .rows = 1000, .taken = 4, .sleeps = true},
-    {"computes 1 ms", .us = 1000, .rows = 1000, .taken = 2},
-    {"computes 100 us", .us = 100, .rows = 1000, .taken = 2},
-    {"computes nothing", .us = 0, .rows = 1000, .taken = 2},
+struct load {
+    const char *name;
+    uint32_t us;
+    enum calls_shape shape;
+    uint8_t least, most; /* rows of one call */
+    enum { EVEN, ZIPF, HOT } spread;
+    bool has_tail;   /* one call in twenty is 50 times longer */
+    uint32_t flying; /* 0: FLYING_MAX */
 };
 
-/* The last one is chosen for each batch. */
-static const struct turns_setting settings[] = {{TURNS_ORDER, 1, 0},    {TURNS_DECLARED, 2, 0},
-                                                {TURNS_DECLARED, 4, 0}, {TURNS_TURNS, 2, 0},
-                                                {TURNS_TURNS, 4, 0},    {TURNS_ORDER, 0, 0}};
-enum {
-    SETTINGS = sizeof settings / sizeof settings[0],
-    CHOSEN = SETTINGS - 1,
-    TURNS_4 = CHOSEN - 1
+static const struct load sleeping[] = {
+    {"always two rows", 10000, CALLS_TRANSFER, 2, 2, .spread = EVEN},
+    {"one to four rows", 10000, CALLS_TRANSFER, 1, 4, .spread = EVEN},
+    {"a look, then a put", 10000, CALLS_UPGRADE, 1, 1, .spread = EVEN},
+    {"a cart, a counter and a new row", 10000, CALLS_CART, 1, 1, .spread = EVEN},
+    {"5 % of the calls are 50 times longer", 10000, CALLS_TRANSFER, 2, 2, .has_tail = true},
+    {"Zipf rows", 10000, CALLS_TRANSFER, 2, 2, .spread = ZIPF},
+    {"one hot row", 10000, CALLS_TRANSFER, 1, 1, .spread = HOT},
+    {0},
 };
 
-/* One setting under one load, over all rounds. */
-struct trial {
-    struct turns_choice choice;
-    uint8_t steps;
-    uint64_t batches, redone;
-    double rates[CALLS_ROUNDS_MAX], cores[CALLS_ROUNDS_MAX];
+static const struct load computing[] = {
+    {"nothing, one call at a time", 0, CALLS_TRANSFER, 2, 2, .flying = 1},
+    {"nothing", 0, CALLS_TRANSFER, 2, 2, .spread = EVEN},
+    {"200 us", 200, CALLS_TRANSFER, 2, 2, .spread = EVEN},
+    {"2 ms", 2000, CALLS_TRANSFER, 2, 2, .spread = EVEN},
+    {"2 ms, between a look and a put of one hot row", 2000, CALLS_UPGRADE, 1, 1, .spread = HOT},
+    {0},
 };
 
-struct calls_order calls_draw(const struct calls_load *load, struct kv_prng *prng)
+/* The last way is `auto` on the other cluster. Only these modes get the names of the rows. */
+static const struct way {
+    const char *tag;
+    bool declares;
+} ways[] = {{"{order}", false}, {"{declared}", true}, {"{turns}", false},
+            {"{verify}", true}, {"{auto}", false},    {"{auto}", false}};
+enum { ORDER, AUTO = 4, OTHER, WAYS };
+
+struct loop {
+    kv_client *client;
+    const struct load *load;
+    const struct way *way;
+    bool sleeps;
+    struct kv_prng prng;
+    uint64_t done;
+    uint64_t last_us; /* the end of the measurement; 0: it goes on */
+    kv_status failure;
+};
+
+static uint32_t draw_row(struct loop *loop)
 {
-    struct calls_order order = {.us = load->us,
-                                .taken = (uint8_t)load->taken,
-                                .sleeps = load->sleeps,
-                                .looks = load->looks};
-    uint64_t row = kv_prng_below(prng, load->rows);
-    order.us *= load->uneven && kv_prng_chance(prng, 1, 5) ? 9 : 1;
-    for (uint32_t i = 0; i < load->taken; i++) {
-        snprintf(order.rows[i], sizeof order.rows[i], "%hu", (uint16_t)(row % load->rows));
-        row += kv_prng_between(prng, 1, load->rows / load->taken);
+    const double share = (double)kv_prng_below(&loop->prng, 1000000) / 1e6;
+    switch (loop->load->spread) {
+    case EVEN:
+        return (uint32_t)(share * ROWS);
+    case ZIPF:
+        return (uint32_t)(pow(2 * ROWS + 1, share) / 2 - 0.5); /* with an exponent near 1 */
+    case HOT:
+        break;
+    }
+    return 0;
+}
+
+static struct calls_order draw(struct loop *loop)
+{
+    const struct load *load = loop->load;
+    const bool is_long = load->has_tail && kv_prng_chance(&loop->prng, 1, 20);
+    struct calls_order order = {.us = is_long ? 50 * load->us : load->us,
+                                .shape = (uint8_t)load->shape,
+                                .taken =
+                                    (uint8_t)kv_prng_between(&loop->prng, load->least, load->most),
+                                .sleeps = loop->sleeps};
+    for (uint32_t i = 0; i < order.taken; i++) {
+        (void)snprintf(order.rows[i], sizeof order.rows[i], "%hu", (uint16_t)draw_row(loop));
     }
     return order;
+}
+
+static void on_done(void *context, kv_status status, kv_result *result);
+
+static void submit(struct loop *loop)
+{
+    const struct calls_order order = draw(loop);
+    kv_bytes names[CALLS_ROWS_MAX + 1];
+    for (uint32_t i = 0; i < order.taken; i++) {
+        names[i] = kv_bytes_of(order.rows[i], strlen(order.rows[i]));
+    }
+    names[order.taken] = kv_bytes_of(CALLS_COUNTER, strlen(CALLS_COUNTER));
+    const uint32_t known = order.taken + (order.shape == CALLS_CART ? 1U : 0U);
+    const kv_op call = {.code = KV_OP_CALL,
+                        .key = {loop->way->tag, strlen(loop->way->tag)},
+                        .expect = {"work", strlen("work")},
+                        .value = {&order, sizeof order},
+                        .keys = names,
+                        .count = loop->way->declares ? known : 0};
+    const kv_status status = kv_submit(loop->client, &call, on_done, loop);
+    loop->failure = status != KV_OK ? status : loop->failure;
+}
+
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct loop *loop = context;
+    (void)result;
+    loop->done++;
+    loop->failure = status != KV_OK ? status : loop->failure;
+    if (status == KV_OK && loop->last_us == 0) {
+        submit(loop);
+    }
+}
+
+/* Return the calls a second. They are answered in batches, so the time runs from one answer to
+ * another. */
+static double run_round(struct loop *loop, uint32_t round, uint64_t us)
+{
+    const uint64_t from_us = kv_now_us() + us / WARM_PART;
+    uint64_t first_us = 0, first_done = 0, counted = 0;
+    loop->last_us = 0;
+    kv_prng_init(&loop->prng, round);
+    for (uint32_t i = 0; i < (loop->load->flying == 0 ? FLYING_MAX : loop->load->flying); i++) {
+        submit(loop);
+    }
+    while (kv_client_outstanding(loop->client) > 0) {
+        const uint64_t before = loop->done;
+        (void)kv_client_run(loop->client, -1);
+        const uint64_t now_us = kv_now_us();
+        if (loop->done > before && first_us == 0 && now_us >= from_us) {
+            first_us = now_us;
+            first_done = loop->done;
+        } else if (loop->done > before && first_us != 0 && loop->last_us == 0 &&
+                   now_us >= first_us + us) {
+            loop->last_us = now_us;
+            counted = loop->done - first_done;
+        }
+    }
+    return counted == 0 ? 0 : (double)counted * 1e6 / (double)(loop->last_us - first_us);
 }
 
 static int compare(const void *left, const void *right)
@@ -65,110 +162,69 @@ static int compare(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-double calls_median(double *values, uint32_t count)
+/* Print the median and the range of the rates, or of their ratios to `below`. */
+static void print_cell(const double *rates, const double *below, uint32_t rounds)
 {
-    qsort(values, count, sizeof *values, compare);
-    return values[count / 2];
-}
-
-static bool read_row(const struct calls_batch *batch, kv_slice key, kv_slice *ret)
-{
-    *ret = kv_slice_of_text("100");
-    return key.size > batch->tag.size;
-}
-
-static uint64_t run_batch(const struct calls_load *load, struct turns_setting setting,
-                          struct kv_prng *prng, struct trial *trial)
-{
-    static pthread_mutex_t latch = PTHREAD_MUTEX_INITIALIZER;
-    static struct kv_buffer names[TURNS_CALLS_MAX];
-    struct calls_order orders[TURNS_CALLS_MAX];
-    const kv_slice work = kv_slice_of_text("work");
-    struct calls_batch batch = {.tag = kv_slice_of_text("{bank}"),
-                                .plan = {.mode = setting.mode,
-                                         .width = setting.width,
-                                         .count = setting.count,
-                                         .module_count = 1},
-                                .read = read_row};
-    batch.plan.steps[wire_plan_slot(work)] = trial->steps;
-    for (uint32_t i = 0; i < setting.count; i++) {
-        orders[i] = calls_draw(load, prng);
-        kv_buffer_clear(&names[i]);
-        for (uint32_t n = 0; n < load->taken + load->looks; n++) {
-            wire_call_add_name(&names[i],
-                               kv_slice_of_text(n < load->taken ? orders[i].rows[n] : "all"),
-                               n == load->taken);
-        }
-        batch.calls[i].asked = (struct wire_call){work, kv_slice_of(&orders[i], sizeof orders[i]),
-                                                  kv_buffer_slice(&names[i])};
-    }
-    calls_run(&batch, &(struct calls_setting){.modules = {kv_procedures_1}, .latch = &latch});
-    turns_choice_learn(&trial->choice, setting, batch.took_ns);
-    trial->steps = batch.steps[wire_plan_slot(work)];
-    trial->batches++;
-    trial->redone += batch.redone;
-    kv_buffer_close(&batch.outcome);
-    return batch.took_ns;
-}
-
-static void run_round(const struct calls_load *load, uint32_t s, uint32_t round, uint64_t ns,
-                      struct trial *trial)
-{
-    const clock_t used = clock();
-    struct kv_prng prng;
-    uint64_t calls = 0;
-    uint64_t took_ns = 0;
-    kv_prng_init(&prng, round);
-    while (took_ns < ns) {
-        const struct turns_setting setting =
-            s == CHOSEN ? turns_choose(&trial->choice, ~TURNS_BIT(TURNS_VERIFY), resources_cores())
-                        : turns_choice_size(&trial->choice, settings[s]);
-        took_ns += run_batch(load, setting, &prng, trial);
-        calls += setting.count;
-    }
-    trial->rates[round] = (double)calls * 1e9 / (double)took_ns;
-    trial->cores[round] = (double)(clock() - used) / CLOCKS_PER_SEC * 1e9 / (double)took_ns;
-}
-
-static void measure(const struct calls_load *load, uint32_t rounds, uint64_t ns)
-{
-    struct trial trials[SETTINGS] = {0};
-    double best = 1;
+    double values[ROUNDS_MAX];
     for (uint32_t round = 0; round < rounds; round++) {
-        for (uint32_t s = 0; s < SETTINGS; s++) {
-            run_round(load, s, round, ns, &trials[s]);
-            trials[s].rates[round] /= s == 0 ? 1 : trials[0].rates[round];
-        }
+        values[round] = below == NULL ? rates[round] : rates[round] / below[round];
     }
-    printf("| %s | %.0f |", load->name, calls_median(trials[0].rates, rounds));
-    for (uint32_t s = 1; s < SETTINGS; s++) {
-        const double ratio = calls_median(trials[s].rates, rounds);
-        printf(" %.2f (%.2f-%.2f) |", ratio, trials[s].rates[0], trials[s].rates[rounds - 1]);
-        best = s != CHOSEN && ratio > best ? ratio : best;
-    }
-    printf(" %.2f | %.1f, %.0f %% |\n", calls_median(trials[CHOSEN].rates, rounds) / best,
-           calls_median(trials[TURNS_4].cores, rounds),
-           100.0 * (double)trials[TURNS_4].redone / (double)trials[TURNS_4].batches);
+    qsort(values, rounds, sizeof *values, compare);
+    const int digits = below == NULL ? 0 : values[rounds / 2] < 2 ? 2 : 1;
+    printf(" %.*f (%.*f..%.*f) |", digits, values[rounds / 2], digits, values[0], digits,
+           values[rounds - 1]);
 }
 
-int main(int count, char **arguments)
+static void measure(struct loop *loop, kv_client *const clients[2], uint32_t rounds, uint64_t us)
 {
-    const unsigned long rounds = count == 3 ? strtoul(arguments[1], NULL, 10) : 0;
-    if (rounds == 0 || rounds > CALLS_ROUNDS_MAX) {
-        fprintf(stderr,
-                "usage: kvcalls ROUNDS MS | kvcalls ROUNDS ENDPOINTS     (1 to %d rounds)\n",
-                CALLS_ROUNDS_MAX);
+    static double rates[WAYS][ROUNDS_MAX];
+    const uint32_t way_count = clients[1] == NULL ? OTHER : WAYS;
+    for (uint32_t i = 0; i < rounds * way_count; i++) {
+        const uint32_t round = i / way_count;
+        const uint32_t way = round % 2 == 0 ? i % way_count : way_count - 1 - i % way_count;
+        loop->client = clients[way == OTHER];
+        loop->way = &ways[way];
+        rates[way][round] = run_round(loop, round, us);
+        if (loop->failure != KV_OK) {
+            return;
+        }
+    }
+    printf("| %s |", loop->load->name);
+    for (uint32_t way = 0; way < OTHER; way++) {
+        print_cell(rates[way], way == ORDER ? NULL : rates[ORDER], rounds);
+    }
+    if (clients[1] != NULL) {
+        print_cell(rates[AUTO], rates[OTHER], rounds);
+    }
+    puts("");
+}
+
+int main(int count, char **words)
+{
+    const bool is_whole = count == 5 || count == 6;
+    const unsigned long rounds = is_whole ? strtoul(words[2], NULL, 10) : 0;
+    struct loop loop = {.sleeps = is_whole && strcmp(words[1], "sleep") == 0};
+    kv_client *clients[2] = {NULL, NULL};
+    if (rounds == 0 || rounds > ROUNDS_MAX || (!loop.sleeps && strcmp(words[1], "compute") != 0)) {
+        fprintf(stderr, "usage: kvcalls sleep|compute ROUNDS MS ENDPOINTS [OTHER_ENDPOINTS]\n");
         return 2;
     }
-    setvbuf(stdout, NULL, _IOLBF, 0);
-    if (strchr(arguments[2], ':') != NULL) {
-        return calls_store(arguments[2], (uint32_t)rounds);
+    const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = TIMEOUT_MS};
+    for (int i = 4; i < count && loop.failure == KV_OK; i++) {
+        loop.failure = kv_client_open(words[i], &options, &clients[i - 4]);
     }
-    puts("| load | order, calls/s | declared 2 | declared 4 | turns 2 | turns 4 | chosen | of the "
-         "best | turns 4: cores, run again |\n"
-         "|---|---|---|---|---|---|---|---|---|");
-    for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
-        measure(&loads[i], (uint32_t)rounds, strtoull(arguments[2], NULL, 10) * 1000000 + 1);
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    printf("| load | order, calls/s | declared | turns | verify | auto |%s\n"
+           "|---|---|---|---|---|---|%s\n",
+           count == 6 ? " auto, to the other's |" : "", count == 6 ? "---|" : "");
+    for (loop.load = loop.sleeps ? sleeping : computing;
+         loop.load->name != NULL && loop.failure == KV_OK; loop.load++) {
+        measure(&loop, clients, (uint32_t)rounds, strtoull(words[3], NULL, 10) * 1000);
     }
-    return 0;
+    if (loop.failure != KV_OK) {
+        fprintf(stderr, "kvcalls: %s\n", kv_status_text(loop.failure));
+    }
+    kv_client_close(&clients[0]);
+    kv_client_close(&clients[1]);
+    return loop.failure != KV_OK;
 }

@@ -1,37 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls: what the files of kvcalls share (docs/bench/procedures.md). */
+/* calls: what kvcalls shares with its procedure (docs/bench/procedures.md). */
 #ifndef BENCH_CALLS_H
 #define BENCH_CALLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
-#include "multicast/base/prng.h"
+#define CALLS_ROWS_MAX 4
 
-#define CALLS_ROWS_MAX   4
-#define CALLS_ROUNDS_MAX 99
+/* The row that numbers the orders of all carts. */
+#define CALLS_COUNTER "orders"
 
-struct calls_load {
-    const char *name;
-    uint32_t us, rows;
-    uint32_t taken; /* rows of one call */
-    bool sleeps;    /* in place of computing: then the number of cores does not matter */
-    bool looks;     /* at one more row, as all do */
-    bool uneven;    /* one call in five takes nine times as long as the others */
+enum calls_shape {
+    CALLS_TRANSFER, /* gets its rows, takes its time, and puts them */
+    CALLS_UPGRADE,  /* a transfer that only looks at its rows first */
+    CALLS_CART      /* a transfer that then raises the counter, and puts a row with that number */
 };
 
 /* The argument of the procedure "work". */
 struct calls_order {
     uint32_t us;
-    uint8_t taken, sleeps, looks;
+    uint8_t shape, taken;
+    uint8_t sleeps; /* The call sleeps, so it needs no real core. */
     char rows[CALLS_ROWS_MAX][6];
 };
-
-struct calls_order calls_draw(const struct calls_load *load, struct kv_prng *prng);
-/* Sorts them. */
-double calls_median(double *values, uint32_t count);
-
-/* calls_store.c: against the cluster at these endpoints. Returns the exit status. */
-int calls_store(const char *endpoints, uint32_t rounds);
 
 #endif
