@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_tx_internal: the state of an interactive transaction, for the files of this folder. All these
- * functions run inside of kv_try, on the client's thread. One that fails sets the client's error. */
+ * functions run inside of kv_try, on the client's thread. A failing one sets the client's error. */
 #ifndef CLIENT_LIB_TX_KV_TX_INTERNAL_H
 #define CLIENT_LIB_TX_KV_TX_INTERNAL_H
 
