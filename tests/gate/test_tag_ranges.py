@@ -73,6 +73,16 @@ class Costs(Ranges):
         self.assertEqual(begin("scan {locked}q/ {locked}q/2", "delete-range {locked}l {locked}m").returncode, 0)
         self.assert_groups([0, 1, 2, 3], lambda: self.txn({"ops": [["delete-range", "{locked}q/", "{locked}q0"]]}, 409))
 
+    def test_a_read_that_must_not_wait_meets_a_lock_in_any_partition(self):
+        self.fill("{here}", 1)
+        self.fill("{there}", 3)
+        guard = " ".join(self.guard("{here}"))
+        for key in "{here}last", "{there}last":
+            self.addCleanup(self.hold(key))
+            lines = f"if\n{guard}\nthen\nget {key}\n"
+            done = subprocess.run([program("kvctl"), "txn", "--no-wait", "--timeout=30s"], input=lines, capture_output=True, text=True)
+            self.assertIn(f"LOCKED: '{key}'", done.stderr)
+
     def test_a_range_of_too_many_keys_is_refused(self):
         self.txn({"ops": [["put", f"{{many}}q/{i}", ""] for i in range(10001)]})
         self.txn({"guards": [self.guard("{many}")], "ops": [["get", "{many}q/1"]]}, 413)
