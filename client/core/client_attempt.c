@@ -122,6 +122,7 @@ void client_on_no(struct client *client, struct client_operation *operation, str
         if (verdict == WIRE_VERDICT_STALE && operation->op == WIRE_OP_TXN &&
             operation->never_ordered) {
             client_ask_map(client, 0); /* [snapshots.md, SN16] there may be more partitions */
+            client_note_missed_ranges(client, operation);
         }
         client_resolve_all(operation);
         if (verdict == WIRE_VERDICT_LOCK_LOST || verdict == WIRE_VERDICT_LOCKED) {

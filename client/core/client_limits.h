@@ -47,6 +47,9 @@
  * try has a fresh map, so a tag that it misses is probably divided by a split. */
 #define CLIENT_HOME_TRIES_MAX 2
 
+/* That tag's ranges then skip those tries for this long, because a split can take hours. */
+#define CLIENT_DIVIDED_US (1000 * 1000)
+
 /* How long the oracle's word on how full partitions are is good: long enough that a burst of creates asks once, short enough
  * that the creates of others are seen before they matter. */
 #define CLIENT_LOADS_US (1000 * 1000)

@@ -71,6 +71,35 @@ void client_route_alone(struct client_operation *operation, kv_group_id group)
     operation->exec = false;
 }
 
+static uint32_t client_bucket_of_range(const struct wire_range_step *step)
+{
+    return wire_bucket_of(wire_tag_of(step->range.from));
+}
+
+/* The answer does not say which range it means, so it teaches nothing about ranges of two tags. */
+void client_note_missed_ranges(struct client *client, const struct client_operation *operation)
+{
+    const struct wire_ranges *ranges = &client_decode(client, client_body_of(operation))->ranges;
+    if (!wire_ranges_have_homes(ranges) || operation->noes + 1 < CLIENT_HOME_TRIES_MAX ||
+        client->answer->place_count > 0) {
+        return;
+    }
+    const uint32_t bucket = client_bucket_of_range(&ranges->of[0]);
+    for (uint32_t i = 1; i < ranges->count; i++) {
+        if (client_bucket_of_range(&ranges->of[i]) != bucket) {
+            return;
+        }
+    }
+    client->divided_bucket = bucket;
+    client->divided_until = kv_instant_add(client->now, CLIENT_DIVIDED_US);
+}
+
+static bool client_seems_divided(const struct client *client, const struct wire_range_step *step)
+{
+    return !kv_instant_reached(client->divided_until, client->now) &&
+           client_bucket_of_range(step) == client->divided_bucket;
+}
+
 void client_route_ranges(const struct client *client, const struct client_operation *operation,
                          struct wire_ranges *ranges)
 {
@@ -79,7 +108,7 @@ void client_route_ranges(const struct client *client, const struct client_operat
     ranges->span = client->partitions;
     for (uint32_t i = 0; i < ranges->count && have_homes; i++) {
         ranges->of[i].home = client_partition_of_range(client, ranges->of[i].range);
-        have_homes = ranges->of[i].home.value != 0;
+        have_homes = ranges->of[i].home.value != 0 && !client_seems_divided(client, &ranges->of[i]);
     }
     for (uint32_t i = 0; i < ranges->count && !have_homes; i++) {
         ranges->of[i].home = (kv_group_id){0};

@@ -269,6 +269,7 @@ void bench_welcome_grown(struct bench *bench, uint32_t partitions)
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
     bench_fill_welcome(&message, "bench", partitions, KV_SESSION_OUTSTANDING_MAX);
     wire_directory_found(&map, partitions);
+    map.homes.tags = bench->has_tags;
     wire_directory_encode(&map, &bytes);
     message.as.welcome.directory = kv_buffer_slice(&bytes);
     bench_message(bench, 0, 1, &message);
