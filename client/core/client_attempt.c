@@ -119,12 +119,14 @@ void client_on_no(struct client *client, struct client_operation *operation, str
         }
         client_note_waited(client, operation);
         client_learn_no(client, operation);
+        client_resolve_all(operation);
         if (verdict == WIRE_VERDICT_STALE && operation->op == WIRE_OP_TXN &&
             operation->never_ordered) {
             client_ask_map(client, 0); /* [snapshots.md, SN16] there may be more partitions */
-            client_note_missed_ranges(client, operation);
+            if (client_on_missed_ranges(client, operation)) {
+                return;
+            }
         }
-        client_resolve_all(operation);
         if (verdict == WIRE_VERDICT_LOCK_LOST || verdict == WIRE_VERDICT_LOCKED) {
             operation->noes = CLIENT_NOES_MAX;
         } else if (verdict == WIRE_VERDICT_DEFERRED && operation->exec &&

@@ -363,6 +363,9 @@ static const char *client_why_waiting(const struct client *client,
     if (!client->map_known) {
         return client->refusal[0] != '\0' ? client->refusal : "no node of the cluster answered";
     }
+    if (operation->list == &client->waiting_map) {
+        return "no node of the cluster answered the request for its current map";
+    }
     if (operation->list == &client->waiting_room) {
         return "earlier large commands of this client left no time for this one; submit fewer at "
                "once, or allow more time";

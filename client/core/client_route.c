@@ -77,13 +77,8 @@ static uint32_t client_bucket_of_range(const struct wire_range_step *step)
 }
 
 /* The answer does not say which range it means, so it teaches nothing about ranges of two tags. */
-void client_note_missed_ranges(struct client *client, const struct client_operation *operation)
+static void client_note_divided(struct client *client, const struct wire_ranges *ranges)
 {
-    const struct wire_ranges *ranges = &client_decode(client, client_body_of(operation))->ranges;
-    if (!wire_ranges_have_homes(ranges) || operation->noes + 1 < CLIENT_HOME_TRIES_MAX ||
-        client->answer->place_count > 0) {
-        return;
-    }
     const uint32_t bucket = client_bucket_of_range(&ranges->of[0]);
     for (uint32_t i = 1; i < ranges->count; i++) {
         if (client_bucket_of_range(&ranges->of[i]) != bucket) {
@@ -92,6 +87,22 @@ void client_note_missed_ranges(struct client *client, const struct client_operat
     }
     client->divided_bucket = bucket;
     client->divided_until = kv_instant_add(client->now, CLIENT_DIVIDED_US);
+}
+
+bool client_on_missed_ranges(struct client *client, struct client_operation *operation)
+{
+    const struct wire_ranges *ranges = &client_decode(client, client_body_of(operation))->ranges;
+    if (!wire_ranges_have_homes(ranges) || client->answer->place_count > 0) {
+        return false;
+    }
+    if (operation->noes + 1 >= CLIENT_HOME_TRIES_MAX) {
+        client_note_divided(client, ranges);
+        return false;
+    }
+    operation->noes++;
+    client_settle(client, operation);
+    client_wait(operation, &client->waiting_map);
+    return true;
 }
 
 static bool client_seems_divided(const struct client *client, const struct wire_range_step *step)

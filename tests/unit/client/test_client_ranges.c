@@ -28,17 +28,37 @@ static uint32_t groups_of(struct bench_send send)
 static struct bench_send reject(struct bench *bench, struct bench_send send)
 {
     bench_answer(bench, &send, WIRE_VERDICT_STALE);
+    bench_welcome_grown(bench, PARTITIONS);
     return bench_next_request(bench, SECOND);
 }
 
-CASE(only_a_tag_that_is_missed_twice_goes_to_all_partitions_and_only_for_a_while)
+static struct bench *begin(void)
 {
     struct bench *bench = bench_new(1, CLIENT_OUTSTANDING_MAX);
     bench->version = WIRE_LEVEL_RANGE_HOMES;
     bench->has_tags = true;
     (void)bench_begin_session(bench, PARTITIONS);
     bench_welcome_grown(bench, PARTITIONS);
+    return bench;
+}
 
+CASE(a_tag_that_is_missed_once_is_tried_again_only_with_a_new_map)
+{
+    struct bench *bench = begin();
+    const struct bench_send first = submit(bench, "{a}1", "{a}2");
+    bench_answer(bench, &first, WIRE_VERDICT_STALE);
+    bench_advance(bench, SECOND / 2);
+    while (bench->send_next < bench->send_count) {
+        assert_int_equal(bench_expect_send(bench).kind, WIRE_MESSAGE_HELLO);
+    }
+    bench_welcome_grown(bench, PARTITIONS);
+    assert_int_equal(groups_of(bench_next_request(bench, SECOND)), 1);
+    bench_destroy(&bench);
+}
+
+CASE(only_a_tag_that_is_missed_twice_goes_to_all_partitions_and_only_for_a_while)
+{
+    struct bench *bench = begin();
     const struct bench_send second = reject(bench, submit(bench, "{a}1", "{a}2"));
     assert_int_equal(groups_of(second), 1);
     assert_int_equal(groups_of(submit(bench, "{a}3", "{a}4")), 1);
