@@ -7,6 +7,7 @@
 #include "multicast/node/node.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -152,6 +153,41 @@ static void fill_in_defaults(struct node_settings *settings)
     }
 }
 
+/* The loop and the thread pool open this many descriptors, and cannot report a failure. */
+#define FIRST_DESCRIPTORS 3
+
+/* Call this before the node has any descriptor, which could take the number of a closed stop_fd. */
+static enum status check_descriptors(int stop_fd, struct node_error *error)
+{
+    int fds[FIRST_DESCRIPTORS];
+    uint32_t count = 0;
+    enum status status = STATUS_OK;
+    const bool is_closed = stop_fd >= 0 && fcntl(stop_fd, F_GETFD) < 0;
+    while (count < FIRST_DESCRIPTORS && (fds[count] = epoll_create1(EPOLL_CLOEXEC)) >= 0) {
+        count++;
+    }
+    if (count < FIRST_DESCRIPTORS) {
+        snprintf(error->text, sizeof error->text,
+                 "cannot open a descriptor: %s; raise the limit on open files (ulimit -n)",
+                 strerror(errno));
+        status = STATUS_IO;
+    } else if (is_closed || (stop_fd >= 0 && epoll_ctl(fds[0], EPOLL_CTL_ADD, stop_fd,
+                                                       &(struct epoll_event){0}) != 0)) {
+        snprintf(error->text, sizeof error->text,
+                 "stop_fd %d cannot be polled, because %s; set it to a signalfd, an eventfd or a "
+                 "pipe, or to -1 if the server is never to stop",
+                 stop_fd,
+                 is_closed        ? "it is not open"
+                 : errno == EPERM ? "it is a file or a device such as /dev/null"
+                                  : "the kernel refuses it");
+        status = STATUS_INVALID;
+    }
+    while (count > 0) {
+        close(fds[--count]);
+    }
+    return status;
+}
+
 static void wake_for(const struct node_loop *loop, int fd)
 {
     struct epoll_event event = {.events = EPOLLIN};
@@ -196,6 +232,10 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
                  (unsigned)settings->self.value);
         return STATUS_INVALID;
     }
+    enum status status = check_descriptors(settings->stop_fd, error);
+    if (status != STATUS_OK) {
+        return status;
+    }
     struct node *node = kv_alloc_zero(1, sizeof *node);
     node->settings = *settings;
     node->self = settings->self;
@@ -209,7 +249,7 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     node_serve_open(node);
     node_crew_open(node);
     open_loop(node);
-    enum status status = node_directory_open(node, error);
+    status = node_directory_open(node, error);
     status = status == STATUS_OK ? open_log(node, error) : status;
     if (status == STATUS_OK) {
         status = open_net(node, error);
