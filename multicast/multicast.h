@@ -9,7 +9,8 @@
  * What a service promises
  *   1. Determinism. State and answers depend on nothing but the messages delivered, in their order: no clock (a message carries its
  *      timestamp), no random numbers, no addresses, no threads whose timing shows. Replicas that differ compute different digests.
- *   2. It keeps nothing on disk. A restarted node delivers the whole sequence again, from its log, into a new instance.
+ *   2. It keeps nothing on disk. A restarted node makes a new instance, loads its last checkpoint if it has one (see below), and
+ *      delivers the rest of the sequence again, from its log.
  *   3. It never blocks, and keeps no pointer it was given.
  * What it may rely on
  *   1. A message id is delivered at most once to each group, however often the client sends it; a client that sends it again gets the
@@ -113,9 +114,9 @@ typedef struct {
     const multicast_cluster *cluster; /* if cluster_file is NULL */
     uint32_t node;                    /* which one this is */
     const char *directory;            /* of its log; made if it does not exist */
-    int stop_fd;                      /* readable when the server is to end; -1: never */
-    uint32_t election_timeout_ms;     /* 0: 1000 */
-    bool unsafe_no_sync;              /* answers before data is durable; for experiments */
+    int stop_fd; /* a signalfd, eventfd or pipe, readable when the server is to end; -1: never */
+    uint32_t election_timeout_ms; /* 0: 1000 */
+    bool unsafe_no_sync;          /* answers before data is durable; for experiments */
     multicast_service (*service)(uint32_t group,
                                  void *context); /* called once for each group here */
     void *context;
@@ -134,7 +135,7 @@ multicast_status multicast_server_run(multicast_server *server, char *error);
 
 void multicast_server_close(multicast_server *server);
 
-/* ---- Services on threads (docs/use/procedures.md; example: docs/examples/bank.c) ----
+/* ---- Services on threads (docs/clients/multicast.md; example: docs/examples/bank.c) ----
  *
  * Messages run side by side, and use what they share under these mutexes and no others. Every replica of a group grants them in the same
  * order, which need not be that of the timestamps; a race makes replicas differ. Reads run while no message does. */
@@ -170,6 +171,36 @@ void multicast_broadcast(multicast_call *call, multicast_condition *condition);
 void multicast_call_answer(multicast_call *call, multicast_bytes answer);
 /* Seeded by the message's timestamp; not for secrets. */
 uint64_t multicast_random(multicast_call *call);
+
+/* ---- Checkpoints ----
+ *
+ * A service that can save and load its state needs only the end of its log. That bounds memory,
+ * disk and the time of a restart. The library also saves the answers and the unfinished messages.
+ *
+ * Both callbacks run on the server's thread, which does nothing else meanwhile. A threaded service
+ * is saved while no call runs or waits, so all its mutexes and conditions are zero then. */
+
+typedef struct multicast_checkpoint multicast_checkpoint;
+
+/* Append a copy of the bytes. Only `save` may call this. */
+void multicast_checkpoint_write(multicast_checkpoint *checkpoint, multicast_bytes bytes);
+
+typedef struct {
+    /* Write the whole state, without changing it. False: not now; the log is kept meanwhile. */
+    bool (*save)(const void *state, multicast_checkpoint *checkpoint);
+    /* Fill a new instance with all that `save` has written, on this node or another one. The bytes
+     * are intact, and not aligned. False: they cannot be used; the server ends with an error. */
+    bool (*load)(void *state, multicast_bytes saved);
+} multicast_checkpoint_ops;
+
+/* As multicast_server_open, or as multicast_server_open_threaded if `run` is not NULL. *ops is
+ * copied. To install another replica's checkpoint, a running server closes the group's instance and
+ * calls settings->service again, which must return an empty one each time. From its first
+ * checkpoint on, a directory can be opened only with this function. */
+multicast_status multicast_server_open_checkpointed(const multicast_server_settings *settings,
+                                                    multicast_run run,
+                                                    const multicast_checkpoint_ops *ops,
+                                                    multicast_server **ret, char *error);
 
 /* ---- Client ---- */
 

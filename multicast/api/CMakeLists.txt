@@ -1,5 +1,5 @@
 # kv_multicast: the public interface multicast/multicast.h, for services other than the key-value store.
-kv_library(kv_multicast api_answers.c api_calls.c api_client.c api_connection.c api_server.c LIBS kv_node kv_turns_runner)
+kv_library(kv_multicast api_answers.c api_calls.c api_checkpoints.c api_client.c api_connection.c api_server.c LIBS kv_node kv_turns_runner)
 
 # For other projects: the header and the code, without this project's warnings and definitions.
 add_library(kv_multicast_public INTERFACE)

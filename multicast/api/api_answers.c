@@ -137,6 +137,47 @@ void api_answers_add(struct api_answers *answers, kv_message_id id, uint64_t flo
     kv_buffer_append(&session->answers[at].body, body.data, body.size);
 }
 
+void api_answers_save(const struct api_answers *answers, struct kv_buffer *ret)
+{
+    kv_le_write_u32(ret, answers->count);
+    for (const struct api_session *session = answers->oldest; session != NULL;
+         session = session->newer) {
+        kv_le_write_timestamp(ret,
+                              (kv_timestamp){{session->key.clock}, {(uint16_t)session->key.group}});
+        kv_le_write_u64(ret, session->floor);
+        kv_le_write_u32(ret, session->count);
+        for (uint32_t i = 0; i < session->count; i++) {
+            const struct api_answer *answer = &session->answers[i];
+            kv_le_write_u64(ret, answer->sequence);
+            kv_le_write_timestamp(ret, answer->timestamp);
+            kv_le_write_u64(ret, answer->index.value);
+            kv_le_write_u32(ret, (uint32_t)answer->body.size);
+            kv_buffer_append(ret, answer->body.data, answer->body.size);
+        }
+    }
+}
+
+void api_answers_load(struct api_answers *answers, struct kv_le_reader *reader)
+{
+    KV_ASSERT(answers->count == 0);
+    for (uint32_t left = kv_le_read_u32(reader); left > 0 && !reader->failed; left--) {
+        kv_message_id id = {.session = {kv_le_read_timestamp(reader)}};
+        const uint64_t floor = kv_le_read_u64(reader);
+        raise_floor(use(answers, id.session), floor);
+        for (uint32_t count = kv_le_read_u32(reader); count > 0 && !reader->failed; count--) {
+            id.sequence = kv_le_read_u64(reader);
+            const kv_timestamp timestamp = kv_le_read_timestamp(reader);
+            const kv_index index = {kv_le_read_u64(reader)};
+            const uint32_t size = kv_le_read_u32(reader);
+            const uint8_t *body = kv_le_read_bytes(reader, size);
+            reader->failed = reader->failed || size > KV_BODY_BYTES_MAX;
+            if (!reader->failed) {
+                api_answers_add(answers, id, floor, timestamp, index, kv_slice_of(body, size));
+            }
+        }
+    }
+}
+
 uint32_t api_answers_sessions(const struct api_answers *answers)
 {
     return answers->count;

@@ -10,6 +10,7 @@
 #include "multicast/base/bytes.h"
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
+#include "multicast/base/little_endian.h"
 
 #define API_SESSIONS_MAX KV_SESSIONS_MAX
 #define API_ANSWERS_MAX  KV_SESSION_OUTSTANDING_MAX
@@ -38,6 +39,11 @@ enum api_answer_state api_answers_find(const struct api_answers *answers, kv_mes
 /* Keep a copy of an answer, and drop those at or below the floor. */
 void api_answers_add(struct api_answers *answers, kv_message_id id, uint64_t floor,
                      kv_timestamp timestamp, kv_index index, kv_slice body);
+
+/* Append all sessions in the order of their use, and read them into an empty table. A malformed
+ * input fails the reader. */
+void api_answers_save(const struct api_answers *answers, struct kv_buffer *ret);
+void api_answers_load(struct api_answers *answers, struct kv_le_reader *reader);
 
 uint32_t api_answers_sessions(const struct api_answers *answers);
 void api_answers_close(struct api_answers *answers);

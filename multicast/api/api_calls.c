@@ -14,6 +14,7 @@
 #include "multicast/turns/turns_choice.h"
 #include "multicast/turns/turns_pool.h"
 #include "multicast/turns/turns_runner.h"
+#include "multicast/wire/codec.h"
 
 /* Calls without an answer, beyond which a leader says BUSY: each holds its body. */
 #define CALLS_MAX 4096
@@ -51,7 +52,7 @@ struct read {
 
 struct api_calls {
     kv_group_id group;
-    multicast_service service;
+    const multicast_service *service;
     multicast_run run;
     struct api_calls_owner owner;
     /* In the order of delivery: those that have begun, those that are closed, those that are
@@ -59,6 +60,9 @@ struct api_calls {
     multicast_call *all, *first_closed, *first_open;
     uint64_t closed, finished; /* batches */
     TAILQ_HEAD(, read) reads;
+    bool left_waiting; /* a call still waited when the last batch ended */
+    bool seeks_rest;
+    bool pauses; /* no batch runs, and none begins before the next tick */
 
     struct turns_runner runner;
     struct turns_task *tasks[TURNS_CALLS_MAX];
@@ -142,10 +146,15 @@ uint64_t multicast_random(multicast_call *call)
     return kv_prng_next(&call->prng);
 }
 
+static kv_timestamp timestamp_of(const multicast_call *call)
+{
+    return (kv_timestamp){{call->message.clock}, {(uint16_t)call->message.clock_group}};
+}
+
 static void run_call(struct turns_task *task)
 {
     multicast_call *call = (multicast_call *)task;
-    call->calls->run(call->calls->service.state, call, &call->message);
+    call->calls->run(call->calls->service->state, call, &call->message);
 }
 
 /* ---- Batches ---- */
@@ -198,63 +207,81 @@ static void free_read(struct api_calls *calls, struct read *read)
     kv_free(read);
 }
 
+static bool is_running(const struct api_calls *calls)
+{
+    return api_calls_unfinished(calls) > 0 && !calls->pauses;
+}
+
 static void end_batch(struct api_calls *calls, const struct node_port *port)
 {
-    struct read *read;
     join_batch(calls);
+    calls->owner.worked(calls->owner.member, calls->took_ns);
     turns_choice_learn(&calls->choice, calls->running, calls->took_ns);
     calls->steps = 1;
     for (multicast_call *call = calls->all, *next; call != calls->first_closed; call = next) {
         next = call->hh.next;
         if (call->task.call.state == TURNS_ENDED) {
-            const kv_timestamp timestamp = {{call->message.clock},
-                                            {(uint16_t)call->message.clock_group}};
             calls->steps = call->row.longest > calls->steps ? call->row.longest : calls->steps;
-            calls->owner.answer(calls->owner.member, port, call->entry, timestamp,
+            calls->owner.answer(calls->owner.member, port, call->entry, timestamp_of(call),
                                 kv_buffer_slice(&call->answer));
             free_call(calls, call);
         }
     }
+    calls->left_waiting = calls->all != calls->first_closed;
+    calls->pauses = calls->seeks_rest && !calls->left_waiting;
+    calls->seeks_rest = false;
+}
+
+/* Call this when a batch or a pause has ended. */
+static void go_on(struct api_calls *calls, const struct node_port *port)
+{
+    struct read *read;
     while ((read = TAILQ_FIRST(&calls->reads)) != NULL && read->behind <= calls->finished) {
         calls->owner.read(calls->owner.member, port, read->token, kv_buffer_slice(&read->body));
         free_read(calls, read);
     }
-    if (api_calls_unfinished(calls) > 0) {
+    if (is_running(calls)) {
+        calls->bell_fd = node_port_bell(port);
         begin_batch(calls);
     }
 }
 
-void api_calls_open(struct api_calls *calls, struct wire_entry *entry,
-                    const multicast_message *message)
+void api_calls_open(struct api_calls *calls, struct wire_entry *entry, kv_timestamp timestamp,
+                    uint64_t position)
 {
     multicast_call *call = kv_alloc_zero(1, sizeof *call);
     call->calls = calls;
     call->key = kv_message_key_of(entry->id);
     call->entry = wire_entry_keep(entry);
-    call->message = *message;
-    kv_prng_init(&call->prng, message->clock * KV_GROUPS_MAX + message->clock_group);
+    call->message = api_message_of(entry, timestamp, position);
+    kv_prng_init(&call->prng, timestamp.clock.value * KV_GROUPS_MAX + timestamp.group.value);
     HASH_ADD(hh, calls->all, key, sizeof call->key, call);
     calls->first_open = calls->first_open == NULL ? call : calls->first_open;
     calls->first_closed = calls->first_closed == NULL ? call : calls->first_closed;
 }
 
-/* [G2] */
-void api_calls_close(struct api_calls *calls, const struct node_port *port, kv_slice body)
+/* [G2] Return whether the CLOSE has made a batch. */
+static bool close_batch(struct api_calls *calls, kv_slice body)
 {
     multicast_call *first = calls->first_open;
-    calls->closing -= calls->closing > 0;
     if (first == NULL || body.size != CLOSE_BYTES || body.data[CLOSE_WIDTH] == 0 ||
         body.data[CLOSE_COUNT] > TURNS_CALLS_MAX) {
-        return;
+        return false;
     }
     first->width = body.data[CLOSE_WIDTH];
     do {
         calls->first_open->task.call.steps = body.data[CLOSE_STEPS];
         calls->first_open = calls->first_open->hh.next;
     } while (++first->count < body.data[CLOSE_COUNT] && calls->first_open != NULL);
-    if (calls->closed++ == calls->finished) {
-        calls->bell_fd = node_port_bell(port);
-        begin_batch(calls);
+    calls->closed++;
+    return true;
+}
+
+void api_calls_close(struct api_calls *calls, const struct node_port *port, kv_slice body)
+{
+    calls->closing -= calls->closing > 0;
+    if (close_batch(calls, body) && api_calls_unfinished(calls) == 1) {
+        go_on(calls, port);
     }
 }
 
@@ -307,8 +334,12 @@ void api_calls_tick(struct api_calls *calls, const struct node_port *port)
         calls->closing = 0;
     }
     calls->leads = port->leads;
-    if (atomic_load(&calls->over)) {
+    if (calls->pauses) {
+        calls->pauses = false;
+        go_on(calls, port);
+    } else if (atomic_load(&calls->over)) {
         end_batch(calls, port);
+        go_on(calls, port);
     }
     if (wants_close(calls)) {
         order_close(calls, port);
@@ -317,7 +348,7 @@ void api_calls_tick(struct api_calls *calls, const struct node_port *port)
 
 kv_instant api_calls_deadline(const struct api_calls *calls)
 {
-    if (atomic_load(&calls->over) || wants_close(calls)) {
+    if (calls->pauses || atomic_load(&calls->over) || wants_close(calls)) {
         return (kv_instant){0};
     }
     return calls->closing > 0 ? calls->lost_at : KV_INSTANT_NEVER;
@@ -347,8 +378,90 @@ void api_calls_drop_read(struct api_calls *calls, uint64_t token)
     free_read(calls, read);
 }
 
-struct api_calls *api_calls_new(kv_group_id group, multicast_service service, multicast_run run,
-                                struct api_calls_owner owner)
+/* ---- Checkpoints ----
+ *
+ *   u32 calls    each: timestamp, u64 position, u32 size, entry
+ *   u32 batches  each: the body of a CLOSE */
+
+const char *api_calls_seek_rest(struct api_calls *calls)
+{
+    calls->seeks_rest = is_running(calls);
+    if (calls->left_waiting) {
+        return "a call waits in multicast_await; let all waiting calls end now and then";
+    }
+    return is_running(calls) ? "a batch of calls does not end; look for a call that blocks" : NULL;
+}
+
+void api_calls_save(const struct api_calls *calls, struct kv_buffer *ret)
+{
+    KV_ASSERT(!is_running(calls) && calls->all == calls->first_closed); /* SV2 */
+    kv_le_write_u32(ret, HASH_COUNT(calls->all));
+    for (const multicast_call *call = calls->all; call != NULL; call = call->hh.next) {
+        kv_le_write_timestamp(ret, timestamp_of(call));
+        kv_le_write_u64(ret, call->message.position);
+        kv_le_write_u32(ret, 0);
+        const size_t begin = ret->size;
+        wire_entry_encode(call->entry, ret);
+        kv_le_put_u32(ret->data + begin - sizeof(uint32_t), (uint32_t)(ret->size - begin));
+    }
+    kv_le_write_u32(ret, api_calls_unfinished(calls));
+    for (const multicast_call *call = calls->all; call != NULL; call = call->hh.next) {
+        const uint8_t body[CLOSE_BYTES] = {(uint8_t)call->width, (uint8_t)call->task.call.steps,
+                                           (uint8_t)call->count};
+        kv_buffer_append(ret, body, call->count > 0 ? sizeof body : 0);
+    }
+}
+
+void api_calls_load(struct api_calls *calls, struct kv_le_reader *reader)
+{
+    KV_ASSERT(calls->all == NULL && api_calls_unfinished(calls) == 0);
+    calls->pauses = true;
+    for (uint32_t left = kv_le_read_u32(reader); left > 0 && !reader->failed; left--) {
+        const kv_timestamp timestamp = kv_le_read_timestamp(reader);
+        const uint64_t position = kv_le_read_u64(reader);
+        const uint32_t size = kv_le_read_u32(reader);
+        const kv_slice bytes = {kv_le_read_bytes(reader, size), size};
+        struct wire_entry *entry = NULL;
+        reader->failed = reader->failed || wire_entry_decode(bytes, &entry) != STATUS_OK;
+        if (!reader->failed) {
+            api_calls_open(calls, entry, timestamp, position);
+            wire_entry_drop(&entry);
+        }
+    }
+    for (uint32_t left = kv_le_read_u32(reader); left > 0 && !reader->failed; left--) {
+        const kv_slice body = {kv_le_read_bytes(reader, CLOSE_BYTES), CLOSE_BYTES};
+        reader->failed = reader->failed || !close_batch(calls, body);
+    }
+    for (struct read *read = TAILQ_FIRST(&calls->reads); read != NULL;
+         read = TAILQ_NEXT(read, link)) {
+        read->behind = calls->closed;
+    }
+}
+
+/* ---- Beginning and end ---- */
+
+static void end_calls(struct api_calls *calls)
+{
+    if (is_running(calls)) {
+        join_batch(calls);
+    }
+    turns_runner_close(&calls->runner);
+    while (calls->all != NULL) {
+        free_call(calls, calls->all);
+    }
+}
+
+void api_calls_clear(struct api_calls *calls)
+{
+    end_calls(calls);
+    calls->first_closed = calls->first_open = NULL;
+    calls->finished = calls->closed;
+    calls->left_waiting = false;
+    turns_runner_open(&calls->runner, run_call, true);
+}
+
+struct api_calls *api_calls_new(kv_group_id group, const multicast_service *service,
+                                multicast_run run, struct api_calls_owner owner)
 {
     struct api_calls *calls = kv_alloc_zero(1, sizeof *calls);
     calls->group = group;
@@ -369,13 +482,7 @@ void api_calls_destroy(struct api_calls **calls)
     if (ending == NULL) {
         return;
     }
-    if (api_calls_unfinished(ending) > 0) {
-        join_batch(ending);
-    }
-    turns_runner_close(&ending->runner);
-    while (ending->all != NULL) {
-        free_call(ending, ending->all);
-    }
+    end_calls(ending);
     while (!TAILQ_EMPTY(&ending->reads)) {
         free_read(ending, TAILQ_FIRST(&ending->reads));
     }

@@ -2,13 +2,15 @@
 /* api_server: a multicast_service behind the driver's node_application.
  *
  * 1. The answers of a group are kept here (api_answers.h), so that a service need not know about sessions.
- * 2. Positions are counted: a restarted node delivers from the first message on. */
+ * 2. Positions are counted here, and saved with the service's state (api_checkpoints.h). */
 #include <stdio.h>
 #include <string.h>
 
 #include "multicast/api/api_answers.h"
 #include "multicast/api/api_calls.h"
+#include "multicast/api/api_checkpoints.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 #include "multicast/multicast.h"
 #include "multicast/node/node.h"
 
@@ -20,10 +22,20 @@ struct multicast_server {
     struct node_config config;
     struct node *node;
     multicast_server_settings settings;
-    multicast_run run; /* NULL: services have no threads */
+    multicast_run run;                       /* NULL: services have no threads */
+    multicast_checkpoint_ops checkpoint_ops; /* zero: they have no checkpoints */
+    bool lacks_callbacks;                    /* one of them cannot execute messages */
+    struct node_error refusal;               /* why one of them has not loaded a snapshot */
+};
+
+struct multicast_checkpoint {
+    struct kv_buffer *bytes;
 };
 
 struct member {
+    multicast_server *server;
+    kv_group_id group;
+    struct state *checkpoints; /* NULL: it has none */
     multicast_service service;
     struct api_answers answers;
     struct api_calls *calls; /* NULL: it has no threads */
@@ -70,7 +82,14 @@ static void give_answer(void *state, const struct node_port *port, const struct 
                   .id = entry->id, .timestamp = timestamp, .index = entry->index, .body = body});
 }
 
-/* Positions are counted from the start of this process, as the API says. */
+static void count_work(void *state, uint64_t took_ns)
+{
+    const struct member *member = state;
+    if (member->checkpoints != NULL) {
+        api_checkpoints_count_work(member->checkpoints, took_ns);
+    }
+}
+
 static void deliver(void *state, const struct node_port *port,
                     const struct order_delivery *delivery)
 {
@@ -81,18 +100,17 @@ static void deliver(void *state, const struct node_port *port,
         api_calls_close(member->calls, port, wire_entry_body(entry));
         return;
     }
-    multicast_bytes answer = {NULL, 0};
-    multicast_message message = {.clock = timestamp.clock.value,
-                                 .clock_group = timestamp.group.value,
-                                 .position = ++member->delivered,
-                                 .destinations = entry->destinations.bits,
-                                 .body = {entry->body, entry->body_size}};
+    member->delivered++;
     member->cursor = timestamp;
     if (member->calls != NULL) {
-        api_calls_open(member->calls, entry, &message);
+        api_calls_open(member->calls, entry, timestamp, member->delivered);
         return;
     }
+    multicast_bytes answer = {NULL, 0};
+    const multicast_message message = api_message_of(entry, timestamp, member->delivered);
+    const uint64_t began_ns = kv_monotonic_ns();
     member->service.ops->deliver(member->service.state, &message, &answer);
+    count_work(member, kv_monotonic_ns() - began_ns);
     KV_ASSERT(answer.size <= MULTICAST_BODY_BYTES_MAX);
     give_answer(member, port, entry, timestamp, kv_slice_of(answer.data, answer.size));
 }
@@ -103,10 +121,10 @@ static bool read_state(void *state, kv_slice body, struct node_read_answer *ret)
     multicast_bytes answer = {NULL, 0};
     if (member->service.ops->read == NULL ||
         !member->service.ops->read(member->service.state, (multicast_bytes){body.data, body.size},
-                                   &answer)) {
+                                   &answer) ||
+        answer.size > MULTICAST_BODY_BYTES_MAX) {
         return false;
     }
-    KV_ASSERT(answer.size <= MULTICAST_BODY_BYTES_MAX);
     ret->timestamp = member->cursor;
     ret->body = kv_slice_of(answer.data, answer.size);
     return true;
@@ -158,6 +176,8 @@ static void step(void *state, const struct node_port *port, struct node_event ev
         deliver(member, port, event.as.delivery);
     } else if (event.kind == NODE_EVENT_TICK && member->calls != NULL) {
         api_calls_tick(member->calls, port);
+    } else if (event.kind == NODE_EVENT_COPY) {
+        api_checkpoints_on_copy(member->checkpoints, port->now, event.as.copy);
     }
 }
 
@@ -179,15 +199,104 @@ static struct node_application_status status_of(const void *state)
                                             .sessions = api_answers_sessions(&member->answers)};
 }
 
-static void destroy(void *state)
+static void open_service(struct member *member)
 {
-    struct member *member = state;
-    api_calls_destroy(&member->calls);
+    static const multicast_service_ops none;
+    multicast_server *server = member->server;
+    member->service = server->settings.service(member->group.value, server->settings.context);
+    const multicast_service_ops *ops = member->service.ops;
+    if (ops == NULL || (ops->deliver == NULL && server->run == NULL)) {
+        server->lacks_callbacks = true;
+    }
+    member->service.ops = ops == NULL ? &none : ops;
+}
+
+static void close_service(struct member *member)
+{
     if (member->service.ops->close != NULL) {
         member->service.ops->close(member->service.state);
     }
     api_answers_close(&member->answers);
+}
+
+static void destroy(void *state)
+{
+    struct member *member = state;
+    api_calls_destroy(&member->calls);
+    api_checkpoints_destroy(&member->checkpoints);
+    close_service(member);
     kv_free(member);
+}
+
+/* ---- Checkpoints ----
+ *
+ *   u8 whether it has threads  u64 messages  cursor  answers  calls, with threads  the service */
+
+void multicast_checkpoint_write(multicast_checkpoint *checkpoint, multicast_bytes bytes)
+{
+    kv_buffer_append(checkpoint->bytes, bytes.data, bytes.size);
+}
+
+static const char *seek_rest(void *state)
+{
+    const struct member *member = state;
+    return member->calls == NULL ? NULL : api_calls_seek_rest(member->calls);
+}
+
+static bool save(void *state, struct kv_buffer *ret)
+{
+    const struct member *member = state;
+    kv_le_write_u8(ret, member->calls != NULL);
+    kv_le_write_u64(ret, member->delivered);
+    kv_le_write_timestamp(ret, member->cursor);
+    api_answers_save(&member->answers, ret);
+    if (member->calls != NULL) {
+        api_calls_save(member->calls, ret);
+    }
+    return member->server->checkpoint_ops.save(member->service.state, &(multicast_checkpoint){ret});
+}
+
+static const char *load(void *state, kv_slice bytes, bool replaces)
+{
+    struct member *member = state;
+    struct kv_le_reader reader = {.rest = bytes};
+    if (kv_le_read_u8(&reader) != (member->calls != NULL)) {
+        return member->calls != NULL ? "it was saved by a service without threads"
+                                     : "it was saved by a service with threads";
+    }
+    if (replaces) {
+        if (member->calls != NULL) {
+            api_calls_clear(member->calls);
+        }
+        close_service(member);
+        open_service(member);
+    }
+    member->delivered = kv_le_read_u64(&reader);
+    member->cursor = kv_le_read_timestamp(&reader);
+    api_answers_load(&member->answers, &reader);
+    if (member->calls != NULL) {
+        api_calls_load(member->calls, &reader);
+    }
+    if (reader.failed) {
+        return "it has an unknown format";
+    }
+    if (member->server->lacks_callbacks) {
+        return "the service's new instance lacks its callbacks";
+    }
+    const multicast_bytes saved = {reader.rest.data, reader.rest.size};
+    return member->server->checkpoint_ops.load(member->service.state, saved)
+               ? NULL
+               : "the service's load callback refuses it";
+}
+
+/* ---- The server ---- */
+
+static void report(const char *line, void *context)
+{
+    const multicast_server *server = context;
+    if (server->settings.report != NULL) {
+        server->settings.report(line, server->settings.report_context);
+    }
 }
 
 static struct node_application make_application(kv_group_id group, void *context)
@@ -202,23 +311,25 @@ static struct node_application make_application(kv_group_id group, void *context
         .status = status_of,
         .destroy = destroy,
     };
-    const multicast_server *server = context;
+    multicast_server *server = context;
     struct member *member = kv_alloc_zero(1, sizeof *member);
-    member->service = server->settings.service(group.value, server->settings.context);
+    member->server = server;
+    member->group = group;
+    open_service(member);
     if (server->run != NULL) {
-        member->calls =
-            api_calls_new(group, member->service, server->run,
-                          (struct api_calls_owner){member, give_answer, read_confirmed});
+        member->calls = api_calls_new(
+            group, &member->service, server->run,
+            (struct api_calls_owner){member, give_answer, read_confirmed, count_work});
     }
-    return (struct node_application){.ops = &ops, .state = member};
-}
-
-static void report(const char *line, void *context)
-{
-    const multicast_server *server = context;
-    if (server->settings.report != NULL) {
-        server->settings.report(line, server->settings.report_context);
+    if (server->checkpoint_ops.save == NULL) {
+        return (struct node_application){.ops = &ops, .state = member};
     }
+    member->checkpoints = api_checkpoints_new(
+        group, (struct api_checkpoints_owner){member, seek_rest, save, load, &server->refusal});
+    return (struct node_application){.ops = &ops,
+                                     .state = member,
+                                     .checkpoint_ops = &api_checkpoint_ops,
+                                     .checkpoints = member->checkpoints};
 }
 
 static multicast_status refuse(char *error, const char *text)
@@ -235,7 +346,7 @@ static multicast_status make_config(const multicast_cluster *cluster, struct nod
     if (cluster->name == NULL || cluster->name[0] == '\0' ||
         strlen(cluster->name) > NODE_CONFIG_NAME_BYTES_MAX || cluster->group_count < 2 ||
         cluster->group_count > KV_GROUPS_MAX || cluster->node_count < 1 ||
-        cluster->node_count > KV_NODES_MAX) {
+        cluster->node_count > KV_NODES_MAX || cluster->nodes == NULL) {
         return refuse(error, "a cluster needs a name of at most 64 bytes, 2 to 64 groups, and at "
                              "least one node");
     }
@@ -285,6 +396,73 @@ static multicast_status status_of_node(enum status status)
     return MULTICAST_STORAGE;
 }
 
+static multicast_status read_config(const multicast_server_settings *settings,
+                                    struct node_config *ret, char *error)
+{
+    struct node_config_error wrong = {{0}};
+    if (settings->cluster_file == NULL) {
+        return make_config(settings->cluster, ret, error);
+    }
+    return node_config_read(settings->cluster_file, ret, &wrong) == STATUS_OK
+               ? MULTICAST_OK
+               : refuse(error, wrong.text);
+}
+
+static multicast_status open_node(multicast_server *server, char *error)
+{
+    const multicast_server_settings *settings = &server->settings;
+    const struct node_settings node = {
+        .config = &server->config,
+        .self = {(uint16_t)settings->node},
+        .directory = settings->directory,
+        .unsafe_no_sync = settings->unsafe_no_sync,
+        .stop_fd = settings->stop_fd,
+        .election_timeout_us = (uint64_t)settings->election_timeout_ms * 1000,
+        .application = make_application,
+        .application_context = server,
+        .report = report,
+        .report_context = server,
+    };
+    struct node_error failure = {{0}};
+    if (server->checkpoint_ops.save == NULL && api_checkpoints_exist(node.directory, &failure)) {
+        return refuse(error, failure.text); /* SV4 */
+    }
+    const multicast_status status = status_of_node(node_open(&node, &server->node, &failure));
+    if (server->lacks_callbacks) {
+        return refuse(error, "each service needs ops, and a deliver callback unless it is opened "
+                             "with a run callback");
+    }
+    if (status != MULTICAST_OK && error != NULL) {
+        memcpy(error, failure.text, sizeof failure.text);
+    }
+    return status;
+}
+
+static multicast_status open_server(const multicast_server_settings *settings, multicast_run run,
+                                    multicast_checkpoint_ops ops, multicast_server **ret,
+                                    char *error)
+{
+    *ret = NULL;
+    if (settings->service == NULL || settings->directory == NULL || settings->node > KV_NODES_MAX ||
+        (settings->cluster_file == NULL && settings->cluster == NULL)) {
+        return refuse(error, "service, directory, node and cluster are all required");
+    }
+    multicast_server *server = kv_alloc_zero(1, sizeof *server);
+    server->settings = *settings;
+    server->run = run;
+    server->checkpoint_ops = ops;
+    multicast_status status = read_config(settings, &server->config, error);
+    if (status == MULTICAST_OK) {
+        status = open_node(server, error);
+    }
+    if (status != MULTICAST_OK) {
+        multicast_server_close(server);
+        return status;
+    }
+    *ret = server;
+    return MULTICAST_OK;
+}
+
 multicast_status multicast_server_open(const multicast_server_settings *settings,
                                        multicast_server **ret, char *error)
 {
@@ -295,47 +473,19 @@ multicast_status multicast_server_open_threaded(const multicast_server_settings 
                                                 multicast_run run, multicast_server **ret,
                                                 char *error)
 {
-    *ret = NULL;
-    if (settings->service == NULL || settings->directory == NULL || settings->node > KV_NODES_MAX ||
-        (settings->cluster_file == NULL && settings->cluster == NULL)) {
-        return refuse(error, "service, directory, node and cluster are all required");
+    return open_server(settings, run, (multicast_checkpoint_ops){0}, ret, error);
+}
+
+multicast_status multicast_server_open_checkpointed(const multicast_server_settings *settings,
+                                                    multicast_run run,
+                                                    const multicast_checkpoint_ops *ops,
+                                                    multicast_server **ret, char *error)
+{
+    if (ops == NULL || ops->save == NULL || ops->load == NULL) {
+        *ret = NULL;
+        return refuse(error, "checkpoints need both callbacks, save and load");
     }
-    multicast_server *server = kv_alloc_zero(1, sizeof *server);
-    struct node_config_error config_error = {{0}};
-    server->settings = *settings;
-    server->run = run;
-    multicast_status status = MULTICAST_OK;
-    if (settings->cluster_file == NULL) {
-        status = make_config(settings->cluster, &server->config, error);
-    } else if (node_config_read(settings->cluster_file, &server->config, &config_error) !=
-               STATUS_OK) {
-        status = refuse(error, config_error.text);
-    }
-    if (status == MULTICAST_OK) {
-        struct node_settings node = {
-            .config = &server->config,
-            .self = {(uint16_t)settings->node},
-            .directory = settings->directory,
-            .unsafe_no_sync = settings->unsafe_no_sync,
-            .stop_fd = settings->stop_fd,
-            .election_timeout_us = (uint64_t)settings->election_timeout_ms * 1000,
-            .application = make_application,
-            .application_context = server,
-            .report = report,
-            .report_context = server,
-        };
-        struct node_error node_error = {{0}};
-        status = status_of_node(node_open(&node, &server->node, &node_error));
-        if (status != MULTICAST_OK && error != NULL) {
-            memcpy(error, node_error.text, sizeof node_error.text);
-        }
-    }
-    if (status != MULTICAST_OK) {
-        kv_free(server);
-        return status;
-    }
-    *ret = server;
-    return MULTICAST_OK;
+    return open_server(settings, run, *ops, ret, error);
 }
 
 multicast_status multicast_server_run(multicast_server *server, char *error)
@@ -343,7 +493,8 @@ multicast_status multicast_server_run(multicast_server *server, char *error)
     struct node_error node_error = {{0}};
     multicast_status status = status_of_node(node_run(server->node, &node_error));
     if (status != MULTICAST_OK && error != NULL) {
-        memcpy(error, node_error.text, sizeof node_error.text);
+        const bool is_known = server->refusal.text[0] != '\0';
+        memcpy(error, is_known ? server->refusal.text : node_error.text, sizeof node_error.text);
     }
     return status == MULTICAST_OK ? MULTICAST_OK : MULTICAST_STORAGE;
 }

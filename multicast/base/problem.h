@@ -88,6 +88,8 @@ enum problem_flag {
       "a partition's buckets are large, and splits are not allowed")                               \
     X(BUFFER_FULL, "buffer_full", ADVICE, NODE, PLAIN,                                             \
       "writes wait for a backup, a snapshot or a compaction")                                      \
+    X(CHECKPOINT_OVERDUE, "checkpoint_overdue", ADVICE, NODE, PLAIN,                               \
+      "a service on the multicast library cannot save its state")                                  \
     X(HISTORY_DROPPED, "history_dropped", ADVICE, NODE, PLAIN,                                     \
       "no history is kept, for lack of disk space")                                                \
     X(HISTORY_SHORT, "history_short", ADVICE, NODE, PLAIN, "a history's size limit cuts it short") \

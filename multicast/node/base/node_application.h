@@ -60,7 +60,15 @@ enum node_event_kind {
     NODE_EVENT_PROPOSED, /* This leader has proposed a message that is another group's own. */
     NODE_EVENT_MESSAGE,  /* The application of another group has sent a message. */
     NODE_EVENT_WORKED,   /* A job of node_port_work is done. Jobs end in any order. */
+    NODE_EVENT_COPY,     /* A checkpoint could begin. Only with node_checkpoint_ops.is_whole. */
     NODE_EVENT_TICK      /* Time has passed, or the replica's role has changed. */
+};
+
+/* The application may copy its state now, also if the node does not need that yet. */
+struct node_moment {
+    bool is_due;
+    bool ret_made;            /* `freeze` follows at once. */
+    const char *ret_obstacle; /* A fixed text says why a copy is overdue, and what to do. */
 };
 
 struct node_event {
@@ -73,6 +81,7 @@ struct node_event {
         const struct wire_soft *proposed;
         const struct wire_message *message;
         const struct node_work *worked;
+        struct node_moment *copy;
     } as;
 };
 
@@ -193,6 +202,7 @@ struct node_state_job {
 
 /* storage/ calls these. */
 struct node_checkpoint_ops {
+    bool is_whole; /* The state is in memory, and each checkpoint is a copy of all of it. */
     /* Go on from the last checkpoint in `directory`, which is made if it is missing. This is the
      * first call. Append to *ret_mark what `freeze` was given for that checkpoint, if there is one.
      * error->text explains a failure to the operator. */

@@ -116,6 +116,11 @@ static void note_member(const struct node *node, const struct node_member *membe
                                                                   : "its log grows",
                      why);
     }
+    if (node_checkpoint_obstacle(member) != NULL) {
+        node_problem(ret, PROBLEM_CHECKPOINT_OVERDUE,
+                     "the log of group %u grows without a checkpoint, because %s", group,
+                     node_checkpoint_obstacle(member));
+    }
     if (node_transfer_lacks_room(node, member)) {
         node_problem(ret, PROBLEM_SNAPSHOT_FAILS,
                      "a replica of group %u cannot catch up, because this node cannot store the "

@@ -15,7 +15,7 @@
 static uint64_t changed_bytes(const struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    return application->checkpoint_ops == NULL
+    return application->checkpoint_ops == NULL || node_has_whole_checkpoints(member)
                ? 0
                : application->ops->status(application->state).changed_bytes;
 }

@@ -25,6 +25,9 @@
 /* A node's scrubs read at most this, about 64 MB/s, so that they leave the disk to the clients. */
 #define SCRUB_BYTES_PER_US 64
 
+/* An obstacle to an application's copy is reported after this many election timeouts. */
+#define OVERDUE_TIMEOUTS 10
+
 /* ---- Marks ----
  *
  *   u64 index  u64 term  u64 reach  u32 bytes of the configuration  configuration  state of the order, to the end
@@ -383,11 +386,48 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
     }
 }
 
+static void note_obstacle(struct node *node, struct node_member *member, const char *obstacle)
+{
+    struct node_cut *cut = &member->storage->cut;
+    const bool was_overdue = cut->is_overdue;
+    if (cut->obstacle == NULL) {
+        cut->hindered_at = node->now;
+    }
+    cut->obstacle = obstacle;
+    cut->is_overdue = obstacle != NULL && node->now.us - cut->hindered_at.us >=
+                                              OVERDUE_TIMEOUTS * node->settings.election_timeout_us;
+    if (cut->is_overdue && !was_overdue) {
+        node_complain(node, NODE_WARN, "group %u: its checkpoint is overdue, because %s",
+                      (unsigned)member->group.value, obstacle);
+    }
+}
+
+const char *node_checkpoint_obstacle(const struct node_member *member)
+{
+    return member->storage->cut.is_overdue ? member->storage->cut.obstacle : NULL;
+}
+
+/* Return whether to freeze now. An application that copies its whole state chooses the moment. */
+static bool choose_moment(struct node *node, struct node_member *member)
+{
+    if (!node_has_whole_checkpoints(member)) {
+        return is_due(node, member) && node_checkpoint_can_begin(member) &&
+               !node_buffer_yields_to_backup(node, member);
+    }
+    if (node->now.us < member->storage->cut.not_before.us || !node_checkpoint_can_begin(member)) {
+        return false;
+    }
+    const struct node_port port = node_port_of(node, member);
+    struct node_moment copy = {.is_due = is_due(node, member)};
+    node_step_application(&port, (struct node_event){NODE_EVENT_COPY, {.copy = &copy}});
+    note_obstacle(node, member, copy.ret_obstacle);
+    return copy.ret_made;
+}
+
 void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 {
     struct node_cut *cut = &member->storage->cut;
-    if (is_due(node, member) && node_checkpoint_can_begin(member) &&
-        !node_buffer_yields_to_backup(node, member)) {
+    if (choose_moment(node, member)) {
         const bool hurries = cut->wanted || node->storage->space.is_low ||
                              holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
                              cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;
@@ -468,6 +508,7 @@ void node_checkpoint_moved(struct node *node, struct node_member *member,
     node->storage->entry_bytes -= member->storage->held_bytes - held;
     member->storage->held_bytes = held;
     member->storage->cut.last = point->index;
+    note_obstacle(node, member, NULL);        /* an installed snapshot ends that too */
     if (node_checkpoint_has_failed(member)) { /* an installed snapshot ends that too */
         node_report(node, "group %u: checkpoints succeed again", (unsigned)member->group.value);
         member->storage->cut.failed = STATUS_OK;

@@ -30,6 +30,9 @@ struct node_cut {
     uint64_t count;                   /* written since the node was opened */
     uint64_t expected_us;             /* of the one under way, if it has many pages; else 0 */
     uint64_t large_us;                /* how long the last such one took; 0: there was none */
+    const char *obstacle;             /* why the application makes no copy; NULL: nothing */
+    kv_instant hindered_at;           /* when that began */
+    bool is_overdue;                  /* the obstacle has lasted, and is reported */
     uint64_t allowance_spent;         /* work, since the node last began any checkpoint */
 };
 

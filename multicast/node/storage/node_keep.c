@@ -15,6 +15,10 @@
  * many bytes of those counts as much as sending one. */
 #define SEGMENT_BYTES_PER_SENT_BYTE 16
 
+/* A report has this as its `round` if the replica has whole checkpoints. The replicas of a service
+ * differ in that while it is being upgraded. */
+#define REPORT_WHOLE 1
+
 void node_keep_record(const struct node *node, struct node_member *member,
                       const struct raft_persist *record, struct log_place place)
 {
@@ -45,8 +49,10 @@ void node_keep_on_report(struct node_member *member, const struct wire_message *
     const struct wire_config *config = raft_config(order_raft(member->order));
     for (uint32_t i = 0; i < config->count && reply->success; i++) {
         if (kv_node_equal(config->members[i].node, message->from)) {
-            member->storage->keep.reports[i] =
-                (struct node_keep_report){.node = message->from, .index = reply->match};
+            member->storage->keep.reports[i] = (struct node_keep_report){
+                .node = message->from,
+                .index = reply->match,
+                .needs_log = node_has_whole_checkpoints(member) && reply->round != REPORT_WHOLE};
         }
     }
 }
@@ -67,7 +73,10 @@ static void send_report(struct node *node, struct node_member *member)
     keep->tell_at = kv_instant_add(node->now, REPORT_US);
     struct wire_message message = {
         .kind = WIRE_MESSAGE_APPEND_REPLY, .group = member->group, .from = node->self};
-    message.as.append_reply = (struct wire_append_reply){.success = true, .match = index};
+    message.as.append_reply =
+        (struct wire_append_reply){.success = true,
+                                   .match = index,
+                                   .round = node_has_whole_checkpoints(member) ? REPORT_WHOLE : 0};
     for (uint32_t i = 0; i < config->count; i++) {
         message.to = config->members[i].node;
         if (!kv_node_equal(message.to, node->self)) {
@@ -127,8 +136,9 @@ static struct need need_of(const struct node_member *member, uint32_t position)
     if (report->is_overrun && !follower.answers) {
         return no_need; /* the replica will get a snapshot */
     }
-    return (struct need){
-        follower.match.value > report->index.value ? follower.match : report->index, at_any_cost};
+    return (struct need){follower.match.value > report->index.value ? follower.match
+                                                                    : report->index,
+                         at_any_cost || report->needs_log};
 }
 
 /* ---- The cost of the kept log ---- */

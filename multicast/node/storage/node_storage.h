@@ -163,6 +163,9 @@ bool node_checkpoint_refuses_writes(const struct node *node, const struct node_m
 #define NODE_CHECKPOINT_WHY_BYTES 160
 void node_checkpoint_explain(const struct node_member *member, char ret[NODE_CHECKPOINT_WHY_BYTES]);
 
+/* Return why the application has long made no copy for a checkpoint, and what to do, or NULL. */
+const char *node_checkpoint_obstacle(const struct node_member *member);
+
 void node_backup_on_request(struct node *node, const struct net_route *route, kv_group_id group,
                             const struct wire_backup_request *request);
 

@@ -278,6 +278,14 @@ void node_transfer_receive(struct node *node, struct node_member *member,
 {
     const struct wire_snapshot_chunk *chunk = &received->chunk;
     struct node_incoming *incoming = &member->storage->incoming;
+    if (member->application.checkpoint_ops == NULL && incoming->refused.value == 0) {
+        node_complain(
+            node, NODE_ERROR,
+            "group %u: this replica cannot catch up, because it needs a snapshot, and its "
+            "service has no load callback; restart it with the other replicas' program",
+            (unsigned)member->group.value);
+        incoming->refused = chunk->index;
+    }
     if (member->application.checkpoint_ops == NULL || incoming->preparing) {
         return;
     }

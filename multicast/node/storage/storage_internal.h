@@ -87,4 +87,10 @@ static inline bool node_read_piece(int file, const char *path, uint64_t offset, 
     return got == size;
 }
 
+static inline bool node_has_whole_checkpoints(const struct node_member *member)
+{
+    const struct node_checkpoint_ops *ops = member->application.checkpoint_ops;
+    return ops != NULL && ops->is_whole;
+}
+
 #endif

@@ -91,6 +91,50 @@ static void the_session_used_least_recently_is_forgotten(void **state)
     api_answers_close(&answers);
 }
 
+static void a_loaded_table_knows_and_forgets_the_same_answers(void **state)
+{
+    (void)state;
+    struct api_answers saved = {0}, loaded = {0};
+    struct kv_buffer bytes = {0};
+    for (uint64_t i = 1; i <= API_SESSIONS_MAX; i++) {
+        add(&saved, i, 1, 0);
+    }
+    add(&saved, 1, 2, 1);
+    add(&saved, 1, 4, 1);
+    api_answers_save(&saved, &bytes);
+    struct kv_le_reader reader = {.rest = kv_buffer_slice(&bytes)};
+    api_answers_load(&loaded, &reader);
+    assert_true(kv_le_reader_is_done(&reader));
+    add(&loaded, API_SESSIONS_MAX + 1, 1, 0);
+    assert_int_equal(look(&loaded, 1, 1), API_ANSWER_DROPPED);
+    assert_int_equal(look(&loaded, 1, 2), API_ANSWER_KNOWN);
+    assert_int_equal(look(&loaded, 1, 3), API_ANSWER_NONE);
+    assert_int_equal(look(&loaded, 1, 4), API_ANSWER_KNOWN);
+    assert_int_equal(look(&loaded, 2, 1), API_ANSWER_NONE); /* it was used least recently */
+    assert_int_equal(look(&loaded, 3, 1), API_ANSWER_KNOWN);
+    api_answers_close(&saved);
+    api_answers_close(&loaded);
+    kv_buffer_close(&bytes);
+}
+
+static void every_truncated_table_is_refused(void **state)
+{
+    (void)state;
+    struct api_answers answers = {0};
+    struct kv_buffer bytes = {0};
+    add(&answers, 1, 1, 0);
+    add(&answers, 2, 1, 0);
+    api_answers_save(&answers, &bytes);
+    for (size_t size = 0; size < bytes.size; size++) {
+        struct kv_le_reader reader = {.rest = kv_slice_of(bytes.data, size)};
+        api_answers_close(&answers);
+        api_answers_load(&answers, &reader);
+        assert_true(reader.failed);
+    }
+    api_answers_close(&answers);
+    kv_buffer_close(&bytes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -98,6 +142,8 @@ int main(void)
         cmocka_unit_test(a_message_below_the_floor_leaves_no_answer),
         cmocka_unit_test(a_client_that_never_moves_its_floor_loses_its_oldest_answers),
         cmocka_unit_test(the_session_used_least_recently_is_forgotten),
+        cmocka_unit_test(a_loaded_table_knows_and_forgets_the_same_answers),
+        cmocka_unit_test(every_truncated_table_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
