@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bank: a replicated service with ordinary mutexes and conditions, whose messages run on several
- * threads.
+ * threads. It has checkpoints, so it restarts quickly however long it has run.
  *
  *     bank serve CLUSTER_FILE NODE DIRECTORY
  *     bank ask ENDPOINTS        reads lines, and prints an answer for each:
@@ -97,10 +97,31 @@ static bool show(void *state, multicast_bytes question, multicast_bytes *ret_ans
     return question.size == 0;
 }
 
+/* No mutex or condition is in use now, so the accounts can be copied as they are. All nodes then
+ * need the same byte order, as they do for the messages. */
+static bool save(const void *state, multicast_checkpoint *checkpoint)
+{
+    const struct bank *bank = state;
+    multicast_checkpoint_write(checkpoint,
+                               (multicast_bytes){bank->accounts, sizeof bank->accounts});
+    return true;
+}
+
+static bool load(void *state, multicast_bytes saved)
+{
+    struct bank *bank = state;
+    if (saved.size != sizeof bank->accounts) {
+        return false;
+    }
+    memcpy(bank->accounts, saved.data, saved.size);
+    return true;
+}
+
 static multicast_service open_bank(uint32_t group, void *context)
 {
     static const multicast_service_ops ops = {.read = show, .digest = digest};
     struct bank *bank = (struct bank *)context + group;
+    *bank = (struct bank){0}; /* This may replace an earlier instance. */
     for (int i = 0; i < ACCOUNTS; i++) {
         bank->accounts[i].money = FIRST_MONEY;
     }
@@ -131,7 +152,9 @@ static multicast_status serve(char **arguments)
         .report = report,
         .report_context = stderr,
     };
-    multicast_status status = multicast_server_open_threaded(&settings, run, &server, error);
+    const multicast_checkpoint_ops checkpoints = {.save = save, .load = load};
+    multicast_status status =
+        multicast_server_open_checkpointed(&settings, run, &checkpoints, &server, error);
     status = status == MULTICAST_OK ? multicast_server_run(server, error) : status;
     multicast_server_close(server);
     report(error, stderr);

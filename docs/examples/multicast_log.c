@@ -28,6 +28,7 @@ enum { DONE = 0, FAILED = 1, USAGE = 2, PERHAPS = 3 };
 struct text {
     char *bytes;
     size_t size, capacity;
+    uint64_t hash; /* FNV-1a of the bytes, kept up to date because the digest is asked for often */
     char answer[32];
 };
 
@@ -40,8 +41,10 @@ static void add_text(struct text *text, const void *bytes, size_t size)
             abort();
         }
     }
-    memcpy(text->bytes + text->size, bytes, size);
-    text->size += size;
+    for (size_t i = 0; i < size; i++) {
+        const char byte = text->bytes[text->size++] = ((const char *)bytes)[i];
+        text->hash = (text->hash ^ (unsigned char)byte) * UINT64_C(1099511628211);
+    }
 }
 
 static void deliver(void *state, const multicast_message *message, multicast_bytes *ret_answer)
@@ -77,11 +80,20 @@ static bool read_text(void *state, multicast_bytes question, multicast_bytes *re
 static uint64_t digest(const void *state)
 {
     const struct text *text = state;
-    uint64_t hash = UINT64_C(14695981039346656037); /* FNV-1a */
-    for (size_t i = 0; i < text->size; i++) {
-        hash = (hash ^ (unsigned char)text->bytes[i]) * UINT64_C(1099511628211);
-    }
-    return hash;
+    return text->hash;
+}
+
+static bool save_text(const void *state, multicast_checkpoint *checkpoint)
+{
+    const struct text *text = state;
+    multicast_checkpoint_write(checkpoint, (multicast_bytes){text->bytes, text->size});
+    return true;
+}
+
+static bool load_text(void *state, multicast_bytes saved)
+{
+    add_text(state, saved.data, saved.size);
+    return true;
 }
 
 static void close_text(void *state)
@@ -100,6 +112,7 @@ static multicast_service make_service(uint32_t group, void *context)
     if (text == NULL) {
         abort();
     }
+    text->hash = UINT64_C(14695981039346656037);
     return (multicast_service){.ops = &ops, .state = text};
 }
 
@@ -126,7 +139,9 @@ static int serve(char **arguments)
     };
     multicast_server *server;
     char error[MULTICAST_ERROR_BYTES] = "";
-    multicast_status status = multicast_server_open(&settings, &server, error);
+    const multicast_checkpoint_ops checkpoints = {.save = save_text, .load = load_text};
+    multicast_status status =
+        multicast_server_open_checkpointed(&settings, NULL, &checkpoints, &server, error);
     if (status == MULTICAST_OK) {
         status = multicast_server_run(server, error);
         multicast_server_close(server);
