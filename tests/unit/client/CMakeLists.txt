@@ -1,4 +1,4 @@
-foreach(name core verdicts legs places attempts keys policies locks gather distance scan ranges overload large links)
+foreach(name core verdicts legs places attempts keys policies locks gather distance scan ranges overload large links reasons)
   kv_test(unit client_${name} test_client_${name}.c client_fixture.c LIBS kv_client_core)
 endforeach()
 kv_test(unit client_model test_client_model.c client_model.c client_fixture.c LIBS kv_client_core)
