@@ -23,6 +23,8 @@
 /* [G3] One runs, and the next is ready. */
 #define BATCHES_AHEAD 2
 #define STEPS_FIRST   2
+/* [SH2] A leader may repeat its CLOSEs if commits are slow, but leaves no more batches than this. */
+#define BATCHES_MAX (2 * BATCHES_AHEAD)
 
 enum { CLOSE_WIDTH, CLOSE_STEPS, CLOSE_COUNT, CLOSE_BYTES };
 
@@ -40,6 +42,7 @@ struct multicast_call {
     struct turns_row row;
     struct kv_buffer answer;
     uint32_t width, count; /* the batch's size; set only in its first call */
+    kv_instant closed_at;  /* likewise; 0 if the batch was loaded */
     UT_hash_handle hh;
 };
 
@@ -232,6 +235,19 @@ static void end_batch(struct api_calls *calls, const struct node_port *port)
     calls->seeks_rest = false;
 }
 
+/* [SH2] Tell the node when the first batch beyond a leader's limit was closed. */
+static void note_backlog(const struct api_calls *calls, const struct node_port *port)
+{
+    uint32_t batches = is_running(calls);
+    const multicast_call *call =
+        api_calls_unfinished(calls) > BATCHES_MAX ? calls->first_closed : NULL;
+    for (; call != NULL && (call->count == 0 || batches < BATCHES_MAX); call = call->hh.next) {
+        batches += call->count > 0;
+    }
+    node_port_note_backlog(port,
+                           call == NULL ? (kv_instant){0} : kv_instant_add(call->closed_at, 1));
+}
+
 /* Call this when a batch or a pause has ended. */
 static void go_on(struct api_calls *calls, const struct node_port *port)
 {
@@ -244,6 +260,7 @@ static void go_on(struct api_calls *calls, const struct node_port *port)
         calls->bell_fd = node_port_bell(port);
         begin_batch(calls);
     }
+    note_backlog(calls, port);
 }
 
 void api_calls_open(struct api_calls *calls, struct wire_entry *entry, kv_timestamp timestamp,
@@ -279,9 +296,16 @@ static bool close_batch(struct api_calls *calls, kv_slice body)
 
 void api_calls_close(struct api_calls *calls, const struct node_port *port, kv_slice body)
 {
+    multicast_call *first = calls->first_open;
     calls->closing -= calls->closing > 0;
-    if (close_batch(calls, body) && api_calls_unfinished(calls) == 1) {
+    if (!close_batch(calls, body)) {
+        return;
+    }
+    first->closed_at = port->now;
+    if (api_calls_unfinished(calls) == 1) {
         go_on(calls, port);
+    } else {
+        note_backlog(calls, port);
     }
 }
 

@@ -150,7 +150,7 @@ if(KV_TESTS)
   kv_program(multicast_log ${PROJECT_SOURCE_DIR}/docs/examples/multicast_log.c LIBS kv_multicast)
   kv_script(system multicast_log multicast_log.sh ARGS $<TARGET_FILE:multicast_log>)
   kv_program(tally tally.c LIBS kv_multicast)
-  foreach(part restarts calls settings waiting work upgrade callbacks files crashes storm_plain storm_threads)
+  foreach(part restarts calls backlog settings waiting work upgrade callbacks files crashes storm_plain storm_threads)
     kv_script(system service_checkpoints.${part} service_checkpoints.sh ARGS ${part})
   endforeach()
 

@@ -114,6 +114,20 @@ calls() {
     same "count and hash" "$before" "$(shown 1 1,2)"
 }
 
+backlog() {
+    nodes 3
+    for node in 1 2 3; do serve "$node" threads; done
+    say "a follower that has several batches left to run is recovering, and one long call is no lag"
+    lead 1 --to 1
+    mkfifo "$work/3.fifo"
+    expect 0 send 1 hold
+    await 60 kvctl status
+    for _ in 1 2 3 4 5 6; do expect 0 send 1 text; done
+    await 60 status_is '[.findings[] | select(.kind == "catching_up" and .node == 3)] | length == 1'
+    : >"$work/3.fifo"
+    await 60 kvctl status
+}
+
 settings() {
     nodes 1
     say "wrong settings give an error"
