@@ -57,6 +57,12 @@ class Costs(Ranges):
             kvctl("put", f"{prefix}q/3", "three")
             self.assert_groups([], lambda: self.assertEqual(self.txn(body)["rows"][0][1], "two"))
 
+    def test_a_write_in_the_else_branch_is_not_taken_for_a_read(self):
+        guard = self.guard("{else}")
+        self.fill("{else}")
+        self.txn({"guards": [guard], "ops": [["get", "{else}last"]], "else": [["incr", "{else}last", 1]]})
+        self.assertEqual(kvctl("get", "{else}last"), "3")
+
     def test_a_commit_goes_to_the_partitions_of_its_ranges_and_keys(self):
         self.fill("{a}", 1)
         self.fill("{b}", 3)

@@ -153,6 +153,16 @@ CASE(the_only_increment_is_named_at_any_level)
     expect_failure(kv_tx_commit(tx), KV_NOT_A_NUMBER, "'text'");
 }
 
+CASE(a_sound_increment_is_never_blamed_at_any_level)
+{
+    OK(INCR("a", 1));
+    OK(INCR("text", 1));
+    OK(INCR("u", 1));
+    assert_int_equal(kv_tx_commit(tx), KV_NOT_A_NUMBER);
+    assert_null(strstr(kv_client_error(client), "'a'"));
+    assert_null(strstr(kv_client_error(client), "'u'"));
+}
+
 CASE(an_increment_that_fails_earlier_names_its_key)
 {
     OK(INCR("empty", 1));
@@ -195,6 +205,17 @@ CASE(a_key_outside_the_lock_is_named)
     assert_int_equal(kv_tx_commit(tx), KV_LOCK_LOST);
     OK(kv_unlock(client, token));
     expect_failure(kv_tx_commit(tx), KV_LOCK_LOST, "does not cover the key 'order/10'");
+}
+
+CASE(a_lock_that_has_ended_blames_no_key)
+{
+    const kv_bytes key = TEXT("a");
+    kv_token token;
+    OK(kv_lock(client, &key, 1, NULL, &token));
+    kv_tx_use_lock(tx, token);
+    OK(INCR("a", 1));
+    OK(kv_unlock(client, token));
+    expect_failure(kv_tx_commit(tx), KV_LOCK_LOST, "has expired or was released");
 }
 
 CASES_MAIN(fill, finish)
