@@ -94,24 +94,23 @@ calls() {
     await 60 overdue . 0
     expect 0 wait $!
 
-    say "a checkpoint between two batches keeps the calls that have not begun"
-    mkfifo "$work/1.fifo"
-    send 1 hold >/dev/null &
-    await 60 status_is '.groups[1].members[0].keys == 3'
-    send 1 closed >/dev/null &
-    await 60 status_is '.groups[1].members[0].keys == 4'
-    send 1 open >/dev/null &
-    await 60 status_is '.groups[1].members[0].keys == 5'
+    say "a checkpoint comes between two batches, and keeps the calls that have not begun"
+    local position=2 text
+    mkfifo "$work"/1.fifo-{3,4}
+    for text in hold hold open; do
+        multicast_log append "$KV_ENDPOINTS" 1 "$text" >/dev/null &
+        await 60 status_is ".groups[1].members[0].keys == $((++position))"
+        kill $! # A client would send it again.
+    done
     kvctl checkpoint --timeout 60s >/dev/null &
     await 60 overdue "does not end" 1
-    : >"$work/1.fifo"
+    expect 0 timeout 60 tee "$work/1.fifo-3" </dev/null
     expect 0 wait $!
-    await 60 counts 5
-    local before
-    before="$(shown 1 1,2)"
     crash 1
-    serve 1 threads # It would hang if it executed "hold" again.
-    same "count and hash" "$before" "$(shown 1 1,2)"
+    serve 1 threads
+    expect 0 timeout 60 tee "$work/1.fifo-4" </dev/null
+    await 60 counts 5
+    same "count and executed messages" "5 2" "$(shown 1 1,3)"
 }
 
 backlog() {

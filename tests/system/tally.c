@@ -9,8 +9,8 @@
  * Traits.    threads; plain: no checkpoints; refuses: load fails; stdin: stop_fd is 0; hollow: no
  *            deliver; verbose: reads have too large an answer. Saving fails while
  *            DIRECTORY.unsavable exists.
- * Messages.  "spin" computes for 100 ms; "hold" opens the FIFO DIRECTORY.fifo. With threads, "wait"
- *            waits for "wake". */
+ * Messages.  "spin" computes for 100 ms; "hold" opens the FIFO DIRECTORY.fifo-POSITION. With
+ *            threads, "wait" waits for "wake". */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -61,7 +61,7 @@ static void deliver(void *state, const multicast_message *message, multicast_byt
     }
     if (says(message, "hold")) {
         char path[4096];
-        (void)snprintf(path, sizeof path, "%s.fifo", arguments[3]);
+        (void)snprintf(path, sizeof path, "%s.fifo-%" PRIu64, arguments[3], message->position);
         close(open(path, O_RDONLY | O_CLOEXEC));
     }
     tally->executed++;
