@@ -575,7 +575,8 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
     client->listener = NULL;
     kv_set_error(client,
                  "no leader of group %u started the leadership transfer; check with 'kvctl status' "
-                 "that the group has a leader, and another replica that is up and has disk space",
+                 "that the group has a leader, and another replica that is up, is not recovering, "
+                 "and has disk space",
                  group);
     return sends ? kv_after_sending(kv_no_answer(client)) : kv_no_answer(client);
 }

@@ -477,6 +477,7 @@ static void judge_recovery(const kv_cluster_status *status, uint32_t place, stru
 {
     const uint32_t node = kv_cluster_status_node(status, place).node;
     const struct recovery recovery = recovery_of(status, place);
+    const bool has_calls = kv_cluster_status_node_note(status, place, NOTE_BACKLOG)[0] != '\0';
     char progress[PROGRESS_BYTES] = "";
     if (recovery.groups.bits == 0) {
         return;
@@ -486,10 +487,14 @@ static void judge_recovery(const kv_cluster_status *status, uint32_t place, stru
                        (double)recovery.done_bytes / MB, (double)recovery.left_bytes / MB,
                        (double)recovery.bytes_per_second / MB);
     }
-    json_t *finding = find(health, PROBLEM_CATCHING_UP,
-                           "node %u is still recovering its data; do not replace another disk or "
-                           "stop another node yet%s",
-                           node, progress);
+    json_t *finding = find(
+        health, PROBLEM_CATCHING_UP,
+        "node %u is still recovering its data; do not replace another disk or "
+        "stop another node yet%s%s",
+        node, progress,
+        has_calls
+            ? "; it runs calls that its leader has finished, so if this lasts, pause the callers"
+            : "");
     json_object_set_new(finding, "node", json_integer(node));
     if (recovery.is_measured) {
         json_object_set_new(finding, "done_bytes", json_integer((json_int_t)recovery.done_bytes));

@@ -23,7 +23,7 @@
 /* [G3] One runs, and the next is ready. */
 #define BATCHES_AHEAD 2
 #define STEPS_FIRST   2
-/* [SH2] A leader may repeat its CLOSEs if commits are slow, but leaves no more batches than this. */
+/* [SH2] A leader may repeat its CLOSEs if commits are slow, but has no more batches than this. */
 #define BATCHES_MAX (2 * BATCHES_AHEAD)
 
 enum { CLOSE_WIDTH, CLOSE_STEPS, CLOSE_COUNT, CLOSE_BYTES };
@@ -245,7 +245,8 @@ static void note_backlog(const struct api_calls *calls, const struct node_port *
         batches += call->count > 0;
     }
     node_port_note_backlog(port,
-                           call == NULL ? (kv_instant){0} : kv_instant_add(call->closed_at, 1));
+                           call == NULL ? (kv_instant){0} : kv_instant_add(call->closed_at, 1),
+                           /* is_crowded */ false);
 }
 
 /* Call this when a batch or a pause has ended. */

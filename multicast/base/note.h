@@ -41,6 +41,7 @@
 #define NOTE_DIRECTORY     "directory"  /* the version of the cluster map */
 #define NOTE_VOTERS        "voters"     /* one digit for each group */
 #define NOTE_RECOVERING    "recovering" /* the groups that recover here, in hex */
+#define NOTE_BACKLOG       "backlog"    /* those of them that have calls left to run */
 #define NOTE_BACKUP_US     "backup_us"  /* the Unix time of the last backup */
 #define NOTE_FROZEN        "frozen"     /* the number of frozen prefixes, if there are any */
 #define NOTE_REBALANCE     "rebalance"  /* the seven numbers of oracle_rebalance */

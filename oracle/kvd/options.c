@@ -265,7 +265,7 @@ static const struct row table[] = {
      NUMBER(monitor.slow_ms, MONITOR_SLOW_MS_MAX, 1)},
     {"procedures", "DIR", "procedure files; or $KVD_PROCEDURES (docs/use/procedures.md)",
      TEXT(calls.directory)},
-    {"procedures-seconds", "N", "exit with status 70 if a batch of calls runs for N seconds (60)",
+    {"procedures-seconds", "N", "exit with status 70 if a procedure call runs for N seconds (60)",
      BY(set_patience)},
     {"procedures-check", NULL,
      "with --dev: run each batch twice, and fail it if the results differ", FLAG(calls.checks)},

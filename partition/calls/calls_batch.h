@@ -47,6 +47,7 @@ struct calls_batch {
     uint64_t expected_ns;  /* the recent time of one such call; 0: not known */
 
     /* The thread that runs the batch fills in the remaining fields. */
+    atomic_uint runs;         /* Calls have returned this often. Any thread may read it. */
     struct kv_buffer outcome; /* empty: its calls have FAILED */
     uint64_t took_ns;
     uint64_t work_ns, longest_ns; /* the sum of the calls' own times, and the longest of them */

@@ -13,14 +13,9 @@
 /* [DR2] A read holds a tag back for about this many of the tag's own batches. */
 #define DRAIN_BATCHES 4
 
-static uint32_t slot_of(kv_slice tag)
-{
-    return wire_bucket_of(tag) % CALLS_CHOICES;
-}
-
 static struct turns_choice *choice_of(struct calls_closer *closer, kv_slice tag)
 {
-    return &closer->choices[slot_of(tag)];
+    return &closer->choices[wire_bucket_of(tag) % CALLS_CHOICES];
 }
 
 static void sweep(struct calls_table *table, const struct machine_lead *lead)
@@ -48,9 +43,7 @@ static bool yields_to_read(const struct calls_closer *closer, const struct calls
     if (!engine_drains_tag(engine, calls_tag_name(tag), &others_us)) {
         return false;
     }
-    const uint64_t last_ns = closer->paces[slot_of(calls_tag_name(tag))].took_ns;
-    const uint64_t batch_ns = calls_window_batch_ns(&closer->window, tag, last_ns);
-    return others_us * 1000 <= DRAIN_BATCHES * batch_ns;
+    return others_us * 1000 <= DRAIN_BATCHES * calls_window_batch_ns(&closer->window, tag);
 }
 
 /* [waiting.md, SK5] A batch that waits for one key would hold all others of its tag. */
@@ -75,7 +68,7 @@ static struct turns_setting choose(const struct calls_closer *closer, struct tur
         }
     }
     if (engine_level(lead->engine).number >= WIRE_LEVEL_AHEAD) {
-        return calls_pace_next(&closer->paces[slot_of(calls_tag_name(tag))]);
+        return calls_pace_next(&tag->closing.pace, tag->closing.call_ns);
     }
     const unsigned declared = tag->closing.named ? TURNS_BIT(TURNS_DECLARED) : 0;
     return turns_choose(choice, TURNS_BIT(TURNS_ORDER) | TURNS_BIT(TURNS_TURNS) | declared, cores);
@@ -144,11 +137,12 @@ const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct ca
     return tag;
 }
 
-void calls_closer_learn(struct calls_closer *closer, const struct calls_batch *batch)
+void calls_closer_learn(struct calls_closer *closer, struct calls_tag *tag,
+                        const struct calls_batch *batch)
 {
     const struct wire_plan *plan = &batch->plan;
     closer->cores = batch->cores;
-    calls_pace_learn(&closer->paces[slot_of(batch->tag)], batch);
+    calls_pace_learn(&tag->closing.pace, batch);
     turns_choice_learn(choice_of(closer, batch->tag),
                        (struct turns_setting){plan->mode, plan->width, plan->count},
                        batch->took_ns);

@@ -5,7 +5,7 @@
 #ifndef PARTITION_CALLS_CALLS_CLOSER_H
 #define PARTITION_CALLS_CALLS_CLOSER_H
 
-#include "partition/calls/calls_pace.h"
+#include "multicast/turns/turns_choice.h"
 #include "partition/calls/calls_window.h"
 #include "partition/engine/machine_calls.h"
 
@@ -19,7 +19,6 @@ struct calls_closer {
     uint32_t cores; /* 0: not known yet */
     uint8_t steps[WIRE_PLAN_STEPS];
     struct turns_choice choices[CALLS_CHOICES];
-    struct calls_pace paces[CALLS_CHOICES];
     struct calls_window window;
 };
 
@@ -28,7 +27,8 @@ struct calls_closer {
 const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct calls_table *table,
                                           const struct machine_lead *lead, struct wire_plan *ret);
 
-/* A batch has come back. */
-void calls_closer_learn(struct calls_closer *closer, const struct calls_batch *batch);
+/* A batch of the tag has come back. */
+void calls_closer_learn(struct calls_closer *closer, struct calls_tag *tag,
+                        const struct calls_batch *batch);
 
 #endif

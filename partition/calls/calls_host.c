@@ -34,7 +34,8 @@ struct job {
     struct calls_queue *queue;
     int bell_fd;
     uint32_t strikes;
-    uint32_t rounds;       /* that it has run */
+    uint32_t rounds;       /* since it began, or since a call last returned */
+    uint32_t runs;         /* the batch's, at the last round */
     struct file_error why; /* the reason for holding the job; "": no cause for an alarm */
     TAILQ_ENTRY(job) link;
 };
@@ -229,12 +230,17 @@ static bool wants_thread(struct calls_host *host)
 
 /* ---- The keeper ---- */
 
+/* The limit is for a call that never returns. How many calls a batch has, and how often they run,
+ * is not the procedure's fault. */
 static void look_at_batches(struct calls_host *host)
 {
     struct job *job;
     TAILQ_FOREACH(job, &host->running, link)
     {
-        if (++job->rounds > ROUNDS_PER_SECOND * host->settings.seconds) {
+        const uint32_t runs = job->batch->runs;
+        job->rounds = runs == job->runs ? job->rounds + 1 : 0;
+        job->runs = runs;
+        if (job->rounds > ROUNDS_PER_SECOND * host->settings.seconds) {
             raise_alarm(host, job->batch, "exceeded its time limit, so the node exits");
             _exit(CALLS_EXIT_ENDLESS);
         }

@@ -15,7 +15,7 @@
 
 #include "partition/calls/calls_batch.h"
 
-/* A batch that has not ended after this time ends the process, with this status. */
+/* A batch in which no call returns for this time ends the process, with this status. */
 #define CALLS_SECONDS      60
 #define CALLS_EXIT_ENDLESS 70 /* sysexits EX_SOFTWARE */
 

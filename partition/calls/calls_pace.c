@@ -12,10 +12,10 @@
 /* Other commands on the tag wait for a batch. It may take this long only if threads speed it up. */
 #define PARALLEL_BATCH_NS UINT64_C(100000000)
 
-/* The next calls may all conflict, and must not reach --procedures-seconds then. So a batch has at
- * most this much work, or no more calls than a batch of the other modes. */
-#define WORK_NS_MAX UINT64_C(4000000000)
-#define SAFE_CALLS  (ROUNDS * TURNS_WIDTH_MAX)
+/* The next calls may be of a slower procedure than the last ones. A batch that is then likely to
+ * take this long has no more calls than one of the other modes. */
+#define LONG_BATCH_NS UINT64_C(1000000000)
+#define LONG_CALLS    ((uint64_t)ROUNDS * TURNS_WIDTH_MAX)
 
 /* A try may waste a call, which is under 2 % of this many batches. */
 #define REST_BATCHES_MAX 64U
@@ -23,11 +23,14 @@
 /* Threads pay if they hide this part of the work beside the longest call. */
 #define GAIN_PART 5
 
-struct turns_setting calls_pace_next(const struct calls_pace *pace)
+struct turns_setting calls_pace_next(const struct calls_pace *pace, uint64_t call_ns)
 {
+    const uint64_t first = call_ns == 0 ? 0 : TURNS_BATCH_NS / call_ns;
+    const uint64_t wanted = MAX(pace->count == 0 ? first : pace->count, ROUNDS);
+    const uint64_t most = MAX(LONG_CALLS, LONG_BATCH_NS / (call_ns + 1));
     return (struct turns_setting){.mode = TURNS_ORDER,
                                   .width = pace->rest > 0 ? 1 : TURNS_WIDTH_MAX,
-                                  .count = MAX(pace->count, ROUNDS)};
+                                  .count = (uint32_t)MIN(MIN(wanted, most), TURNS_CALLS_MAX)};
 }
 
 static bool has_gained(const struct calls_batch *batch)
@@ -45,8 +48,7 @@ static uint32_t next_count(const struct calls_pace *pace, const struct calls_bat
         MAX(ROUNDS * batch->longest_ns, has_gained(batch) ? PARALLEL_BATCH_NS : TURNS_BATCH_NS);
     const uint64_t fitting = (allowed_ns * count + took_ns / 2) / took_ns;
     const uint64_t wanted = fitting < count ? fitting : MAX(pace->count, fitting);
-    const uint64_t safe = MAX(SAFE_CALLS, WORK_NS_MAX * count / (batch->work_ns + 1));
-    return (uint32_t)MIN(MIN(wanted, safe), TURNS_CALLS_MAX);
+    return (uint32_t)MIN(MAX(wanted, ROUNDS), TURNS_CALLS_MAX);
 }
 
 void calls_pace_learn(struct calls_pace *pace, const struct calls_batch *batch)

@@ -16,8 +16,9 @@ struct calls_pace {
     uint64_t took_ns; /* the time of the last batch, in any mode */
 };
 
-/* The mode is `order`. A width above 1 lets the calls run ahead. */
-struct turns_setting calls_pace_next(const struct calls_pace *pace);
+/* The mode is `order`. A width above 1 lets the calls run ahead. `call_ns` is what one of the
+ * waiting calls has lately added to the time of a batch on any tag, or 0 if that is not known. */
+struct turns_setting calls_pace_next(const struct calls_pace *pace, uint64_t call_ns);
 
 void calls_pace_learn(struct calls_pace *pace, const struct calls_batch *batch);
 

@@ -100,6 +100,7 @@ void calls_task_compute(struct calls_task *task)
         calls_inside_run(task);
     }
     task->own_ns = kv_monotonic_ns() - began_ns - task->waited_ns;
+    task->attempt->batch->runs++;
 }
 
 void calls_task_end(struct calls_task *task)

@@ -6,7 +6,7 @@
 
 #include "multicast/base/hash_table.h"
 #include "multicast/base/little_endian.h"
-#include "partition/calls/calls_batch.h"
+#include "partition/calls/calls_pace.h"
 
 /* Beyond these a leader says BUSY: all of it is in memory, and in the head of each checkpoint. */
 #define CALLS_MAX       4096
@@ -39,6 +39,7 @@ struct calls_tag {
         bool is_slow;      /* the last batch is likely to take long */
         bool named;        /* the last call had named its rows */
         bool stirred;
+        struct calls_pace pace;
         TAILQ_ENTRY(calls_tag) link;
     } closing;
     UT_hash_handle hh;

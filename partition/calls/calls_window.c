@@ -78,10 +78,9 @@ void calls_window_foresee(struct calls_window *window, const struct calls_tag *t
     window->counts[slot_of(calls_tag_name(tag))] = (uint8_t)count;
 }
 
-uint64_t calls_window_batch_ns(const struct calls_window *window, const struct calls_tag *tag,
-                               uint64_t last_ns)
+uint64_t calls_window_batch_ns(const struct calls_window *window, const struct calls_tag *tag)
 {
-    const uint64_t ns = MAX(last_ns, or_slow(tag->closing.call_ns));
+    const uint64_t ns = MAX(tag->closing.pace.took_ns, or_slow(tag->closing.call_ns));
     return ns * (1 + window->out / MAX(1U, window->threads));
 }
 

@@ -49,10 +49,8 @@ void calls_window_close(struct calls_tag *tag, const struct wire_plan *plan);
 /* Note the number of calls that the tag's next plan is likely to have. */
 void calls_window_foresee(struct calls_window *window, const struct calls_tag *tag, uint32_t count);
 
-/* Estimate how long the tag's next batch takes, with its wait for a thread. `last_ns` is the time
- * of its last one, or 0. */
-uint64_t calls_window_batch_ns(const struct calls_window *window, const struct calls_tag *tag,
-                               uint64_t last_ns);
+/* Estimate how long the tag's next batch takes, with its wait for a thread. */
+uint64_t calls_window_batch_ns(const struct calls_window *window, const struct calls_tag *tag);
 
 /* Note that a batch goes to the threads, which sets its `expected_ns`; and that it has come back or
  * was cancelled. */

@@ -172,18 +172,16 @@ static struct kv_buffer *next_order(struct engine_batches *batches)
     return &batches->orders[batches->order_count];
 }
 
-/* [SH2] Return when the oldest batch beyond a leader's limits came, or 0. Only a tag whose first
+/* [SH2] Return when the oldest batch beyond a leader's limit came, or 0. Only a tag whose first
  * batch is with the threads counts; any other waits for a lock or another group. */
 static kv_instant find_backlog(const struct engine_batches *batches)
 {
     kv_instant since = KV_INSTANT_NEVER;
-    uint32_t out = 0;
-    for (const struct engine_batch *first = TAILQ_FIRST(&batches->active);
-         first != NULL && out <= ENGINE_OUT_BATCHES_MAX; first = TAILQ_NEXT(first, of_active)) {
+    const struct engine_batch *first;
+    TAILQ_FOREACH(first, &batches->active, of_active)
+    {
         const struct engine_batch *beyond = first->job == NULL ? NULL : first;
-        out += first->job != NULL;
-        for (uint32_t i = 0;
-             out <= ENGINE_OUT_BATCHES_MAX && beyond != NULL && i < ENGINE_TAG_BATCHES_MAX; i++) {
+        for (uint32_t i = 0; beyond != NULL && i < ENGINE_TAG_BATCHES_MAX; i++) {
             beyond = TAILQ_NEXT(beyond, of_tag);
         }
         since = beyond == NULL ? since : kv_instant_min(since, beyond->since);

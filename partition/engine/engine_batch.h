@@ -18,9 +18,8 @@ struct engine_tagged;
 #define ENGINE_BATCH_ORDERS_MAX 64
 
 /* [SH2] A leader leaves two batches of a tag unfinished, and may repeat their CLOSEs if commits are
- * slow. Its batches wait for no more than a few rounds of its 64 threads at most. */
+ * slow. */
 #define ENGINE_TAG_BATCHES_MAX 4
-#define ENGINE_OUT_BATCHES_MAX 256
 
 /* The round that a batch has reached through deliveries. It is saved as the first byte of run->no,
  * where an outcome follows it. */

@@ -217,12 +217,13 @@ void engine_scan_advance(struct engine *engine)
         }
         engine->opened = NULL; /* what has arrived is worked out when it is opened */
         engine_run_open(engine, run);
-        if (engine_slice_takes_answers(engine)) {
+        const bool answers = engine_slice_takes_answers(engine);
+        if (answers) {
             engine_read_answer(engine, run->token, gate->closed ? gate->timestamp : engine->cursor);
         } else {
             engine_emit_read(engine, run->token, run->timestamp, (kv_slice){0});
         }
-        engine_drain_on_answer(engine, run);
+        engine_drain_on_answer(engine, run, !answers || engine->answer.more);
         engine_run_free(engine, run);
     }
     if (gate->closed && !gate->cuts && !gate_serves) {

@@ -58,7 +58,7 @@ void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t mo
 /* [DR3] A snapshot is open, or has given up. A TICK may be due now. */
 void engine_drain_end(struct engine *engine);
 
-/* [SH2] Return since when this replica has had more batches to run than a leader leaves
+/* [SH2] Return since when this replica has had more batches of a tag to run than a leader leaves
  * unfinished, or 0. */
 kv_instant engine_backlog_since(const struct engine *engine);
 

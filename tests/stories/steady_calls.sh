@@ -29,6 +29,7 @@ expect 0 kvctl pipe --timeout 60s < <(yes "$(call_line '{a}' 0)" | head -n 20000
 restart_slow "$node"
 await 60 status_is ".groups[$group].members | length == 3 and (map(.applied) | min == max)"
 expect 11 kvctl status --timeout 30s
+has "the cause" "runs calls that its leader has finished" "$out$err"
 rm "$work/slow"
 await 60 kvctl status
 expect 0 kvctl delete --prefix '{a}' --timeout 60s

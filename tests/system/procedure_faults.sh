@@ -65,6 +65,9 @@ export KV_ENDPOINTS="$listen"
 await 60 kvctl procedures use unruly
 expect 0 call '{a}' count; same "it runs twice, and counts once" 1 "$out"
 expect 1 call '{a}' remember; has "the log" "'remember' first, gave a different result" "$(cat "$work/dev.log")"
+for _ in $(seq 20); do call '{a}' idle 0 -q >/dev/null; done
+# These calls seem cheap, and so share batches that outlast the limit.
+expect 0 kvctl pipe --strict --timeout 60s < <(yes '{"op":"call","tag":"{a}","procedure":"idle","argument":"300"}' | head -n 40)
 kvctl call '{a}' endless --timeout 60s 2>/dev/null &
 expect 70 wait $dev; has "the log" "'endless' first, exceeded its time limit" "$(cat "$work/dev.log")"
 unset KV_ENDPOINTS

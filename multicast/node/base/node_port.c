@@ -44,9 +44,10 @@ void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag)
     }
 }
 
-void node_port_note_backlog(const struct node_port *port, kv_instant since)
+void node_port_note_backlog(const struct node_port *port, kv_instant since, bool is_crowded)
 {
-    port->member->slice.backlog_since = since;
+    const bool replays = is_crowded && !port->member->has_caught_up;
+    port->member->slice.backlog_since = replays ? port->node->started : since;
 }
 
 bool node_port_has_lagging_peer(const struct node_port *port)

@@ -78,8 +78,9 @@ void node_port_return_read(const struct node_port *port, uint64_t token);
 void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag);
 
 /* Note since when the application's own threads have had work left that the leader has finished,
- * or 0 if they have none. That counts as lag. */
-void node_port_note_backlog(const struct node_port *port, kv_instant since);
+ * or 0 if they have none. That counts as lag. If they are merely `crowded`, the leader may be so
+ * too, and that counts only until the replica has caught up after its start. */
+void node_port_note_backlog(const struct node_port *port, kv_instant since, bool is_crowded);
 
 /* Return whether another replica has lately reported that it lags, or has a full disk. */
 bool node_port_has_lagging_peer(const struct node_port *port);

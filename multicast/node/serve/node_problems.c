@@ -44,16 +44,22 @@ static bool is_isolated(const struct node *node, const struct node_member *membe
 static void note_recovering(const struct node *node, struct kv_buffer *ret)
 {
     kv_group_set groups = {0};
+    kv_group_set backlogs = {0};
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         if (node_is_recovering(node, member) && !is_isolated(node, member)) {
             groups.bits |= kv_group_set_of(member->group).bits;
+            backlogs.bits |=
+                member->slice.backlog_since.us != 0 ? kv_group_set_of(member->group).bits : 0;
         }
     }
     if (groups.bits != 0) {
         node_problem(ret, PROBLEM_CATCHING_UP,
                      "it is still recovering its data; do not stop another node yet");
         node_note(ret, NOTE_RECOVERING "=%" PRIx64, groups.bits);
+    }
+    if (backlogs.bits != 0) {
+        node_note(ret, NOTE_BACKLOG "=%" PRIx64, backlogs.bits);
     }
 }
 

@@ -11,6 +11,9 @@
 #define KEPT_US_MIN 250000
 #define KEPT_US_MAX 5000000
 
+/* [DR4] Further pages may cost the calls this part of the time that the draining took. */
+#define PAGES_PART 4
+
 /* Return the running batch in the view that began first, or NULL. The tag `except` is left out. */
 static const struct engine_batch *oldest_batch(const struct engine *engine,
                                                const struct machine_view *view, kv_slice except)
@@ -51,15 +54,17 @@ static void wake_closer(struct engine *engine)
     engine->batches.at.us = 0;
 }
 
-void engine_drain_on_answer(struct engine *engine, const struct engine_run *read)
+void engine_drain_on_answer(struct engine *engine, const struct engine_run *read, bool has_more)
 {
     struct engine_drain *drain = &engine->drain;
     if (read->drains_since.us == 0) {
         return;
     }
-    if (read->view.repeats) {
-        const uint64_t kept_us =
-            KEPT_US_MIN + KEPT_TIMES * (engine->now.us - read->drains_since.us);
+    const uint64_t drained_us = engine->now.us - read->drains_since.us;
+    if (read->view.repeats || has_more) {
+        const uint64_t kept_us = read->view.repeats
+                                     ? KEPT_US_MIN + KEPT_TIMES * drained_us
+                                     : engine_exchanges_us(engine) + drained_us / PAGES_PART;
         drain->until = kv_instant_add(engine->now, MIN(kept_us, KEPT_US_MAX));
         drain->from_size = keep_bound(drain->from, read->view.from);
         drain->to_size = keep_bound(drain->to, read->view.to);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_drain: a leader lets the batches of calls in a range end, so that a scan or a snapshot
- * finds a moment without any. [docs/internals/protocol/calls.md, DR1 to DR3]
+ * finds a moment without any. [docs/internals/protocol/calls.md, DR1 to DR4]
  *
  * This only delays CLOSEs, so no result depends on it. It is not replicated or saved. Pure; for the
  * files of the engine. machine_calls.h has the functions for others. */
@@ -13,7 +13,7 @@ struct engine_run;
 
 struct engine_drain {
     bool has_ended; /* the closer has yet to look at the tags that it held back */
-    /* [DR3] The range of the last snapshot that has drained stays so until then. */
+    /* [DR3, DR4] The range of the last read that has drained stays so until then. */
     kv_instant until;
     size_t from_size, to_size;
     uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
@@ -22,7 +22,7 @@ struct engine_drain {
 /* The time of a gate for reads has run out. */
 void engine_drain_on_gate(struct engine *engine);
 
-/* This read of everything has been answered. */
-void engine_drain_on_answer(struct engine *engine, const struct engine_run *read);
+/* This read of everything has been answered. `has_more`: its client may ask for a next page. */
+void engine_drain_on_answer(struct engine *engine, const struct engine_run *read, bool has_more);
 
 #endif

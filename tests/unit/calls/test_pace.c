@@ -24,7 +24,7 @@ static uint32_t run(uint32_t batches, uint64_t call_ns, uint32_t parallel, uint3
     static struct calls_batch batch;
     uint32_t ahead = 0;
     for (uint32_t i = 0; i < batches; i++) {
-        const struct turns_setting next = calls_pace_next(&pace);
+        const struct turns_setting next = calls_pace_next(&pace, 0);
         const uint32_t count = MIN(next.count, offered);
         assert_in_range(next.count, 2, TURNS_CALLS_MAX);
         batch.plan = (struct wire_plan){.mode = next.mode, .width = next.width, .count = count};
@@ -42,33 +42,34 @@ static uint32_t run(uint32_t batches, uint64_t call_ns, uint32_t parallel, uint3
 CASE(independent_calls_soon_get_full_batches_which_a_lull_does_not_shrink)
 {
     assert_int_equal(run(2, 10 * MS, 16, TURNS_CALLS_MAX), 2);
-    assert_int_equal(calls_pace_next(&pace).count, TURNS_CALLS_MAX);
+    assert_int_equal(calls_pace_next(&pace, 0).count, TURNS_CALLS_MAX);
     (void)run(BATCHES, 10 * MS, 16, 1);
-    assert_int_equal(calls_pace_next(&pace).count, TURNS_CALLS_MAX);
+    assert_int_equal(calls_pace_next(&pace, 0).count, TURNS_CALLS_MAX);
 }
 
 CASE(calls_that_conflict_get_small_batches_and_are_seldom_tried_ahead)
 {
     (void)run(2, 10 * MS, 16, TURNS_CALLS_MAX);
     (void)run(1, 10 * MS, 1, TURNS_CALLS_MAX);
-    assert_int_equal(calls_pace_next(&pace).count, 2);
+    assert_int_equal(calls_pace_next(&pace, 0).count, 2);
     assert_in_range(run(BATCHES, 10 * MS, 1, TURNS_CALLS_MAX), 1, BATCHES / 40);
     (void)run(70, 10 * MS, 16, TURNS_CALLS_MAX);
-    assert_int_equal(calls_pace_next(&pace).count, TURNS_CALLS_MAX);
+    assert_int_equal(calls_pace_next(&pace, 0).count, TURNS_CALLS_MAX);
 }
 
 CASE(very_slow_calls_get_no_larger_batches_than_in_the_other_modes)
 {
     (void)run(BATCHES, 100 * MS, 16, TURNS_CALLS_MAX);
-    assert_int_equal(calls_pace_next(&pace).count, 2 * 16);
-    (void)run(1, 3000 * MS, 16, 1);
-    assert_int_equal(calls_pace_next(&pace).count, 2 * TURNS_WIDTH_MAX);
+    assert_int_equal(calls_pace_next(&pace, 0).count, 2 * 16);
+    assert_int_equal(calls_pace_next(&pace, 100 * MS).count, 2 * TURNS_WIDTH_MAX);
 }
 
-CASE(trivial_calls_get_full_batches)
+CASE(trivial_calls_get_full_batches_also_on_a_tag_that_was_idle)
 {
+    assert_int_equal(calls_pace_next(&pace, 100 * MS).count, 2);
+    assert_int_equal(calls_pace_next(&pace, MS / 200).count, TURNS_CALLS_MAX);
     (void)run(1, MS / 200, 1, TURNS_CALLS_MAX);
-    assert_int_equal(calls_pace_next(&pace).count, TURNS_CALLS_MAX);
+    assert_int_equal(calls_pace_next(&pace, 0).count, TURNS_CALLS_MAX);
 }
 
 CASES_MAIN(setup, NULL)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Replicas keep up with batches of calls, compare their rows meanwhile, and let reads of ranges
- * pass (protocol/calls.md, SH1 to SH3 and DR1 to DR3). */
+ * pass (protocol/calls.md, SH1 to SH3 and DR1 to DR4). */
 #include <stdio.h>
 
 #include "oracle/core/oracle_machine.h"
@@ -255,6 +255,18 @@ static void read_beside_slow_calls(enum wire_op op)
 CASE(slow_calls_yield_to_a_scan_and_go_on_at_once)
 {
     read_beside_slow_calls(WIRE_OP_SCAN);
+    assert_true(is_running(leader, slow_tag));
+}
+
+CASE(the_next_pages_of_a_scan_need_not_wait_again_but_calls_soon_go_on)
+{
+    for (unsigned i = 0; i < 20; i++) {
+        order_put(together, command_id(++sequence, 1), together_key(leader->group.value, i),
+                  leader->group.value, "value");
+    }
+    read_beside_slow_calls(WIRE_OP_SCAN);
+    assert_true(is_answered(read_everything(WIRE_OP_SCAN)));
+    pass(2 * SLOW_US);
     assert_true(is_running(leader, slow_tag));
 }
 

@@ -44,14 +44,25 @@ static int teardown(void **state)
 CASE(a_backlog_of_the_application_is_lag_after_an_election_timeout_or_at_a_start)
 {
     const struct node_port port = node_port_of(rig.node, member);
-    node_port_note_backlog(&port, rig.node->now);
+    node_port_note_backlog(&port, rig.node->now, false);
     assert_false(node_replays(rig.node, member));
     member->has_caught_up = false;
     assert_true(node_replays(rig.node, member));
     rig.node->now.us += rig.node->settings.election_timeout_us;
     assert_true(node_lags(rig.node, member));
-    node_port_note_backlog(&port, (kv_instant){0});
+    node_port_note_backlog(&port, (kv_instant){0}, false);
     assert_false(node_replays(rig.node, member));
+}
+
+CASE(many_batches_of_different_tags_count_only_at_a_start)
+{
+    const struct node_port port = node_port_of(rig.node, member);
+    member->has_caught_up = true;
+    node_port_note_backlog(&port, (kv_instant){0}, true);
+    assert_false(node_has_backlog(member));
+    member->has_caught_up = false;
+    node_port_note_backlog(&port, (kv_instant){0}, true);
+    assert_true(node_replays(rig.node, member));
 }
 
 CASE(a_peer_that_reports_lag_is_remembered_for_a_while)
