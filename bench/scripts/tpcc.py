@@ -25,6 +25,7 @@ SYSTEMS = {"kv": "kv", "other": "kv, other nodes", "locks": "PostgreSQL, row loc
 LIBRARY = ["bench/load/histogram.c", "bench/load/interrupt.c", "bench/load/option_table.c",
            "bench/load/parse.c", "multicast/base/assert.c", "multicast/base/bytes.c",
            "multicast/base/prng.c"]
+ELSEWHERE = "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS"
 TABLE = "CREATE TABLE tpcc (key text PRIMARY KEY, value text NOT NULL) WITH (fillfactor = 80)"
 SETTINGS = """
 listen_addresses = ''
@@ -209,7 +210,7 @@ def main() -> None:
     options = read_options()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     for name in list(os.environ):  # These could lead to somebody's real data.
-        if name.startswith("PG") or name in ("KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN"):
+        if name.startswith("PG") or name in ELSEWHERE:
             del os.environ[name]
     results: Results = {}
     with tempfile.TemporaryDirectory(prefix="kv-tpcc-") as work:

@@ -171,8 +171,9 @@ static enum status check_descriptors(int stop_fd, struct node_error *error)
                  "cannot open a descriptor: %s; raise the limit on open files (ulimit -n)",
                  strerror(errno));
         status = STATUS_IO;
-    } else if (is_closed || (stop_fd >= 0 && epoll_ctl(fds[0], EPOLL_CTL_ADD, stop_fd,
-                                                       &(struct epoll_event){0}) != 0)) {
+    } else if (is_closed ||
+               (stop_fd >= 0 && epoll_ctl(fds[0], EPOLL_CTL_ADD, stop_fd,
+                                          &(struct epoll_event){.events = EPOLLIN}) != 0)) {
         snprintf(error->text, sizeof error->text,
                  "stop_fd %d cannot be polled, because %s; set it to a signalfd, an eventfd or a "
                  "pipe, or to -1 if the server is never to stop",

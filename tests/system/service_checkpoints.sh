@@ -118,12 +118,12 @@ backlog() {
     for node in 1 2 3; do serve "$node" threads; done
     say "a follower that has several batches left to run is recovering, and one long call is no lag"
     lead 1 --to 1
-    mkfifo "$work/3.fifo"
+    mkfifo "$work/3.fifo-1"
     expect 0 send 1 hold
     await 60 kvctl status
     for _ in 1 2 3 4 5 6; do expect 0 send 1 text; done
     await 60 status_is '[.findings[] | select(.kind == "catching_up" and .node == 3)] | length == 1'
-    : >"$work/3.fifo"
+    : >"$work/3.fifo-1"
     await 60 kvctl status
 }
 

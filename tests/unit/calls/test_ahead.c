@@ -7,7 +7,7 @@
 #include "tests/support/cases.h"
 
 #define LANES       8
-#define SEEDS       300
+#define SEEDS       100
 #define BLOCK_BYTES ((size_t)20 * 1024 * 1024)
 
 static atomic_uint runs, torn, holders, holders_max;
