@@ -12,7 +12,8 @@
 
 #define ROUNDS_MAX 99
 #define FLYING_MAX 192
-#define ROWS       1000
+#define ROWS       10000
+#define FEW_ROWS   1000
 #define TIMEOUT_MS 120000
 
 /* A round is measured after this part of its time has passed. */
@@ -23,7 +24,7 @@ struct load {
     uint32_t us;
     enum calls_shape shape;
     uint8_t least, most; /* rows of one call */
-    enum { EVEN, ZIPF, HOT } spread;
+    enum { EVEN, FEW, ZIPF, HOT } spread;
     bool has_tail;   /* one call in twenty is 50 times longer */
     uint32_t flying; /* 0: FLYING_MAX */
 };
@@ -35,6 +36,7 @@ static const struct load sleeping[] = {
     {"a cart, a counter and a new row", 10000, CALLS_CART, 1, 1, .spread = EVEN},
     {"5 % of the calls are 50 times longer", 10000, CALLS_TRANSFER, 2, 2, .has_tail = true},
     {"Zipf rows", 10000, CALLS_TRANSFER, 2, 2, .spread = ZIPF},
+    {"one to four of only 1,000 rows", 10000, CALLS_TRANSFER, 1, 4, .spread = FEW},
     {"one hot row", 10000, CALLS_TRANSFER, 1, 1, .spread = HOT},
     {0},
 };
@@ -73,6 +75,8 @@ static uint32_t draw_row(struct loop *loop)
     switch (loop->load->spread) {
     case EVEN:
         return (uint32_t)(share * ROWS);
+    case FEW:
+        return (uint32_t)(share * FEW_ROWS);
     case ZIPF:
         return (uint32_t)(pow(2 * ROWS + 1, share) / 2 - 0.5); /* with an exponent near 1 */
     case HOT:
