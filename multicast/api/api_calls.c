@@ -42,7 +42,7 @@ struct multicast_call {
     struct turns_row row;
     struct kv_buffer answer;
     uint32_t width, count; /* the batch's size; set only in its first call */
-    kv_instant closed_at;  /* likewise; 0 if the batch was loaded */
+    kv_instant closed_at;  /* the batch's delivery, in its first call; 0 if it was loaded */
     UT_hash_handle hh;
 };
 

@@ -100,6 +100,7 @@ void calls_window_begin(struct calls_window *window, struct calls_batch *batch)
 {
     struct calls_cost *cost = cost_of(window, batch, 0);
     uint64_t work_ns = 0;
+    KV_ASSERT(batch->plan.count > 0);
     cost->starting -= cost->starting > 0;
     cost->out++;
     window->out++;

@@ -25,7 +25,16 @@ static void count(kv_call *call)
     kv_call_answer(call, sum);
 }
 
-KV_PROCEDURES({PROCEDURES_COUNT, count});
+static void count_briefly(kv_call *call)
+{
+    const char *row = kv_call_word(call, 0).data;
+    const kv_text sum = kv_call_decimal(call, kv_text_number(kv_call_get(call, row)) + 1);
+    os_sleep(os_spread(10, OS_MS / 2));
+    kv_call_put(call, row, sum);
+    kv_call_answer(call, sum);
+}
+
+KV_PROCEDURES({PROCEDURES_COUNT, count}, {PROCEDURES_BRIEF, count_briefly});
 
 /* The least that passes for a shared object. */
 void procedures_install(struct disk *disk)

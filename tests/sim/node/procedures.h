@@ -12,6 +12,8 @@
 
 /* Adds 1 to the row that its argument names, and answers with the sum. */
 #define PROCEDURES_COUNT "count"
+/* This one does the same in under a millisecond, so no leader logs its outcome. */
+#define PROCEDURES_BRIEF "brief"
 
 void procedures_install(struct disk *disk);
 

@@ -12,10 +12,10 @@ measure() {
         END { if (of["failed"] != 0) { print "commands have failed: " $0 >"/dev/stderr"; exit 1 } print of[field] }'
 }
 
-# mean_user OPTION...: with ten keys, the instructions of one seed are up to 2 % from this mean.
-mean_user() {
+# mean FIELD OPTION...: with ten keys, the instructions of one seed are up to 2 % from this mean.
+mean() {
     local seed
-    for seed in 1 2 3 4; do measure user "$@" "seed=$seed"; done | awk '{ sum += $1 } END { print sum / NR }'
+    for seed in 1 2 3 4; do measure "$@" "seed=$seed"; done | awk '{ sum += $1 } END { print sum / NR }'
 }
 
 # expect WHAT EXPRESSION BOUND
@@ -47,8 +47,8 @@ if [ "${2:-}" = all ]; then
         "$(measure rate "${tenants[@]}" even=1) / $(measure rate "${tenants[@]}")" ">= 1.25"
 fi
 
-# In 200 ms, the few spanning commands make this rate vary by 3 % between seeds.
-mixed="$(measure rate partitions=2 clients=256 span=1 ms=1000)"
+# In 200 ms, the few spanning commands make this rate vary by 3 % between seeds, and in a second by 1 %.
+mixed="$(mean rate partitions=2 clients=256 span=1 ms=1000)"
 expect "puts a second, 1 % of them spanning" "$mixed" ">= 120000"
 
 fast="$(measure rate partitions=4 keys=2 get=1 writers=3 span=100)"
@@ -62,15 +62,16 @@ expect "MGET of ten keys, four partitions to one" "$four / $one" ">= 0.8"
 two="$(measure user partitions=2 keys=2 span=100 ms=500)"
 budget "two keys on two partitions" "$two" 147.4
 budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500)" 177.7
-budget "ten keys on four partitions" "$(mean_user partitions=4 keys=10 ms=500)" 477.0
+budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500)" 477.0
 budget "two keys on two partitions, bundled" "$(measure user partitions=2 keys=2 span=100 bundle=1)" 27.5
 budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 66.8
-budget "ten keys on four partitions, bundled" "$(mean_user partitions=4 keys=10 bundle=1)" 207.2
+budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10 bundle=1)" 207.2
 # With ps=10000, each instruction counts ten times.
 budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 79.4
 budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 173.6
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
 budget "a procedure call" "$call" 140.9
+budget "a slow call, whose outcome is often logged" "$(measure user calls=2 clients=1 records=100 ms=3000)" 150.1
 
 again="$(measure user partitions=2 keys=2 span=100 ms=500)"
 expect "difference between two runs" "$two - $again" "== 0"

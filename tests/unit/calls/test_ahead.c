@@ -3,6 +3,7 @@
 #include <sched.h>
 #include <semaphore.h>
 
+#include "multicast/base/assert.h"
 #include "partition/calls/calls_run.h"
 #include "tests/support/cases.h"
 
@@ -36,6 +37,7 @@ static void wander(kv_call *call)
 {
     const uint64_t rows = (uint64_t)kv_text_number(kv_call_argument(call));
     int64_t sum = 0;
+    KV_ASSERT(rows > 0);
     runs++;
     for (uint64_t steps = kv_call_random(call) % 8; steps > 0; steps--) {
         const uint64_t step = (kv_call_random(call) + (uint64_t)sum) % 64;

@@ -43,15 +43,15 @@ CASE(calls_run_ahead_only_from_their_feature_level)
     calls_table_init(&table);
     struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
     calls_table_add(&table, tag, (kv_message_id){.sequence = 1}, (struct calls_call){0}, 0);
-    for (uint16_t level = WIRE_LEVEL_AHEAD - 1; level <= WIRE_LEVEL_AHEAD; level++) {
+    for (int level = WIRE_LEVEL_AHEAD - 1; level <= WIRE_LEVEL_AHEAD; level++) {
         struct kv_buffer body = {0};
-        wire_level_encode((struct wire_level){level, {1}}, &body);
+        wire_level_encode((struct wire_level){(uint16_t)level, {1}}, &body);
         struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_buffer_slice(&body));
-        entry->id = wire_level_id((kv_clock){level});
+        entry->id = wire_level_id((kv_clock){(uint64_t)level});
         engine_step(engine,
                     &(struct engine_event){.kind = ENGINE_EVENT_DELIVER,
                                            .entry = entry,
-                                           .timestamp = {{level}, group}},
+                                           .timestamp = {{(uint64_t)level}, group}},
                     &effects);
         lead.now = closer.sweep_at;
         assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);

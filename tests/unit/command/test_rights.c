@@ -120,11 +120,12 @@ static bool may_use(const struct wire_user *user, enum wire_op op, struct wire_r
                     enum wire_range_use use)
 {
     wire_command_begin(&command, op);
-    command.key_count = op == WIRE_OP_TXN ? 0 : 2;
+    const bool has_ranges = op == WIRE_OP_TXN || op == WIRE_OP_MGET;
+    command.key_count = has_ranges ? 0 : 2;
     command.keys[0] = range.from;
     command.keys[1] = range.to;
     command.number = op == WIRE_OP_SCAN ? WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE : 0;
-    command.ranges.count = op == WIRE_OP_TXN;
+    command.ranges.count = has_ranges;
     command.ranges.of[0] = (struct wire_range_step){.use = use, .range = range};
     return wire_command_forbidden(&command, user) == NULL;
 }
@@ -150,6 +151,7 @@ static void add_ranges(void)
     add_range("PAST", WIRE_OP_PAST, WIRE_RANGE_GUARD);
     add_range("a SCAN with versions", WIRE_OP_SCAN, WIRE_RANGE_GUARD);
     add_range("a TXN's range guard", WIRE_OP_TXN, WIRE_RANGE_GUARD);
+    add_range("an MGET's range", WIRE_OP_MGET, WIRE_RANGE_GUARD);
     add_range("a TXN's range delete", WIRE_OP_TXN, WIRE_RANGE_DELETE_ELSE);
 }
 

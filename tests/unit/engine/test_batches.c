@@ -230,7 +230,7 @@ static uint32_t read_everything(enum wire_op op)
     struct wire_command *command = command_begin(together, op);
     command->keys[command->key_count++] = (kv_slice){0};
     command->keys[command->key_count++] = (kv_slice){0};
-    command->limit = op == WIRE_OP_SCAN ? 10 : 0;
+    command->limit = op == WIRE_OP_SCAN ? 4 : 0;
     return together_read(together, leader->group);
 }
 
@@ -260,7 +260,7 @@ CASE(slow_calls_yield_to_a_scan_and_go_on_at_once)
 
 CASE(the_next_pages_of_a_scan_need_not_wait_again_but_calls_soon_go_on)
 {
-    for (unsigned i = 0; i < 20; i++) {
+    for (unsigned i = 0; i < 8; i++) {
         order_put(together, command_id(++sequence, 1), together_key(leader->group.value, i),
                   leader->group.value, "value");
     }

@@ -217,7 +217,8 @@ static void workers_are_shown_and_set_on_all_nodes_or_on_one(void **state)
     fake.nodes[2].jobs_work_us = 500;
     got = run("workers");
     assert_int_equal(got.code, 0);
-    assert_non_null(strstr(got.out, "3     3        fixed  -      4     0    0.5us  125.0us\n"));
+    assert_non_null(strstr(
+        got.out, "3     3        fixed  -      4     0    0.5us  125.0us  0             0\n"));
     got = run("workers", "-o", "json");
     json_t *json = json_line(got.out, 0);
     assert_int_equal(json_array_size(json_object_get(json, "nodes")), 3);
