@@ -374,6 +374,9 @@ static const char *client_why_unsupported(struct client *client,
 static bool client_awaits_target(struct client *client, const struct client_operation *operation,
                                  kv_group_id from)
 {
+    if (operation->borrows) {
+        return !kv_group_equal(from, operation->source); /* Only the target has a call's text. */
+    }
     if (client->answer->verdict != WIRE_VERDICT_STALE || operation->policy != WIRE_POLICY_BORROW ||
         operation->gather != NULL || kv_group_set_has(operation->destinations, KV_GROUP_ORACLE)) {
         return false;

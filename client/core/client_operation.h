@@ -120,6 +120,8 @@ struct client_operation {
     uint8_t apart_tries; /* that an MGET has left to take each group's part from any member */
     uint8_t bundled;     /* the members of a bundle; 0: it is none */
     bool never_ordered;  /* not by the oracle either; a TXN with ranges: only not by the oracle */
+    bool borrows;        /* a call that borrows keys: `op` is CALL, and its command is a TXN */
+    kv_group_id source;  /* the only group that such a call's attempt is sent to */
     enum wire_policy policy;
     kv_group_id target; /* of the policy; 0: choose */
     bool aimed;         /* it goes to `target` as it is; a SCAN has its views in `body` */

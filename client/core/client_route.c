@@ -147,10 +147,17 @@ static void client_keep_pending(const struct client_operation *operation,
 }
 
 /* Who executes a command on keys of several partitions. */
-static void client_apply_policy(const struct client *client,
-                                const struct client_operation *operation,
+static void client_apply_policy(const struct client *client, struct client_operation *operation,
                                 struct wire_command *command)
 {
+    if (operation->borrows) {
+        operation->source.value = client->owners[command->steps[WIRE_BORROWING_CALL].key];
+        if (!client_is_one_owner(client, command->key_count)) {
+            command->policy = WIRE_POLICY_BORROW;
+            command->target = operation->source;
+        }
+        return;
+    }
     if (!wire_op_is_access(command->op) || wire_command_has_token(command) ||
         operation->policy == WIRE_POLICY_EXCHANGE || command->ranges.count > 0 ||
         client_is_one_owner(client, command->key_count)) {
@@ -280,6 +287,9 @@ static const char *client_refusal_of(const struct client *client,
     if (operation->sendings > 0) {
         return NULL;
     }
+    if (operation->borrows && client->level.number < WIRE_LEVEL_BORROWING) {
+        return CLIENT_WHY_BORROWING;
+    }
     if (client->level.number < WIRE_LEVEL_KEPT_RECORDS && client_lacks_step(client, command)) {
         return CLIENT_WHY_STEP;
     }
@@ -307,6 +317,9 @@ void client_route(struct client *client, struct client_operation *operation,
     }
     const char *refusal = client_refusal_of(client, operation, command);
     if (refusal != NULL) {
+        if (operation->borrows) {
+            client_refresh(client); /* The level may have risen. */
+        }
         client_fail(client, operation, CLIENT_REFUSED, refusal);
         return;
     }
@@ -330,7 +343,7 @@ void client_route(struct client *client, struct client_operation *operation,
             kv_buffer_clear(&operation->body);
             wire_command_encode(confirmed, &operation->body);
         }
-    } else if (operation->exec || operation->op == WIRE_OP_TXN || operation->op == WIRE_OP_LOCK ||
+    } else if (operation->exec || command->op == WIRE_OP_TXN || operation->op == WIRE_OP_LOCK ||
                wire_op_is_per_key(operation->op)) {
         if (!client_route_keys(client, operation)) {
             return;

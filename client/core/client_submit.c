@@ -164,7 +164,8 @@ enum status client_on_submit(struct client *client, const struct client_submit *
         return STATUS_TOO_LARGE;
     }
     operation->context = submit->context;
-    operation->op = command->op;
+    operation->borrows = wire_command_borrows(command);
+    operation->op = operation->borrows ? WIRE_OP_CALL : command->op;
     operation->bundled = wire_command_is_bundle(command) ? (uint8_t)wire_bundle_count(command) : 0;
     operation->in_order =
         wire_command_has_token(command) || (command->no_wait && operation->bundled == 0);

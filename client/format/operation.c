@@ -11,7 +11,7 @@
 #include "client/lib/kv_simple.h"
 #include "multicast/base/limits.h"
 
-#include "partition/command/call.h"
+#include "partition/command/borrowing.h"
 
 /* More JSON values than any field can use: a cas step with three operands in hex has eight. */
 #define FIELD_VALUES_MAX ((size_t)9 * KV_TXN_STEPS_MAX)
@@ -46,7 +46,7 @@
     X(MOVE, "move", "key keys to")                                                                 \
     X(WHERE, "where", "key keys")                                                                  \
     X(PARTITIONS, "partitions", "")                                                                \
-    X(CALL, "call", "tag procedure argument keys wait_ms")                                         \
+    X(CALL, "call", "tag procedure argument keys wait_ms borrow borrow_read")                      \
     X(HISTORY, "history", "limit")
 
 const char *format_op_name(kv_op_code code)
@@ -295,6 +295,30 @@ static bool policy_parse(struct kvctl_operation *operation)
     return partition_parse(operation, "on");
 }
 
+/* Add the keys of a field that may be absent to those that a call borrows. */
+static bool borrowed_parse(struct kvctl_operation *operation, const char *field, kv_step_code code)
+{
+    kv_op *op = &operation->op;
+    const json_t *keys = json_object_get(operation->request, field);
+    const size_t count = json_array_size(keys);
+    if (keys != NULL && !json_is_array(keys)) {
+        return REFUSE(operation, "\"%s\" must be an array of keys", field);
+    }
+    if (op->step_count + count > WIRE_BORROWED_MAX) {
+        return REFUSE(operation, "a call can borrow at most %d keys", WIRE_BORROWED_MAX);
+    }
+    for (size_t i = 0; i < count; i++) {
+        kv_step step = {.code = code};
+        if (!operation_bytes(operation, field, json_array_get(keys, i), &step.key)) {
+            return false;
+        }
+        kv_buffer_append(&operation->borrowed, &step, sizeof step);
+        op->steps = (const void *)operation->borrowed.data;
+        op->step_count++;
+    }
+    return true;
+}
+
 static bool call_parse(struct kvctl_operation *operation)
 {
     kv_op *op = &operation->op;
@@ -303,6 +327,8 @@ static bool call_parse(struct kvctl_operation *operation)
            (json_object_get(operation->request, "argument") == NULL ||
             field_parse(operation, "argument", &op->value)) &&
            (json_object_get(operation->request, "keys") == NULL || keys_parse(operation)) &&
+           borrowed_parse(operation, "borrow", KV_STEP_BORROW) &&
+           borrowed_parse(operation, "borrow_read", KV_STEP_BORROW_READ) &&
            integer_parse(operation, "wait_ms", 0, WIRE_CALL_WAIT_MS_MAX, &op->number);
 }
 
@@ -676,6 +702,7 @@ void format_operation_close(struct kvctl_operation *operation)
     json_decref(operation->ignored);
     json_decref(operation->request);
     kv_buffer_close(&operation->bytes);
+    kv_buffer_close(&operation->borrowed);
     kv_free(operation->keys);
     kv_free(operation->values);
     format_txn_close(&operation->txn);

@@ -37,6 +37,7 @@ struct kvctl_operation {
     json_t *request;        /* owns the strings that op borrows */
     struct kv_buffer bytes; /* what {"hex"} decoded to */
     kv_bytes *keys, *values;
+    struct kv_buffer borrowed; /* the steps of a call */
     struct kvctl_txn txn;
     int64_t timeout_ms; /* 0: the default; the caller turns it into a deadline */
     bool all;           /* a scan also lists the gateway's reserved keys */

@@ -172,11 +172,39 @@ func (c *Client) Where(ctx context.Context, key string) (int, error) {
 func (c *Client) Call(
 	ctx context.Context, tag, procedure string, argument []byte, wait time.Duration,
 ) ([]byte, error) {
+	return c.call(ctx, tag, procedure, argument, wait, Borrowed{})
+}
+
+// Borrowed names keys of other tags that a procedure may use.
+type Borrowed struct {
+	Keys     []string // The procedure may read and write these.
+	ReadOnly []string
+}
+
+// CallBorrowing calls a procedure that also uses keys of other tags. Such a call cannot wait.
+func (c *Client) CallBorrowing(
+	ctx context.Context, tag, procedure string, argument []byte, borrowed Borrowed,
+) ([]byte, error) {
+	return c.call(ctx, tag, procedure, argument, 0, borrowed)
+}
+
+func (c *Client) call(
+	ctx context.Context, tag, procedure string, argument []byte, wait time.Duration, keys Borrowed,
+) ([]byte, error) {
 	var answer struct{ Result data }
 	r := request{path: "/v1/call", call: true, expects: "result", quiet: wait}
 	r.patience = c.config.AttemptTimeout + wait
 	fields := object{"tag": encode(tag), "procedure": procedure, "argument": encode(argument),
 		"wait_ms": milliseconds(wait)}
+	for field, names := range map[string][]string{"borrow": keys.Keys, "borrow_read": keys.ReadOnly} {
+		var encoded []any
+		for _, name := range names {
+			encoded = append(encoded, encode(name))
+		}
+		if encoded != nil {
+			fields[field] = encoded
+		}
+	}
 	err := c.post(ctx, r, fields, &answer)
 	return answer.Result, err
 }

@@ -87,7 +87,8 @@ static void warn_of_repeats(const struct kvctl_command *command,
     for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
         const bool is_prefix = option == KVCTL_OPTION_PREFIX;
         /* Only a user has several prefixes. */
-        if (options->repeated[option] == NULL ||
+        if (options->repeated[option] == NULL || option == KVCTL_OPTION_BORROW ||
+            option == KVCTL_OPTION_BORROW_READ ||
             (is_prefix && kvctl_command_knows(command, KVCTL_OPTION_ROLE))) {
             continue;
         }

@@ -183,7 +183,8 @@ typedef enum kv_op_code {
     /* As SCAN, without values. The result number counts the keys of the whole store, and may include some that have just ended. */
     KV_OP_KEYS,
     /* Run the procedure `expect` on the tag `key`, with the argument `value` (docs/use/procedures.md). It may wait for `number` ms, which are added
- * to the client's timeout. `keys` may name its rows; the last `limit` of them it only looks at. Row 0: its answer, or why it is DECLINED. */
+ * to the client's timeout. `keys` may name its rows; the last `limit` of them it only looks at. Row 0: its answer, or why it is DECLINED.
+ * `steps` may borrow up to 1000 keys with other tags; such a call cannot wait. */
     KV_OP_CALL,
     KV_OP_SCAN_REVERSE, /* as SCAN, from the end; the next page has the last key as `to` */
     KV_OP_COUNT, /* the result number counts the keys from `from` to `to`; exact in a snapshot or transaction */
@@ -210,6 +211,9 @@ typedef enum kv_step_code {
     /* key and value: from and to; row: how many keys went, as text. It must come before the other steps of its list, and those
      * within the range must be PUT or DELETE. */
     KV_STEP_DELETE_RANGE = 12,
+    /* Only as the `steps` of KV_OP_CALL: the procedure may use this key of another tag. */
+    KV_STEP_BORROW = 18,
+    KV_STEP_BORROW_READ = 19, /* it may only read the key */
     KV_GUARD_EXISTS = 40,
     KV_GUARD_ABSENT = 41,
     KV_GUARD_EQ = 42,       /* value */

@@ -8,6 +8,7 @@
 
 #include "client/lib/kv_read.h"
 #include "client/lib/kv_simple.h"
+#include "partition/command/borrowing.h"
 #include "partition/command/footprint.h"
 #include "client/lib/kv_internal.h"
 
@@ -443,6 +444,100 @@ static kv_status kv_add_place(kv_client *client, const kv_op *op)
     return status;
 }
 
+_Static_assert((int)KV_STEP_BORROW == (int)WIRE_STEP_LEND &&
+                   (int)KV_STEP_BORROW_READ == (int)WIRE_STEP_LEND_READ,
+               "borrowing has the numbers of the wire");
+
+static bool kv_is_borrow_step(kv_step_code code)
+{
+    return code == KV_STEP_BORROW || code == KV_STEP_BORROW_READ;
+}
+
+/* Earlier versions ignored the steps of a call, so other steps still mean nothing. */
+static bool kv_borrows(const kv_op *op)
+{
+    return op->step_count > 0 && op->steps != NULL && kv_is_borrow_step(op->steps[0].code);
+}
+
+static kv_status kv_check_borrowing(kv_client *client, const kv_op *op)
+{
+    if (client->sealed != NULL) {
+        kv_set_error(client, "a Byzantine service cannot lend keys to a call; give all of the "
+                             "call's keys one tag");
+        return KV_UNSUPPORTED;
+    }
+    if (op->number > 0) {
+        kv_set_error(client, "a call that borrows keys cannot wait for a signal; leave out its "
+                             "wait limit");
+        return KV_INVALID;
+    }
+    if (op->step_count > WIRE_BORROWED_MAX) {
+        kv_set_error(client, "the call borrows %u keys, at most %d are allowed", op->step_count,
+                     WIRE_BORROWED_MAX);
+        return KV_TOO_LARGE;
+    }
+    for (uint32_t i = 0; i < op->step_count; i++) {
+        const kv_bytes key = op->steps[i].key;
+        const kv_status status = kv_check_key(client, key);
+        if (status != KV_OK) {
+            return status;
+        }
+        if (!kv_is_borrow_step(op->steps[i].code)) {
+            kv_set_error(client, "the steps of a call can only borrow keys");
+            return KV_INVALID;
+        }
+        if (!wire_has_tag(kv_slice_of_bytes(key))) {
+            kv_set_error(client,
+                         "the key '%.*s' cannot be borrowed, because it has no hash tag; begin it "
+                         "with one, as in {shop}ann",
+                         (int)key.size, (const char *)key.data);
+            return KV_INVALID;
+        }
+    }
+    return KV_OK;
+}
+
+/* Replace the plain call by one that borrows, unless all of those keys have its own tag. A key that
+ * is listed twice gets the wider use. */
+static void kv_add_borrowed(kv_client *client, const kv_op *op)
+{
+    struct wire_command *command = client->command;
+    const kv_slice tag = kv_slice_of_bytes(op->key);
+    struct kv_named *named = kv_alloc((op->step_count + 1) * sizeof *named);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < op->step_count; i++) {
+        const kv_slice key = kv_slice_of_bytes(op->steps[i].key);
+        if (!kv_slice_equal(wire_tag_of(key), tag)) {
+            named[count++] = (struct kv_named){.key = key, .place = op->steps[i].code};
+        }
+    }
+    if (count == 0) {
+        kv_free(named);
+        return;
+    }
+    named[count++] = (struct kv_named){.key = tag, .place = WIRE_STEP_CALL};
+    qsort(named, count, sizeof *named, kv_compare_named);
+    wire_command_begin(command, WIRE_OP_TXN);
+    wire_command_reserve(command, count + 1);
+    command->no_wait = true;
+    uint32_t steps = WIRE_BORROWING_KEYS;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct wire_step step = {.kind = named[i].place, .key = command->key_count};
+        if (i == 0 || !kv_slice_equal(named[i - 1].key, named[i].key)) {
+            command->keys[command->key_count++] = named[i].key;
+            command->steps[step.kind == WIRE_STEP_CALL ? WIRE_BORROWING_CALL : steps++] = step;
+        }
+    }
+    kv_free(named);
+    struct wire_step *call = &command->steps[WIRE_BORROWING_CALL];
+    call->expected = kv_slice_of_bytes(op->expect);
+    call->value = kv_slice_of_bytes(op->value);
+    command->steps[WIRE_BORROWING_PLAN] =
+        (struct wire_step){.kind = WIRE_STEP_PLAN, .key = call->key};
+    command->branch_count[WIRE_BRANCH_THEN] = steps;
+    wire_command_mark_uses(command);
+}
+
 static kv_status kv_add_call(kv_client *client, const kv_op *op)
 {
     if (op->key.data == NULL || !wire_is_tag(kv_slice_of_bytes(op->key))) {
@@ -471,6 +566,13 @@ static kv_status kv_add_call(kv_client *client, const kv_op *op)
                                    kv_buffer_slice(&client->names)};
     wire_command_begin_call(client->command, kv_slice_of_bytes(op->key), call,
                             (uint32_t)op->number);
+    if (status != KV_OK || !kv_borrows(op)) {
+        return status;
+    }
+    status = kv_check_borrowing(client, op);
+    if (status == KV_OK) {
+        kv_add_borrowed(client, op);
+    }
     return status;
 }
 

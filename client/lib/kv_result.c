@@ -68,7 +68,8 @@ static kv_status kv_status_of(const struct client_completion *completion)
     case CLIENT_IN_DOUBT:
         return KV_IN_DOUBT;
     case CLIENT_REFUSED:
-        if (strcmp(completion->why, CLIENT_WHY_STEP) == 0) {
+        if (strcmp(completion->why, CLIENT_WHY_STEP) == 0 ||
+            strcmp(completion->why, CLIENT_WHY_BORROWING) == 0) {
             return KV_UNSUPPORTED;
         }
         return strcmp(completion->why, CLIENT_WHY_LARGE) == 0 ? KV_TOO_LARGE : KV_REFUSED;

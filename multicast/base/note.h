@@ -69,7 +69,8 @@
 /* A module's name follows this. The value is HASH PROCEDURE..., or 0 and why it cannot be used. */
 #define NOTE_MODULE "module."
 
-/* The value is the clock of a batch that is set aside. The name has the XXH3-64 of its tag. */
+/* The value is the timestamp of a batch that is set aside: CLOCK GROUP. Older nodes leave out the
+ * group, which is then their own. The name has the XXH3-64 of the batch's tag. */
 #define NOTE_ASIDE "aside.%016" PRIx64
 
 #endif

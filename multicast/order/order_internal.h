@@ -67,6 +67,7 @@ struct order {
     struct kv_round_trip round_trip; /* from PROPOSE to the final timestamp */
     uint16_t level;
     uint32_t request_bytes; /* of the order_submit that is being appended; else 0 */
+    bool is_source;         /* from that order_submit too */
     kv_index allowed;       /* order_allow */
     kv_index scanned;       /* commit index that was looked at */
     kv_clock scanned_reach; /* F (rule 22) */

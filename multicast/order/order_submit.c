@@ -80,6 +80,7 @@ enum status order_propose(struct order *order, const struct order_submit *submit
                 (unsigned long long)entry->timestamp.clock.value,
                 (unsigned long long)entry->reach.value);
     order->request_bytes = submit->request_bytes;
+    order->is_source = submit->is_source;
     const bool offers = entry->kind == WIRE_ENTRY_OFFER;
     const enum status status = order_append(order, entry);
     if (offers && status == STATUS_OK) {
@@ -88,6 +89,7 @@ enum status order_propose(struct order *order, const struct order_submit *submit
                           kv_instant_add(order->now, order_arrival_us(order, message)));
     }
     order->request_bytes = 0;
+    order->is_source = false;
     return status;
 }
 

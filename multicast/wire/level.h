@@ -109,11 +109,13 @@ enum {
     /* In the mode `auto`, calls run ahead of their turn, in batches that older nodes would run
      * serially. */
     WIRE_LEVEL_AHEAD = 37,
+    /* A call may borrow keys of other tags, and a procedure may list rows. */
+    WIRE_LEVEL_BORROWING = 38,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_AHEAD
+#define WIRE_VERSION     WIRE_LEVEL_BORROWING
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -142,6 +142,22 @@ bool calls_ahead_read(struct calls_task *task, struct calls_row *row)
     return false;
 }
 
+/* [RA7] Any earlier call may yet insert a row. */
+bool calls_ahead_list(struct calls_task *task)
+{
+    const struct calls_ahead *ahead = task->attempt->ahead;
+    const uint32_t index = index_of(task);
+    pthread_mutex_lock(&task->attempt->mutex);
+    while (!is_stale(ahead, index)) {
+        if (ahead->head == index) {
+            return true;
+        }
+        await_head(task, index);
+    }
+    pthread_mutex_unlock(&task->attempt->mutex);
+    return false;
+}
+
 /* [RA4] */
 bool calls_ahead_charge(struct calls_task *task, size_t bytes)
 {

@@ -2,6 +2,7 @@
 /* calls_batch: see the header. */
 #include "partition/calls/calls_batch.h"
 
+#include <stdlib.h>
 #include <xxhash.h>
 
 #include "multicast/base/little_endian.h"
@@ -17,9 +18,22 @@
 void calls_batch_free(struct calls_batch *batch)
 {
     kv_free(batch->spared.keys);
+    kv_free(batch->loans);
     kv_buffer_close(&batch->bytes);
     kv_buffer_close(&batch->outcome);
     kv_free(batch);
+}
+
+static int compare_loan(const void *key, const void *loan)
+{
+    return kv_slice_compare(*(const kv_slice *)key, ((const struct calls_loan *)loan)->row.key);
+}
+
+const struct calls_loan *calls_batch_loan(const struct calls_batch *batch, kv_slice key)
+{
+    return batch->loans == NULL
+               ? NULL
+               : bsearch(&key, batch->loans, batch->loan_count, sizeof *batch->loans, compare_loan);
 }
 
 /* A call may be slow by accident, so its procedure must have been slow before. */
@@ -91,8 +105,8 @@ bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct cal
     }
     ret->rows = reader;
     for (uint32_t rows = 0; calls_outcome_next_row(&reader, &row); rows++) {
-        wire_reader_require(&reader,
-                            rows < KV_BATCH_KEYS_MAX && kv_slice_equal(wire_tag_of(row.key), tag));
+        const bool is_allowed = tag.size == 0 || kv_slice_equal(wire_tag_of(row.key), tag);
+        wire_reader_require(&reader, rows < KV_BATCH_KEYS_MAX && is_allowed);
     }
     return reader.status == STATUS_OK;
 }

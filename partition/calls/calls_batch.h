@@ -21,6 +21,22 @@
 #define CALLS_PARKED  WIRE_VERDICT_PINNED
 #define CALLS_PUT_OFF WIRE_VERDICT_DEFERRED
 
+/* A key that a call borrows. */
+struct calls_loan {
+    struct wire_row row; /* The value is here unless the key `is_local`. */
+    bool is_local, is_writable;
+};
+
+/* One step of a listing reads at most this many rows, and ends after this many bytes. */
+#define CALLS_PAGE_ROWS  128U
+#define CALLS_PAGE_BYTES ((uint32_t)256 * 1024)
+
+struct calls_page {
+    struct wire_range range;
+    bool backward;
+    uint32_t rows; /* 2 to CALLS_PAGE_ROWS */
+};
+
 struct calls_batch {
     kv_group_id group;
     kv_timestamp timestamp; /* the timestamp of the batch's CLOSE */
@@ -35,13 +51,21 @@ struct calls_batch {
         bool revoked;      /* the user has lost the right to make the call */
         kv_slice woken_by; /* the signal that it has used up; empty: none */
     } calls[TURNS_CALLS_MAX];
-    struct kv_buffer bytes; /* storage for the tag and the calls */
+    uint32_t loan_count;
+    struct calls_loan *loans; /* ascending; NULL unless the batch is one call that borrows */
+    struct kv_buffer bytes;   /* storage for the tag, the calls and the loans */
 
-    /* These four only while the machine is not being stepped. The value of a key, valid for as
+    /* These six only while the machine is not being stepped. The value of a key, valid for as
      * long; false: it has none. */
     bool (*read)(const struct calls_batch *batch, kv_slice key, kv_slice *ret);
     /* Add the pages that `read` needs to a round. NULL: it needs none. */
     void (*fetch)(const struct calls_batch *batch, kv_slice key, struct kv_fetch *fetch);
+    /* Append a page in the form of an outcome's rows; an expired row is absent. Returns whether the
+     * range may have more, and then there are at least two rows. */
+    bool (*list)(const struct calls_batch *batch, const struct calls_page *page,
+                 struct kv_buffer *ret);
+    void (*fetch_page)(const struct calls_batch *batch, const struct calls_page *page,
+                       struct kv_fetch *fetch);
     void *machine;
     atomic_bool cancelled; /* then nothing is read, and no call begins any more */
     uint64_t expected_ns;  /* the recent time of one such call; 0: not known */
@@ -58,6 +82,9 @@ struct calls_batch {
 };
 
 void calls_batch_free(struct calls_batch *batch);
+
+/* Return the loan of a key, or NULL. */
+const struct calls_loan *calls_batch_loan(const struct calls_batch *batch, kv_slice key);
 
 /* [SH1] Return whether a leader that has run the batch should log its outcome. */
 bool calls_batch_is_worth_sharing(const struct calls_batch *batch, bool has_lagging_peer);
@@ -78,7 +105,7 @@ void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, ui
 void calls_outcome_add_row(struct kv_buffer *ret, struct wire_row row);
 void calls_outcome_seal(struct kv_buffer *ret);
 
-/* False: it is no outcome of a batch of this tag with so many calls. */
+/* False: it is no outcome of a batch of this tag with so many calls. An empty tag allows any key. */
 bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct calls_outcome *ret);
 /* False: there is none left. */
 bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret);

@@ -23,8 +23,9 @@ static void sweep(struct calls_table *table, const struct machine_lead *lead)
     for (struct calls_tag *tag = table->tags; tag != NULL; tag = tag->hh.next) {
         const struct calls_entry *entry;
         if (kv_instant_reached(kv_instant_add(tag->closing.at, SWEEP_US), lead->now)) {
-            tag->closing.batches = engine_batches_of(lead->engine, calls_tag_name(tag));
+            tag->closing.batches = engine_batches_of(lead->engine, calls_tag_name(tag), false);
         }
+        tag->closing.borrowing = engine_batches_of(lead->engine, calls_tag_name(tag), true);
         TAILQ_FOREACH(entry, &tag->entries, link)
         {
             if (entry->parked && entry->until_us <= lead->time_us && tag->closing.expected == 0) {
@@ -36,8 +37,8 @@ static void sweep(struct calls_table *table, const struct machine_lead *lead)
 }
 
 /* [DR2] A much quicker tag goes on until the slower ones have drained. */
-static bool yields_to_read(const struct calls_closer *closer, const struct calls_tag *tag,
-                           const struct engine *engine)
+bool calls_closer_yields(const struct calls_closer *closer, const struct calls_tag *tag,
+                         const struct engine *engine)
 {
     uint64_t others_us = 0;
     if (!engine_drains_tag(engine, calls_tag_name(tag), &others_us)) {
@@ -53,7 +54,7 @@ static bool wants_close(const struct calls_closer *closer, const struct calls_ta
     return tag->closing.batches < CALLS_BATCHES_AHEAD &&
            (tag->closing.expected > 0 || (tag->open > 0 && tag->closing.batches == 0)) &&
            !engine_tag_is_stuck(engine, calls_tag_name(tag)) &&
-           !yields_to_read(closer, tag, engine);
+           !calls_closer_yields(closer, tag, engine);
 }
 
 /* Return the mode, width and size of the tag's next batch. This may change `choice`. */

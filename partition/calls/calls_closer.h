@@ -27,6 +27,10 @@ struct calls_closer {
 const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct calls_table *table,
                                           const struct machine_lead *lead, struct wire_plan *ret);
 
+/* [DR1] Return whether the tag must begin no batch now, because a read waits for it. */
+bool calls_closer_yields(const struct calls_closer *closer, const struct calls_tag *tag,
+                         const struct engine *engine);
+
 /* A batch of the tag has come back. */
 void calls_closer_learn(struct calls_closer *closer, struct calls_tag *tag,
                         const struct calls_batch *batch);

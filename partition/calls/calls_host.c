@@ -12,10 +12,12 @@
 #include "multicast/base/note.h"
 #include "multicast/file/resources.h"
 #include "multicast/turns/turns_pool.h"
+#include "multicast/wire/level.h"
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_modules.h"
 #include "partition/calls/calls_run.h"
 #include "partition/calls/calls_strikes.h"
+#include "partition/command/borrowing.h"
 
 /* Batches that run at a time, for each core and at most: a slow one must not hold up all other
  * tags. */
@@ -347,12 +349,25 @@ bool calls_host_has(struct calls_host *host, const struct wire_procedures *proce
     return has;
 }
 
+/* Return whether the command is a batch, and if so its plan. */
+static bool find_plan(const struct wire_command *command, struct wire_plan *ret)
+{
+    if (wire_command_borrows(command)) {
+        kv_slice keys[KV_BATCH_KEYS_MAX];
+        struct wire_borrowing_plan plan = {.spared.keys = keys};
+        wire_borrowing_plan_decode(command->steps[WIRE_BORROWING_PLAN].value, &plan);
+        *ret = plan.batch;
+        return true;
+    }
+    return command->op == WIRE_OP_CLOSE && wire_plan_decode(command->values[0], ret);
+}
+
 bool calls_host_can_run(struct calls_host *host, kv_slice command)
 {
     struct wire_plan plan;
     bool has = true;
     if (wire_command_decode(command, &host->command) != STATUS_OK ||
-        host->command.op != WIRE_OP_CLOSE || !wire_plan_decode(host->command.values[0], &plan)) {
+        !find_plan(&host->command, &plan)) {
         return true;
     }
     for (uint32_t i = 0; i < plan.module_count; i++) {
@@ -379,13 +394,41 @@ static void note_missing(struct calls_host *host,
          missing->hash, used ? "" : ", or run 'kvctl checkpoint' to shorten the log");
 }
 
-void calls_host_notes(struct calls_host *host,
+static void note_files(struct calls_host *host, uint16_t level,
+                       void (*note)(struct kv_buffer *notes, const char *format, ...),
+                       struct kv_buffer *ret)
+{
+    struct calls_files files;
+    calls_modules_files(&host->modules, &files);
+    if (files.looks > 0) {
+        note(ret, NOTE_MODULE_LOOKS "=%" PRIu64, files.looks);
+    }
+    if (files.skipped > 0) {
+        note(ret,
+             NOTE_MODULE_LIMIT
+             "=its --procedures directory has %u files, and a node reads at most %d; "
+             "remove those that are not in use",
+             files.count + files.skipped, CALLS_FILES_MAX);
+    }
+    for (uint32_t i = 0; i < files.count; i++) {
+        struct calls_file *file = &files.of[i];
+        if (file->hash != 0 && file->level > MAX(level, WIRE_LEVEL_FIRST)) {
+            file->hash = 0;
+            (void)file_fail(&file->text, STATUS_INVALID,
+                            "it uses " CALLS_NEWER_FUNCTIONS ", which requires feature level %u; "
+                            "upgrade all nodes first",
+                            (unsigned)file->level);
+        }
+        note(ret, NOTE_MODULE "%s=%" PRIu64 " %s", file->name, file->hash, file->text.text);
+    }
+}
+
+void calls_host_notes(struct calls_host *host, uint16_t level,
                       void (*note)(struct kv_buffer *notes, const char *format, ...),
                       struct kv_buffer *ret)
 {
     const struct jobs *const lists[] = {&host->held, &host->queued, &host->running};
     const char *alarm = "";
-    struct calls_files files;
     begin_keeping(host, false);
     note_missing(host, note, ret);
     pthread_mutex_lock(&host->mutex);
@@ -396,9 +439,9 @@ void calls_host_notes(struct calls_host *host,
             const struct calls_batch *batch = job->batch;
             alarm = job->why.text[0] != '\0' ? job->why.text : alarm;
             if (job->strikes >= CALLS_STRIKES_MAX) {
-                note(ret, NOTE_ASIDE "=%" PRIu64,
+                note(ret, NOTE_ASIDE "=%" PRIu64 " %u",
                      (uint64_t)XXH3_64bits(batch->tag.data, batch->tag.size),
-                     batch->timestamp.clock.value);
+                     batch->timestamp.clock.value, (unsigned)batch->timestamp.group.value);
             }
         }
     }
@@ -417,21 +460,7 @@ void calls_host_notes(struct calls_host *host,
              pool.busy - MIN(pool.busy, KEEPERS), host->ahead);
     }
     pthread_mutex_unlock(&host->mutex);
-    calls_modules_files(&host->modules, &files);
-    if (files.looks > 0) {
-        note(ret, NOTE_MODULE_LOOKS "=%" PRIu64, files.looks);
-    }
-    if (files.skipped > 0) {
-        note(ret,
-             NOTE_MODULE_LIMIT
-             "=its --procedures directory has %u files, and a node reads at most %d; "
-             "remove those that are not in use",
-             files.count + files.skipped, CALLS_FILES_MAX);
-    }
-    for (uint32_t i = 0; i < files.count; i++) {
-        note(ret, NOTE_MODULE "%s=%" PRIu64 " %s", files.of[i].name, files.of[i].hash,
-             files.of[i].text.text);
-    }
+    note_files(host, level, note, ret);
 }
 
 void calls_queue_open(struct calls_queue *queue, struct calls_host *host)

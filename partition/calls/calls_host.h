@@ -36,12 +36,13 @@ void calls_host_destroy(struct calls_host **host);
 /* Return whether the host has all these procedure files. */
 bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures);
 
-/* False: the command closes a batch that needs a file which the node does not have. */
+/* False: the command is a batch that needs a file which the node does not have. */
 bool calls_host_can_run(struct calls_host *host, kv_slice command);
 
 /* Append the notes on procedures (multicast/base/note.h), and problem.procedure_missing if one of
- * these two questions has just had the answer no. */
-void calls_host_notes(struct calls_host *host,
+ * these two questions has just had the answer no. A file that needs more than the feature level
+ * `level` is shown as unusable. */
+void calls_host_notes(struct calls_host *host, uint16_t level,
                       void (*note)(struct kv_buffer *notes, const char *format, ...),
                       struct kv_buffer *ret);
 

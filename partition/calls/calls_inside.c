@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_inside: the functions of kv_procedure.h. What a call changes is its own until it has ended,
  * so it can be left at any point. [Q4] */
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "multicast/base/clock.h"
@@ -14,18 +15,18 @@
 #define BLOCK_COST    32
 #define ROW_COST      512
 #define DAWDLE_US_MAX 300
+/* Room for a refusal without the key that it names. */
+#define WHY_BYTES 128
+
+/* Allocations of up to a quarter of this size share a block. */
+#define SHARED_BLOCK_BYTES ((size_t)4096)
 
 struct calls_block {
     struct calls_block *next;
     max_align_t bytes[];
 };
 
-static struct calls_task *task_of(kv_call *call)
-{
-    return (struct calls_task *)(void *)((char *)call - offsetof(struct calls_task, call));
-}
-
-static _Noreturn void leave(struct calls_task *task, enum wire_verdict verdict, kv_text text)
+_Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict, kv_text text)
 {
     task->verdict = verdict;
     task->answer = text;
@@ -35,7 +36,7 @@ static _Noreturn void leave(struct calls_task *task, enum wire_verdict verdict, 
 static void require(struct calls_task *task, bool fits, const char *limit)
 {
     if (!fits) {
-        leave(task, WIRE_VERDICT_TOO_LARGE, kv_text_of(limit));
+        calls_inside_leave(task, WIRE_VERDICT_TOO_LARGE, kv_text_of(limit));
     }
 }
 
@@ -44,17 +45,32 @@ static void charge(struct calls_task *task, size_t size)
     require(task, size <= CALLS_MEMORY_BYTES_MAX && task->memory + size <= CALLS_MEMORY_BYTES_MAX,
             "a call may read and use at most 32 MiB");
     if (task->attempt->ahead != NULL && !calls_ahead_charge(task, size + BLOCK_COST)) {
-        leave(task, CALLS_PUT_OFF, (kv_text){0});
+        calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
     task->memory += size + BLOCK_COST;
 }
 
-static void *allocate(struct calls_task *task, size_t size)
+static void *add_block(struct calls_task *task, size_t size)
 {
-    struct calls_block *block = kv_alloc_zero(1, sizeof *block + size);
+    struct calls_block *block = kv_alloc(sizeof *block + size);
     block->next = task->blocks;
     task->blocks = block;
     return block->bytes;
+}
+
+/* Return zeros that last as long as this run of the call. */
+static void *allocate(struct calls_task *task, size_t size)
+{
+    const size_t taken = roundup(MAX(size, 1), _Alignof(max_align_t));
+    if (taken > SHARED_BLOCK_BYTES / 4) {
+        return memset(add_block(task, size), 0, size);
+    }
+    if (taken > task->spare_bytes) {
+        task->spare = add_block(task, SHARED_BLOCK_BYTES);
+        task->spare_bytes = SHARED_BLOCK_BYTES;
+    }
+    task->spare_bytes -= taken;
+    return memset(task->spare + task->spare_bytes, 0, taken);
 }
 
 /* With a NUL behind it. It is not charged, so it does not leave. */
@@ -64,7 +80,7 @@ static kv_text copy_of(struct calls_task *task, kv_slice bytes)
     return (kv_text){bytes.size == 0 ? copy : memcpy(copy, bytes.data, bytes.size), bytes.size};
 }
 
-static kv_text keep(struct calls_task *task, kv_text text)
+kv_text calls_inside_keep(struct calls_task *task, kv_text text)
 {
     require(task, text.size <= KV_VALUE_BYTES_MAX, "a value or an answer may have at most 1 MiB");
     charge(task, text.size);
@@ -80,32 +96,60 @@ static void lock(struct calls_task *task, struct calls_row *row, bool alone)
         usleep((useconds_t)(kv_monotonic_ns() % DAWDLE_US_MAX));
     }
     if (task->attempt->mode != TURNS_ORDER && !turns_ask(&task->task, event)) {
-        leave(task, CALLS_PUT_OFF, (kv_text){0});
+        calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
     if (task->attempt->ahead != NULL && alone && !calls_ahead_write(task, row)) {
-        leave(task, CALLS_PUT_OFF, (kv_text){0});
+        calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
 }
 
-static struct calls_touch *touch_of(struct calls_task *task, const char *name, bool alone)
+kv_slice calls_inside_key(struct calls_task *task, const char *name, uint8_t room[KV_KEY_BYTES_MAX])
+{
+    const kv_slice tag = task->attempt->batch->tag;
+    const size_t size = strlen(name);
+    require(task, tag.size + size <= KV_KEY_BYTES_MAX,
+            "a tag and a name together may have at most 480 bytes");
+    memcpy(room, tag.data, tag.size);
+    memcpy(room + tag.size, name, size);
+    return kv_slice_of(room, tag.size + size);
+}
+
+/* Return a whole key that the call may use in this way, or end the call. */
+static kv_slice allowed_key(struct calls_task *task, const char *text, bool writes)
 {
     const struct calls_batch *batch = task->attempt->batch;
-    const size_t size = strlen(name);
+    const kv_slice key = kv_slice_of_text(text);
+    const struct calls_loan *loan = calls_batch_loan(batch, key);
+    require(task, key.size <= KV_KEY_BYTES_MAX, "a key may have at most 480 bytes");
+    if (loan == NULL ? kv_slice_equal(wire_tag_of(key), batch->tag)
+                     : loan->is_writable || !writes) {
+        return key;
+    }
+    char why[KV_KEY_BYTES_MAX + WHY_BYTES];
+    snprintf(why, sizeof why, "the procedure %s the key '%s', which the caller has %s",
+             writes ? "writes" : "reads", text,
+             loan == NULL ? "not borrowed; borrow it with the call"
+                          : "borrowed only for reading; borrow it for writing");
+    calls_inside_leave(task, WIRE_VERDICT_DECLINED, calls_inside_keep(task, kv_text_of(why)));
+}
+
+static struct calls_touch *touch_of(struct calls_task *task, kv_slice key, bool alone)
+{
+    const struct calls_batch *batch = task->attempt->batch;
     struct calls_touch *touch = NULL;
-    HASH_FIND(hh, task->touches, name, size, touch);
+    HASH_FIND(hh, task->touches, key.data, key.size, touch);
     if (touch == NULL) {
-        require(task, batch->tag.size + size <= KV_KEY_BYTES_MAX,
-                "a tag and a name together may have at most 480 bytes");
-        charge(task, ROW_COST + size);
+        const kv_slice tag = wire_tag_of(key);
+        charge(task, ROW_COST + key.size - tag.size);
         turns_row_before(&task->row);
-        struct calls_row *row = calls_row_of(task->attempt, kv_slice_of(name, size));
-        if (wire_spared_has(&batch->spared, kv_slice_of(row->key, row->hh.keylen))) {
-            leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
+        struct calls_row *row = calls_row_of(task->attempt, key);
+        if (kv_slice_equal(tag, batch->tag) && wire_spared_has(&batch->spared, key)) {
+            calls_inside_leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
         }
         lock(task, row, alone);
         touch = allocate(task, sizeof *touch);
         touch->row = row;
-        HASH_ADD_KEYPTR(hh, task->touches, row->key + batch->tag.size, size, touch);
+        HASH_ADD_KEYPTR(hh, task->touches, row->key, key.size, touch);
         turns_row_behind(&task->row);
     } else if (alone && !touch->alone) {
         lock(task, touch->row, true);
@@ -115,39 +159,40 @@ static struct calls_touch *touch_of(struct calls_task *task, const char *name, b
 }
 
 /* The node's thread needs the latch too, so it is released while the disk reads. */
-static void await_stored(const struct calls_task *task, kv_slice key)
+void calls_inside_latch(struct calls_task *task, kv_slice key, const struct calls_page *page)
 {
     const struct calls_batch *batch = task->attempt->batch;
+    pthread_mutex_t *latch = task->attempt->setting->latch;
+    pthread_mutex_lock(latch);
     for (uint32_t round = 0;
          round < KV_FETCH_WAIT_ROUNDS_MAX && batch->fetch != NULL && !batch->cancelled; round++) {
         struct kv_fetch fetch = {.pages_max = KV_FETCH_WAIT_PAGES_MAX};
-        batch->fetch(batch, key, &fetch);
-        if (fetch.missing == 0) {
-            return;
+        if (page == NULL) {
+            batch->fetch(batch, key, &fetch);
+        } else {
+            batch->fetch_page(batch, page, &fetch);
         }
-        pthread_mutex_unlock(task->attempt->setting->latch);
+        if (fetch.missing == 0) {
+            break;
+        }
+        pthread_mutex_unlock(latch);
         (void)kv_fetch_wait(&fetch);
-        pthread_mutex_lock(task->attempt->setting->latch);
+        pthread_mutex_lock(latch);
+    }
+    if (batch->cancelled) {
+        pthread_mutex_unlock(latch);
+        calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
 }
 
-/* [Q3] */
 static kv_text read_stored(struct calls_task *task, const struct calls_row *row)
 {
     const struct calls_batch *batch = task->attempt->batch;
-    kv_text value = {0};
-    kv_slice stored;
-    pthread_mutex_lock(task->attempt->setting->latch);
     const kv_slice key = kv_slice_of(row->key, row->hh.keylen);
-    await_stored(task, key);
-    const bool cancelled = batch->cancelled;
-    if (!cancelled && batch->read(batch, key, &stored)) {
-        value = copy_of(task, stored);
-    }
+    kv_slice stored;
+    calls_inside_latch(task, key, /* page */ NULL);
+    const kv_text value = batch->read(batch, key, &stored) ? copy_of(task, stored) : (kv_text){0};
     pthread_mutex_unlock(task->attempt->setting->latch);
-    if (cancelled) {
-        leave(task, CALLS_PUT_OFF, (kv_text){0});
-    }
     return value;
 }
 
@@ -155,7 +200,7 @@ static kv_text read_row(struct calls_task *task, struct calls_row *row)
 {
     const bool is_ahead = task->attempt->ahead != NULL;
     if (is_ahead && !calls_ahead_read(task, row)) {
-        leave(task, CALLS_PUT_OFF, (kv_text){0});
+        calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
     const bool is_changed = row->changed;
     const kv_text value = row->present ? copy_of(task, kv_buffer_slice(&row->value)) : (kv_text){0};
@@ -165,9 +210,9 @@ static kv_text read_row(struct calls_task *task, struct calls_row *row)
     return is_changed ? value : read_stored(task, row);
 }
 
-static kv_text value_of(struct calls_task *task, const char *name, bool alone)
+static kv_text value_of(struct calls_task *task, kv_slice key, bool alone)
 {
-    struct calls_touch *touch = touch_of(task, name, alone);
+    struct calls_touch *touch = touch_of(task, key, alone);
     if (!touch->known) {
         touch->value = read_row(task, touch->row);
         touch->known = true;
@@ -177,38 +222,60 @@ static kv_text value_of(struct calls_task *task, const char *name, bool alone)
     return touch->value;
 }
 
+static void put(struct calls_task *task, kv_slice key, kv_text value)
+{
+    struct calls_touch *touch = touch_of(task, key, true);
+    touch->value = value.data == NULL ? (kv_text){0} : calls_inside_keep(task, value);
+    touch->known = touch->changed = true;
+}
+
 static kv_text on_get(kv_call *call, const char *name)
 {
-    return value_of(task_of(call), name, true);
+    uint8_t room[KV_KEY_BYTES_MAX];
+    return value_of(calls_task_of(call), calls_inside_key(calls_task_of(call), name, room), true);
 }
 
 static kv_text on_look(kv_call *call, const char *name)
 {
-    return value_of(task_of(call), name, false);
+    uint8_t room[KV_KEY_BYTES_MAX];
+    return value_of(calls_task_of(call), calls_inside_key(calls_task_of(call), name, room), false);
 }
 
 static void on_put(kv_call *call, const char *name, kv_text value)
 {
-    struct calls_touch *touch = touch_of(task_of(call), name, true);
-    touch->value = value.data == NULL ? (kv_text){0} : keep(task_of(call), value);
-    touch->known = touch->changed = true;
+    uint8_t room[KV_KEY_BYTES_MAX];
+    put(calls_task_of(call), calls_inside_key(calls_task_of(call), name, room), value);
 }
+
+static kv_text on_get_key(kv_call *call, const char *key)
+{
+    return value_of(calls_task_of(call), allowed_key(calls_task_of(call), key, /* writes */ false),
+                    true);
+}
+
+static void on_put_key(kv_call *call, const char *key, kv_text value)
+{
+    put(calls_task_of(call), allowed_key(calls_task_of(call), key, /* writes */ true), value);
+}
+
+const struct kv_call_functions_0_11 kv_needs_version_0_11 = {on_get_key, on_put_key, calls_list};
 
 /* ---- The rest ---- */
 
 static kv_text on_argument(kv_call *call)
 {
-    return task_of(call)->argument;
+    return calls_task_of(call)->argument;
 }
 
 static void on_answer(kv_call *call, kv_text answer)
 {
-    task_of(call)->answer = keep(task_of(call), answer);
+    calls_task_of(call)->answer = calls_inside_keep(calls_task_of(call), answer);
 }
 
 static void on_refuse(kv_call *call, const char *why)
 {
-    leave(task_of(call), WIRE_VERDICT_DECLINED, keep(task_of(call), kv_text_of(why)));
+    calls_inside_leave(calls_task_of(call), WIRE_VERDICT_DECLINED,
+                       calls_inside_keep(calls_task_of(call), kv_text_of(why)));
 }
 
 static kv_text signal_named(struct calls_task *task, const char *signal)
@@ -216,17 +283,18 @@ static kv_text signal_named(struct calls_task *task, const char *signal)
     require(task, strlen(signal) <= WIRE_NAME_BYTES_MAX, "a signal name may have at most 64 bytes");
     charge(task, CALLS_MEMORY_BYTES_MAX / KV_BATCH_KEYS_MAX /
                      2); /* each may be compared with all who wait, on the node's thread */
-    return keep(task, kv_text_of(signal));
+    return calls_inside_keep(task, kv_text_of(signal));
 }
 
 static void on_again(kv_call *call, const char *signal)
 {
-    leave(task_of(call), CALLS_PARKED, signal_named(task_of(call), signal));
+    calls_inside_leave(calls_task_of(call), CALLS_PARKED,
+                       signal_named(calls_task_of(call), signal));
 }
 
 static void on_signal(kv_call *call, const char *signal, uint32_t how_many)
 {
-    struct calls_task *task = task_of(call);
+    struct calls_task *task = calls_task_of(call);
     wire_pack_bytes(&task->signals, kv_slice_of_text(signal_named(task, signal).data));
     wire_pack_uint(&task->signals, how_many);
 }
@@ -247,16 +315,16 @@ static void run_named(struct calls_task *task, kv_slice name)
             }
         }
     }
-    leave(task, WIRE_VERDICT_UNSUPPORTED, (kv_text){0});
+    calls_inside_leave(task, WIRE_VERDICT_UNSUPPORTED, (kv_text){0});
 }
 
 static kv_text on_run(kv_call *call, const char *procedure, kv_text argument)
 {
-    struct calls_task *task = task_of(call);
+    struct calls_task *task = calls_task_of(call);
     const kv_text outer_argument = task->argument;
     const kv_text outer_answer = task->answer;
     require(task, ++task->depth <= CALLS_DEPTH_MAX, "procedures may be nested at most 16 deep");
-    task->argument = keep(task, argument);
+    task->argument = calls_inside_keep(task, argument);
     run_named(task, kv_slice_of_text(procedure));
     const kv_text answer = task->answer;
     task->depth--;
@@ -267,18 +335,18 @@ static kv_text on_run(kv_call *call, const char *procedure, kv_text argument)
 
 static void *on_memory(kv_call *call, size_t size)
 {
-    charge(task_of(call), size);
-    return allocate(task_of(call), size);
+    charge(calls_task_of(call), size);
+    return allocate(calls_task_of(call), size);
 }
 
 static uint64_t on_time_us(kv_call *call)
 {
-    return task_of(call)->attempt->batch->timestamp.clock.value;
+    return calls_task_of(call)->attempt->batch->timestamp.clock.value;
 }
 
 static uint64_t on_random(kv_call *call)
 {
-    return kv_prng_next(&task_of(call)->prng);
+    return kv_prng_next(&calls_task_of(call)->prng);
 }
 
 void calls_inside_run(struct calls_task *task)
@@ -302,6 +370,9 @@ void calls_inside_run(struct calls_task *task)
 void calls_inside_forget(struct calls_task *task)
 {
     HASH_CLEAR(hh, task->touches);
+    task->spare_bytes = 0;
+    kv_buffer_close(&task->page);
+    kv_buffer_close(&task->changes);
     while (task->blocks != NULL) {
         struct calls_block *block = task->blocks;
         task->blocks = block->next;

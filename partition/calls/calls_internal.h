@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome,
- * calls_inside.c what a procedure can do, and calls_ahead.c the threads of the mode `auto`. */
+ * calls_inside.c what a procedure can do, calls_list.c its listings, and calls_ahead.c the threads
+ * of the mode `auto`. */
 #ifndef PARTITION_CALLS_CALLS_INTERNAL_H
 #define PARTITION_CALLS_CALLS_INTERNAL_H
 
@@ -47,9 +48,12 @@ struct calls_task {
     jmp_buf out;
     struct calls_touch *touches; /* uthash, by key */
     struct calls_block *blocks;
+    uint8_t *spare; /* the unused beginning of a block */
+    size_t spare_bytes;
     size_t memory;
     uint64_t waited_ns;
     kv_text argument, answer;
+    struct kv_buffer page, changes; /* scratch of a listing, which may be left at any point */
     uint32_t depth;
     struct kv_prng prng;
 };
@@ -65,13 +69,32 @@ struct calls_attempt {
     struct calls_task tasks[];
 };
 
-/* The row of a name that fits behind the tag. */
-struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name);
+/* Return the row of a key. Any thread may call this. */
+struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key);
 
 /* Run the procedure, up to its verdict and its answer. PUT_OFF: the attempt cannot go on. Then
  * forget what it has touched. */
 void calls_inside_run(struct calls_task *task);
 void calls_inside_forget(struct calls_task *task);
+
+/* The next four are for a call that runs, and each may end it. */
+static inline struct calls_task *calls_task_of(kv_call *call)
+{
+    return (struct calls_task *)(void *)((char *)call - offsetof(struct calls_task, call));
+}
+_Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict, kv_text text);
+/* Return a copy with a NUL after it, which counts towards the call's memory. */
+kv_text calls_inside_keep(struct calls_task *task, kv_text text);
+/* Return the key of a name in the call's tag. */
+kv_slice calls_inside_key(struct calls_task *task, const char *name,
+                          uint8_t room[KV_KEY_BYTES_MAX]);
+/* [Q3] Take the latch, with the disk pages in memory that this key or page needs. */
+void calls_inside_latch(struct calls_task *task, kv_slice key, const struct calls_page *page);
+
+/* ---- calls_list.c ---- */
+
+uint32_t calls_list(kv_call *call, const char *from, const char *to, kv_call_order order,
+                    kv_call_row *rows, uint32_t limit);
 
 /* ---- calls_run.c ---- */
 
@@ -86,10 +109,12 @@ void calls_task_end(struct calls_task *task);
 void calls_ahead_run(struct calls_attempt *attempt);
 
 /* A call that runs ahead asks these before it uses a row or more memory. Each may wait for earlier
- * calls. False: the call is stale, and must leave. After calls_ahead_read, the caller holds the
- * attempt's mutex if the result is true. */
+ * calls; calls_ahead_list waits for all of them. False: the call is stale, and must leave. After
+ * calls_ahead_read and calls_ahead_list, the caller holds the attempt's mutex if the result is
+ * true. */
 bool calls_ahead_write(struct calls_task *task, struct calls_row *row);
 bool calls_ahead_read(struct calls_task *task, struct calls_row *row);
+bool calls_ahead_list(struct calls_task *task);
 bool calls_ahead_charge(struct calls_task *task, size_t bytes);
 
 #endif

@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "multicast/file/file_stamp.h"
+#include "multicast/wire/level.h"
 #include "partition/calls/calls_crash.h"
 
 #define SUFFIX ".so"
@@ -60,14 +61,37 @@ static bool has_hash(const char *path, uint64_t hash)
     return has;
 }
 
-const kv_procedure *calls_modules_load(const char *path, struct file_error *error)
+/* Return whether a loaded file takes this symbol from the program. A symbol that is only in its
+ * debugging data does not count. */
+static bool imports(void *library, const char *symbol)
+{
+    struct link_map *map = NULL;
+    ElfW(Addr) names = 0;
+    size_t size = 0;
+    if (dlinfo(library, RTLD_DI_LINKMAP, (void *)&map) != 0) {
+        return true;
+    }
+    for (const ElfW(Dyn) *entry = map->l_ld; entry->d_tag != DT_NULL; entry++) {
+        names = entry->d_tag == DT_STRTAB ? entry->d_un.d_ptr : names;
+        size = entry->d_tag == DT_STRSZ ? entry->d_un.d_val : size;
+    }
+    names += names < map->l_addr ? map->l_addr : 0; /* Only some loaders relocate the entry. */
+    const char *start = (const char *)map->l_ld + (ptrdiff_t)(names - (ElfW(Addr))map->l_ld);
+    return memmem(start, size, symbol, strlen(symbol) + 1) != NULL;
+}
+
+const kv_procedure *calls_modules_load(const char *path, uint16_t *ret_level,
+                                       struct file_error *error)
 {
     void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL | BIND_OWN_FIRST);
     const kv_procedure *procedures = library == NULL ? NULL : dlsym(library, "kv_procedures_1");
     if (procedures == NULL) {
         (void)file_fail(error, STATUS_INVALID, "%s",
                         library == NULL ? dlerror() : "it does not define KV_PROCEDURES");
+        return NULL;
     }
+    *ret_level =
+        imports(library, "kv_needs_version_0_11") ? WIRE_LEVEL_BORROWING : WIRE_LEVEL_FIRST;
     return procedures;
 }
 
@@ -100,7 +124,7 @@ const kv_procedure *calls_modules_find_named(struct calls_modules *modules, uint
     const kv_procedure *procedures =
         module != NULL ? module->procedures
         : path_of(modules, hash, &path, NULL) == STATUS_OK && has_hash(path.text, hash)
-            ? calls_modules_load(path.text, NULL)
+            ? calls_modules_load(path.text, &(uint16_t){0}, NULL)
             : NULL;
     if (module == NULL && procedures != NULL) {
         module = kv_alloc(sizeof *module);
@@ -144,7 +168,7 @@ static enum status keep_copy(const struct calls_modules *modules, kv_slice bytes
     }
     calls_suspect = (struct calls_suspect){.file = file->name};
     const kv_procedure *procedure =
-        status == STATUS_OK ? calls_modules_load(path.text, text) : NULL;
+        status == STATUS_OK ? calls_modules_load(path.text, &file->level, text) : NULL;
     calls_suspect.file = NULL;
     if (procedure == NULL && is_new) {
         (void)file_unlink(NULL, path.text, NULL);

@@ -22,6 +22,9 @@
 /* Below a node's data directory. */
 #define CALLS_DIRECTORY "procedures"
 
+/* For messages about a file that needs WIRE_LEVEL_BORROWING. */
+#define CALLS_NEWER_FUNCTIONS "kv_call_list or a function for whole keys"
+
 struct calls_files {
     uint64_t looks; /* scans so far */
 
@@ -31,6 +34,7 @@ struct calls_files {
         char name[WIRE_NAME_BYTES_MAX + 1];
         uint64_t stamp;
         uint64_t hash;          /* 0: it cannot be used */
+        uint16_t level;         /* the feature level that the file needs */
         struct file_error text; /* the error, or a list of the file's procedures */
     } of[CALLS_FILES_MAX];
 };
@@ -43,8 +47,9 @@ struct calls_modules {
 };
 
 /* Load one file for the life of the process, and return its procedures. NULL: `error`, which may be
- * NULL, says why not. */
-const kv_procedure *calls_modules_load(const char *path, struct file_error *error);
+ * NULL, says why not. Otherwise *ret_level is the feature level that the file needs. */
+const kv_procedure *calls_modules_load(const char *path, uint16_t *ret_level,
+                                       struct file_error *error);
 
 void calls_modules_open(struct calls_modules *modules, const char *data_directory);
 void calls_modules_close(struct calls_modules *modules);

@@ -11,27 +11,21 @@
 /* [RA5] Shorter calls gain less from threads than the handoffs cost. */
 #define AHEAD_NS_MIN 100000
 
-struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name)
+struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key)
 {
-    const kv_slice tag = attempt->batch->tag;
-    const size_t size = tag.size + name.size;
-    struct calls_row *made = kv_alloc_zero(1, sizeof *made + size);
-    struct calls_row *found = NULL;
-    memcpy(made->key, tag.data, tag.size);
-    if (name.size > 0) {
-        memcpy(made->key + tag.size, name.data, name.size);
-    }
+    struct calls_row *row = NULL;
+    unsigned hash;
+    HASH_VALUE(key.data, key.size, hash);
     pthread_mutex_lock(&attempt->mutex);
-    HASH_FIND(hh, attempt->rows, made->key, size, found);
-    if (found == NULL) {
-        HASH_ADD_KEYPTR(hh, attempt->rows, made->key, size, made);
+    HASH_FIND_BYHASHVALUE(hh, attempt->rows, key.data, key.size, hash, row);
+    if (row == NULL) {
+        row = kv_alloc(sizeof *row + key.size);
+        memset(row, 0, sizeof *row);
+        memcpy(row->key, key.data, key.size);
+        HASH_ADD_KEYPTR_BYHASHVALUE(hh, attempt->rows, row->key, key.size, hash, row);
     }
     pthread_mutex_unlock(&attempt->mutex);
-    if (found == NULL) {
-        return made;
-    }
-    kv_free(made);
-    return found;
+    return row;
 }
 
 /* ---- The end of a call ---- */
@@ -141,11 +135,17 @@ static void read_names(struct calls_task *task)
     struct turns_call *call = &task->task.call;
     const size_t most = wire_reader_rest(&reader) < KV_BATCH_KEYS_MAX ? wire_reader_rest(&reader)
                                                                       : KV_BATCH_KEYS_MAX;
+    const kv_slice tag = task->attempt->batch->tag;
+    uint8_t key[WIRE_TAG_BYTES_MAX + KV_KEY_BYTES_MAX];
+    memcpy(key, tag.data, tag.size);
     call->names = task->names = kv_alloc((most + 1) * sizeof *task->names);
     while (wire_reader_rest(&reader) > 0 && call->name_count < most) {
         const bool looks = wire_read_bool(&reader);
-        struct calls_row *row =
-            calls_row_of(task->attempt, wire_read_bytes(&reader, KV_KEY_BYTES_MAX));
+        const kv_slice name = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
+        if (name.size > 0) {
+            memcpy(key + tag.size, name.data, name.size);
+        }
+        struct calls_row *row = calls_row_of(task->attempt, kv_slice_of(key, tag.size + name.size));
         if (row->named_by != task) {
             row->named_by = task;
             task->names[call->name_count++] = (struct turns_name){&row->lock, looks};

@@ -42,7 +42,8 @@ struct calls_tag *calls_table_tag(struct calls_table *table, kv_slice name)
 
 void calls_table_tidy(struct calls_table *table, struct calls_tag *tag)
 {
-    if (TAILQ_EMPTY(&tag->entries) && tag->closing.expected == 0 && tag->closing.batches == 0) {
+    if (TAILQ_EMPTY(&tag->entries) && tag->closing.expected == 0 && tag->closing.batches == 0 &&
+        tag->closing.borrowing == 0) {
         KV_ASSERT(table->tags != NULL);
         calls_table_stir(table, tag, false);
         HASH_DEL(table->tags, tag);
@@ -125,15 +126,19 @@ static void wake(struct calls_table *table, struct calls_tag *tag, kv_slice name
     }
 }
 
+void calls_table_signal(struct calls_table *table, struct calls_tag *tag, kv_slice signals)
+{
+    for (struct wire_reader reader = wire_reader_of(signals); wire_reader_rest(&reader) > 0;) {
+        const kv_slice name = wire_read_bytes(&reader, WIRE_NAME_BYTES_MAX);
+        wake(table, tag, name, wire_read_uint(&reader, UINT32_MAX));
+    }
+}
+
 void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct calls_entry *entry,
                        const struct calls_end *end)
 {
     change(table, tag, entry, end->verdict, end->text);
-    for (struct wire_reader signals = wire_reader_of(end->signals);
-         wire_reader_rest(&signals) > 0;) {
-        const kv_slice name = wire_read_bytes(&signals, WIRE_NAME_BYTES_MAX);
-        wake(table, tag, name, wire_read_uint(&signals, UINT32_MAX));
-    }
+    calls_table_signal(table, tag, end->signals);
 }
 
 void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint64_t time_us)
@@ -206,7 +211,7 @@ static void drop_tag(struct calls_table *table, struct calls_tag *tag)
     while (!TAILQ_EMPTY(&tag->entries)) {
         change(table, tag, TAILQ_FIRST(&tag->entries), WIRE_VERDICT_STALE, (kv_slice){0});
     }
-    tag->closing.expected = tag->closing.batches = 0;
+    tag->closing.expected = tag->closing.batches = tag->closing.borrowing = 0;
     calls_table_tidy(table, tag);
 }
 

@@ -30,14 +30,15 @@ TAILQ_HEAD(calls_entries, calls_entry);
 struct calls_tag {
     struct calls_entries entries; /* by their timestamps */
     uint32_t open;
-    uint32_t revoked;      /* the number of revoked entries; not replicated */
-    struct calls_closing { /* a leader's */
-        uint32_t expected; /* calls that no CLOSE was ordered for */
-        uint32_t batches;  /* that it has ordered, and that are not over */
-        kv_instant at;     /* when the last batch was ordered */
-        uint64_t call_ns;  /* mean time of the expected calls (calls_window.h) */
-        bool is_slow;      /* the last batch is likely to take long */
-        bool named;        /* the last call had named its rows */
+    uint32_t revoked;       /* the number of revoked entries; not replicated */
+    struct calls_closing {  /* a leader's */
+        uint32_t expected;  /* calls that no CLOSE was ordered for */
+        uint32_t batches;   /* that it has ordered, and that are not over */
+        uint32_t borrowing; /* calls that borrow keys, ordered and not over */
+        kv_instant at;      /* when the last batch was ordered */
+        uint64_t call_ns;   /* mean time of the expected calls (calls_window.h) */
+        bool is_slow;       /* the last batch is likely to take long */
+        bool named;         /* the last call had named its rows */
         bool stirred;
         struct calls_pace pace;
         TAILQ_ENTRY(calls_tag) link;
@@ -80,6 +81,8 @@ uint32_t calls_table_oldest(const struct calls_tag *tag, uint32_t most, struct c
 /* Apply a batch's result for one call, including its signals. */
 void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct calls_entry *entry,
                        const struct calls_end *end);
+/* Wake the parked calls that these signals of a call are for. */
+void calls_table_signal(struct calls_table *table, struct calls_tag *tag, kv_slice signals);
 /* End the parked calls that are past their deadline with TIMED_OUT. */
 void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint64_t time_us);
 /* [Q9] Mark the calls that `before` allowed and `now` does not. */

@@ -4,6 +4,8 @@
 
 #include <sys/param.h>
 
+#include "partition/engine/machine_calls.h"
+
 /* One batch has a weight of 1/SMOOTHING in a smoothed time. */
 #define SMOOTHING 4
 
@@ -55,6 +57,19 @@ enum calls_room calls_window_room(const struct calls_window *window,
     const uint64_t each = (cost->out + cost->starting) / window->threads;
     return each >= 2 && (each - 1) * or_slow(cost->batch_ns) >= CALLS_WINDOW_NS ? CALLS_THREADS_FULL
                                                                                 : CALLS_ROOM;
+}
+
+enum calls_room calls_window_room_to_borrow(const struct calls_window *window,
+                                            const struct calls_table *table,
+                                            const struct calls_tag *tag, kv_slice procedure)
+{
+    const uint32_t ordered = tag == NULL ? 0 : tag->closing.borrowing;
+    const uint64_t call_ns = or_slow(window->costs[slot_of(procedure)].own_ns);
+    const bool is_slow = ordered >= CALLS_BATCHES_AHEAD && ordered * call_ns >= CALLS_WINDOW_NS;
+    if (window->threads > 0 && (is_slow || ordered >= MACHINE_BORROWING_MAX)) {
+        return CALLS_TAG_FULL;
+    }
+    return calls_window_room(window, table, NULL, procedure);
 }
 
 void calls_window_expect(struct calls_window *window, struct calls_tag *tag, kv_slice procedure)

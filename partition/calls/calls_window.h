@@ -40,6 +40,11 @@ enum calls_room calls_window_room(const struct calls_window *window,
                                   const struct calls_table *table, const struct calls_tag *tag,
                                   kv_slice procedure);
 
+/* [borrowing.md, BC7] The same for a call that borrows keys, which is a batch of its own. */
+enum calls_room calls_window_room_to_borrow(const struct calls_window *window,
+                                            const struct calls_table *table,
+                                            const struct calls_tag *tag, kv_slice procedure);
+
 /* Count a call that is about to be ordered. */
 void calls_window_expect(struct calls_window *window, struct calls_tag *tag, kv_slice procedure);
 

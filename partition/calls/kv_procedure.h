@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_procedure: C functions that run in the store, atomically, on the keys of one tag
- * (docs/use/procedures.md).
+/* kv_procedure: C functions that run in the store, atomically, on the keys of one tag and on
+ * the keys that their caller borrows (docs/use/procedures.md).
  *
  *     static void hello(kv_call *call) { kv_call_answer(call, kv_call_argument(call)); }
  *     KV_PROCEDURES({"hello", hello});
@@ -85,6 +85,47 @@ static inline void kv_call_put(kv_call *call, const char *name, kv_text value)
 static inline void kv_call_remove(kv_call *call, const char *name)
 {
     call->does->put(call, name, (kv_text){NULL, 0});
+}
+
+/* A row of a listing. */
+typedef struct {
+    kv_text name, value;
+} kv_call_row;
+typedef enum { KV_CALL_ASCENDING, KV_CALL_DESCENDING } kv_call_order;
+
+/* For the four functions below. kvd defines this from version 0.11 on, so an older one refuses to
+ * load a file that uses any of them. */
+struct kv_call_functions_0_11 {
+    kv_text (*get_key)(kv_call *call, const char *key);
+    void (*put_key)(kv_call *call, const char *key, kv_text value);
+    uint32_t (*list)(kv_call *call, const char *from, const char *to, kv_call_order order,
+                     kv_call_row *rows, uint32_t limit);
+};
+__attribute__((
+    visibility("default"))) extern const struct kv_call_functions_0_11 kv_needs_version_0_11;
+
+/* As kv_call_get, kv_call_put and kv_call_remove, but for a whole key such as "{shop}ann". A key
+ * of another tag must be one that the caller has borrowed, or the call ends as KV_DECLINED. */
+static inline kv_text kv_call_get_key(kv_call *call, const char *key)
+{
+    return kv_needs_version_0_11.get_key(call, key);
+}
+static inline void kv_call_put_key(kv_call *call, const char *key, kv_text value)
+{
+    kv_needs_version_0_11.put_key(call, key, value);
+}
+static inline void kv_call_remove_key(kv_call *call, const char *key)
+{
+    kv_needs_version_0_11.put_key(call, key, (kv_text){NULL, 0});
+}
+
+/* Fill `rows` with at most `limit` rows of the call's tag, and return their number. Their names
+ * sort as bytes, from `from` up to but not including `to`; NULL or "" is no bound. The listing
+ * includes the call's own changes. The limit may be at most 1000. */
+static inline uint32_t kv_call_list(kv_call *call, const char *from, const char *to,
+                                    kv_call_order order, kv_call_row *rows, uint32_t limit)
+{
+    return kv_needs_version_0_11.list(call, from, to, order, rows, limit);
 }
 
 /* Set the answer that the client receives. The default is empty. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "multicast/wire/fields.h"
+#include "partition/command/borrowing.h"
 
 kv_slice wire_tag_of(kv_slice key)
 {
@@ -54,6 +55,10 @@ void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct 
 
 struct wire_call wire_command_call(const struct wire_command *command)
 {
+    if (wire_command_borrows(command)) {
+        const struct wire_step *call = &command->steps[WIRE_BORROWING_CALL];
+        return (struct wire_call){.procedure = call->expected, .argument = call->value};
+    }
     return (struct wire_call){command->values[0], command->values[1], command->values[2]};
 }
 

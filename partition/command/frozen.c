@@ -2,6 +2,8 @@
 /* frozen: see the header. */
 #include "partition/command/frozen.h"
 
+#include "partition/command/borrowing.h"
+
 #include <string.h>
 
 #include "multicast/base/assert.h"
@@ -191,12 +193,13 @@ const struct wire_freeze *wire_command_find_freeze(const struct wire_command *co
 {
     struct check check = {.command = command, .all = all};
     const struct wire_freeze *freeze = NULL;
-    if (command->op == WIRE_OP_CALL) {
+    const kv_slice tag = wire_command_called_tag(command);
+    if (tag.size > 0) {
         uint8_t room[KV_KEY_BYTES_MAX];
-        return find_for_names(&check, wire_range_of_prefix(command->keys[0], room));
+        freeze = find_for_names(&check, wire_range_of_prefix(tag, room));
     }
     if (!writes_keys(command->op)) {
-        return NULL;
+        return freeze;
     }
     for (uint32_t i = 0; freeze == NULL && i < command->key_count; i++) {
         if (wire_command_use(command, i) != WIRE_USE_READ) {

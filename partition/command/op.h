@@ -202,7 +202,11 @@ enum wire_operands {
     X(ADVANCE, advance, 14, TWO_VALUES, SLOTS,                                                     \
       "set it; EXISTS if there is a value that does not sort before the expected one")             \
     X(RECORD_KEPT, record_kept, 15, VALUE, KEPT_RECORDS,                                           \
-      "as RECORD, but the key does not get the ttl or session of the command")
+      "as RECORD, but the key does not get the ttl or session of the command")                     \
+    X(CALL, call, 16, TWO_VALUES, BORROWING, "run a procedure on this tag (borrowing.h)")          \
+    X(PLAN, plan, 17, VALUE, BORROWING, "what the tag's leader adds to that call")                 \
+    X(LEND, lend, 18, NONE, BORROWING, "that call may read and write the key")                     \
+    X(LEND_READ, lend_read, 19, NONE, BORROWING, "that call may read the key")
 
 /* RECORD writes each row in hex, or "-" if it is absent, and then a comma. If that takes more bytes
  * than this, it writes none. */
@@ -224,7 +228,12 @@ enum wire_step_kind {
 
 static inline bool wire_step_only_reads(enum wire_step_kind kind)
 {
-    return kind == WIRE_STEP_GET || kind == WIRE_STEP_STAT || kind >= WIRE_GUARD_EXISTS;
+    return kind == WIRE_STEP_GET || kind == WIRE_STEP_STAT || kind >= WIRE_STEP_LEND_READ;
+}
+
+static inline bool wire_step_is_of_call(enum wire_step_kind kind)
+{
+    return kind >= WIRE_STEP_CALL && kind <= WIRE_STEP_LEND_READ;
 }
 
 /* A version is u64 clock, u16 group; the row of a STAT is that and u64 end. Big endian. */

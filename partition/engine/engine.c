@@ -136,7 +136,7 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     if (event->kind == ENGINE_EVENT_DELIVER && event->position % ENGINE_SAMPLE_EVERY == 0) {
         engine_sample_begin(engine, event->position);
     }
-    if ((event->failed.bits | engine->stuck.failed.bits) != 0) {
+    if (event->failed.bits != 0 || engine->stuck.review_at.us != KV_INSTANT_NEVER.us) {
         engine_stuck_review(engine, event->failed);
     }
     if (kv_instant_reached(engine->batches.at, engine->now)) {

@@ -21,7 +21,7 @@ struct machine_vote engine_batch_vote(const struct engine *engine, const struct 
 {
     const struct kv_buffer *said = &batch->run->no;
     const bool settled = engine_batch_round(batch) == ENGINE_ROUND_SETTLED;
-    return (struct machine_vote){engine->group, batch->run->verdict,
+    return (struct machine_vote){engine->group, WIRE_VERDICT_OK,
                                  settled ? kv_slice_of(said->data + 1, said->size - 1)
                                          : kv_buffer_slice(&batch->own.outcome)};
 }
@@ -36,8 +36,9 @@ bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch)
         return batch->job == NULL && !batch->verifies;
     }
     engine_run_open(engine, batch->run);
-    batch->job =
-        engine->machine.ops->calls->take(engine->machine.state, round == ENGINE_ROUND_REDO);
+    const uint32_t votes = engine_run_votes(engine, batch->run);
+    batch->job = engine->machine.ops->calls->take(engine->machine.state, round == ENGINE_ROUND_REDO,
+                                                  engine->votes, votes);
     if (batch->job != NULL) {
         batch->active = true;
         batch->since = engine->now;
@@ -172,6 +173,22 @@ static struct kv_buffer *next_order(struct engine_batches *batches)
     return &batches->orders[batches->order_count];
 }
 
+/* Return the first batch of a tag's line that is beyond a leader's limits, or NULL. Each limit is
+ * doubled, as ENGINE_TAG_BATCHES_MAX is. */
+static const struct engine_batch *first_beyond(const struct engine_batch *batch)
+{
+    uint32_t closed = 0;
+    uint32_t borrowing = 0;
+    for (; batch != NULL; batch = TAILQ_NEXT(batch, of_tag)) {
+        closed += !batch->borrows;
+        borrowing += batch->borrows;
+        if (closed > ENGINE_TAG_BATCHES_MAX || borrowing > 2 * MACHINE_BORROWING_MAX) {
+            break;
+        }
+    }
+    return batch;
+}
+
 /* [SH2] Return when the oldest batch beyond a leader's limit came, or 0. Only a tag whose first
  * batch is with the threads counts; any other waits for a lock or another group. */
 static kv_instant find_backlog(const struct engine_batches *batches)
@@ -180,10 +197,7 @@ static kv_instant find_backlog(const struct engine_batches *batches)
     const struct engine_batch *first;
     TAILQ_FOREACH(first, &batches->active, of_active)
     {
-        const struct engine_batch *beyond = first->job == NULL ? NULL : first;
-        for (uint32_t i = 0; beyond != NULL && i < ENGINE_TAG_BATCHES_MAX; i++) {
-            beyond = TAILQ_NEXT(beyond, of_tag);
-        }
+        const struct engine_batch *beyond = first->job == NULL ? NULL : first_beyond(first);
         since = beyond == NULL ? since : kv_instant_min(since, beyond->since);
     }
     return since.us == KV_INSTANT_NEVER.us ? (kv_instant){0} : kv_instant_add(since, 1);
@@ -236,6 +250,12 @@ void engine_expect(struct engine *engine)
         engine->machine.ops->calls->expect(engine->machine.state);
         engine->batches.at.us = 0;
     }
+}
+
+enum machine_calls_kind engine_borrowing_role(const struct engine *engine)
+{
+    const struct machine_calls *calls = engine->footprint.calls;
+    return calls != NULL && calls->borrows ? calls->kind : MACHINE_CALLS_OTHER;
 }
 
 uint64_t engine_outvoted(const struct engine *engine)

@@ -36,7 +36,7 @@ struct engine_batch {
     struct engine_run *run;
     struct engine_tag *tag;
     struct wire_spared spared;
-    bool verifies;
+    bool verifies, borrows;
     bool behind;             /* another one of its tag: it counts in run->blocked */
     bool active;             /* the batch has its turn, and contains calls */
     struct calls_batch *job; /* the outstanding job, or NULL */
@@ -84,7 +84,7 @@ kv_slice engine_tag_name(const struct engine_tag *tag);
 enum engine_round engine_batch_round(const struct engine_batch *batch);
 /* At its turn: whether it can be executed. If not, it is under way. */
 bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch);
-/* Return the vote with which the batch is executed. */
+/* Return the outcome of a batch that has not been refused, as this group's vote. */
 struct machine_vote engine_batch_vote(const struct engine *engine,
                                       const struct engine_batch *batch);
 void engine_batch_free(struct engine *engine, struct engine_batch *batch);

@@ -110,7 +110,10 @@ static void engine_deliver_run(struct engine *engine, const struct engine_event 
     }
     engine_open_look(engine, run);
     run->wait.since = engine->now;
-    if (engine->stuck.failed.bits != 0) {
+    if (engine->footprint.calls != NULL) {
+        engine_stuck_note_loan(engine, run);
+    }
+    if (engine->stuck.blamed.bits != 0) {
         engine_stuck_judge(engine, run); /* before the next command queues for its other keys */
     }
     engine->opened = run; /* the machine has its command open: it may have its turn in this step */

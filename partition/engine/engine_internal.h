@@ -100,7 +100,7 @@ struct engine_run {
     kv_timestamp impatient_from; /* serial from which it waits for no lock [L10]; zero: none */
     bool lined, in_order;        /* as in machine_context */
     bool inside_waits;           /* it has a token, and not its turn inside */
-    bool releases, mere, keeps, brings, moves;
+    bool releases, mere, keeps, brings, moves, lends;
     bool yields; /* it moves keys, and is refused if a lock's holder overtakes it [locks.md, L8] */
     bool stays;  /* scratch of engine_scan.c */
     bool stuck;  /* engine_stuck.h */

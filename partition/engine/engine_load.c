@@ -279,6 +279,7 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
     run->keeps = engine->footprint.keeps;
     run->moves = engine->footprint.elastic.moves;
     run->position = ++engine->delivered;
+    engine_stuck_note_loan(engine, run);
     for (uint32_t i = 0; i < run->signal_count; i++) {
         if (!kv_group_set_has(run->awaits, run->signals[i].group)) {
             return false;

@@ -180,15 +180,18 @@ static void engine_barriers_enter(struct engine *engine, struct engine_run *run)
     engine_lock_on_gate(engine, run);
 }
 
-/* [calls.md, Q2] Nor does a batch: its leader had not seen that lock, and closes another one. */
+/* [calls.md, Q2] Nor does a batch: its leader had not seen that lock, and closes another one. A
+ * borrowing call also has places for keys. */
 static void engine_batch_barriers_enter(struct engine *engine, struct engine_run *run)
 {
-    const uint32_t count = engine_tag_locks(run->batch, NULL);
+    const uint32_t in_tag = engine_tag_locks(run->batch, NULL);
+    const uint32_t count = in_tag + engine_locks_ahead(run, NULL);
     if (count == 0) {
         return;
     }
     run->insides = kv_alloc_zero(count, sizeof(*run->insides));
     (void)engine_tag_locks(run->batch, run->insides);
+    (void)engine_locks_ahead(run, run->insides + in_tag);
     for (uint32_t i = 0; i < count; i++) {
         engine_inside_add(run, run->insides[i].lock, true);
     }
@@ -213,7 +216,22 @@ void engine_places_enter(struct engine *engine, struct engine_run *run)
         engine_barriers_enter(engine, run);
     } else if (run->batch != NULL && run->refusal == WIRE_VERDICT_OK) {
         engine_batch_barriers_enter(engine, run);
+    } else if (run->batch != NULL) {
+        engine_queue_leave_keys(engine, run);
     }
+}
+
+bool engine_is_locked(const struct engine *engine, kv_slice key, bool write)
+{
+    const struct engine_queue *queue =
+        engine->locks == NULL ? NULL : engine_queue_find(engine, key);
+    for (const struct engine_place *place = queue == NULL ? NULL : TAILQ_FIRST(&queue->locks);
+         place != NULL; place = TAILQ_NEXT(place, in_locks)) {
+        if ((write || place->write) && engine_lock_lasts(place->run)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool engine_lock_is_ahead(const struct engine_run *run)
@@ -341,6 +359,9 @@ void engine_lock_leave(struct engine *engine, struct engine_run *run)
  * sends the command to the oracle after the third time. */
 static enum wire_verdict engine_lock_refusal(const struct engine_run *run)
 {
+    if (run->batch != NULL && run->batch->borrows) {
+        return WIRE_VERDICT_DEFERRED; /* [borrowing.md, BC4] The next plan will know the lock. */
+    }
     if (run->impatient_from.clock.value == 0) {
         return WIRE_VERDICT_LOCKED;
     }
@@ -362,6 +383,7 @@ static void engine_lock_refuse(struct engine *engine, struct engine_run *run)
     if (run->batch != NULL) { /* it keeps its place among those of its tag */
         engine_insides_leave(engine, run);
         engine_wait_for_none(engine, run);
+        engine_queue_leave_keys(engine, run);
         return;
     }
     engine_queue_leave(engine, run);

@@ -156,6 +156,30 @@ static bool engine_queue_may_advance(const struct engine_queue *queue,
     return left->write || !TAILQ_FIRST(&queue->places)->granted;
 }
 
+static inline void engine_place_leave(struct engine *engine, struct engine_place *place)
+{
+    struct engine_queue *queue = place->queue;
+    TAILQ_REMOVE(&queue->places, place, link);
+    if (TAILQ_EMPTY(&queue->places)) {
+        HASH_DEL(engine->queues, queue);
+        kv_free(queue);
+    } else if (engine_queue_may_advance(queue, place)) {
+        engine_queue_advance(engine, queue);
+    }
+}
+
+void engine_queue_leave_keys(struct engine *engine, struct engine_run *run)
+{
+    for (uint32_t i = 0; i < run->place_count; i++) {
+        struct engine_place *place = &run->places[i];
+        if (place->queue != NULL && place->queue->key_size != MACHINE_TAG_VARIABLE_BYTES) {
+            engine_place_leave(engine, place);
+            place->queue = NULL;
+            engine_queue_grant(engine, place);
+        }
+    }
+}
+
 void engine_queue_leave(struct engine *engine, struct engine_run *run)
 {
     if (run->is_ready) {
@@ -173,16 +197,8 @@ void engine_queue_leave(struct engine *engine, struct engine_run *run)
     engine_fence_leave(engine, run);
     engine_lock_leave(engine, run);
     for (uint32_t i = 0; i < run->place_count; i++) {
-        struct engine_queue *queue = run->places[i].queue;
-        if (queue == NULL) {
-            continue;
-        }
-        TAILQ_REMOVE(&queue->places, &run->places[i], link);
-        if (TAILQ_EMPTY(&queue->places)) {
-            HASH_DEL(engine->queues, queue);
-            kv_free(queue);
-        } else if (engine_queue_may_advance(queue, &run->places[i])) {
-            engine_queue_advance(engine, queue);
+        if (run->places[i].queue != NULL) {
+            engine_place_leave(engine, &run->places[i]);
         }
     }
     if (run->place_count > ENGINE_RUN_ROOM) {

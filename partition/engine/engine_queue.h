@@ -54,6 +54,9 @@ void engine_queue_unblock(struct engine *engine, struct engine_run *run);
 /* All places of a run; whose turn comes by that is put into `ready`. */
 void engine_queue_leave(struct engine *engine, struct engine_run *run);
 
+/* [borrowing.md, BC4] A refused batch must not wait behind a lock, but stays in its tag's line. */
+void engine_queue_leave_keys(struct engine *engine, struct engine_run *run);
+
 void engine_queue_check(const struct engine *engine); /* E6 */
 
 #endif

@@ -223,8 +223,11 @@ uint32_t engine_run_votes(struct engine *engine, const struct engine_run *run)
 static enum machine_outcome engine_run_execute(struct engine *engine, const struct engine_run *run)
 {
     if (run->batch != NULL) {
-        engine->votes[0] = engine_batch_vote(engine, run->batch);
-        return engine_execute(engine, engine->votes, 1);
+        uint32_t count = engine_run_votes(engine, run);
+        if (run->verdict == WIRE_VERDICT_OK) {
+            engine->votes[count++] = engine_batch_vote(engine, run->batch);
+        }
+        return engine_execute(engine, engine->votes, count);
     }
     if (run->refusal != WIRE_VERDICT_OK && kv_group_set_count(run->destinations) <= 1 &&
         !kv_message_id_is_execution(run->id)) {      /* whose machine wants to hear of it */
@@ -350,6 +353,9 @@ static void engine_run_grant(struct engine *engine, struct engine_run *run)
     run->state = ENGINE_RUN_GRANTED;
     engine_open_look(engine, run);
     run->verdict = run->refusal;
+    if (run->batch != NULL && run->refusal != WIRE_VERDICT_OK) {
+        kv_buffer_clear(&run->no); /* [borrowing.md, BC5] An early SETTLE is no part of the NO. */
+    }
     if (run->insides != NULL) {
         engine_lock_overtake(engine, run);
     }
@@ -362,10 +368,9 @@ static void engine_run_grant(struct engine *engine, struct engine_run *run)
             engine_owe(engine, run, kv_group_set_take(&left), run->verdict,
                        run->refusal == WIRE_VERDICT_OK);
         }
-        if (run->verdict != WIRE_VERDICT_OK) {
-            if (run->refusal == WIRE_VERDICT_OK) {
-                engine->machine.ops->payload(engine->machine.state, engine->group, &run->no);
-            }
+        if (run->verdict != WIRE_VERDICT_OK && run->refusal == WIRE_VERDICT_OK) {
+            KV_ASSERT(run->batch == NULL); /* BC5 */
+            engine->machine.ops->payload(engine->machine.state, engine->group, &run->no);
         }
         if (engine_run_lets_go(run)) {
             engine_queue_leave(engine, run);

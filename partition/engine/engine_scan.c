@@ -57,8 +57,11 @@ static bool shows(const struct machine_view *view, const struct engine_run *run)
     if (run->releases || run->refusal != WIRE_VERDICT_OK) {
         return false;
     }
-    if (run->batch != NULL) {
-        return engine_view_shows_tag(view, engine_tag_name(run->batch->tag));
+    if (run->batch != NULL && engine_view_shows_tag(view, engine_tag_name(run->batch->tag))) {
+        return true;
+    }
+    if (run->batch != NULL && !run->batch->borrows) {
+        return false;
     }
     /* A command under a token has no places: its lock's stand for them. */
     const bool inside = run->places == NULL && run->inside_count > 0;
@@ -158,7 +161,7 @@ bool engine_scan_is_free(struct engine *engine)
 bool engine_scan_is_stuck(const struct engine *engine, const struct machine_view *view)
 {
     const struct engine_run *run =
-        engine->stuck.failed.bits == 0 ? NULL : TAILQ_FIRST(&engine->waiting);
+        engine->stuck.blamed.bits == 0 ? NULL : TAILQ_FIRST(&engine->waiting);
     while (run != NULL && !(run->stuck && run->state == ENGINE_RUN_GRANTED && shows(view, run))) {
         run = TAILQ_NEXT(run, link);
     }

@@ -22,7 +22,7 @@ TAILQ_HEAD(line, engine_tagged);
 struct engine_tag {
     struct line line, locks;
     struct engine_batch_list batches;
-    uint32_t batch_count;
+    uint32_t counts[2]; /* of the batches, by whether they borrow */
     UT_hash_handle hh;
     uint8_t name[];
 };
@@ -144,12 +144,13 @@ void engine_tag_enter(struct engine *engine, struct engine_run *run)
                                         .tag = tag,
                                         .spared = wire_spared_copy(&calls->spared),
                                         .verifies = calls->verifies,
+                                        .borrows = calls->borrows,
                                         .since = engine->now,
                                         .behind = true};
     run->blocked++;
     TAILQ_INSERT_TAIL(&tag->batches, run->batch, of_tag);
-    tag->batch_count++;
-    if (tag->batch_count > ENGINE_TAG_BATCHES_MAX) {
+    tag->counts[calls->borrows]++;
+    if (tag->counts[calls->borrows] > ENGINE_TAG_BATCHES_MAX) {
         engine->batches.at.us = 0;
     }
     advance(engine, tag);
@@ -159,7 +160,7 @@ void engine_tag_leave(struct engine *engine, struct engine_run *run)
 {
     if (run->batch != NULL) {
         TAILQ_REMOVE(&run->batch->tag->batches, run->batch, of_tag);
-        run->batch->tag->batch_count--;
+        run->batch->tag->counts[run->batch->borrows]--;
         engine_batch_free(engine, run->batch);
         run->batch = NULL;
     }
@@ -212,10 +213,10 @@ struct engine_batch *engine_tag_batch(const struct engine *engine, kv_slice tag,
 
 /* ---- What a leader asks ---- */
 
-uint32_t engine_batches_of(const struct engine *engine, kv_slice tag)
+uint32_t engine_batches_of(const struct engine *engine, kv_slice tag, bool borrow)
 {
     const struct engine_tag *found = find(engine, tag);
-    return found == NULL ? 0 : found->batch_count;
+    return found == NULL ? 0 : found->counts[borrow];
 }
 
 static bool is_held_up(const struct engine_run *run)
@@ -231,7 +232,7 @@ static bool is_held_up(const struct engine_run *run)
 
 bool engine_tag_is_stuck(const struct engine *engine, kv_slice tag)
 {
-    const struct engine_tag *found = engine->stuck.failed.bits == 0 ? NULL : find(engine, tag);
+    const struct engine_tag *found = engine->stuck.blamed.bits == 0 ? NULL : find(engine, tag);
     const struct engine_tagged *tagged = found == NULL ? NULL : TAILQ_FIRST(&found->line);
     while (tagged != NULL && (!tagged->run->stuck || is_held_up(tagged->run))) {
         tagged = TAILQ_NEXT(tagged, in_line); /* a batch spares the keys of the latter */

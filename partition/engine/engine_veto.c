@@ -11,6 +11,9 @@ void engine_veto_footprint(struct engine *engine)
     footprint->token = (kv_timestamp){0};
     footprint->elastic.fences = false;
     footprint->cuts = false;
+    if (engine_borrowing_role(engine) != MACHINE_CALLS_OTHER) {
+        footprint->calls = NULL;
+    }
     if (!kv_group_equal(engine->group, KV_GROUP_ORACLE)) {
         footprint->count = 0;
     }

@@ -13,14 +13,16 @@
 
 struct engine;
 struct calls_batch;
+struct machine_vote;
 
 /* A variable of this size is a tag, with zeros behind it. */
 #define MACHINE_TAG_VARIABLE_BYTES (KV_KEY_BYTES_MAX + 3)
 
 /* A command's role in procedure calls. */
 struct machine_calls {
-    enum {
+    enum machine_calls_kind {
         MACHINE_CALLS_OTHER,  /* the command may open or answer calls */
+        MACHINE_CALLS_LOAN,   /* the command lends keys to a call in another partition */
         MACHINE_CALLS_BATCH,  /* the command takes all keys of the tag that it does not spare */
         MACHINE_CALLS_SETTLE, /* from its delivery on, `batch` has this outcome */
         MACHINE_CALLS_REDO    /* or is to run again, in order */
@@ -28,6 +30,7 @@ struct machine_calls {
     kv_slice tag;
     struct wire_spared spared;
     bool verifies; /* only a SETTLE ends the batch */
+    bool borrows;  /* The command is a client's call that borrows keys [borrowing.md]. */
     kv_timestamp batch;
     kv_slice outcome; /* empty: there is none, and its calls have FAILED */
 };
@@ -41,8 +44,10 @@ struct machine_lead {
     bool has_drained; /* a read has stopped holding tags back */
 };
 
-/* Batches of a tag that are delivered and not over. */
-uint32_t engine_batches_of(const struct engine *engine, kv_slice tag);
+/* Count a tag's CLOSEs, or its borrowing calls, that are delivered and not over. */
+uint32_t engine_batches_of(const struct engine *engine, kv_slice tag, bool borrow);
+/* Return whether a lock that has not been released excludes this use of a key. */
+bool engine_is_locked(const struct engine *engine, kv_slice key, bool write);
 /* Return whether a new batch of the tag would wait for a failed group (engine_stuck.h). */
 bool engine_tag_is_stuck(const struct engine *engine, kv_slice tag);
 /* [DR1] Return whether a read needs the tag to begin no batch. *ret_others_us is then how long the
@@ -53,7 +58,14 @@ bool engine_drains_tag(const struct engine *engine, kv_slice tag, uint64_t *ret_
 void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t most,
                           struct wire_spared *ret);
 
-/* The next three are for the driver. */
+/* [BC7] A leader leaves at most this many borrowing calls of a tag unfinished. */
+#define MACHINE_BORROWING_MAX 32U
+
+/* The next four are for the driver. */
+
+/* Return BATCH or LOAN if the command that engine_fits has just seen is a borrowing call, and OTHER
+ * if it is not. */
+enum machine_calls_kind engine_borrowing_role(const struct engine *engine);
 
 /* [DR3] A snapshot is open, or has given up. A TICK may be due now. */
 void engine_drain_end(struct engine *engine);
@@ -71,8 +83,10 @@ struct engine_sample {
 struct engine_sample engine_rows_sample(const struct engine *engine);
 
 struct machine_calls_ops {
-    /* The opened batch, for the driver. NULL: it has no calls. */
-    struct calls_batch *(*take)(void *state, bool in_order);
+    /* Return the opened batch for the driver, or NULL if no call is to run. A borrowing call gets
+     * its lenders' votes. */
+    struct calls_batch *(*take)(void *state, bool in_order, const struct machine_vote *votes,
+                                uint32_t vote_count);
     /* Nobody waits for it any more, and it must not read the state; it still comes back. */
     void (*cancel)(struct calls_batch *batch);
     /* Free a batch that has returned, and put its outcome in *ret. `ret` is NULL if it was

@@ -15,7 +15,7 @@
 #include "partition/kv/history/history.h"
 #include "partition/kv/kv_arena.h"
 #include "partition/kv/kv_bonds.h"
-#include "partition/kv/kv_calls.h"
+#include "partition/kv/calls/kv_calls.h"
 #include "partition/kv/kv_changes.h"
 #include "partition/kv/kv_elastic.h"
 #include "partition/kv/kv_expire.h"

@@ -16,14 +16,9 @@
 #define ITEM_BYTES_MIN 3
 
 /* Repetitions are removed from a packed list when they may be more than one part in so many. */
-#define REPEATED_SHARE 5
+#define REPEATED_SHARE   5
 
-/* [SP8] 4,096 keys at most, which pause their bucket for some milliseconds. */
-#define PART_BYTES       ((size_t)192 * 1024)
-#define PART_VALUE_BYTES ((size_t)STORE_STEP_BYTES)
-
-/* [SP9] A decision has this much room besides its edge and 1.25 MiB of values. */
-#define TAG_BYTES ((size_t)1728 * 1024)
+#define PART_VALUE_BYTES ((size_t)STORE_STEP_BYTES) /* SP8 */
 
 /* A parted list is shortened when it exceeds its limit by one part in so many. The walk has read
  * that much in vain. */
@@ -33,8 +28,8 @@ struct kv_list_limits kv_list_limits_default(void)
 {
     return (struct kv_list_limits){.whole_bytes = (size_t)KV_SIGNAL_BYTES_MAX,
                                    .lists_bytes = KV_LISTS_BYTES_MAX,
-                                   .part_bytes = PART_BYTES,
-                                   .tag_bytes = TAG_BYTES,
+                                   .part_bytes = KV_PART_BYTES,
+                                   .tag_bytes = KV_TAG_BYTES,
                                    .list_bytes = (size_t)KV_SIGNAL_BYTES_MAX};
 }
 

@@ -113,6 +113,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     }
     placement_footprint(command, context, machine->partitions, ret);
     kv_lives_open(machine, ret);
+    if (wire_command_borrows(command)) {
+        kv_borrow_open(machine, ret);
+    }
     ret->elastic.frozen = is_frozen;
     ret->elastic.recorded = machine->history.count > 0;
     return true;
@@ -124,6 +127,9 @@ static enum wire_verdict kv_machine_vote(void *state)
     const enum wire_op op = machine->command.op;
     if (op == WIRE_OP_TAGS) {
         return kv_tags_vote(machine);
+    }
+    if (kv_borrow_runs_here(machine)) {
+        return WIRE_VERDICT_OK; /* [BC5] Nobody gets this vote, so the keys are judged later. */
     }
     return op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE || wire_op_is_passage(op)
                ? WIRE_VERDICT_OK
@@ -203,6 +209,8 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
             kv_tags_begin(machine);
             prune(machine);
         }
+    } else if (op == WIRE_OP_TXN && kv_borrow_runs_here(machine)) {
+        kv_borrow_execute(machine, votes, count, ret);
     } else if (op == WIRE_OP_PRUNE) {
         prune(machine);
     } else if (wire_op_is_passage(op)) {

@@ -13,6 +13,12 @@
  * size of its name plus this. */
 #define KV_PART_KEY_BYTES 48
 
+/* [SP8] The weight of a part is 4,096 keys at most, which pause their bucket for milliseconds. */
+#define KV_PART_BYTES ((size_t)192 * 1024)
+
+/* [SP9] A decision has this much room besides its edge and 1.25 MiB of values. */
+#define KV_TAG_BYTES ((size_t)1728 * 1024)
+
 /* [SP6, SP9] A bucket or tag with more bytes of values moves in parts, where that is allowed. One
  * HANDOVER copies all its values in one step, and keeps them in memory until a checkpoint. */
 #define KV_WHOLE_VALUE_BYTES ((size_t)8 * 1024 * 1024)

@@ -179,6 +179,10 @@ static bool needs_value(const struct kv_machine *machine, const struct wire_step
     case WIRE_STEP_REPLACE:
     case WIRE_STEP_DELETE:
     case WIRE_STEP_STAT:
+    case WIRE_STEP_CALL:
+    case WIRE_STEP_PLAN:
+    case WIRE_STEP_LEND:
+    case WIRE_STEP_LEND_READ:
     case WIRE_GUARD_VERSION:
     case WIRE_GUARD_EXISTS:
     case WIRE_GUARD_ABSENT:
@@ -244,6 +248,11 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struc
         step_append(machine, step, before, ret);
         ret->after.bond = before->bond;
         return;
+    case WIRE_STEP_CALL:
+    case WIRE_STEP_PLAN:
+    case WIRE_STEP_LEND:
+    case WIRE_STEP_LEND_READ:
+        return; /* The procedure does the work (kv_borrow.c). */
     case WIRE_STEP_STAT:
         step_stat(machine, before, ret);
         return;

@@ -7,6 +7,7 @@ import unittest.mock
 from harness import ROOT, drivers_of_checkout
 from live import faults, proxy, table
 from live.application import Application
+from live.calls import Card, Failed
 from rig import Case, kvctl
 
 
@@ -91,6 +92,43 @@ class BesideSlowCalls(Live):
         numbers = sorted(number for caller in callers for number in caller.result())
         self.assertEqual(app.violations, {})
         self.assertEqual(numbers, list(range(1, len(numbers) + 1)))
+
+
+class BesideBorrowingCalls(Live):
+    """Each language's calls move the application's money, which they borrow from another partition."""
+
+    @classmethod
+    def setUpClass(cls):
+        procedures = pathlib.Path(os.environ["KV_BIN"], "procedures")
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, KVD_PROCEDURES=str(procedures)))
+        super().setUpClass()
+        kvctl("procedures", "use", "lending", "--timeout=60s")
+        for partition, tag in enumerate(["{live}", "{teller}"], 1):
+            kvctl("move", "--tag", tag, "--to", partition, "--timeout=60s")
+
+    def test_no_rule_is_broken_and_each_call_counts_once(self):
+        def keep_calling(language):
+            random, numbers, doubts = app.random("borrow", language), [], 0
+            while not app.stopping.wait(app.rest_s):
+                card = Card(app, language, random, f"{language}-borrow", set())
+                try:
+                    numbers.append(int(card.ask("borrow", keys=random.sample(card.accounts, 3))))
+                except Failed as failure:
+                    doubts += not failure.args[0]["not_executed"]
+            self.assertTrue(numbers, language)
+            return numbers, doubts
+
+        app = Application(drivers_of_checkout(self.work), self.gate, prefix="{live}/", workers=8, rest_s=0.3, decks=1)
+        app.has_tags = True
+        with concurrent.futures.ThreadPoolExecutor() as threads, app:
+            callers = [threads.submit(keep_calling, language) for language in app.clients]
+            faults.disturb(app, list(proxy.ODDS))
+            app.stopping.set()
+            results = [caller.result() for caller in callers]
+        numbers, doubts = [number for each, _ in results for number in each], sum(each for _, each in results)
+        self.assertEqual(app.violations, {})
+        self.assertEqual(len(set(numbers)), len(numbers))
+        self.assertIn(int(app.store.get("{teller}shifts").value) - len(numbers), range(doubts + 1))
 
 
 class OnRelease(Live):

@@ -133,7 +133,11 @@ static enum wire_verdict do_step(struct reference *reference, const struct wire_
         return WIRE_VERDICT_OK;
     case WIRE_STEP_INCR:
         return do_incr(reference, step, draft, row);
-    case WIRE_STEP_RECORD: /* The workloads have none. */
+    case WIRE_STEP_CALL: /* The workloads have none of these six. */
+    case WIRE_STEP_PLAN:
+    case WIRE_STEP_LEND:
+    case WIRE_STEP_LEND_READ:
+    case WIRE_STEP_RECORD:
     case WIRE_STEP_RECORD_KEPT:
     case WIRE_STEP_APPEND: {
         const size_t head = draft->present ? draft->value.size : 0;

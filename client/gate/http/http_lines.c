@@ -127,9 +127,10 @@ void http_on_txn(struct http_request *request)
 void http_on_call(struct http_request *request)
 {
     http_warn_of_ignored_key(request);
-    on_operation(request, "call",
-                 "a call has \"tag\", \"procedure\", \"argument\", \"keys\" and \"wait_ms\", and "
-                 "this one has an unknown field or another \"op\"");
+    on_operation(
+        request, "call",
+        "a call has \"tag\", \"procedure\", \"argument\", \"keys\", \"borrow\", "
+        "\"borrow_read\" and \"wait_ms\", and this one has an unknown field or another \"op\"");
 }
 
 void http_on_create(struct http_request *request)

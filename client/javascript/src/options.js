@@ -28,7 +28,7 @@ export const OPERATIONS = {
   where: [CALL],
   txn: [[...CALL, ...LIFETIMES, 'guards', 'otherwise', 'lock', 'leader'], WRITE],
   transact: [[...CALL, 'prefix', 'lock', 'leader'], WRITE],
-  call: [[...CALL, 'wait'], CONDITIONS],
+  call: [[...CALL, 'wait', 'borrow', 'borrowRead'], CONDITIONS],
   lock: [[...CALL, 'ttl', 'wait', 'shared']],
   lease: [[...CALL, 'ttl']],
   elect: [[...CALL, 'ttl']],

@@ -8,6 +8,12 @@
 #include "client/kvctl/admin/weighing.h"
 #include "client/kvctl/data/request.h"
 #include "partition/command/call.h"
+#include "partition/kv/kv_parts.h"
+
+/* A split moves about this much in a second, between nodes of one site: the weight of keys, or
+ * bytes of values (docs/limits.md). */
+#define SPLIT_WEIGHT_PER_S ((double)2400 * 1000)
+#define SPLIT_BYTES_PER_S  ((double)20 * 1000 * 1000)
 
 static kv_slice tag_of(const struct kvctl_elastic *elastic)
 {
@@ -54,6 +60,38 @@ static enum kvctl_exit enable_tags(struct kvctl_elastic *elastic)
         }
     }
     return kvctl_tags_ensure(elastic);
+}
+
+/* [splits.md, SP10] The sizes of a tag's keys are estimated from its first page. The move does not
+ * depend on this, so a failure is ignored. */
+static void warn_of_split(const struct kvctl_elastic *elastic)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const struct wire_range range = wire_range_of_prefix(tag_of(elastic), room);
+    kv_op op = {KV_OP_SCAN, .from = kv_bytes_of(range.from.data, range.from.size),
+                .to = kv_bytes_of(range.to.data, range.to.size)};
+    kv_result *page = NULL;
+    kv_result *count = NULL;
+    double weight = 0;
+    double bytes = 0;
+    (void)kv_execute(elastic->client, &op, &page);
+    op.code = KV_OP_COUNT;
+    if (kv_result_more(page) && kv_execute(elastic->client, &op, &count) == KV_OK) {
+        const double scale = (double)kv_result_number(count) / kv_result_count(page);
+        for (uint32_t i = 0; i < kv_result_count(page); i++) {
+            weight += scale * (double)(kv_result_key(page, i).size + KV_PART_KEY_BYTES);
+            bytes += scale * (double)kv_result_value(page, i).size;
+        }
+    }
+    if (weight > KV_TAG_BYTES || bytes > KV_WHOLE_VALUE_BYTES) {
+        kvctl_warn(elastic->options,
+                   "move: the tag has %lld keys, and so moves in parts; its procedure calls wait "
+                   "until the last part has arrived, for roughly %.0f s, or longer between sites",
+                   (long long)kv_result_number(count),
+                   1 + weight / SPLIT_WEIGHT_PER_S + bytes / SPLIT_BYTES_PER_S);
+    }
+    kv_result_free(page);
+    kv_result_free(count);
 }
 
 static const char *verdict_of(const struct kvctl_elastic *elastic, uint32_t from, bool is_dry)
@@ -106,6 +144,11 @@ enum kvctl_exit kvctl_move_tag(struct kvctl_elastic *elastic)
                           "move: --tag takes text; leave out --encoding");
     }
     enum kvctl_exit code = check_choice(elastic);
+    if (code == KVCTL_EXIT_OK && options->to != 0 && from != options->to &&
+        directory->wanted.splits == WIRE_SPLITS_ON &&
+        directory->wanted.procedures.module_count > 0) {
+        warn_of_split(elastic);
+    }
     if (code == KVCTL_EXIT_OK && !is_dry && options->to != 0) {
         code = enable_tags(elastic);
     }

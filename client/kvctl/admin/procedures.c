@@ -315,18 +315,22 @@ enum kvctl_exit kvctl_procedures_mode(struct kvctl_elastic *elastic)
     return code == KVCTL_EXIT_OK ? change(elastic, edit_mode) : code;
 }
 
-/* The clock of the batch that a node has set aside; 0: none. */
-static uint64_t aside_at(const struct kvctl_elastic *elastic, kv_node_id node, kv_slice tag)
+/* Return the timestamp of the batch that a node has quarantined; its clock is 0 if there is none.
+ * Only a call that borrows keys can have another group's timestamp, so older nodes name no group. */
+static kv_timestamp aside_at(const struct kvctl_elastic *elastic, kv_node_id node, kv_slice tag,
+                             kv_group_id home)
 {
     char note[NOTE_BYTES];
-    uint64_t clock = 0;
+    uint64_t numbers[2] = {0};
+    bool has_group = false;
     snprintf(note, sizeof note, NOTE_ASIDE, (uint64_t)XXH3_64bits(tag.data, tag.size));
     for (uint32_t i = 0; i < node_count(elastic); i++) {
         if (kv_cluster_status_node(elastic->status, i).node == node.value) {
-            (void)kvctl_elastic_note(elastic, i, note, &clock, 1);
+            has_group = kvctl_elastic_note(elastic, i, note, numbers, 2);
         }
     }
-    return clock;
+    const kv_group_id group = {(uint16_t)(numbers[1] % KV_GROUPS_MAX)};
+    return (kv_timestamp){{numbers[0]}, has_group ? group : home};
 }
 
 /* The map does not name the home of a tag below the edge of a split bucket. */
@@ -350,10 +354,11 @@ enum kvctl_exit kvctl_procedures_skip(struct kvctl_elastic *elastic)
     const kv_slice tag = kv_slice_of_text(elastic->arguments.words[0]);
     const kv_group_id home = home_of_tag(elastic, tag);
     const struct wire_config *members = &elastic->directory.members[home.value].config;
-    const uint64_t clock = aside_at(elastic, members->members[0].node, tag);
+    const kv_timestamp batch = aside_at(elastic, members->members[0].node, tag, home);
     enum kvctl_exit code = check_tag(elastic);
     for (uint32_t i = 0; (i == 0 || i < members->count) && code == KVCTL_EXIT_OK; i++) {
-        if (clock == 0 || aside_at(elastic, members->members[i].node, tag) != clock) {
+        const kv_timestamp found = aside_at(elastic, members->members[i].node, tag, home);
+        if (batch.clock.value == 0 || kv_timestamp_compare(found, batch) != 0) {
             code = kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
                               "procedures skip: all replicas of partition %u must be running and "
                               "have quarantined the same batch of this tag; node %u has not",
@@ -361,9 +366,7 @@ enum kvctl_exit kvctl_procedures_skip(struct kvctl_elastic *elastic)
         }
     }
     const kv_status status =
-        code == KVCTL_EXIT_OK
-            ? kv_directory_skip(elastic->client, tag, (kv_timestamp){{clock}, home})
-            : KV_OK;
+        code == KVCTL_EXIT_OK ? kv_directory_skip(elastic->client, home, tag, batch) : KV_OK;
     if (status != KV_OK) {
         return kvctl_fail_status(elastic->options, elastic->client, status, elastic->command->name);
     }

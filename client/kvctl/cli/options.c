@@ -82,6 +82,24 @@ static bool set_prefix(struct value *value, struct kvctl_options *options)
     return true;
 }
 
+static bool add_borrowed(struct value *value, kv_step_code code, struct kvctl_options *options)
+{
+    if (options->borrowed_count < KVCTL_BORROWED_MAX) {
+        options->borrowed[options->borrowed_count++] = (struct kvctl_borrowed){code, value->text};
+    }
+    return true;
+}
+
+static bool set_borrow(struct value *value, struct kvctl_options *options)
+{
+    return add_borrowed(value, KV_STEP_BORROW, options);
+}
+
+static bool set_borrow_read(struct value *value, struct kvctl_options *options)
+{
+    return add_borrowed(value, KV_STEP_BORROW_READ, options);
+}
+
 static bool differs(const char *earlier, const char *text)
 {
     return earlier != NULL && strcmp(earlier, text) != 0;

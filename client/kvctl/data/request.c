@@ -271,6 +271,16 @@ static enum kvctl_exit build_call(struct kvctl_request *request, struct kvctl_ar
                           KV_COMMAND_KEYS_MAX);
     }
     op->limit = op->count - changed;
+    op->steps = request->borrowed;
+    op->step_count = options->borrowed_count;
+    for (uint32_t i = 0; i < op->step_count; i++) {
+        kv_step *step = &request->borrowed[i];
+        step->code = options->borrowed[i].code;
+        const enum kvctl_exit code = key_of(request, options->borrowed[i].key, &step->key);
+        if (code != KVCTL_EXIT_OK) {
+            return code;
+        }
+    }
     return arguments.count > 2 ? value_of(request, arguments.words[2], &op->value) : KVCTL_EXIT_OK;
 }
 

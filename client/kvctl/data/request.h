@@ -26,6 +26,7 @@ struct kvctl_request {
     kv_bytes keys[KV_COMMAND_KEYS_MAX];
     kv_bytes values[KV_COMMAND_KEYS_MAX];
     struct kvctl_txn txn;
+    kv_step borrowed[KVCTL_BORROWED_MAX];
     bool stdin_used;
 };
 

@@ -73,8 +73,10 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
                            : client == NULL  ? ""
                                              : kv_client_error(client);
     const char *hint = format_hint_after(status, specific);
-    const bool definitive = status > 0 && status != KV_DECLINED && status != KV_SNAPSHOT_TOO_OLD &&
-                            status != KV_TOO_LARGE; /* of which the client has the numbers */
+    /* For these statuses, the client's text says more than the status does. */
+    const bool has_details = status == KV_DECLINED || status == KV_SNAPSHOT_TOO_OLD ||
+                             status == KV_TOO_LARGE || (status == KV_UNSUPPORTED && result == NULL);
+    const bool definitive = status > 0 && !has_details;
     struct kv_buffer present = {0};
     if (definitive && result != NULL && kv_result_count(result) > 0 &&
         kv_result_present(result, 0)) {

@@ -82,14 +82,14 @@ kv_status kv_directory_tags(kv_client *client)
     return kv_execute_command(client, (struct kv_sending){0}, NULL);
 }
 
-kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
+kv_status kv_directory_skip(kv_client *client, kv_group_id home, kv_slice tag, kv_timestamp batch)
 {
     struct wire_command *command = client->command;
     wire_command_begin(command, WIRE_OP_SETTLE);
     command->keys[command->key_count++] = tag;
     command->values[command->value_count++] = (kv_slice){0};
     command->token = batch;
-    const struct client_aim aim = {.group = batch.group};
+    const struct client_aim aim = {.group = home};
     return kv_execute_command(client, (struct kv_sending){.aim = &aim}, NULL);
 }
 

@@ -38,7 +38,7 @@ kv_status kv_directory_tags(kv_client *client);
 kv_status kv_directory_hold_tagged(kv_client *client, uint32_t hold_ms);
 
 /* Have the calls of a batch fail. Members may differ afterwards, unless all of them have set it
- * aside. The command goes to `batch.group`. */
-kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch);
+ * aside. The command goes to `home`, the partition of the tag. */
+kv_status kv_directory_skip(kv_client *client, kv_group_id home, kv_slice tag, kv_timestamp batch);
 
 #endif

@@ -15,6 +15,7 @@
 #include <xxhash.h>
 
 #include "client/lib/kv_internal.h"
+#include "partition/command/borrowing.h"
 
 #define CHAINS 1024
 
@@ -211,7 +212,7 @@ void kv_order_end(kv_client *client, struct kv_pending *pending, struct kv_key_c
 
 static bool is_wide(const struct wire_command *command)
 {
-    return command->ranges.count > 0 || command->op == WIRE_OP_CALL;
+    return command->ranges.count > 0 || wire_command_called_tag(command).size > 0;
 }
 
 struct wire_range kv_order_join(struct wire_range a, struct wire_range b)

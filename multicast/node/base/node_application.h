@@ -38,7 +38,7 @@ enum node_admission {
     NODE_FORBIDDEN,       /* refuse it, unless another group has taken it; ret->body says why */
     NODE_PAUSED,          /* ask again after node_port_resume for the pause */
     NODE_HELD,            /* ask again after node_port_resume for the lock; one group only */
-    NODE_QUEUED,          /* ask again in each turn (admission/lines.h); one group only */
+    NODE_QUEUED,          /* ask again in each turn (admission/lines.h); one group, or a source */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
 
@@ -50,6 +50,7 @@ struct node_verdict {
     uint64_t moved_bytes;  /* and the most bytes of values that it may move between its groups */
     uint64_t answer_bytes; /* and of the values that this group would return */
     uint64_t copied_bytes; /* and of those that it would write again */
+    bool is_source; /* Only this group gets the request, and passes it on (multicast rule 53). */
 };
 
 enum node_event_kind {
@@ -262,9 +263,9 @@ struct node_serve_ops {
     enum node_relief (*relief)(void *state, const struct wire_request *request);
     /* Return whether this replica has a command, or a vote on it, and has yet to execute it. */
     bool (*has_pending)(const void *state, kv_message_id id);
-    /* Return what this group logs of a request: its body, or a shorter one that is valid until the
-     * next call (multicast rule 47). */
-    kv_slice (*trim)(void *state, const struct wire_request *request);
+    /* Return what this group logs of a request, valid until the next call: its body, a shorter one
+     * (multicast rule 47), or at a source the one for all groups. */
+    kv_slice (*trim)(void *state, const struct wire_request *, const struct wire_directory *);
     /* The table of users has changed, which may concern commands that wait. `changed` is indexed by
      * a user's number. */
     void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now,

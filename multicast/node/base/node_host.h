@@ -13,7 +13,8 @@ struct node_host {
     bool (*is_equipped)(void *context, const struct wire_wanted *wanted);
     /* Return whether the host can execute this log entry. Until then a learner does not take it. */
     bool (*can_execute)(void *context, const struct wire_entry *entry);
-    void (*notes)(void *context, struct kv_buffer *ret); /* appends lines with node_note */
+    /* Append lines with node_note. `level` is the feature level in force. */
+    void (*notes)(void *context, uint16_t level, struct kv_buffer *ret);
     void *context;
 };
 

@@ -530,7 +530,7 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
     const struct wire_directory *copy = &node->membership->directory.copy;
     char sizes[KV_GROUPS_MAX + 1] = "";
     if (node->settings.host != NULL) {
-        node->settings.host->notes(node->settings.host->context, ret);
+        node->settings.host->notes(node->settings.host->context, node_level(node), ret);
     }
     for (uint32_t g = 0; g < copy->wanted.group_count; g++) {
         const struct wire_config *members = &copy->members[g].config;

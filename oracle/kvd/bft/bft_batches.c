@@ -207,10 +207,23 @@ static struct file_path path_of(const struct bft_store *store, const char *name)
     return path;
 }
 
+static const kv_procedure *load_procedures(const char *path, struct file_error *error)
+{
+    uint16_t level = 0;
+    const kv_procedure *procedures = calls_modules_load(path, &level, error);
+    if (procedures != NULL && level >= WIRE_LEVEL_BORROWING) {
+        (void)file_fail(error, STATUS_INVALID,
+                        "it uses " CALLS_NEWER_FUNCTIONS ", which a Byzantine service lacks; name "
+                        "each row with kv_call_get and kv_call_put instead");
+        return NULL;
+    }
+    return procedures;
+}
+
 const char *bft_store_try_module(const char *path)
 {
     static struct file_error error;
-    return calls_modules_load(path, &error) == NULL ? error.text : NULL;
+    return load_procedures(path, &error) == NULL ? error.text : NULL;
 }
 
 static bool load_module(struct bft_store *store, uint32_t i, bft_digest wanted)
@@ -228,8 +241,7 @@ static bool load_module(struct bft_store *store, uint32_t i, bft_digest wanted)
     kv_buffer_close(&bytes);
     batches->loaded[i] = wanted;
     batches->setting.files[i] = batches->names[i];
-    batches->setting.modules[i] =
-        BFT_SAME(found, wanted) ? calls_modules_load(path.text, NULL) : NULL;
+    batches->setting.modules[i] = BFT_SAME(found, wanted) ? load_procedures(path.text, NULL) : NULL;
     return batches->setting.modules[i] != NULL;
 }
 

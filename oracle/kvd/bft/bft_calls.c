@@ -8,6 +8,7 @@
 
 #include "oracle/kvd/bft/bft_store_internal.h"
 #include "partition/kv/kv_direct.h"
+#include "partition/command/borrowing.h"
 
 /* With larger steps a Byzantine leader could use up all timestamps. */
 #define CLOCK_STEP_US_MAX 1000000
@@ -145,7 +146,7 @@ static bool is_served(const struct bft_store *store, const struct bft_call *call
     const bool more =
         configured != 0 && !call->reads && call->id.session.registered.clock.value > configured;
     const uint32_t steps = wire_command_step_count(command);
-    if (wire_command_is_large(command)) {
+    if (wire_command_is_large(command) || wire_command_borrows(command)) {
         return false; /* replicas of earlier releases cannot decode it */
     }
     if (is_about_lease(command)) {

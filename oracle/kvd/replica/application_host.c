@@ -9,13 +9,12 @@ static bool host_is_equipped(void *context, const struct wire_wanted *wanted)
 
 static bool host_can_execute(void *context, const struct wire_entry *entry)
 {
-    return !kv_message_id_is_own(entry->id) || !kv_session_is_none(entry->id.session) ||
-           calls_host_can_run(context, wire_entry_body(entry));
+    return calls_host_can_run(context, wire_entry_body(entry));
 }
 
-static void host_notes(void *context, struct kv_buffer *ret)
+static void host_notes(void *context, uint16_t level, struct kv_buffer *ret)
 {
-    calls_host_notes(context, node_note, ret);
+    calls_host_notes(context, level, node_note, ret);
 }
 
 struct node_host application_host(struct calls_host *calls)

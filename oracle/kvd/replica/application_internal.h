@@ -35,7 +35,7 @@ struct application {
     uint64_t bundled_puts, bundled_gets; /* as in node_application_status */
     struct fetcher fetcher;
     struct state *checkpoints;
-    bool in_outage;              /* another group had failed at the last step */
+    bool in_outage;              /* keys could be stuck after the last step */
     enum status health;          /* OK, or the damage on disk that was met */
     kv_instant voted_at;         /* time when a vote last arrived outside of the log */
     struct kv_buffer remote;     /* scratch for the body of a REMOTE entry or an answer */
@@ -90,7 +90,8 @@ void application_permit(void *state, struct node_permit *permit);
 bool application_vetoes(void *state, const struct wire_entry *entry);
 bool application_has_pending(const void *state, kv_message_id id);
 enum node_relief application_relief(void *state, const struct wire_request *request);
-kv_slice application_trim(void *state, const struct wire_request *request);
+kv_slice application_trim(void *state, const struct wire_request *request,
+                          const struct wire_directory *directory);
 
 /* ---- freeze.c ---- */
 

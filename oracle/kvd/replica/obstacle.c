@@ -134,7 +134,7 @@ kv_slice obstacle_why_stuck(const struct engine *engine, kv_slice key, struct kv
         (void)snprintf(subject, sizeof subject, "the %s '%s'", wire_is_tag(key) ? "tag" : "key",
                        shown);
     }
-    name_groups(engine_stuck(engine)->failed, failed);
+    name_groups(engine_stuck(engine)->blamed, failed);
     const int size = snprintf(text, sizeof text,
                               "%s is stuck: a command or lock holds it and gets no answer from %s",
                               subject, failed);

@@ -9,6 +9,9 @@
  * assumed to be stuck in that group. */
 #define PATIENCE_US 250000
 
+/* A call may keep a lent key for this long. After that, it has probably been quarantined. */
+#define LOAN_US 1000000
+
 /* The pause between two reviews of all waiting commands. It grows with the number of items that the
  * last review examined, so that reviews use only a small share of a core. */
 #define REVIEW_US          25000
@@ -24,10 +27,21 @@ static bool queue_stops(const struct engine_queue *queue, bool write)
     return queue != NULL && queue->stuck >= (write ? ENGINE_STUCK_WRITERS : ENGINE_STUCK_ALL);
 }
 
-static bool is_overdue(const struct engine *engine, const struct engine_run *run)
+static bool has_waited(const struct engine *engine, const struct engine_run *run, uint64_t us)
 {
     const kv_instant since = run->voted_at.us != 0 ? run->voted_at : run->wait.since;
-    const bool late = engine->now.us - since.us > PATIENCE_US + engine_exchanges_us(engine);
+    return engine->now.us - since.us > us + engine_exchanges_us(engine);
+}
+
+static bool is_overdue_loan(const struct engine *engine, const struct engine_run *run)
+{
+    return run->lends && run->state == ENGINE_RUN_GRANTED && has_waited(engine, run, LOAN_US);
+}
+
+static bool is_overdue(const struct engine *engine, const struct engine_run *run)
+{
+    const bool late = engine->stuck.failed.bits != 0 ? has_waited(engine, run, PATIENCE_US)
+                                                     : is_overdue_loan(engine, run);
     const uint64_t missing = engine_run_unheard(engine, run).bits & run->awaits.bits;
     return run->state == ENGINE_RUN_GRANTED &&
            (missing & (late ? UINT64_MAX : engine->stuck.failed.bits)) != 0;
@@ -104,14 +118,48 @@ static uint64_t judge_all(struct engine *engine, const struct engine_run_list *l
     return items;
 }
 
+static void plan_loan_review(struct engine *engine)
+{
+    engine->stuck.review_at =
+        kv_instant_min(engine->stuck.review_at, kv_instant_add(engine->now, PATIENCE_US));
+}
+
+void engine_stuck_note_loan(struct engine *engine, struct engine_run *run)
+{
+    run->lends = engine_borrowing_role(engine) == MACHINE_CALLS_LOAN;
+    if (run->lends) {
+        plan_loan_review(engine);
+    }
+}
+
+static void review_loans(struct engine *engine)
+{
+    struct engine_run *run;
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        if (!run->lends) {
+            continue;
+        }
+        if (run->wait.since.us == 0) {
+            run->wait.since = engine->now; /* the run was loaded from saved state */
+        }
+        engine->stuck.blamed.bits |= is_overdue_loan(engine, run) ? run->awaits.bits : 0;
+        plan_loan_review(engine);
+    }
+}
+
 void engine_stuck_review(struct engine *engine, kv_group_set failed)
 {
     struct engine_stuck *stuck = &engine->stuck;
     if (failed.bits == stuck->failed.bits && !kv_instant_reached(stuck->review_at, engine->now)) {
         return;
     }
-    *stuck = (struct engine_stuck){.failed = failed, .review_at = KV_INSTANT_NEVER};
+    *stuck =
+        (struct engine_stuck){.failed = failed, .blamed = failed, .review_at = KV_INSTANT_NEVER};
     if (failed.bits == 0) {
+        review_loans(engine);
+    }
+    if (stuck->blamed.bits == 0) {
         return;
     }
     for (struct engine_queue *queue = engine->queues; queue != NULL; queue = queue->hh.next) {
@@ -126,7 +174,7 @@ void engine_stuck_review(struct engine *engine, kv_group_set failed)
 
 bool engine_is_stuck(const struct engine *engine, struct machine_variable variable)
 {
-    return engine->stuck.failed.bits != 0 &&
+    return engine->stuck.blamed.bits != 0 &&
            (queue_stops(engine_queue_find(engine, variable.key), variable.write) ||
             engine_fence_is_stuck(engine, variable) || engine_tag_stops(engine, variable.key));
 }
@@ -154,9 +202,9 @@ bool engine_stuck_meets(const struct engine *engine, kv_slice *ret)
     for (uint32_t i = 0; i < footprint->count; i++) {
         const kv_slice name = footprint->variables[i].key;
         if (engine_is_stuck(engine, footprint->variables[i])) {
-            *ret = footprint->calls != NULL        ? footprint->calls->tag
-                   : name.size <= KV_KEY_BYTES_MAX ? name
-                                                   : (kv_slice){0};
+            *ret = name.size == MACHINE_TAG_VARIABLE_BYTES ? footprint->calls->tag
+                   : name.size <= KV_KEY_BYTES_MAX         ? name
+                                                           : (kv_slice){0};
             return !is_locked_out(engine);
         }
     }
@@ -193,7 +241,7 @@ bool engine_stuck_meets_late(const struct engine *engine, kv_instant now)
 bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret)
 {
     *ret = (kv_slice){0};
-    if (engine->stuck.failed.bits == 0 || !engine_open_read(engine, body)) {
+    if (engine->stuck.blamed.bits == 0 || !engine_open_read(engine, body)) {
         return false;
     }
     return engine->footprint.everything ? engine_scan_is_stuck(engine, &engine->footprint.view)

@@ -3,8 +3,9 @@
  * [docs/internals/protocol/waiting.md, SK1 to SK5]
  *
  * A command that queues for such a key would hold its other keys just as long, so the leader keeps
- * it out. Only the leader judges this, and only while a group has failed. A wrong judgement costs
- * time and nothing else, and none of it is saved. Pure; called on the engine's thread. */
+ * it out. Only the leader acts on this, and only while a group has failed or keeps a lent key for
+ * long. A wrong judgement costs time and nothing else, and none of it is saved. Pure; called on the
+ * engine's thread. */
 #ifndef PARTITION_ENGINE_WAITS_ENGINE_STUCK_H
 #define PARTITION_ENGINE_WAITS_ENGINE_STUCK_H
 
@@ -14,10 +15,13 @@ struct engine_run;
 
 /* As of the last review. */
 struct engine_stuck {
-    kv_group_set failed; /* none: nothing is stuck, whatever runs and queues say */
+    kv_group_set failed;
+    /* The failed groups, and those whose calls keep lent keys for long. If there is none, nothing
+     * is stuck, whatever runs and queues say. */
+    kv_group_set blamed;
     uint32_t keys;
     uint64_t longest_us;  /* that a stuck command has waited here */
-    kv_instant review_at; /* NEVER, unless a group has failed */
+    kv_instant review_at; /* NEVER, unless a group has failed or a key is lent */
 };
 
 const struct engine_stuck *engine_stuck(const struct engine *engine);
@@ -41,7 +45,10 @@ bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret
 
 /* The rest is for the files of the engine. */
 
-/* After a step in which a group has failed, or had before. */
+/* [borrowing.md, BC6] Watch a run that has just been opened, if it lends keys to a call. */
+void engine_stuck_note_loan(struct engine *engine, struct engine_run *run);
+
+/* After a step in which a group has failed, or a review is planned. */
 void engine_stuck_review(struct engine *engine, kv_group_set failed);
 
 /* Judge one run. Those that were delivered before it have been judged. */

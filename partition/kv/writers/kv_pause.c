@@ -2,6 +2,8 @@
 /* kv_pause: see the header. */
 #include "partition/kv/writers/kv_pause.h"
 
+#include "partition/command/borrowing.h"
+
 #include "partition/command/footprint.h"
 
 /* Three rounds of two round trips each, and the commands that are under way. */
@@ -94,8 +96,9 @@ void kv_pause_tick(struct kv_pause *pause, kv_instant now)
 static bool changes(const struct wire_command *command, struct wire_range range)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
-    if (command->op == WIRE_OP_CALL) {
-        return wire_range_meets(wire_range_of_prefix(command->keys[0], room), range);
+    const kv_slice tag = wire_command_called_tag(command);
+    if (tag.size > 0 && wire_range_meets(wire_range_of_prefix(tag, room), range)) {
+        return true;
     }
     if (!wire_op_is_access(command->op) && !wire_op_is_per_key(command->op)) {
         return false;

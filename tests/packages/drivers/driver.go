@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"reflect"
 	"strconv"
 	"sync"
 	"time"
@@ -383,6 +384,15 @@ func (c command) run(ctx context.Context) (result any, err error) {
 	case "call":
 		answer, err := client.Call(ctx, "{tag}", "procedure", []byte(raw(c.Value)), 0)
 		return text(answer), err
+	case "borrow": // The driver must also compile with packages before 0.11.
+		method := reflect.ValueOf(client).MethodByName("CallBorrowing")
+		borrowed := reflect.New(method.Type().In(4)).Elem()
+		borrowed.FieldByName("Keys").Set(reflect.ValueOf(c.Keys[:2]))
+		borrowed.FieldByName("ReadOnly").Set(reflect.ValueOf(c.Keys[2:]))
+		results := method.Call([]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf("{teller}"),
+			reflect.ValueOf("shift"), reflect.ValueOf([]byte(c.Keys[0] + " " + c.Keys[1])), borrowed})
+		err, _ := results[1].Interface().(error)
+		return text(results[0].Bytes()), err
 	case "lock":
 		wait := kv.Forever
 		if c.Wait != nil {

@@ -493,8 +493,8 @@ mutate(multicast/order/order_on_soft.c
 
 # cross_bare_again
 mutate(multicast/order/order_send.c
-  "bare = !everyone &&"
-  "bare = (!everyone || PLANTED(CROSS_BARE_AGAIN)) &&")
+  "bare = follows_request &&"
+  "bare = (follows_request || PLANTED(CROSS_BARE_AGAIN)) &&")
 
 # cross_trim_own_value
 mutate(partition/command/trim.c
@@ -662,7 +662,7 @@ mutate(partition/kv/kv_lists.c
   "if (!PLANTED(SPLIT_END_FORGOTTEN)) { @OLD@ }")
 
 # split_divided_runs
-mutate(partition/kv/kv_calls.c
+mutate(partition/kv/calls/kv_calls.c
   "if (split != NULL &&"
   "if (!PLANTED(SPLIT_DIVIDED_RUNS) && split != NULL &&")
 
@@ -737,7 +737,7 @@ mutate(partition/kv/kv_handover.c
   "if (!PLANTED(CALLS_STAY_BEHIND)) { @OLD@ }")
 
 # calls_tags_unasked
-mutate(partition/kv/kv_tags.c
+mutate(partition/kv/calls/kv_tags.c
   "rows = 1; !machine->homes.tags &&"
   "rows = 1; !PLANTED(CALLS_TAGS_UNASKED) && !machine->homes.tags &&")
 

@@ -13,6 +13,7 @@ enum count_scope {
     COUNT_IN_SPLITS,
     COUNT_IN_WITH_SPLITS,
     COUNT_IN_WITH_HISTORY,
+    COUNT_IN_WITH_CALLS,
     COUNT_IN_ORDERED,
     COUNT_IN_PROVOKED,
     COUNT_IN_CLOCKS
@@ -88,6 +89,10 @@ enum count_scope {
     X(PAST_LISTINGS, WITH_HISTORY, "listings of a history that were compared with the model")      \
     X(PAST_PASSERS, WITH_HISTORY, "recorded changes that were not in order")                       \
     X(PAST_FULL, WITH_HISTORY, "reads of a history that has reached its size")                     \
+    X(BORROWING_CALLS, WITH_CALLS, "calls that have borrowed keys")                                \
+    X(LISTING_CALLS, WITH_CALLS, "listings by calls")                                              \
+    X(LOCKED_CALLS, WITH_CALLS, "calls that have met a locked key")                                \
+    X(TAKEN_LOANS, WITH_CALLS, "outcomes of borrowing calls that a replica took from the log")     \
     X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
     X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \
     X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \

@@ -131,6 +131,12 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_PART_LEAVES_UNNOTED] = WORLD_NEEDS_SPLITS,
     [PLANTED_ORACLE_IGNORES_EDGE] = WORLD_NEEDS_SPLITS,
     [PLANTED_SPLIT_HINT_UNVERSIONED] = WORLD_NEEDS_SPLITS,
+    [PLANTED_BC3_LENDER_LETS_GO] = WORLD_NEEDS_CALLS,
+    [PLANTED_BC3_TAG_NOT_HELD] = WORLD_NEEDS_CALLS,
+    [PLANTED_BC5_REMOVAL_NOT_REPORTED] = WORLD_NEEDS_CALLS,
+    [PLANTED_BC5_SETTLED_REPORTS_NOTHING] = WORLD_NEEDS_CALLS,
+    [PLANTED_BC3_LENT_VALUE_IGNORED] = WORLD_NEEDS_CALLS,
+    [PLANTED_RA7_LISTS_AHEAD] = WORLD_NEEDS_CALLS,
     [PLANTED_SN23_HOME_UNCHECKED] = WORLD_NEEDS_TAGS,
     [PLANTED_SN23_BUCKET_IGNORED] = WORLD_NEEDS_TAGS,
     [PLANTED_SN24_NOT_COMPARED] = WORLD_NEEDS_TAGS,
@@ -235,7 +241,8 @@ static void start(struct job *job)
     world.sliced = slices_all ? WORLD_SLICED_EVERYWHERE : WORLD_SLICED_UNDECIDED;
     world.need = need_of(sim_planted);
     world.with_splits = with_splits || world.need == WORLD_NEEDS_SPLITS;
-    world.with_tags |= world.need == WORLD_NEEDS_TAGS;
+    world.with_calls |= world.need == WORLD_NEEDS_CALLS;
+    world.with_tags |= world.need == WORLD_NEEDS_TAGS || world.with_calls;
     world.with_history |= world.need == WORLD_NEEDS_HISTORY;
 #ifndef PLANTED_IN_CORES
     world.needed_task = needed_tasks[sim_planted];
@@ -270,7 +277,10 @@ static void print_violation(const struct job *job, const struct sim_report *repo
            report->text, sim_command_replay(&options, job->seed).text,
            slices_all ? " --slices" : "", with_splits ? " --with-splits" : "",
            world.with_bundles ? " --with-bundles" : "", world.with_actions ? " --with-actions" : "",
-           world.with_history ? " --with-history" : "", world.with_tags ? " --with-tags" : "");
+           world.with_history ? " --with-history" : "",
+           world.with_calls  ? " --with-calls"
+           : world.with_tags ? " --with-tags"
+                             : "");
     if (job->schedule != 0) {
         printf(" --schedule %" PRIu64, job->schedule);
     }
@@ -340,6 +350,9 @@ static bool is_counted(enum count count)
         [PROFILE_BACKUPS] = COUNT_IN_BACKUPS,   [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
         [PROFILE_SPLITS] = COUNT_IN_SPLITS,     [PROFILE_ORDERED] = COUNT_IN_ORDERED,
         [PROFILE_PROVOKED] = COUNT_IN_PROVOKED, [PROFILE_CLOCKS] = COUNT_IN_CLOCKS};
+    if (world.with_calls) {
+        return scopes[count] == COUNT_IN_WITH_CALLS;
+    }
     if (world.with_history) {
         return scopes[count] == COUNT_IN_WITH_HISTORY;
     }
@@ -590,6 +603,8 @@ int main(int argc, char **argv)
         {"with-history", "keep a history, and compare it with a model", &world.with_history, NULL},
         {"with-tags", "give the keys tags that move, in transactions, backups and splits",
          &world.with_tags, NULL},
+        {"with-calls", "as --with-tags, and calls borrow and list those keys", &world.with_calls,
+         NULL},
         {"with-actions", "let the operator always act on keys, in cluster and catch-up",
          &world.with_actions, NULL},
         {"schedule", "N: run a seed's scenario with other delays; the default is 0", NULL,

@@ -474,7 +474,7 @@ mutate(client/core/client_session.c
 mutate(client/core/client_session.c
   "client->level.number >= WIRE_LEVEL_KEPT_RECORDS"
   "(@OLD@ && !PLANTED(SESSION_HELD))")
-mutate(partition/kv/kv_tags.c
+mutate(partition/kv/calls/kv_tags.c
   "return is_divided ?"
   "if (PLANTED(FORMER_HOME_READ_ALONE) && !is_divided) { return machine->group; }
    return is_divided && !PLANTED(DIVIDED_TAG_READ_ALONE) ?")
@@ -554,3 +554,33 @@ mutate(client/lib/admin/kv_freeze.c
 mutate(partition/engine/engine_forecast.c
   "!footprint->elastic.frozen"
   "(@OLD@ || PLANTED(FORECAST_IGNORES_FREEZE))")
+
+# Calls that borrow keys (docs/internals/protocol/borrowing.md).
+mutate(partition/kv/calls/kv_borrow.c
+  "if (!kv_borrow_runs_here(machine)) { return; }"
+  "if (!kv_borrow_runs_here(machine)) {
+     for (uint32_t i = 0; i < ret->count && PLANTED(BC3_LENDER_LETS_GO); i++) { ret->variables[i].write = false; }
+     return;
+   }")
+mutate(partition/kv/calls/kv_borrow.c
+  "calls->footprint.spared = plan.spared;"
+  "calls->footprint.spared = plan.spared;
+   if (PLANTED(BC3_TAG_NOT_HELD)) { calls->footprint.spared.all = true; }")
+mutate(partition/kv/calls/kv_borrow.c
+  "batch->calls[0].timestamp = machine->context.timestamp;"
+  "batch->calls[0].timestamp = machine->context.timestamp;
+   if (PLANTED(BC3_TAG_NOT_HELD)) { batch->spared.all = false; }")
+mutate(partition/kv/calls/kv_borrow.c
+  "loan->row.present = lent->has_value;"
+  "loan->row.present = lent->has_value && !(PLANTED(BC3_LENT_VALUE_IGNORED) && !loan->is_writable);")
+mutate(partition/kv/kv_execute.c
+  "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present) {"
+  "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present &&
+     !(PLANTED(BC5_REMOVAL_NOT_REPORTED) && wire_command_borrows(&machine->command))) {")
+mutate(partition/engine/engine_run.c
+  "engine_owe(engine, run, kv_group_set_take(&left), verdict, true);"
+  "const bool forgets = PLANTED(BC5_SETTLED_REPORTS_NOTHING) && run->batch != NULL && run->no.size > 0;
+   engine_owe(engine, run, kv_group_set_take(&left), forgets ? WIRE_VERDICT_FAILED : verdict, true);")
+mutate(partition/calls/calls_ahead.c
+  "if (ahead->head == index) {"
+  "if (ahead->head == index || PLANTED(RA7_LISTS_AHEAD)) {")

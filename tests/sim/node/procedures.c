@@ -3,6 +3,7 @@
 #include "tests/sim/node/procedures.h"
 
 #include <elf.h>
+#include <link.h>
 
 #include "partition/calls/kv_procedure.h"
 #include "partition/engine/engine_batch.h"
@@ -34,7 +35,62 @@ static void count_briefly(kv_call *call)
     kv_call_answer(call, sum);
 }
 
-KV_PROCEDURES({PROCEDURES_COUNT, count}, {PROCEDURES_BRIEF, count_briefly});
+static void enter_order(kv_call *call)
+{
+    static const char text[300];
+    const char *key = kv_call_argument(call).data;
+    kv_call_row rows[10];
+    for (uint32_t i = 0; i < 20; i++) {
+        const char *name = kv_call_decimal(call, (int64_t)(kv_call_random(call) % 1000)).data;
+        (void)kv_call_get(call, name);
+        kv_call_put(call, name, (kv_text){text, sizeof text});
+    }
+    (void)kv_call_list(call, "5", NULL, KV_CALL_ASCENDING, rows, sizeof rows / sizeof rows[0]);
+    if (key[0] != '\0') {
+        const int64_t sum = kv_text_number(kv_call_get_key(call, key)) + 1;
+        kv_call_put_key(call, key, kv_call_decimal(call, sum));
+    }
+}
+
+static void list_rows(kv_call *call, const struct script_step *step, struct script_reads *ret)
+{
+    kv_call_row rows[SCRIPT_ROWS_MAX];
+    const kv_call_order order = step->is_descending ? KV_CALL_DESCENDING : KV_CALL_ASCENDING;
+    ret->count = kv_call_list(call, step->key, step->to, order, rows, step->number);
+    for (uint32_t i = 0; i < ret->count; i++) {
+        memcpy(ret->rows[i].name, rows[i].name.data, rows[i].name.size);
+        ret->rows[i].value = (uint32_t)kv_text_number(rows[i].value);
+    }
+}
+
+static void run_script(kv_call *call)
+{
+    struct script script;
+    struct script_reads reads[SCRIPT_STEPS_MAX] = {0};
+    const uint64_t times = slowness[os.self->machine->number];
+    memcpy(&script, kv_call_argument(call).data, sizeof script);
+    for (uint32_t i = 0; i < SCRIPT_STEPS_MAX && script.steps[i].kind != SCRIPT_END; i++) {
+        const struct script_step *step = &script.steps[i];
+        if (step->kind == SCRIPT_GET) {
+            reads[i].rows[0].value = (uint32_t)kv_text_number(kv_call_get_key(call, step->key));
+        } else if (step->kind == SCRIPT_PUT) {
+            kv_call_put_key(call, step->key,
+                            step->number == 0 ? (kv_text){0} : kv_call_decimal(call, step->number));
+        } else if (step->kind == SCRIPT_LIST) {
+            list_rows(call, step, &reads[i]);
+        } else {
+            kv_call_refuse(call, PROCEDURES_SCRIPT);
+        }
+        os_sleep(script.sleep_us * (times == 0 ? 1 : times));
+    }
+    if (script.pause_us > 0) {
+        os_sleep(script.pause_us);
+    }
+    kv_call_answer(call, (kv_text){(const char *)reads, sizeof reads});
+}
+
+KV_PROCEDURES({PROCEDURES_COUNT, count}, {PROCEDURES_BRIEF, count_briefly},
+              {PROCEDURES_ORDER, enter_order}, {PROCEDURES_SCRIPT, run_script});
 
 /* The least that passes for a shared object. */
 void procedures_install(struct disk *disk)
@@ -67,6 +123,9 @@ OS_WRAP(engine_on_settle, void, (struct engine * engine, struct machine_calls se
     if (batch != NULL) {
         os_count(batch->verifies ? COUNT_VERIFIED : COUNT_TAKEN_OUTCOMES);
     }
+    if (batch != NULL && batch->borrows) {
+        os_count(COUNT_TAKEN_LOANS);
+    }
     __real_engine_on_settle(engine, settle);
 }
 
@@ -80,4 +139,14 @@ OS_WRAP(dlsym, const void *, (void *library, const char *name), (library, name))
 {
     (void)library, (void)name;
     return kv_procedures_1;
+}
+
+/* The file imports nothing, so that clusters of any feature level can use it. */
+OS_WRAP(dlinfo, int, (void *library, int request, void *ret), (library, request, ret))
+{
+    static ElfW(Dyn) end = {.d_tag = DT_NULL};
+    static struct link_map map = {.l_ld = &end};
+    (void)library, (void)request;
+    *(struct link_map **)ret = &map;
+    return 0;
 }

@@ -9,11 +9,42 @@
 #define PROCEDURES_FILE      "counters"
 
 #define PROCEDURES_TAG       "{calls}"
+/* With two partitions, this key is in the other one. */
+#define PROCEDURES_LENT "{lender}key"
+
+/* Reads and writes 20 rows, lists 10, and adds 1 to the key that its argument names, if any. */
+#define PROCEDURES_ORDER "order"
 
 /* Adds 1 to the row that its argument names, and answers with the sum. */
 #define PROCEDURES_COUNT "count"
 /* This one does the same in under a millisecond, so no leader logs its outcome. */
 #define PROCEDURES_BRIEF "brief"
+
+/* This one takes a `struct script`, and answers with a `struct script_reads` for each step. */
+#define PROCEDURES_SCRIPT "script"
+#define SCRIPT_STEPS_MAX  4
+#define SCRIPT_ROWS_MAX   8
+#define SCRIPT_KEY_BYTES  12
+
+struct script {
+    struct script_step {
+        enum { SCRIPT_END, SCRIPT_GET, SCRIPT_PUT, SCRIPT_LIST, SCRIPT_REFUSE } kind;
+        char key[SCRIPT_KEY_BYTES]; /* a whole key; LIST: the first name */
+        char to[SCRIPT_KEY_BYTES];
+        uint32_t number; /* PUT: the value, or 0 to remove the key; LIST: the limit */
+        uint32_t is_descending;
+    } steps[SCRIPT_STEPS_MAX];
+    uint32_t sleep_us; /* after each step, and longer on a slow machine */
+    uint32_t pause_us; /* at the end */
+};
+
+struct script_reads {
+    uint32_t count;
+    struct {
+        char name[SCRIPT_KEY_BYTES];
+        uint32_t value; /* 0: the row is absent */
+    } rows[SCRIPT_ROWS_MAX];
+};
 
 void procedures_install(struct disk *disk);
 

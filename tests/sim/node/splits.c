@@ -108,16 +108,21 @@ static void lengthen(char name[SPLITS_NAME_BYTES])
 /* The first keys get a tag in BUCKET, and the others, if any, a tag that stays where it is. */
 static void add_tags(char names[][SPLITS_NAME_BYTES], uint32_t count)
 {
-    const uint32_t moving = os_one_in(2) ? count : (uint32_t)os_between(2, count - 2);
+    const uint32_t moving =
+        os_one_in(world.with_calls ? 5 : 2) ? count : (uint32_t)os_between(2, count - 2);
     char tag[sizeof "{65535}"] = "{0}";
     for (uint16_t n = 1; wire_bucket_of(kv_slice_of_text(tag)) != BUCKET; n++) {
         (void)snprintf(tag, sizeof tag, "{%u}", n);
     }
     for (uint32_t key = 0; key < count; key++) {
-        (void)snprintf(names[key], SPLITS_NAME_BYTES, "%st%c", key < moving ? tag : "{b}",
+        const char *other = world.with_calls && key >= moving + 2 ? "{c}" : "{b}";
+        (void)snprintf(names[key], SPLITS_NAME_BYTES, "%st%c", key < moving ? tag : other,
                        '0' + (int)key);
     }
     operator_insist("tags enable --yes");
+    if (world.with_calls) {
+        operator_insist("procedures use " PROCEDURES_FILE);
+    }
 }
 
 void splits_begin(char names[][SPLITS_NAME_BYTES], uint32_t count)

@@ -8,6 +8,7 @@
 #include "tests/sim/node/backups.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
+#include "tests/sim/node/scripts.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/serial.h"
 #include "tests/sim/node/splits.h"
@@ -526,7 +527,10 @@ static int work(void *unused)
     kv_client *client = clients_open(os_spread(200, 8000));
     while (!run.over && serial_size() < OPERATIONS_MAX) {
         const uint64_t kind = os_between(0, KINDS - 1);
-        if ((run.enabled >> kind & 1) != 0) {
+        if (world.with_calls && os_one_in(8)) {
+            scripts_run(client, names, &run.written);
+            think(4);
+        } else if ((run.enabled >> kind & 1) != 0) {
             kinds[kind](client);
             think(4);
         }

@@ -170,6 +170,7 @@ static bool meets_need(void)
     case WORLD_NEEDS_SPLITS:
     case WORLD_NEEDS_HISTORY:
     case WORLD_NEEDS_TAGS:
+    case WORLD_NEEDS_CALLS:
     case WORLD_NEEDS_SLOW_LINKS:
     case WORLD_NEEDS_LONE_REPLICA: /* world_run has seen to it */
         return true;
@@ -222,7 +223,7 @@ static void draw_transactions(void)
     world.nodes = world.replicas = os_one_in(8) ? 1 : 3;
     world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);
     world.level_held = 0;
-    world.procedures = false;
+    world.procedures = world.with_calls;
     if (world.splits) {
         world.partitions = 3;
         world.backups = os_one_in(3);

@@ -5,7 +5,9 @@
 
 #include "oracle/core/oracle_machine.h"
 #include "partition/calls/calls_batch.h"
+#include "partition/command/borrowing.h"
 #include "partition/command/footprint.h"
+#include "partition/kv/kv_machine.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
@@ -39,7 +41,7 @@ static int setup(void **state)
     slow_tag = kv_slice_of_text("{t}");
     const kv_group_id home = wire_home_of(slow_tag, TOGETHER_PARTITIONS);
     const unsigned away = home.value % TOGETHER_PARTITIONS + 1;
-    order_level(together, WIRE_LEVEL_AHEAD);
+    order_level(together, WIRE_LEVEL_BORROWING);
     /* TAGS needs a map that has changed once. */
     move_bucket(together, slow_tag, away, (uint8_t)home.value);
     together->directory = oracle_machine_directory(&together_leader(together, 0)->machine);
@@ -164,7 +166,7 @@ CASE(the_outcomes_of_cheap_calls_are_logged_only_for_a_replica_that_lags)
     assert_int_equal(engine_unfinished(follower->engine), 0);
     run_at_leader(1, SLOW_US / 50, false); /* by accident */
     run_at_leader(1, CHEAP_US, false);
-    assert_int_equal(engine_batches_of(follower->engine, slow_tag), 2);
+    assert_int_equal(engine_batches_of(follower->engine, slow_tag, false), 2);
 }
 
 CASE(batches_that_the_leader_has_finished_are_a_backlog_and_one_long_call_is_none)
@@ -303,6 +305,136 @@ CASE(a_scan_that_waits_for_a_long_call_does_not_hold_up_a_quicker_tag)
     assert_false(is_answered(read));
     end_batch(leader, slow_tag, SLOW_US, false);
     assert_true(is_answered(read));
+}
+
+/* ---- Calls that borrow keys (protocol/borrowing.md) ---- */
+
+static kv_slice key_at(kv_group_id group)
+{
+    static char key[16];
+    for (unsigned number = 0;; number++) {
+        (void)snprintf(key, sizeof key, "{v%u}k", number);
+        if (kv_group_equal(wire_home_of(wire_tag_of(kv_slice_of_text(key)), TOGETHER_PARTITIONS),
+                           group)) {
+            return kv_slice_of_text(key);
+        }
+    }
+}
+
+/* Order a call on the slow tag, with the plan that its leader would make now. */
+static kv_message_id borrow(kv_slice key, kv_group_id lender)
+{
+    struct wire_command *command = command_begin(together, WIRE_OP_TXN);
+    struct kv_buffer body = {0}, planned = {0};
+    command_add_key(command, slow_tag, leader->group.value);
+    command_add_key(command, key, lender.value);
+    command->steps[0] = (struct wire_step){.kind = WIRE_STEP_CALL, .expected = slow_tag};
+    command->steps[1] = (struct wire_step){.kind = WIRE_STEP_PLAN};
+    command->steps[2] = (struct wire_step){.kind = WIRE_STEP_LEND, .key = 1};
+    command->branch_count[WIRE_BRANCH_THEN] = 3;
+    command->no_wait = true;
+    wire_command_mark_uses(command);
+    wire_command_name_homes(command, &together->directory->homes, TOGETHER_PARTITIONS);
+    const kv_group_set groups = wire_command_destinations(command, TOGETHER_PARTITIONS);
+    if (kv_group_set_count(groups) == 1) {
+        command->owner_count = 0;
+    } else {
+        command->policy = WIRE_POLICY_BORROW;
+        command->target = leader->group;
+    }
+    wire_command_encode(command, &body);
+    kv_machine_plan_call(&leader->machine, leader->engine, together->directory,
+                         kv_buffer_slice(&body), &planned);
+    const kv_message_id id = command_id(++sequence, 1);
+    together_order_body(together, id, groups, 0, kv_buffer_slice(&planned));
+    kv_buffer_close(&body);
+    kv_buffer_close(&planned);
+    return id;
+}
+
+static kv_group_id other_partition(void)
+{
+    return group_of(leader->group.value % TOGETHER_PARTITIONS + 1);
+}
+
+static void assert_members_agree(kv_group_id group)
+{
+    struct engine *first = together_leader(together, group.value)->engine;
+    struct engine *second = together_follower(together, group.value)->engine;
+    assert_int_equal(engine_unfinished(first) + engine_unfinished(second), 0);
+    assert_int_equal(engine_digest(first), engine_digest(second));
+}
+
+CASE(a_replica_that_takes_a_logged_outcome_reports_it_to_the_lender_after_a_restart)
+{
+    const kv_group_id lender = other_partition();
+    const kv_slice key = key_at(lender);
+    const kv_message_id id = borrow(key, lender);
+    run_for(together, 10000);
+    struct calls_batch *batch = together_batch(leader, 0);
+    calls_outcome_begin(&batch->outcome, &(struct calls_end){.verdict = WIRE_VERDICT_OK}, 1);
+    calls_outcome_add_row(&batch->outcome, (struct wire_row){key, key, true, NULL});
+    calls_outcome_seal(&batch->outcome);
+    batch->work_ns = 1000 * (uint64_t)SLOW_US;
+    together_return_batch(together, leader, 0, /* has_lagging_peer */ true);
+    drop_all(together); /* So only the other replica's report arrives. */
+    apply_all(together, follower);
+    end_all(follower);
+    together_restart(together, follower);
+    together_lead(together, follower->group, follower->number);
+    run_for(together, 20 * SLOW_US);
+    assert_int_equal(verdict_of(together, id), WIRE_VERDICT_OK);
+    assert_string_equal(value_at(together, key, lender.value), (const char *)key.data);
+    assert_members_agree(leader->group);
+    assert_members_agree(lender);
+}
+
+/* The plan is made before the lock is delivered. A later call does not wait for the lock either. */
+static void meet_unseen_lock(kv_group_id lender, kv_slice locked)
+{
+    call(slow_tag);
+    (void)order_lock(together, command_id(++sequence, 1), locked, leader->group.value);
+    const kv_message_id id = borrow(key_at(lender), lender);
+    struct wire_command *skip = command_begin(together, WIRE_OP_SETTLE);
+    skip->token = last(together);
+    skip->keys[skip->key_count++] = slow_tag;
+    skip->values[skip->value_count++] = (kv_slice){0};
+    struct kv_buffer body = {0};
+    wire_command_encode(skip, &body);
+    together_order_body(together, command_id(++sequence, 1), kv_group_set_of(leader->group), 0,
+                        kv_buffer_slice(&body));
+    kv_buffer_close(&body);
+    apply_all(together, follower); /* It has the SETTLE before the call's turn. */
+    run_for(together, 10000);
+    end_all(leader);
+    end_all(follower);
+    run_for(together, 5 * SLOW_US);
+    assert_int_equal(verdict_of(together, id), WIRE_VERDICT_DEFERRED);
+    assert_members_agree(leader->group);
+}
+
+CASE(a_call_that_meets_a_lock_in_its_tag_is_deferred_even_after_an_early_skip)
+{
+    meet_unseen_lock(other_partition(), kv_slice_of_text("{t}row"));
+    assert_members_agree(other_partition());
+}
+
+CASE(a_call_that_meets_a_lock_on_a_local_key_is_deferred_and_its_next_attempt_is_locked)
+{
+    meet_unseen_lock(leader->group, key_at(leader->group));
+    const kv_message_id id = borrow(key_at(leader->group), leader->group);
+    run_for(together, 10000);
+    assert_int_equal(verdict_of(together, id), WIRE_VERDICT_LOCKED);
+}
+
+CASE(borrowing_calls_within_a_leaders_limit_are_no_backlog)
+{
+    for (uint32_t i = 0; i <= 2 * MACHINE_BORROWING_MAX; i++) {
+        assert_int_equal(engine_backlog_since(follower->engine).us, 0);
+        (void)borrow(key_at(leader->group), leader->group);
+        deliver();
+    }
+    assert_int_not_equal(engine_backlog_since(follower->engine).us, 0);
 }
 
 CASES_MAIN(setup, teardown)

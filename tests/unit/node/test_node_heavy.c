@@ -64,9 +64,10 @@ static enum node_relief relief(void *state, const struct wire_request *request)
     return request->body.size == RENEWAL_BYTES ? NODE_RELIEF_FREES : NODE_RELIEF_NONE;
 }
 
-static kv_slice trim(void *state, const struct wire_request *request)
+static kv_slice trim(void *state, const struct wire_request *request,
+                     const struct wire_directory *directory)
 {
-    (void)state;
+    (void)state, (void)directory;
     return request->body;
 }
 

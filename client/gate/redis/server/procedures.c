@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* procedures: KV.CALL tag procedure [argument [WAIT ms] [KEYS name ...]]. It holds up its
- * connection as a job does, but takes no thread: calls that wait must not lock out the calls
- * that would wake them. */
+/* procedures: KV.CALL tag procedure [argument [WAIT ms] [BORROW key | BORROWREAD key] ...
+ * [KEYS name ...]]. It holds up its connection as a job does, but takes no thread: calls that wait
+ * must not lock out the calls that would wake them. */
 #include "client/gate/access/lane.h"
 #include "client/gate/redis/server/server_internal.h"
 
@@ -41,6 +41,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
     } else if (status == KV_DECLINED) {
         redis_error(reply, "DECLINED %.*s", (int)text.size,
                     text.size == 0 ? "" : (const char *)text.data);
+    } else if (status == KV_UNSUPPORTED && result == NULL) { /* The cluster is too old. */
+        redis_error(reply, "ERR %s", kv_client_error(tenant_of(task)->link.client));
     } else if (status == KV_UNSUPPORTED || status == KV_FAILED) {
         redis_error(reply, "ERR %s", kv_status_text(status));
     } else {
@@ -52,7 +54,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
     server_session_on_done(task);
 }
 
-static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_BATCH_KEYS_MAX])
+/* Both arrays have room for KV_BATCH_KEYS_MAX items. */
+static bool read_options(struct redis_call *call, kv_op *op, kv_bytes *names, kv_step *borrowed)
 {
     uint32_t at = OPTIONS;
     if (redis_word_is(call, at, "wait") && at + 1 < call->count) {
@@ -60,6 +63,14 @@ static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_B
             return false;
         }
         at += 2;
+    }
+    for (; at + 1 < call->count && op->step_count < KV_BATCH_KEYS_MAX; at += 2) {
+        const bool writes = redis_word_is(call, at, "borrow");
+        if (!writes && !redis_word_is(call, at, "borrowread")) {
+            break;
+        }
+        borrowed[op->step_count++] = (kv_step){writes ? KV_STEP_BORROW : KV_STEP_BORROW_READ,
+                                               .key = gate_bytes(call->words[at + 1])};
     }
     if (redis_word_is(call, at, "keys")) {
         for (at++; at < call->count && op->count < KV_BATCH_KEYS_MAX; at++) {
@@ -79,16 +90,21 @@ static void run_call(struct redis_call *call)
     struct gate_task *task = call->context;
     struct server_tenant *tenant = tenant_of(task);
     kv_bytes names[KV_BATCH_KEYS_MAX];
+    kv_step borrowed[KV_BATCH_KEYS_MAX];
     kv_op op = {.code = KV_OP_CALL,
+                .steps = borrowed,
                 .key = gate_bytes(call->words[TAG]),
                 .expect = gate_bytes(call->words[PROCEDURE]),
                 .value = call->count > ARGUMENT ? gate_bytes(call->words[ARGUMENT]) : (kv_bytes){0},
                 .keys = names};
     call->context = task->owner;
-    if (!read_options(call, &op, names)) {
+    if (!read_options(call, &op, names, borrowed)) {
         server_session_on_done(task);
     } else if (server_tenant_connect(tenant, task)) {
         task->partitions = gate_partition_set(tenant->link.client, op.key);
+        for (uint32_t i = 0; i < op.step_count; i++) {
+            task->partitions |= gate_partition_set(tenant->link.client, borrowed[i].key);
+        }
         if (!redis_word_is(call, OPTIONS, "wait") && *count_of(task) >= RUNNING_MAX) {
             task->deadline_us = kv_now_us() + 1000 * tenant->server->gate->timeout_ms;
             TAILQ_INSERT_TAIL(&tenant->held_calls, task, in_queue);

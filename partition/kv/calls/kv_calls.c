@@ -4,6 +4,14 @@
 #include "partition/engine/engine.h"
 #include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
+#include "partition/store/store_walk.h"
+
+struct machine_variable kv_calls_variable(struct kv_calls *calls, kv_slice tag)
+{
+    memset(calls->variable, 0, WIRE_TAG_BYTES_MAX);
+    memcpy(calls->variable, tag.data, tag.size);
+    return (struct machine_variable){kv_slice_of(calls->variable, sizeof calls->variable), true};
+}
 
 bool kv_calls_open(struct kv_machine *machine, struct machine_footprint *ret)
 {
@@ -16,10 +24,7 @@ bool kv_calls_open(struct kv_machine *machine, struct machine_footprint *ret)
         return false;
     }
     machine_footprint_clear(ret);
-    memset(calls->variable, 0, WIRE_TAG_BYTES_MAX);
-    memcpy(calls->variable, tag.data, tag.size);
-    ret->variables[0] =
-        (struct machine_variable){kv_slice_of(calls->variable, sizeof calls->variable), true};
+    ret->variables[0] = kv_calls_variable(calls, tag);
     ret->count = command->op != WIRE_OP_SETTLE;
     ret->answers = true;
     ret->calls = &calls->footprint;
@@ -60,19 +65,32 @@ void kv_machine_set_users(const struct machine *machine, const struct wire_users
     table->users_at = at;
 }
 
-struct kv_machine_line kv_machine_line(const struct machine *machine)
+/* [BC7] A borrowing call is a batch, so it yields to reads as a CLOSE does. */
+static enum calls_room room_to_borrow(const struct kv_machine *machine, const struct calls_tag *tag,
+                                      const struct engine *engine)
+{
+    const struct kv_calls *calls = &machine->calls;
+    if (tag != NULL && calls_closer_yields(&calls->closer, tag, engine)) {
+        return CALLS_TAG_FULL;
+    }
+    return calls_window_room_to_borrow(&calls->closer.window, &calls->table, tag,
+                                       wire_command_call(&machine->command).procedure);
+}
+
+struct kv_machine_line kv_machine_line(const struct machine *machine, const struct engine *engine)
 {
     const struct kv_machine *own = machine->state;
     const struct wire_command *command = &own->command;
+    const kv_slice name = wire_command_called_tag(command);
     const struct calls_tag *tag = NULL;
-    if (command->op != WIRE_OP_CALL) {
+    if (name.size == 0) {
         return (struct kv_machine_line){0};
     }
-    HASH_FIND(hh, own->calls.table.tags, command->keys[0].data, command->keys[0].size, tag);
-    const enum calls_room room = room_of(own, tag);
+    HASH_FIND(hh, own->calls.table.tags, name.data, name.size, tag);
+    const enum calls_room room =
+        command->op == WIRE_OP_CALL ? room_of(own, tag) : room_to_borrow(own, tag, engine);
     const kv_slice procedure = wire_command_call(command).procedure;
-    const uint64_t seed =
-        room == CALLS_TAG_FULL ? XXH3_64bits(command->keys[0].data, command->keys[0].size) : 0;
+    const uint64_t seed = room == CALLS_TAG_FULL ? XXH3_64bits(name.data, name.size) : 0;
     return (struct kv_machine_line){.waits = room != CALLS_ROOM,
                                     .is_shared = room == CALLS_THREADS_FULL,
                                     .hash =
@@ -101,9 +119,8 @@ bool kv_calls_full(const void *state)
 /* ---- Execution ---- */
 
 /* The home first: a group that is not born yet does not know whether tags count. */
-static enum wire_verdict judge_call(const struct kv_machine *machine)
+enum wire_verdict kv_calls_judge(const struct kv_machine *machine, kv_slice tag)
 {
-    const kv_slice tag = machine->command.keys[0];
     const struct placement_split *split =
         placement_split_of(&machine->moves.splits, &machine->homes, tag);
     if (!kv_group_equal(kv_home_of(machine, tag), machine->group)) {
@@ -130,14 +147,24 @@ static void open_call(struct kv_machine *machine)
         until_us);
 }
 
-static void await_rows(struct kv_machine *machine, struct wire_reader rows)
+void kv_calls_apply_rows(struct kv_machine *machine, struct wire_reader rows)
 {
     struct kv_awaited awaited = {.machine = machine};
     struct wire_row row;
-    while (calls_outcome_next_row(&rows, &row)) {
+    for (struct wire_reader ahead = rows; calls_outcome_next_row(&ahead, &row);) {
         kv_await_key(&awaited, row.key);
     }
     kv_await_end(&awaited);
+    while (calls_outcome_next_row(&rows, &row)) {
+        if (!kv_slice_equal(wire_tag_of(row.key), machine->calls.footprint.tag)) {
+            continue;
+        }
+        if (row.present) {
+            kv_put_row(machine, row.key, row.value, machine->context.timestamp, &KV_BOND_NONE);
+        } else {
+            (void)kv_remove_row(machine, row.key);
+        }
+    }
 }
 
 static void apply(struct kv_machine *machine, struct calls_tag *tag, kv_slice bytes)
@@ -145,18 +172,10 @@ static void apply(struct kv_machine *machine, struct calls_tag *tag, kv_slice by
     static const struct calls_end failed = {.verdict = WIRE_VERDICT_FAILED};
     struct calls_entry *entries[TURNS_CALLS_MAX];
     struct calls_outcome outcome;
-    struct wire_row row;
     const uint32_t count = calls_table_oldest(tag, machine->calls.plan.count, entries);
     const bool sound = count > 0 && calls_outcome_open(bytes, calls_tag_name(tag), count, &outcome);
     if (sound) {
-        await_rows(machine, outcome.rows);
-    }
-    while (sound && calls_outcome_next_row(&outcome.rows, &row)) {
-        if (row.present) {
-            kv_put_row(machine, row.key, row.value, machine->context.timestamp, &KV_BOND_NONE);
-        } else {
-            (void)kv_remove_row(machine, row.key);
-        }
+        kv_calls_apply_rows(machine, outcome.rows);
     }
     for (uint32_t i = 0; i < count; i++) {
         calls_table_apply(&machine->calls.table, tag, entries[sound ? outcome.ends[i].call : i],
@@ -177,7 +196,7 @@ enum machine_outcome kv_calls_execute(struct kv_machine *machine, const struct m
         tag->closing.batches -= tag->closing.batches > 0;
         calls_table_tidy(&machine->calls.table, tag);
     } else if (machine->command.op == WIRE_OP_CALL) {
-        ret->verdict = judge_call(machine);
+        ret->verdict = kv_calls_judge(machine, name);
         if (ret->verdict == WIRE_VERDICT_OK) {
             open_call(machine);
             return MACHINE_PENDING;
@@ -209,6 +228,11 @@ static bool answered(void *state, kv_message_id *ret_id, kv_timestamp *ret_times
 static bool read_row(const struct calls_batch *batch, kv_slice key, kv_slice *ret)
 {
     const struct kv_machine *machine = batch->machine;
+    const struct calls_loan *loan = calls_batch_loan(batch, key);
+    if (loan != NULL && !loan->is_local) {
+        *ret = loan->row.value;
+        return loan->row.present;
+    }
     const struct kv_bond bond = kv_bond_of(&machine->bonds, key);
     struct kv_map_row row;
     if (kv_bond_hides(&bond, batch->timestamp) || !store_get(machine->rows, key, &row)) {
@@ -220,52 +244,107 @@ static bool read_row(const struct calls_batch *batch, kv_slice key, kv_slice *re
 
 static void fetch_row(const struct calls_batch *batch, kv_slice key, struct kv_fetch *fetch)
 {
-    kv_fetch_key(batch->machine, (struct machine_variable){key, /* write */ false}, fetch);
+    struct kv_machine *machine = batch->machine;
+    if (store_sampler_is_due(&machine->calls.sampler, 1)) {
+        kv_fetch_key(machine, (struct machine_variable){key, /* write */ false}, fetch);
+        store_sampler_note(&machine->calls.sampler, fetch->missing > 0);
+    }
 }
 
-/* There is room, so nothing moves. */
-static kv_slice copy_into(struct kv_buffer *room, kv_slice bytes)
+static bool list_rows(const struct calls_batch *batch, const struct calls_page *page,
+                      struct kv_buffer *ret)
 {
+    const struct kv_machine *machine = batch->machine;
+    struct store_walk walk = {.store = machine->rows,
+                              .from = page->range.from,
+                              .to = page->range.to,
+                              .backward = page->backward};
+    struct kv_map_row row;
+    store_walk_begin(&walk);
+    for (uint32_t count = 0; count < page->rows && (count < 2 || ret->size < CALLS_PAGE_BYTES);
+         count++) {
+        if (!store_walk_next(&walk, &row)) {
+            return false;
+        }
+        const struct kv_bond bond = kv_bond_of(&machine->bonds, row.key);
+        const bool is_present =
+            !kv_bond_hides(&bond, batch->timestamp) && store_read(machine->rows, &row);
+        calls_outcome_add_row(ret, (struct wire_row){row.key, row.value, is_present, NULL});
+    }
+    return true;
+}
+
+static void fetch_page(const struct calls_batch *batch, const struct calls_page *page,
+                       struct kv_fetch *fetch)
+{
+    const struct store_need need = {.from = page->backward ? page->range.to : page->range.from,
+                                    .to = page->backward ? page->range.from : page->range.to,
+                                    .rows = page->rows + STORE_ROWS_BEYOND,
+                                    .bytes = CALLS_PAGE_BYTES,
+                                    .backward = page->backward};
+    struct kv_machine *machine = batch->machine;
+    if (store_sampler_is_due(&machine->calls.sampler, page->rows)) {
+        kv_fetch_range(machine, &need, fetch);
+        store_sampler_note(&machine->calls.sampler, fetch->missing > 0);
+    }
+}
+
+kv_slice kv_calls_copy(struct calls_batch *batch, kv_slice bytes)
+{
+    struct kv_buffer *room = &batch->bytes;
+    KV_ASSERT(room->capacity - room->size >= bytes.size); /* so that nothing moves */
     kv_buffer_append(room, bytes.data, bytes.size);
     return kv_slice_of(room->data + room->size - bytes.size, bytes.size);
 }
 
-static struct calls_batch *take(void *state, bool in_order)
+struct calls_batch *kv_calls_new_batch(struct kv_machine *machine, size_t bytes)
 {
-    struct kv_machine *machine = state;
-    struct kv_calls *calls = &machine->calls;
-    struct calls_entry *entries[TURNS_CALLS_MAX];
-    const struct calls_tag *tag = calls_table_tag(&calls->table, calls->footprint.tag);
-    const uint32_t count = calls_table_oldest(tag, calls->plan.count, entries);
-    size_t size = calls->footprint.tag.size;
-    if (count == 0) {
-        return NULL;
-    }
+    const struct kv_calls *calls = &machine->calls;
     struct calls_batch *batch = kv_alloc(sizeof *batch);
     *batch = (struct calls_batch){.group = machine->group,
                                   .timestamp = machine->context.timestamp,
                                   .plan = calls->plan,
-                                  .in_order = in_order,
                                   .spared = wire_spared_copy(&calls->footprint.spared),
                                   .read = read_row,
                                   .fetch = fetch_row,
+                                  .list = list_rows,
+                                  .fetch_page = fetch_page,
                                   .machine = machine};
-    batch->plan.count = count;
+    kv_buffer_reserve(&batch->bytes, calls->footprint.tag.size + bytes);
+    batch->tag = kv_calls_copy(batch, calls->footprint.tag);
+    return batch;
+}
+
+static struct calls_batch *take(void *state, bool in_order, const struct machine_vote *votes,
+                                uint32_t vote_count)
+{
+    struct kv_machine *machine = state;
+    struct kv_calls *calls = &machine->calls;
+    if (calls->footprint.borrows) {
+        return kv_borrow_take(machine, votes, vote_count);
+    }
+    struct calls_entry *entries[TURNS_CALLS_MAX];
+    const struct calls_tag *tag = calls_table_tag(&calls->table, calls->footprint.tag);
+    const uint32_t count = calls_table_oldest(tag, calls->plan.count, entries);
+    size_t size = 0;
+    if (count == 0) {
+        return NULL;
+    }
     for (uint32_t i = 0; i < count; i++) {
         size += entries[i]->size + entries[i]->woken_by.size;
     }
-    kv_buffer_reserve(&batch->bytes, size);
-    batch->tag = copy_into(&batch->bytes, calls->footprint.tag);
+    struct calls_batch *batch = kv_calls_new_batch(machine, size);
+    batch->in_order = in_order;
+    batch->plan.count = count;
     for (uint32_t i = 0; i < count; i++) {
         struct wire_call *asked = &batch->calls[i].asked;
         batch->calls[i] = entries[i]->call;
-        asked->procedure = copy_into(&batch->bytes, asked->procedure);
-        asked->argument = copy_into(&batch->bytes, asked->argument);
-        asked->names = copy_into(&batch->bytes, asked->names);
+        asked->procedure = kv_calls_copy(batch, asked->procedure);
+        asked->argument = kv_calls_copy(batch, asked->argument);
+        asked->names = kv_calls_copy(batch, asked->names);
         if (calls->plan.mode == TURNS_VERIFY && calls_table_is_revoked(&calls->table, entries[i])) {
             batch->calls[i].revoked = true;
-            batch->calls[i].woken_by =
-                copy_into(&batch->bytes, kv_buffer_slice(&entries[i]->woken_by));
+            batch->calls[i].woken_by = kv_calls_copy(batch, kv_buffer_slice(&entries[i]->woken_by));
         }
     }
     calls_window_begin(&calls->closer.window, batch);
@@ -281,8 +360,10 @@ static void outcome(void *state, struct calls_batch *batch, struct kv_buffer *re
 {
     struct kv_calls *calls = &((struct kv_machine *)state)->calls;
     calls_window_end(&calls->closer.window, batch);
-    if (ret != NULL) {
+    if (ret != NULL && batch->loans == NULL) {
         calls_closer_learn(&calls->closer, calls_table_tag(&calls->table, batch->tag), batch);
+    }
+    if (ret != NULL) {
         kv_buffer_close(ret);
         *ret = batch->outcome;
         batch->outcome = (struct kv_buffer){0};
@@ -295,12 +376,18 @@ static void outcome(void *state, struct calls_batch *batch, struct kv_buffer *re
 static void expect(void *state)
 {
     struct kv_machine *machine = state;
-    if (machine->command.op == WIRE_OP_CALL && judge_call(machine) == WIRE_VERDICT_OK) {
-        struct calls_tag *tag = calls_table_tag(&machine->calls.table, machine->command.keys[0]);
-        const struct wire_call call = wire_command_call(&machine->command);
-        calls_window_expect(&machine->calls.closer.window, tag, call.procedure);
-        tag->closing.named = call.names.size > 0;
+    const kv_slice name = wire_command_called_tag(&machine->command);
+    if (name.size == 0 || kv_calls_judge(machine, name) != WIRE_VERDICT_OK) {
+        return;
     }
+    struct calls_tag *tag = calls_table_tag(&machine->calls.table, name);
+    if (machine->calls.footprint.borrows) {
+        tag->closing.borrowing++;
+        return;
+    }
+    const struct wire_call call = wire_command_call(&machine->command);
+    calls_window_expect(&machine->calls.closer.window, tag, call.procedure);
+    tag->closing.named = call.names.size > 0;
 }
 
 static kv_instant close_next(void *state, const struct machine_lead *lead, struct kv_buffer *ret)

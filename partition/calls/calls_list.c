@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_list: kv_call_list merges the stored rows of a range with the changes of the batch's earlier
+ * calls and of the call itself. [docs/internals/protocol/calls.md, RA7] */
+#include <sys/param.h>
+
+#include "partition/calls/calls_internal.h"
+
+struct listing {
+    struct calls_task *task;
+    struct calls_page page; /* the part of the range whose stored rows are unread */
+    const struct wire_row *changes;
+    size_t change_count; /* those that are left, in ascending order */
+    kv_call_row *rows;
+    uint32_t count, limit;
+};
+
+static kv_slice key_of(const struct calls_row *row)
+{
+    return kv_slice_of(row->key, row->hh.keylen);
+}
+
+static int compare_rows(const void *left, const void *right)
+{
+    return kv_slice_compare(((const struct wire_row *)left)->key,
+                            ((const struct wire_row *)right)->key);
+}
+
+/* Rows that do not exist have no locks, so all earlier calls must have ended, and no later one. */
+static void collect_changes(struct listing *listing)
+{
+    struct calls_task *task = listing->task;
+    struct calls_attempt *attempt = task->attempt;
+    if (attempt->mode != TURNS_ORDER || (attempt->ahead != NULL && !calls_ahead_list(task))) {
+        calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
+    }
+    kv_buffer_clear(&task->changes);
+    for (const struct calls_row *row = attempt->rows; row != NULL; row = row->hh.next) {
+        const struct calls_touch *own = NULL;
+        if (!wire_range_has(listing->page.range, key_of(row))) {
+            continue;
+        }
+        HASH_FIND(hh, task->touches, row->key, row->hh.keylen, own);
+        struct wire_row change = {key_of(row), kv_buffer_slice(&row->value), row->present, NULL};
+        if (own != NULL && own->changed) {
+            change.value = kv_slice_of(own->value.data, own->value.size);
+            change.present = own->value.data != NULL;
+        } else if (!row->changed) {
+            continue;
+        }
+        kv_buffer_append(&task->changes, &change, sizeof change);
+    }
+    if (attempt->ahead != NULL) {
+        pthread_mutex_unlock(&attempt->mutex);
+    }
+    listing->changes = (const void *)task->changes.data;
+    listing->change_count = task->changes.size / sizeof *listing->changes;
+    if (listing->change_count > 1) {
+        qsort(task->changes.data, listing->change_count, sizeof *listing->changes, compare_rows);
+    }
+}
+
+/* [Q2] A locked key may change while the batch runs, so the listing must not see whether it exists.
+ * Return the first one in the listing's direction, or an empty key. */
+static kv_slice first_locked(const struct listing *listing)
+{
+    const struct wire_spared *spared = &listing->task->attempt->batch->spared;
+    for (uint32_t i = 0; i < spared->count; i++) {
+        const kv_slice key = spared->keys[listing->page.backward ? spared->count - 1 - i : i];
+        if (wire_range_has(listing->page.range, key)) {
+            return key;
+        }
+    }
+    return (kv_slice){0};
+}
+
+static void add(struct listing *listing, const struct wire_row *row)
+{
+    struct calls_task *task = listing->task;
+    const size_t skipped = task->attempt->batch->tag.size;
+    if (!row->present || listing->count == listing->limit) {
+        return;
+    }
+    const kv_text name = {(const char *)row->key.data + skipped, row->key.size - skipped};
+    kv_call_row *listed = &listing->rows[listing->count++];
+    listed->name = calls_inside_keep(task, name);
+    listed->value =
+        calls_inside_keep(task, (kv_text){(const char *)row->value.data, row->value.size});
+}
+
+/* Add the changes up to and including a key, or all of them if it is empty. Return whether one of
+ * them had that key. */
+static bool add_changes(struct listing *listing, kv_slice key)
+{
+    const bool backward = listing->page.backward;
+    int order = -1;
+    while (listing->change_count > 0 && order < 0) {
+        const struct wire_row *change = &listing->changes[backward ? listing->change_count - 1 : 0];
+        if (key.size > 0) {
+            order =
+                backward ? kv_slice_compare(key, change->key) : kv_slice_compare(change->key, key);
+        }
+        if (order <= 0) {
+            add(listing, change);
+            listing->changes += !backward;
+            listing->change_count--;
+        }
+    }
+    return order == 0;
+}
+
+/* Each step holds the latch for one page. A page begins with the last key of the previous one if
+ * the listing ascends. */
+static void add_stored(struct listing *listing, kv_slice locked)
+{
+    struct calls_task *task = listing->task;
+    const struct calls_batch *batch = task->attempt->batch;
+    uint8_t room[KV_KEY_BYTES_MAX];
+    kv_slice last = {0};
+    bool has_more = true;
+    while (has_more && listing->count < listing->limit) {
+        struct wire_row row;
+        listing->page.rows = MIN(CALLS_PAGE_ROWS, listing->limit - listing->count + 1);
+        kv_buffer_clear(&task->page);
+        calls_inside_latch(task, /* key */ (kv_slice){0}, &listing->page);
+        has_more = batch->list(batch, &listing->page, &task->page);
+        pthread_mutex_unlock(task->attempt->setting->latch);
+        for (struct wire_reader rows = wire_reader_of(kv_buffer_slice(&task->page));
+             calls_outcome_next_row(&rows, &row);) {
+            if (kv_slice_equal(row.key, last) || kv_slice_equal(row.key, locked)) {
+                continue;
+            }
+            if (!add_changes(listing, row.key)) {
+                add(listing, &row);
+            }
+            last = kv_slice_of(memcpy(room, row.key.data, row.key.size), row.key.size);
+        }
+        *(listing->page.backward ? &listing->page.range.to : &listing->page.range.from) = last;
+    }
+}
+
+uint32_t calls_list(kv_call *call, const char *from, const char *to, kv_call_order order,
+                    kv_call_row *rows, uint32_t limit)
+{
+    struct calls_task *task = calls_task_of(call);
+    const struct calls_batch *batch = task->attempt->batch;
+    uint8_t room[2][KV_KEY_BYTES_MAX];
+    struct listing listing = {
+        .task = task, .page.backward = order == KV_CALL_DESCENDING, .rows = rows, .limit = limit};
+    struct wire_range *range = &listing.page.range;
+    if (limit > KV_SCAN_ROWS_MAX) {
+        calls_inside_leave(task, WIRE_VERDICT_TOO_LARGE,
+                           kv_text_of("a call may list at most 1000 rows at a time"));
+    }
+    range->from = calls_inside_key(task, from == NULL ? "" : from, room[0]);
+    range->to = to == NULL || to[0] == '\0' ? wire_range_of_prefix(batch->tag, room[1]).to
+                                            : calls_inside_key(task, to, room[1]);
+    if (limit == 0 || kv_slice_compare(range->from, range->to) >= 0) {
+        return 0;
+    }
+    if (batch->spared.all) {
+        calls_inside_leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
+    }
+    const kv_slice locked = first_locked(&listing);
+    if (locked.size > 0) {
+        *(listing.page.backward ? &range->from : &range->to) = locked;
+    }
+    collect_changes(&listing);
+    add_stored(&listing, locked);
+    (void)add_changes(&listing, /* key */ (kv_slice){0});
+    if (locked.size > 0 && listing.count < limit) {
+        calls_inside_leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
+    }
+    return listing.count;
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_calls: tags and calls, for the files of the KV machine. [docs/internals/protocol/calls.md] */
+#ifndef PARTITION_KV_CALLS_KV_CALLS_H
+#define PARTITION_KV_CALLS_KV_CALLS_H
+
+#include "partition/calls/calls_closer.h"
+#include "partition/command/borrowing.h"
+#include "partition/engine/machine.h"
+#include "partition/store/store_fetch.h"
+
+struct kv_machine;
+
+struct kv_calls {
+    struct calls_table table;
+    struct calls_closer closer;
+    struct store_sampler sampler; /* for the reads of batches; not part of the state */
+    /* These fields describe the open command. */
+    struct machine_calls footprint;
+    struct wire_plan plan;
+    uint8_t variable[MACHINE_TAG_VARIABLE_BYTES];
+    enum wire_verdict planned;          /* the verdict in a borrowing call's plan */
+    kv_slice spared[KV_BATCH_KEYS_MAX]; /* room for the keys of such a plan */
+};
+
+/* kv_calls.c: the slots for CALL, CLOSE and SETTLE. */
+extern const struct machine_calls_ops kv_calls_ops;
+bool kv_calls_open(struct kv_machine *machine, struct machine_footprint *ret);
+bool kv_calls_full(const void *state);
+enum machine_outcome kv_calls_execute(struct kv_machine *machine, const struct machine_vote *votes,
+                                      uint32_t count, struct wire_answer *ret);
+
+/* Return the variable that stands for a tag, valid until the next command is opened. */
+struct machine_variable kv_calls_variable(struct kv_calls *calls, kv_slice tag);
+/* Return OK if calls on the tag can run here, and otherwise STALE or UNSUPPORTED. */
+enum wire_verdict kv_calls_judge(const struct kv_machine *machine, kv_slice tag);
+/* Make a batch of the open command, without calls. Its `bytes` have room for this many more. */
+struct calls_batch *kv_calls_new_batch(struct kv_machine *machine, size_t bytes);
+/* Copy bytes into that room. */
+kv_slice kv_calls_copy(struct calls_batch *batch, kv_slice bytes);
+/* Write those rows of an outcome that have the tag of the open command. */
+void kv_calls_apply_rows(struct kv_machine *machine, struct wire_reader rows);
+
+/* kv_borrow.c: a TXN that is a borrowing call. kv_borrow_open changes the footprint that any TXN
+ * has. The others are only for the partition that runs the call. */
+void kv_borrow_open(struct kv_machine *machine, struct machine_footprint *ret);
+bool kv_borrow_runs_here(const struct kv_machine *machine);
+struct calls_batch *kv_borrow_take(struct kv_machine *machine, const struct machine_vote *votes,
+                                   uint32_t count);
+void kv_borrow_execute(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count,
+                       struct wire_answer *ret);
+
+/* kv_tags.c: the vote on TAGS; and tags count from now on. */
+enum wire_verdict kv_tags_vote(const struct kv_machine *machine);
+void kv_tags_begin(struct kv_machine *machine);
+/* Remove at most this many outdated forwarding entries. */
+void kv_tags_prune(struct kv_machine *machine, uint64_t rows_max);
+
+#endif

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* scripts: see the header. A key ends with its number as a digit. */
+#include "tests/sim/node/scripts.h"
+
+#include "partition/command/call.h"
+#include "tests/sim/node/procedures.h"
+#include "tests/sim/node/record.h"
+#include "tests/sim/node/serial.h"
+#include "tests/sim/node/world.h"
+
+#define CALLS_AT_ONCE_MAX 3
+
+/* One call in this many keeps its keys for longer than a lender's patience. */
+#define SLOW_ONE_IN 256
+
+struct call {
+    struct script script;
+    struct {
+        uint32_t key, to;
+    } spans[SCRIPT_STEPS_MAX];
+    kv_step borrowed[SCRIPT_STEPS_MAX];
+    uint32_t borrowed_count;
+    bool borrows, refuses;
+    struct serial_operation operation;
+};
+
+/* The numbers of a tag's keys. */
+struct tag {
+    kv_slice name;
+    uint32_t from, to;
+};
+
+static struct tag tag_of(char names[][SPLITS_NAME_BYTES], uint32_t key)
+{
+    struct tag tag = {wire_tag_of(kv_slice_of_text(names[key])), key, key};
+    while (tag.from > 0 && memcmp(names[tag.from - 1], tag.name.data, tag.name.size) == 0) {
+        tag.from--;
+    }
+    while (tag.to < SERIAL_KEYS && memcmp(names[tag.to], tag.name.data, tag.name.size) == 0) {
+        tag.to++;
+    }
+    return tag;
+}
+
+static void draw_step(struct call *call, uint32_t i, char names[][SPLITS_NAME_BYTES],
+                      struct tag tag, uint32_t *written)
+{
+    struct script_step *step = &call->script.steps[i];
+    const bool lists = os_one_in(3);
+    const uint32_t key = (uint32_t)(lists || !call->borrows ? os_between(tag.from, tag.to - 1)
+                                                            : os_between(0, SERIAL_KEYS - 1));
+    call->spans[i].key = key;
+    if (lists) {
+        call->spans[i].to = (uint32_t)os_between(key + 1, tag.to);
+        step->kind = SCRIPT_LIST;
+        step->number = (uint32_t)os_between(1, SERIAL_KEYS);
+        step->is_descending = os_one_in(2);
+        (void)snprintf(step->key, sizeof step->key, "t%c", '0' + (int)key);
+        (void)snprintf(step->to, sizeof step->to, "t%c", '0' + (int)call->spans[i].to);
+        return;
+    }
+    step->kind = os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
+    step->number = step->kind == SCRIPT_GET || os_one_in(4) ? 0 : ++*written;
+    memcpy(step->key, names[key], sizeof step->key);
+    call->borrowed[call->borrowed_count++] =
+        (kv_step){step->kind == SCRIPT_GET ? KV_STEP_BORROW_READ : KV_STEP_BORROW,
+                  .key = kv_bytes_of(step->key, strlen(step->key))};
+}
+
+static void see(struct serial_operation *operation, uint32_t key, uint32_t value)
+{
+    if ((operation->writes >> key & 1) == 0) {
+        serial_read(operation, key, value);
+    } else if (operation->written[key] != value) {
+        os_fail("serial", "a call does not read its own write of key %u", key);
+    }
+}
+
+/* A listing has read each key up to its last row, or all of its range if it is not full. */
+static void see_listing(struct call *call, uint32_t i, const struct script_reads *reads)
+{
+    const struct script_step *step = &call->script.steps[i];
+    const uint32_t from = call->spans[i].key;
+    const uint32_t to = call->spans[i].to;
+    uint32_t row = 0;
+    for (uint32_t n = 0; n < to - from && row < step->number; n++) {
+        const uint32_t key = step->is_descending ? to - 1 - n : from + n;
+        const bool is_listed = row < reads->count && reads->rows[row].name[1] == '0' + (int)key;
+        see(&call->operation, key, is_listed ? reads->rows[row++].value : 0);
+    }
+    if (row != reads->count) {
+        os_fail("serial", "a listing has a row out of its order, range or limit");
+    }
+    os_count(COUNT_LISTING_CALLS);
+}
+
+static void on_answer(void *context, kv_status status, kv_result *result)
+{
+    struct call *call = context;
+    struct script_reads reads[SCRIPT_STEPS_MAX];
+    if (status == KV_OK) {
+        memcpy(reads, kv_result_value(result, 0).data, sizeof reads);
+    }
+    if (status == (call->refuses ? KV_OK : KV_DECLINED) || status == KV_INVALID ||
+        status == KV_PROTOCOL || status == KV_TOO_LARGE || status == KV_UNSUPPORTED ||
+        status == KV_FAILED) {
+        os_fail("client", "a call ends with %s", kv_status_name(status));
+    }
+    if (status == KV_LOCKED || (status == KV_OK && call->borrows)) {
+        os_count(status == KV_OK ? COUNT_BORROWING_CALLS : COUNT_LOCKED_CALLS);
+    }
+    for (uint32_t i = 0; i < SCRIPT_STEPS_MAX; i++) {
+        const struct script_step *step = &call->script.steps[i];
+        if (step->kind == SCRIPT_PUT) {
+            call->operation.writes |= 1u << call->spans[i].key;
+            call->operation.written[call->spans[i].key] = step->number;
+        } else if (step->kind == SCRIPT_GET && status == KV_OK) {
+            see(&call->operation, call->spans[i].key, reads[i].rows[0].value);
+        } else if (step->kind == SCRIPT_LIST && status == KV_OK) {
+            see_listing(call, i, &reads[i]);
+        }
+    }
+    call->operation.ended = kv_status_in_doubt(status) ? SERIAL_UNKNOWN : record_moment();
+    if (!call->refuses && (status == KV_OK || kv_status_in_doubt(status))) {
+        serial_add(&call->operation);
+    }
+}
+
+void scripts_run(kv_client *client, char names[][SPLITS_NAME_BYTES], uint32_t *written)
+{
+    struct call calls[CALLS_AT_ONCE_MAX] = {0};
+    const struct tag tag = tag_of(names, (uint32_t)os_between(0, SERIAL_KEYS - 1));
+    const bool borrows = os_one_in(2);
+    for (uint64_t c = os_between(0, CALLS_AT_ONCE_MAX - 1); c < CALLS_AT_ONCE_MAX; c++) {
+        struct call *call = &calls[c];
+        const uint32_t count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX);
+        call->borrows = borrows;
+        call->refuses = count < SCRIPT_STEPS_MAX && os_one_in(12);
+        call->script.sleep_us = (uint32_t)os_spread(1, 1000);
+        call->script.pause_us = os_one_in(SLOW_ONE_IN) ? 1500 * OS_MS : 0;
+        for (uint32_t i = 0; i < count; i++) {
+            draw_step(call, i, names, tag, written);
+        }
+        if (call->refuses) {
+            call->script.steps[count].kind = SCRIPT_REFUSE;
+        }
+        call->operation = (struct serial_operation){.what = "call", .began = record_moment()};
+        const kv_op op = {KV_OP_CALL,
+                          .key = kv_bytes_of(tag.name.data, tag.name.size),
+                          .expect = kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT)),
+                          .value = kv_bytes_of(&call->script, sizeof call->script),
+                          .steps = call->borrowed,
+                          .step_count = call->borrowed_count};
+        (void)kv_submit(client, &op, on_answer, call);
+    }
+    while (kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, -1);
+    }
+}

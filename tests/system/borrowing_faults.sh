@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# A call that crashes keeps its lent key stuck, and nothing else of the lender. A stopped lender delays
+# only the calls that borrow from it. [borrowing.md, BC6]
+. "$(dirname "$0")/lib.sh"
+alarms_expected=1
+trap 'kill $(jobs -p) 2>/dev/null; finish' EXIT
+call() { kvctl call --timeout 120s "$@"; }
+pid_of() { head -n 1 "$KV_CLUSTER/node-$1/pid" | cut -d ' ' -f 1; }
+start --nodes 3 --partitions 2 --replicas 1
+for file in unruly lending; do use_procedures "$file"; done
+for place in a:1 c:1 b:2 d:2; do expect 0 kvctl move --tag "{${place%:*}}" --to "${place#*:}" --timeout 60s; done
+target="$(leader_of 1)" lender="$(leader_of 2)"
+expect 0 kvctl mput '{b}lent' 1 '{b}free' 2
+
+say "a quarantined call"
+call '{a}' crash --borrow '{b}lent' 2>"$work/crashed" &
+crashed=$!
+is_quarantined() { # as a service manager would
+    grep -qs kvd "/proc/$(pid_of "$target")/cmdline" || kvctl cluster restart "$target" --timeout 200ms
+    status_is '[.problems[] | select(contains("quarantined"))] | length == 1'
+}
+await 240 is_quarantined
+expect 0 call '{c}' shift '{d}x {d}y' --borrow '{d}x' --borrow '{d}y' # Neither group counts as failed now.
+expect_soon 5 "the key '{b}lent' is stuck" kvctl get '{b}lent' --timeout 500ms
+expect_soon 5 "the tag '{b}' is stuck" kvctl call '{b}' count --timeout 500ms
+expect 0 kvctl put '{b}free' 3 --timeout 60s
+expect 0 call '{d}' count
+expect 0 call '{c}' peek '{b}free' --borrow-read '{b}free'; same "another key of its tag" 3 "$out"
+expect 0 kvctl cluster restart "$lender" --timeout 60s
+expect_soon 5 "the key '{b}lent' is stuck" kvctl get '{b}lent' --timeout 500ms
+expect 0 kvctl procedures skip '{a}' --timeout 60s
+expect 1 wait $crashed; has "its client" FAILED "$(cat "$work/crashed")"
+expect 0 kvctl get '{b}lent' --timeout 60s; same "the lent key" 1 "$out"
+expect 0 call '{b}' count
+
+say "a stopped lender"
+expect 0 kvctl cluster pause "$lender"
+call '{a}' shift '{a}x {b}lent' --borrow '{b}lent' >"$work/shifted" &
+shifted=$!
+expect 0 call '{c}' count
+expect 0 kvctl put '{c}plain' 1 --timeout 60s
+expect 0 kvctl cluster resume "$lender"
+expect 0 wait $shifted; same "it ran once" 1 "$(cat "$work/shifted")"
+expect 0 kvctl get '{b}lent' --timeout 60s; same "the lent key" 2 "$out"
+done_
