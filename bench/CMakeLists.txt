@@ -77,7 +77,12 @@ endif()
 kv_library(kv_tpcc
   tpcc/check.c tpcc/command.c tpcc/draw.c tpcc/load.c tpcc/report.c tpcc/store_kv.c tpcc/tables.c
   tpcc/terminals.c tpcc/transactions.c tpcc/tx.c
-  LIBS kv_bench_model kv_endpoints kv_client Threads::Threads)
+  LIBS kv_bench_model kv_endpoints kv_client kv_file PkgConfig::XXHASH Threads::Threads)
+kv_procedures(tpcc tpcc/procedures.c)
+target_sources(procedures_tpcc PRIVATE tpcc/tables.c tpcc/transactions.c tpcc/tx.c ../multicast/base/assert.c)
+set_target_properties(procedures_tpcc PROPERTIES C_VISIBILITY_PRESET hidden)
+add_dependencies(kv_tpcc procedures_tpcc)
+install(TARGETS procedures_tpcc LIBRARY DESTINATION lib/kv/procedures) # where kvbench looks for it
 
 kv_program(kvbench main.c apps/bank.c apps/chirper.c apps/counter.c apps/placement.c apps/service_run.c LIBS kv_tpcc kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
 install(TARGETS kvbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -20,8 +20,9 @@ from pathlib import Path
 from typing import Any
 
 TOP = Path(__file__).resolve().parents[2]
-SYSTEMS = {"kv": "kv", "other": "kv, other nodes", "locks": "PostgreSQL, row locks",
-           "serializable": "PostgreSQL, serializable"}
+SYSTEMS = {"procedures": "kv, procedures", "kv": "kv, interactive", "other": "kv, other nodes",
+           "locks": "PostgreSQL, row locks", "serializable": "PostgreSQL, serializable"}
+KV_ONLY = "store_kv.c", "procedures.c"
 LIBRARY = ["bench/load/histogram.c", "bench/load/interrupt.c", "bench/load/option_table.c",
            "bench/load/parse.c", "multicast/base/assert.c", "multicast/base/bytes.c",
            "multicast/base/prng.c"]
@@ -65,11 +66,11 @@ def find_postgres() -> Path:
         if (programs / "initdb").exists() and (headers / "libpq-fe.h").exists():
             return programs
     sys.exit("tpcc.py: PostgreSQL is not installed; run 'apt install postgresql libpq-dev', "
-             "or give --systems kv")
+             "or give --systems procedures kv")
 
 
 def compile_client(program: Path) -> None:
-    sources = [path for path in TOP.glob("bench/tpcc/*.c") if path.name != "store_kv.c"]
+    sources = [path for path in TOP.glob("bench/tpcc/*.c") if path.name not in KV_ONLY]
     headers, libraries = run("pg_config", "--includedir", "--libdir").splitlines()
     run("cc", "-O2", "-std=c11", "-D_GNU_SOURCE", "-I.", "-I" + headers, "-L" + libraries, *sources,
         *LIBRARY, "-lpq", "-ljansson", "-lm", "-pthread", "-o", program, cwd=TOP)
@@ -81,11 +82,12 @@ def load(client: list[object], options: argparse.Namespace) -> None:
 
 
 @contextlib.contextmanager
-def loaded_kv(nodes: Path, options: argparse.Namespace) -> Iterator[list[object]]:
+def loaded_kv(system: str, options: argparse.Namespace) -> Iterator[list[object]]:
     """Yield the command that measures a new cluster."""
     with tempfile.TemporaryDirectory(prefix="kv-tpcc-") as work:
         os.environ["KV_CLUSTER"] = work + "/cluster"
-        client = [options.bin / "kvbench", "tpcc"]
+        nodes = options.other if system == "other" else options.bin
+        client = [options.bin / "kvbench", "tpcc", *["--procedures"] * (system == "procedures")]
         try:
             run(nodes / "kvctl", "cluster", "start", "--nodes", 3, "--tags",
                 "--partitions", options.warehouses)
@@ -125,8 +127,8 @@ def loaded_postgres(client: list[object], options: argparse.Namespace) -> Iterat
 
 
 def measure(system: str, program: Path, options: argparse.Namespace, results: Results) -> None:
-    if system in ("kv", "other"):
-        loaded = loaded_kv(options.bin if system == "kv" else options.other, options)
+    if system in ("procedures", "kv", "other"):
+        loaded = loaded_kv(system, options)
     else:
         loaded = loaded_postgres([program, system], options)
     with loaded as client:
@@ -187,11 +189,11 @@ def read_options() -> argparse.Namespace:
     for name, default in dict(rounds=5, seconds=10, warehouses=4, customers=300,
                               items=10000).items():
         add("--" + name, type=positive, default=default, metavar="N", help=f"default: {default}")
-    add("--terminals", type=positive, nargs="+", default=[1, 40], metavar="N",
-        help="for each warehouse; default: 1 40")
+    add("--terminals", type=positive, nargs="+", default=[1, 10, 40], metavar="N",
+        help="for each warehouse; default: 1 10 40")
     add("--by-district", action="store_true", help="a delivery takes ten transactions")
     add("--local", action="store_true", help="no transaction uses a second warehouse")
-    usual = ["kv", "locks", "serializable"]
+    usual = ["procedures", "kv", "locks", "serializable"]
     add("--systems", nargs="+", choices=usual, default=usual, help="default: all")
     add("--other", type=Path, metavar="BIN", help="also run this kvbench on another build's nodes")
     add("--reports", type=argparse.FileType("w"), metavar="FILE", help="keep each run's JSON")

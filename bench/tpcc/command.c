@@ -24,6 +24,7 @@ enum option {
     SECONDS,
     LOCAL,
     BY_DISTRICT,
+    PROCEDURES,
     ONLY,
     SEED,
     TIMEOUT,
@@ -43,6 +44,7 @@ static const struct bench_option_text TEXTS[OPTIONS] = {
     {"seconds", 's', "N", 1, "length of the run; 0 only loads and checks; default: 10"},
     {"local", 0, NULL, 1, "no transaction uses a second warehouse"},
     {"by-district", 0, NULL, 1, "a delivery takes one transaction for each district"},
+    {"procedures", 0, NULL, 1, "each transaction is one call; installs tpcc.so in a local cluster"},
     {"only", 0, "KIND", 1, "new-order, payment, order-status, delivery or stock-level"},
     {"seed", 0, "N", 1, "seed of the requests; default: 1"},
     {"timeout", 0, "TIME", 1, "how long a transaction is retried; default: 5s"},
@@ -99,6 +101,9 @@ static const char *set_option(void *context, int option, const char *text)
     case BY_DISTRICT:
         settings->is_by_district = true;
         return NULL;
+    case PROCEDURES:
+        settings->uses_procedures = true;
+        return NULL;
     case ONLY:
         return set_kind(text, &settings->only);
     case SEED:
@@ -131,6 +136,9 @@ static const char *set_option(void *context, int option, const char *text)
 static enum bench_end run_phases(struct tpcc_run *run)
 {
     enum bench_end end = tpcc_load(run);
+    if (end == BENCH_END_OK && run->settings.uses_procedures) {
+        end = run->store->install(run->tx, &run->settings);
+    }
     if (end == BENCH_END_OK && run->settings.seconds > 0) {
         end = tpcc_run_terminals(run);
     }
@@ -166,6 +174,10 @@ int tpcc_main(const struct tpcc_store *store, int argc, char **argv)
              "', and stay for the next run.\n");
         bench_option_table_help(&TABLE, stdout);
         return BENCH_END_OK;
+    }
+    if (settings.uses_procedures && store->call == NULL) {
+        fputs("kvbench: this store has no procedures; leave out --procedures\n", stderr);
+        return BENCH_END_USAGE;
     }
     struct tpcc_run *run = kv_alloc_zero(1, sizeof *run);
     run->store = store;

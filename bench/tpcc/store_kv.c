@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* store_kv: runs the application on kv_transact, with each warehouse's tag in its own partition. */
+/* store_kv: runs the application on kv_transact or as calls of procedures.c, with each warehouse's
+ * tag in its own partition. */
 #include <inttypes.h>
+#include <spawn.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/wait.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "bench/tpcc/tpcc.h"
 #include "client/endpoints/endpoints.h"
 #include "client/lib/admin/kv_directory.h"
 #include "multicast/base/assert.h"
+#include "multicast/file/file.h"
 
 #define CONNECT_MS_MIN 5000
 #define STATUS_MS      2000
@@ -17,12 +22,15 @@
 /* A snapshot is lost when one of its nodes stops. */
 #define SNAPSHOT_ATTEMPTS_MAX 5
 
+#define PROCEDURES_FILE       "tpcc.so"
+#define PROCEDURES_BYTES_MAX  ((size_t)16 * 1024 * 1024)
+
 struct connection {
     struct tpcc_tx base;
     kv_client *client;
     uint64_t timeout_ms;
 
-    /* The running attempt has either a transaction or a snapshot. */
+    /* The running attempt has a transaction or a snapshot. With neither, it only scans. */
     kv_tx *tx;
     kv_snapshot *snapshot;
     tpcc_body *body;
@@ -74,9 +82,13 @@ static bool scan_range(struct tpcc_tx *tx, const char *from, const char *to,
     kv_cursor *cursor = NULL;
     const kv_result *page = NULL;
     uint32_t count = 0;
-    connection->read_status = connection->snapshot != NULL
-                                  ? kv_snapshot_cursor(connection->snapshot, &op, &cursor)
-                                  : kv_tx_cursor(connection->tx, &op, &cursor);
+    if (connection->snapshot != NULL) {
+        connection->read_status = kv_snapshot_cursor(connection->snapshot, &op, &cursor);
+    } else if (connection->tx != NULL) {
+        connection->read_status = kv_tx_cursor(connection->tx, &op, &cursor);
+    } else {
+        connection->read_status = kv_cursor_open(connection->client, &op, &cursor);
+    }
     if (connection->read_status != KV_OK) {
         return false;
     }
@@ -146,6 +158,19 @@ static kv_status read_snapshot(struct connection *connection)
     return status;
 }
 
+static enum tpcc_outcome outcome_of(struct tpcc_tx *tx, kv_status status)
+{
+    if (status == KV_OK) {
+        return TPCC_COMMITTED;
+    }
+    if (status == KV_DECLINED) {
+        return tx->met_damage ? TPCC_FAILED : TPCC_ROLLED_BACK;
+    }
+    snprintf(tx->error, sizeof tx->error, "%s: %s", kv_status_name(status),
+             kv_client_error(connection_of(tx)->client));
+    return kv_status_in_doubt(status) ? TPCC_IN_DOUBT : TPCC_FAILED;
+}
+
 static enum tpcc_outcome transact(struct tpcc_tx *tx, enum tpcc_access access, tpcc_body *body,
                                   void *context)
 {
@@ -155,15 +180,139 @@ static enum tpcc_outcome transact(struct tpcc_tx *tx, enum tpcc_access access, t
     const kv_status status = access == TPCC_SNAPSHOT
                                  ? read_snapshot(connection)
                                  : kv_transact(connection->client, attempt, connection, 0);
-    if (status == KV_OK) {
-        return TPCC_COMMITTED;
+    connection->tx = NULL;
+    return outcome_of(tx, status);
+}
+
+/* ---- Calls ---- */
+
+static kv_bytes tag_of(int64_t warehouse, char room[TPCC_KEY_BYTES])
+{
+    snprintf(room, TPCC_KEY_BYTES, TPCC_PREFIX "%" PRId64 "}", warehouse);
+    return bytes_of(room);
+}
+
+/* The caller must name the keys that it borrows, so it looks a remote customer's name up first. */
+static enum tpcc_outcome call(struct tpcc_tx *tx, struct tpcc_request *request)
+{
+    struct connection *connection = connection_of(tx);
+    struct tpcc_customer *customer = &request->customer;
+    if (customer->warehouse != request->warehouse &&
+        !tpcc_find_customer(tx, customer, &customer->id)) {
+        return tx->met_damage ? TPCC_FAILED : outcome_of(tx, connection->read_status);
     }
-    if (status == KV_DECLINED) {
-        return tx->met_damage ? TPCC_FAILED : TPCC_ROLLED_BACK;
+    struct tpcc_foreign_key foreign[TPCC_LINES_MAX];
+    char keys[TPCC_LINES_MAX][TPCC_KEY_BYTES], tag[TPCC_KEY_BYTES], procedure[TPCC_KEY_BYTES];
+    kv_step borrowed[TPCC_LINES_MAX];
+    const uint32_t count = tpcc_foreign_keys(request, foreign);
+    for (uint32_t i = 0; i < count; i++) {
+        borrowed[i] =
+            (kv_step){foreign[i].intent == TPCC_FOR_UPDATE ? KV_STEP_BORROW : KV_STEP_BORROW_READ,
+                      .key = kv_bytes_of(keys[i], tpcc_encode_key(foreign[i].key, keys[i]))};
     }
-    snprintf(tx->error, sizeof tx->error, "%s: %s", kv_status_name(status),
-             kv_client_error(connection->client));
-    return kv_status_in_doubt(status) ? TPCC_IN_DOUBT : TPCC_FAILED;
+    snprintf(procedure, sizeof procedure, "tpcc-%s", tpcc_kind_names[request->kind]);
+    const kv_op op = {KV_OP_CALL,
+                      .key = tag_of(request->warehouse, tag),
+                      .expect = bytes_of(procedure),
+                      .value = kv_bytes_of(request, tpcc_request_size(request)),
+                      .steps = borrowed,
+                      .step_count = count};
+    kv_result *result = NULL;
+    const kv_status status = kv_execute(connection->client, &op, &result);
+    if (status == KV_DECLINED && kv_result_value(result, 0).size > 0) {
+        snprintf(tx->error, sizeof tx->error, "%s", kv_client_error(connection->client));
+        tx->met_damage = true;
+    }
+    kv_result_free(result);
+    return outcome_of(tx, status);
+}
+
+/* Load the file from beside this program, as in a build, or from where it is installed. */
+static bool load_procedures(const struct file_path *bin, struct file_path *ret_path,
+                            struct kv_buffer *ret)
+{
+    static const char *const places[] = {"procedures/" PROCEDURES_FILE,
+                                         "../lib/kv/procedures/" PROCEDURES_FILE};
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        if (file_path_join(ret_path, bin->text, places[i], NULL) == STATUS_OK &&
+            file_load(NULL, ret_path->text, PROCEDURES_BYTES_MAX, ret, NULL) == STATUS_OK) {
+            return true;
+        }
+    }
+    fprintf(stderr, "kvbench: cannot read %s; install kvbench again\n", ret_path->text);
+    return false;
+}
+
+static bool is_in_use(kv_client *client, kv_slice file)
+{
+    struct wire_directory *map = kv_alloc(sizeof *map);
+    const struct wire_procedures *procedures = &map->wanted.procedures;
+    const uint32_t count = kv_directory_get(client, map) == KV_OK ? procedures->module_count : 0;
+    bool is_used = false;
+    for (uint32_t i = 0; i < count; i++) {
+        is_used = is_used || procedures->modules[i].hash == XXH3_64bits(file.data, file.size);
+    }
+    kv_free(map);
+    return is_used;
+}
+
+/* The nodes of a local cluster read the directory "procedures" beside its cluster file. */
+static bool use_locally(const struct file_path *bin, char *cluster_file, kv_slice file)
+{
+    struct file_path cluster, directory, copy, kvctl;
+    char *const words[] = {kvctl.text,
+                           (char[]){"procedures"},
+                           (char[]){"use"},
+                           (char[]){"tpcc"},
+                           (char[]){"--cluster"},
+                           cluster_file,
+                           NULL};
+    posix_spawn_file_actions_t actions;
+    pid_t child = 0;
+    int status = 0;
+    if (file_path_parent(&cluster, cluster_file, NULL) != STATUS_OK ||
+        file_path_join(&directory, cluster.text, "procedures", NULL) != STATUS_OK ||
+        file_path_join(&copy, directory.text, PROCEDURES_FILE, NULL) != STATUS_OK ||
+        file_path_join(&kvctl, bin->text, "kvctl", NULL) != STATUS_OK ||
+        file_make_directory(NULL, directory.text, NULL) != STATUS_OK ||
+        file_replace(NULL, copy.text, file, NULL) != STATUS_OK) {
+        return false;
+    }
+    fprintf(stderr, "kvbench: wrote %s; running 'kvctl procedures use tpcc'\n", copy.text);
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO);
+    const int error = posix_spawn(&child, kvctl.text, &actions, NULL, words, environ);
+    posix_spawn_file_actions_destroy(&actions);
+    return error == 0 && waitpid(child, &status, 0) == child && status == 0;
+}
+
+static enum bench_end install(struct tpcc_tx *tx, const struct tpcc_settings *settings)
+{
+    const struct kv_endpoints_options given = {settings->endpoints, settings->cluster};
+    struct kv_endpoints endpoints = {0};
+    struct kv_endpoints_error error;
+    struct file_path self = {""}, bin = {""}, path = {""};
+    struct kv_buffer file = {0};
+    if (readlink("/proc/self/exe", self.text, sizeof self.text - 1) > 0) {
+        (void)file_path_parent(&bin, self.text, NULL);
+    }
+    if (!load_procedures(&bin, &path, &file)) {
+        return BENCH_END_UNAVAILABLE;
+    }
+    bool is_ready = is_in_use(connection_of(tx)->client, kv_buffer_slice(&file));
+    if (!is_ready && kv_endpoints_find(&given, &endpoints, &error) == STATUS_OK &&
+        endpoints.file != NULL) {
+        is_ready = use_locally(&bin, endpoints.file, kv_buffer_slice(&file));
+    }
+    if (!is_ready) {
+        fprintf(stderr,
+                "kvbench: the cluster does not use this version of the procedures; copy %s into "
+                "each node's --procedures directory, and run 'kvctl procedures use tpcc'\n",
+                path.text);
+    }
+    kv_endpoints_close(&endpoints);
+    kv_buffer_close(&file);
+    return is_ready ? BENCH_END_OK : BENCH_END_UNAVAILABLE;
 }
 
 /* ---- The cluster ---- */
@@ -209,12 +358,6 @@ static void close_connection(struct tpcc_tx *tx)
 {
     kv_client_close(&connection_of(tx)->client);
     kv_free(tx);
-}
-
-static kv_bytes tag_of(int64_t warehouse, char room[TPCC_KEY_BYTES])
-{
-    snprintf(room, TPCC_KEY_BYTES, TPCC_PREFIX "%" PRId64 "}", warehouse);
-    return bytes_of(room);
 }
 
 /* Deal the tags out to the partitions. The run is correct wherever they are, so this may fail. */
@@ -302,5 +445,5 @@ static int64_t count_log_entries(struct tpcc_tx *tx)
     return total;
 }
 
-const struct tpcc_store tpcc_store_kv = {open_connection, close_connection, transact, prepare,
-                                         count_log_entries};
+const struct tpcc_store tpcc_store_kv = {open_connection,   close_connection, transact, prepare,
+                                         count_log_entries, install,          call};

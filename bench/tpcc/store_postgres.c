@@ -316,7 +316,7 @@ static void close_connection(struct tpcc_tx *tx)
 
 int main(int argc, char **argv)
 {
-    const struct tpcc_store store = {open_connection, close_connection, transact, NULL, NULL};
+    const struct tpcc_store store = {open_connection, close_connection, .transact = transact};
     is_serializable = argc > 1 && strcmp(argv[1], "serializable") == 0;
     if (argc < 2 || (!is_serializable && strcmp(argv[1], "locks") != 0)) {
         fprintf(stderr, "usage: %s locks|serializable [options]\n", argv[0]);

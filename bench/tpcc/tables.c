@@ -25,7 +25,7 @@ static const struct table {
     [TPCC_CUSTOMER] = {"customer", {2, 4}, 3, 160},
     [TPCC_ACCOUNT] = {"account", {2, 4}, 4, TPCC_TEXT_BYTES_MAX},
     [TPCC_BY_NAME] = {"by-name", {2, 4, 4}, 0, 0},
-    [TPCC_HISTORY] = {"history", {2, 4, 9}, 5, 24},
+    [TPCC_HISTORY] = {"history", {2, 4, DIGITS_MAX}, 5, 24},
     [TPCC_ORDER] = {"order", {2, 9}, 6, 0},
     [TPCC_BY_CUSTOMER] = {"by-customer", {2, 4, 9}, 0, 0},
     [TPCC_UNDELIVERED] = {"undelivered", {2, 9}, 0, 0},

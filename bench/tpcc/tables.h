@@ -46,7 +46,7 @@ enum tpcc_table {
     TPCC_CUSTOMER,       /* district, customer */
     TPCC_ACCOUNT,        /* district, customer */
     TPCC_BY_NAME,        /* district, last name, customer */
-    TPCC_HISTORY,        /* district, customer, payment */
+    TPCC_HISTORY,        /* district, customer, request */
     TPCC_ORDER,          /* district, order */
     TPCC_BY_CUSTOMER,    /* district, customer, order */
     TPCC_UNDELIVERED,    /* district, order; the specification's NEW-ORDER */

@@ -52,17 +52,28 @@ static enum tpcc_outcome attempt(struct tpcc_tx *tx, void *context)
     return tpcc_execute(tx, &terminal->request, &answer);
 }
 
+static enum tpcc_outcome transact(struct terminal *terminal)
+{
+    const struct tpcc_run *run = terminal->shared->run;
+    const enum tpcc_kind kind = terminal->request.kind;
+    const bool reads = kind == TPCC_ORDER_STATUS || kind == TPCC_STOCK_LEVEL;
+    if (run->settings.uses_procedures) {
+        terminal->attempts++;
+        return run->store->call(terminal->tx, &terminal->request);
+    }
+    return run->store->transact(terminal->tx, reads ? TPCC_READ_ONLY : TPCC_READ_WRITE, attempt,
+                                terminal);
+}
+
 /* Clause 2.7.4.1 of TPC-C lets a delivery take up to ten transactions. They count as one, with the
  * retries of all. */
 static enum tpcc_outcome serve(struct terminal *terminal)
 {
     const struct tpcc_run *run = terminal->shared->run;
     struct tpcc_request *request = &terminal->request;
-    const bool reads = request->kind == TPCC_ORDER_STATUS || request->kind == TPCC_STOCK_LEVEL;
     request->is_by_district = request->kind == TPCC_DELIVERY && run->settings.is_by_district;
     for (int64_t done = 1;; done++) {
-        const enum tpcc_outcome outcome = run->store->transact(
-            terminal->tx, reads ? TPCC_READ_ONLY : TPCC_READ_WRITE, attempt, terminal);
+        const enum tpcc_outcome outcome = transact(terminal);
         if (!request->is_by_district || done == TPCC_DISTRICTS || outcome != TPCC_COMMITTED) {
             return outcome;
         }

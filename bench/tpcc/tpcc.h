@@ -40,6 +40,7 @@ struct tpcc_settings {
     uint64_t seed, timeout_ms;
     const char *endpoints, *cluster; /* NULL: not given */
     bool is_by_district;             /* a delivery takes one transaction for each district */
+    bool uses_procedures;            /* the store runs the transactions itself */
     bool is_local, wants_json, wants_progress, wants_help;
 };
 
@@ -62,6 +63,11 @@ struct tpcc_store {
      * length of all logs, or -1 if that is unknown. */
     enum bench_end (*prepare)(struct tpcc_tx *tx, int64_t warehouses, bool will_load);
     int64_t (*count_log_entries)(struct tpcc_tx *tx);
+
+    /* A store without procedures has neither of these. `install` comes before the terminals. `call`
+     * runs one transaction, and may fill in the id of the request's customer. */
+    enum bench_end (*install)(struct tpcc_tx *tx, const struct tpcc_settings *settings);
+    enum tpcc_outcome (*call)(struct tpcc_tx *tx, struct tpcc_request *request);
 };
 
 struct tpcc_figures {

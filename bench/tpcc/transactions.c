@@ -103,8 +103,7 @@ static enum tpcc_outcome new_order(struct tpcc_tx *tx, const struct tpcc_request
 
 /* ---- Payment ---- */
 
-/* Find the id of the middle one of the customers with a last name, unless the id is given. */
-static bool find_customer(struct tpcc_tx *tx, const struct tpcc_customer *customer, int64_t *ret)
+bool tpcc_find_customer(struct tpcc_tx *tx, const struct tpcc_customer *customer, int64_t *ret)
 {
     if (customer->id != 0) {
         *ret = customer->id;
@@ -142,7 +141,7 @@ static enum tpcc_outcome payment(struct tpcc_tx *tx, const struct tpcc_request *
     const int64_t w = request->warehouse, d = request->district;
     const struct tpcc_customer *payer = &request->customer;
     int64_t c = 0;
-    if (!find_customer(tx, payer, &c)) {
+    if (!tpcc_find_customer(tx, payer, &c)) {
         return TPCC_FAILED;
     }
 
@@ -165,7 +164,7 @@ static enum tpcc_outcome payment(struct tpcc_tx *tx, const struct tpcc_request *
     tpcc_put(tx, &row);
 
     struct tpcc_row history = {
-        .key = TPCC_KEY(TPCC_HISTORY, payer->warehouse, payer->district, c, row.account.payments),
+        .key = TPCC_KEY(TPCC_HISTORY, payer->warehouse, payer->district, c, request->id),
         .history = {request->id, w, d, request->amount, request->time}};
     const size_t name_size = tpcc_text_size(TPCC_HISTORY) / 2;
     memcpy(history.text, fixed[WAREHOUSE].text, name_size);
@@ -204,7 +203,7 @@ static enum tpcc_outcome order_status(struct tpcc_tx *tx, const struct tpcc_requ
 {
     const int64_t w = request->warehouse, d = request->district;
     int64_t c = 0, o = 0;
-    if (!find_customer(tx, &request->customer, &c) || !find_last_order(tx, w, d, c, &o)) {
+    if (!tpcc_find_customer(tx, &request->customer, &c) || !find_last_order(tx, w, d, c, &o)) {
         return TPCC_FAILED;
     }
 
@@ -357,6 +356,37 @@ static enum tpcc_outcome stock_level(struct tpcc_tx *tx, const struct tpcc_reque
         *ret += rows[i].stock.quantity < request->threshold;
     }
     return TPCC_COMMITTED;
+}
+
+/* ---- For a store that runs the transactions itself ---- */
+
+uint32_t tpcc_foreign_keys(const struct tpcc_request *request,
+                           struct tpcc_foreign_key ret[TPCC_LINES_MAX])
+{
+    const struct tpcc_customer *payer = &request->customer;
+    const int64_t w = payer->warehouse, d = payer->district, c = payer->id;
+    uint32_t count = 0;
+    if (w != request->warehouse) {
+        KV_ASSERT(request->kind == TPCC_PAYMENT && c != 0);
+        ret[count++] =
+            (struct tpcc_foreign_key){TPCC_KEY(TPCC_CUSTOMER, w, d, c), TPCC_FOR_READING};
+        ret[count++] = (struct tpcc_foreign_key){TPCC_KEY(TPCC_ACCOUNT, w, d, c), TPCC_FOR_UPDATE};
+        ret[count++] = (struct tpcc_foreign_key){TPCC_KEY(TPCC_HISTORY, w, d, c, request->id),
+                                                 TPCC_FOR_UPDATE};
+    }
+    for (uint32_t i = 0; i < request->line_count; i++) {
+        const struct tpcc_line *line = &request->lines[i];
+        if (line->supplier != request->warehouse) {
+            ret[count++] = (struct tpcc_foreign_key){
+                TPCC_KEY(TPCC_STOCK, line->supplier, line->item), TPCC_FOR_UPDATE};
+        }
+    }
+    return count;
+}
+
+size_t tpcc_request_size(const struct tpcc_request *request)
+{
+    return offsetof(struct tpcc_request, lines) + request->line_count * sizeof request->lines[0];
 }
 
 enum tpcc_outcome tpcc_execute(struct tpcc_tx *tx, const struct tpcc_request *request, int64_t *ret)

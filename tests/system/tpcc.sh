@@ -22,10 +22,10 @@ interrupt() {
 # set_column KEY COLUMN NUMBER
 set_column() { expect 0 kvctl put -- "$1" "$(kvctl get "$1" | sed -E "s/[^ ]+/$3/$2")"; }
 
-# repeat_request TABLE: one row of the second run gets the request id of another.
+# repeat_request TABLE: one row of the third run gets the request id of another.
 repeat_request() {
     local rows
-    mapfile -t rows < <(kvctl scan --prefix "$w$1/" | awk '$2 > 2e12 { print $1, $2 }')
+    mapfile -t rows < <(kvctl scan --prefix "$w$1/" | awk '$2 > 3e12 { print $1, $2 }')
     [ "${#rows[@]}" -ge 2 ] || return 1
     set_column "${rows[-1]% *}" 1 "${rows[0]#* }"
 }
@@ -55,7 +55,14 @@ same "every kind has committed" 8 "$(jq '[.by_kind[] | select(.committed > 0)] |
 same "the report" true "$(strict_jq -c '.correct and .by_kind.all.failed == 0 and .throughput > 0
     and .log_entries_per_transaction > 0' <<<"$out")"
 
-say "a second run finds a lost and a doubled order and payment, although all sums are right"
+say "the same data go on with procedures"
+run_until "$(printf '%sorder/10/%09d' "$w" $(($(kvctl get "${w}next-order/10") + 3)))" --procedures --terminals 2
+interrupt 130
+same "calls never abort" true "$(strict_jq -c '.correct and .by_kind.all.failed == 0
+    and .by_kind["payment-remote"].committed > 0' <<<"$out")"
+expect 4 kvctl call "$w" tpcc-payment nonsense
+
+say "a later run finds a lost and a doubled order and payment, although all sums are right"
 run_until "$(printf '%sorder/10/%09d' "$w" "$(kvctl get "${w}next-order/10")")"
 await 60 repeat_request order
 await 60 repeat_request history

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # kvbench tpcc stays consistent while nodes are killed and tags move. Its timeout is shorter than an
-# election, so some commits stay in doubt.
+# election, so some commits stay in doubt. Arguments are options for kvbench.
 . "$(dirname "$0")/lib.sh"
 
 has_changed() { local value && value="$(kvctl get "$1")" && [ "$value" != "$2" ]; }
@@ -13,8 +13,8 @@ await_payments() {
 }
 
 start --nodes 3 --partitions 3 --tags
-expect 0 kvbench tpcc --warehouses 3 --customers 60 --items 1000 --seconds 0
-kvbench tpcc --terminals 4 --seconds 3600 --timeout 250ms -o json >"$work/report" &
+expect 0 kvbench tpcc "$@" --warehouses 3 --customers 60 --items 1000 --seconds 0
+kvbench tpcc "$@" --terminals 4 --seconds 3600 --timeout 250ms -o json >"$work/report" &
 bench=$!
 RANDOM="$KV_SEED"
 
