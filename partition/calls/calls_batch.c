@@ -15,6 +15,9 @@
 /* The outcomes of shorter calls are logged only for a replica that lags. */
 #define SHARED_CALL_NS 1000000
 
+/* A call may be slow by accident, so one of a procedure that has been cheap must take this long. */
+#define SURPRISING_CALL_NS 50000000
+
 void calls_batch_free(struct calls_batch *batch)
 {
     kv_free(batch->spared.keys);
@@ -36,12 +39,12 @@ const struct calls_loan *calls_batch_loan(const struct calls_batch *batch, kv_sl
                : bsearch(&key, batch->loans, batch->loan_count, sizeof *batch->loans, compare_loan);
 }
 
-/* A call may be slow by accident, so its procedure must have been slow before. */
 bool calls_batch_is_worth_sharing(const struct calls_batch *batch, bool has_lagging_peer)
 {
     const size_t size = batch->outcome.size;
-    const bool is_slow = batch->expected_ns >= SHARED_CALL_NS &&
-                         batch->work_ns / batch->plan.count >= SHARED_CALL_NS;
+    const bool is_slow =
+        batch->work_ns / batch->plan.count >=
+        (batch->expected_ns >= SHARED_CALL_NS ? SHARED_CALL_NS : SURPRISING_CALL_NS);
     return size > 0 && size <= KV_VALUE_BYTES_MAX && (is_slow || has_lagging_peer) &&
            batch->work_ns >= SHARE_NS + SHARE_BYTE_NS * size;
 }

@@ -169,6 +169,13 @@ CASE(the_outcomes_of_cheap_calls_are_logged_only_for_a_replica_that_lags)
     assert_int_equal(engine_batches_of(follower->engine, slow_tag, false), 2);
 }
 
+CASE(the_outcome_of_a_slow_call_is_logged_although_its_procedure_has_been_cheap)
+{
+    run_at_leader(3, CHEAP_US, true);
+    run_at_leader(1, SLOW_US, false);
+    assert_int_equal(engine_unfinished(follower->engine), 0);
+}
+
 CASE(batches_that_the_leader_has_finished_are_a_backlog_and_one_long_call_is_none)
 {
     refill(quick_tag);
