@@ -23,10 +23,15 @@
 /* Threads pay if they hide this part of the work beside the longest call. */
 #define GAIN_PART 5
 
+/* Round up, as the other modes do: a short batch may end before the next CLOSE is committed. */
+static uint64_t least_count(uint64_t call_ns)
+{
+    return MAX(call_ns == 0 ? 0 : TURNS_BATCH_NS / call_ns + 1, ROUNDS);
+}
+
 struct turns_setting calls_pace_next(const struct calls_pace *pace, uint64_t call_ns)
 {
-    const uint64_t first = call_ns == 0 ? 0 : TURNS_BATCH_NS / call_ns;
-    const uint64_t wanted = MAX(pace->count == 0 ? first : pace->count, ROUNDS);
+    const uint64_t wanted = pace->count == 0 ? least_count(call_ns) : pace->count;
     const uint64_t most = MAX(LONG_CALLS, LONG_BATCH_NS / (call_ns + 1));
     return (struct turns_setting){.mode = TURNS_ORDER,
                                   .width = pace->rest > 0 ? 1 : TURNS_WIDTH_MAX,
@@ -45,10 +50,11 @@ static uint32_t next_count(const struct calls_pace *pace, const struct calls_bat
     const uint64_t count = batch->plan.count;
     const uint64_t took_ns = batch->took_ns + 1;
     const uint64_t allowed_ns =
-        MAX(ROUNDS * batch->longest_ns, has_gained(batch) ? PARALLEL_BATCH_NS : TURNS_BATCH_NS);
-    const uint64_t fitting = (allowed_ns * count + took_ns / 2) / took_ns;
+        MAX(ROUNDS * batch->longest_ns, has_gained(batch) ? PARALLEL_BATCH_NS : 0);
+    const uint64_t fitting =
+        MAX((allowed_ns * count + took_ns / 2) / took_ns, least_count(took_ns / count + 1));
     const uint64_t wanted = fitting < count ? fitting : MAX(pace->count, fitting);
-    return (uint32_t)MIN(MAX(wanted, ROUNDS), TURNS_CALLS_MAX);
+    return (uint32_t)MIN(wanted, TURNS_CALLS_MAX);
 }
 
 void calls_pace_learn(struct calls_pace *pace, const struct calls_batch *batch)

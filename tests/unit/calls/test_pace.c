@@ -57,6 +57,21 @@ CASE(calls_that_conflict_get_small_batches_and_are_seldom_tried_ahead)
     assert_int_equal(calls_pace_next(&pace, 0).count, TURNS_CALLS_MAX);
 }
 
+CASE(serial_batches_are_no_smaller_than_in_the_mode_order)
+{
+    for (uint64_t call_ns = MS / 10; call_ns < 10 * MS; call_ns += MS / 7) {
+        const struct turns_setting order = {.mode = TURNS_ORDER, .width = 1, .count = 2};
+        struct turns_choice choice = {0};
+        turns_choice_learn(&choice, order, 2 * call_ns);
+        turns_choice_learn(&choice, order, 2 * call_ns);
+        const uint32_t least = turns_choice_size(&choice, order).count;
+        pace = (struct calls_pace){0};
+        assert_in_range(calls_pace_next(&pace, call_ns).count, least, least + 1);
+        (void)run(10, call_ns, 1, TURNS_CALLS_MAX);
+        assert_in_range(calls_pace_next(&pace, call_ns).count, least, least + 1);
+    }
+}
+
 CASE(very_slow_calls_get_no_larger_batches_than_in_the_other_modes)
 {
     (void)run(BATCHES, 100 * MS, 16, TURNS_CALLS_MAX);
