@@ -38,8 +38,8 @@ struct tpcc_request {
     } lines[TPCC_LINES_MAX];
 };
 
-/* Find the id of the middle one of the customers with a last name, unless the id is given. The index
- * of names never changes. */
+/* Find the id of the middle one of the customers with a last name, unless the id is given. The
+ * index of names never changes. */
 bool tpcc_find_customer(struct tpcc_tx *tx, const struct tpcc_customer *customer, int64_t *ret);
 
 /* List the rows of other warehouses that a request uses, and return their number. The customer of a

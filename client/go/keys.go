@@ -196,7 +196,8 @@ func (c *Client) call(
 	r.patience = c.config.AttemptTimeout + wait
 	fields := object{"tag": encode(tag), "procedure": procedure, "argument": encode(argument),
 		"wait_ms": milliseconds(wait)}
-	for field, names := range map[string][]string{"borrow": keys.Keys, "borrow_read": keys.ReadOnly} {
+	borrowed := map[string][]string{"borrow": keys.Keys, "borrow_read": keys.ReadOnly}
+	for field, names := range borrowed {
 		var encoded []any
 		for _, name := range names {
 			encoded = append(encoded, encode(name))

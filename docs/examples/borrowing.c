@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The procedures of docs/use/procedures-borrowing.md: a payment between two tenants, and a total. */
+/* The procedures of docs/use/procedures-borrowing.md: a payment between tenants, and a total. */
 #include "kv_procedure.h"
 
 #define PAGE_ROWS 100
@@ -20,7 +20,7 @@ static void pay(kv_call *call)
     kv_call_answer(call, kv_call_get(call, from));
 }
 
-/* Answers the sum of all rows of the tag. Each page ends below the last name of the previous one. */
+/* Answers the sum of all rows of the tag. Each page ends below the previous page's last name. */
 static void total(kv_call *call)
 {
     kv_call_row rows[PAGE_ROWS];

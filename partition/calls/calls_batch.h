@@ -105,7 +105,7 @@ void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, ui
 void calls_outcome_add_row(struct kv_buffer *ret, struct wire_row row);
 void calls_outcome_seal(struct kv_buffer *ret);
 
-/* False: it is no outcome of a batch of this tag with so many calls. An empty tag allows any key. */
+/* False: it is no outcome of a batch of this tag with so many calls. An empty tag allows all. */
 bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct calls_outcome *ret);
 /* False: there is none left. */
 bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_list: kv_call_list merges the stored rows of a range with the changes of the batch's earlier
- * calls and of the call itself. [docs/internals/protocol/calls.md, RA7] */
+/* calls_list: kv_call_list merges the stored rows of a range with the changes of the batch's
+ * earlier calls and of the call itself. [docs/internals/protocol/calls.md, RA7] */
 #include <sys/param.h>
 
 #include "partition/calls/calls_internal.h"

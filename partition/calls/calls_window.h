@@ -40,7 +40,7 @@ enum calls_room calls_window_room(const struct calls_window *window,
                                   const struct calls_table *table, const struct calls_tag *tag,
                                   kv_slice procedure);
 
-/* [borrowing.md, BC7] The same for a call that borrows keys, which is a batch of its own. */
+/* [borrowing.md, BC7] Return the room for a borrowing call, which is a batch of its own. */
 enum calls_room calls_window_room_to_borrow(const struct calls_window *window,
                                             const struct calls_table *table,
                                             const struct calls_tag *tag, kv_slice procedure);

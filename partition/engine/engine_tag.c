@@ -22,7 +22,7 @@ TAILQ_HEAD(line, engine_tagged);
 struct engine_tag {
     struct line line, locks;
     struct engine_batch_list batches;
-    uint32_t counts[2]; /* of the batches, by whether they borrow */
+    uint32_t counts[2]; /* the number of plain batches, and of those that borrow */
     UT_hash_handle hh;
     uint8_t name[];
 };

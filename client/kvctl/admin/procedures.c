@@ -316,7 +316,7 @@ enum kvctl_exit kvctl_procedures_mode(struct kvctl_elastic *elastic)
 }
 
 /* Return the timestamp of the batch that a node has quarantined; its clock is 0 if there is none.
- * Only a call that borrows keys can have another group's timestamp, so older nodes name no group. */
+ * Only a borrowing call can have another group's timestamp, so older nodes name no group. */
 static kv_timestamp aside_at(const struct kvctl_elastic *elastic, kv_node_id node, kv_slice tag,
                              kv_group_id home)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_borrow: a call that borrows keys is a batch of one call at its tag's partition. Its lenders run
- * the code of the policy borrow (kv_vote.c, kv_execute.c). [docs/internals/protocol/borrowing.md] */
+/* kv_borrow: a call that borrows keys is a batch of one call at its tag's partition. Its lenders
+ * run the code of the policy borrow (kv_vote.c, kv_execute.c).
+ * [docs/internals/protocol/borrowing.md] */
 #include "partition/kv/kv_internal.h"
 
 #define WHY_VERIFY                                                                                 \

@@ -8,8 +8,8 @@
 #include "tests/sim/node/backups.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
-#include "tests/sim/node/scripts.h"
 #include "tests/sim/node/record.h"
+#include "tests/sim/node/scripts.h"
 #include "tests/sim/node/serial.h"
 #include "tests/sim/node/splits.h"
 #include "tests/sim/node/watched.h"
@@ -20,9 +20,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define CLIENTS_MAX (WORLD_CLIENTS - 1)
-
-/* The workload ends here, which leaves room for what is under way. */
+/* The workload ends at OPERATIONS_MAX, which leaves room for what is under way. */
+#define CLIENTS_MAX    (WORLD_CLIENTS - 1)
 #define OPERATIONS_MAX (SERIAL_OPERATIONS_MAX * 3 / 4)
 
 /* The limits of one burst, and the maximum number of bursts. */

@@ -70,8 +70,11 @@ budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10 
 budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 79.4
 budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 173.6
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
-budget "a procedure call" "$call" 140.9
-budget "a slow call, whose outcome is often logged" "$(measure user calls=2 clients=1 records=100 ms=3000)" 150.1
+budget "a procedure call" "$call" 132.4
+budget "a slow call, whose outcome is often logged" "$(measure user calls=2 clients=1 records=100 ms=3000)" 144.9
+budget "a call on 30 rows" "$(measure user calls=3 clients=1 records=100 ms=1000)" 246.3
+budget "that call, if it borrows from another partition" \
+    "$(measure user calls=4 partitions=2 clients=1 records=100 ms=1000)" 479.4
 
 again="$(measure user partitions=2 keys=2 span=100 ms=500)"
 expect "difference between two runs" "$two - $again" "== 0"

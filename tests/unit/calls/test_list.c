@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A listing gives what single reads would give at its place in log order (protocol/calls.md, RA7). */
+/* A listing gives what single reads would give in log order (protocol/calls.md, RA7). */
 #include <sched.h>
 
 #include "partition/calls/calls_run.h"

@@ -411,7 +411,7 @@ static void meet_unseen_lock(kv_group_id lender, kv_slice locked)
     together_order_body(together, command_id(++sequence, 1), kv_group_set_of(leader->group), 0,
                         kv_buffer_slice(&body));
     kv_buffer_close(&body);
-    apply_all(together, follower); /* It has the SETTLE before the call's turn. */
+    apply_all(together, follower); /* The SETTLE arrives before the call's turn. */
     run_for(together, 10000);
     end_all(leader);
     end_all(follower);
