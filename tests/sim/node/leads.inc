@@ -5,6 +5,10 @@
 {"alarm_ignored", 254}, /* 1 of 4 */
 {"always_settled", 1}, /* 3 of 4 */
 {"backlog_goes_first", 45}, /* 1 of 4 */
+{"bc3_lender_lets_go", 18}, /* 4 of 4 */
+{"bc3_lent_value_ignored", 2}, /* 3 of 4 */
+{"bc3_tag_not_held", 4}, /* 2 of 4 */
+{"bc5_removal_not_reported", 12}, /* 4 of 4 */
 {"bft_attest_before_sync", 1}, /* 4 of 4 */
 {"bft_checkpoint_before_sync", 1}, /* 4 of 4 */
 {"bft_counter_sync", 1}, /* 4 of 4 */
@@ -118,6 +122,7 @@
 {"r55_condition_unguarded", 1}, /* 4 of 4 */
 {"r7_absent_unguarded", 1}, /* 4 of 4 */
 {"r7_reads_unguarded", 4}, /* 4 of 4 */
+{"ra7_lists_ahead", 2}, /* 3 of 4 */
 {"read_not_confirmed_again", 18}, /* 2 of 4 */
 {"read_once", 6}, /* 2 of 4 */
 {"reads_not_rechecked", 6}, /* 2 of 4 */

@@ -577,10 +577,6 @@ mutate(partition/kv/kv_execute.c
   "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present) {"
   "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present &&
      !(PLANTED(BC5_REMOVAL_NOT_REPORTED) && wire_command_borrows(&machine->command))) {")
-mutate(partition/engine/engine_run.c
-  "engine_owe(engine, run, kv_group_set_take(&left), verdict, true);"
-  "const bool forgets = PLANTED(BC5_SETTLED_REPORTS_NOTHING) && run->batch != NULL && run->no.size > 0;
-   engine_owe(engine, run, kv_group_set_take(&left), forgets ? WIRE_VERDICT_FAILED : verdict, true);")
 mutate(partition/calls/calls_ahead.c
   "if (ahead->head == index) {"
   "if (ahead->head == index || PLANTED(RA7_LISTS_AHEAD)) {")

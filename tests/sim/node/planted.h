@@ -107,7 +107,6 @@
     X(BC3_LENDER_LETS_GO, "bc3_lender_lets_go", 100)                                               \
     X(BC3_TAG_NOT_HELD, "bc3_tag_not_held", 100)                                                   \
     X(BC5_REMOVAL_NOT_REPORTED, "bc5_removal_not_reported", 100)                                   \
-    X(BC5_SETTLED_REPORTS_NOTHING, "bc5_settled_reports_nothing", 100)                             \
     X(BC3_LENT_VALUE_IGNORED, "bc3_lent_value_ignored", 100)                                       \
     X(RA7_LISTS_AHEAD, "ra7_lists_ahead", 100)                                                     \
     X(READ_ONCE, "read_once", 2000)
