@@ -290,6 +290,11 @@ bench-planner: everything ## an hour: hashed, planned and ideal placement on imi
 	@bench/scripts/chirper.py time $(BUILD)/bin $(BUILD)/planner-time.svg
 .PHONY: bench-planner
 
+bench-order-entry: everything ## plot order entry on 1 to 8 imitated partitions, into build/order-entry.svg
+	@cmake/install-dependencies.sh --scaling-curves
+	@bench/scripts/tpcc_scaling.py $(BUILD)/bin $(BUILD)/order-entry.svg
+.PHONY: bench-order-entry
+
 bench-overload: everything ## plot goodput against offered load, beside etcd, into build/overload.svg (root)
 	@cmake/install-dependencies.sh --scaling-curves
 	@bench/scripts/overload.sh $(BUILD)/bin $(BUILD)/overload.svg

@@ -30,7 +30,7 @@ class Cluster(contextlib.ExitStack):
             with open(self.directory / "control", "w+b") as file:
                 file.truncate(CONTROL_BYTES)
                 self.control = memoryview(mmap.mmap(file.fileno(), CONTROL_BYTES)).cast("q")
-            self.environment = {"LD_PRELOAD": str(library), "KV_SLOW_FILE": file.name}
+            self.environment = {"LD_PRELOAD": str(library), "KV_SLOW_FILE": file.name, "KVD_PROCEDURES": str(self.programs / "procedures")}
             self._start_nodes()
         except BaseException:
             self.close()
