@@ -245,6 +245,7 @@ static void client_on_message(struct client *client, const struct client_event *
 
 static void client_on_close(struct client *client)
 {
+    client_consult_give_up(client); /* An unlock must not stay behind a question. */
     for (uint32_t i = 0; i < client->pool_end; i++) {
         client_withdraw(client, client->pool[i]);
     }
@@ -266,6 +267,7 @@ static void client_on_close(struct client *client)
             break;
         case CLIENT_ROLE_ABANDONED:
         case CLIENT_ROLE_OPEN:
+        case CLIENT_ROLE_CONSULT:
         case CLIENT_ROLE_LOADS:
             client_release(client, operation);
             break;

@@ -150,6 +150,10 @@ void client_on_no(struct client *client, struct client_operation *operation, str
             client_pause(client, operation, leg);
         }
         return;
+    case CLIENT_ROLE_CONSULT: /* The read has waited for a key that is moving. */
+        client_release(client, operation);
+        client_pump(client);
+        return;
     case CLIENT_ROLE_END:
         client_settle(client, operation);
         client_release(client, operation);

@@ -28,6 +28,7 @@
     X(oracle_requests, "requests sent to the oracle, of every kind, resends included")             \
     X(places_hit, "keys whose place was remembered when they were routed")                         \
     X(places_missed, "keys that were routed to their home")                                        \
+    X(places_asked, "questions to the oracle about the places of keys, before a command")          \
     X(multi_partition, "operations sent to several partitions")                                    \
     X(bundles, "commands that stood for several puts or gets")                                     \
     X(one_trip_reads, "reads that took one round trip, because other voters told their term")      \

@@ -97,6 +97,7 @@ void client_check(const struct client *client)
     uint32_t outstanding = 0;
     uint32_t abandoned = 0;
     uint32_t parts = 0;
+    const struct client_consult *consult = &client->consult;
     for (uint32_t i = 0; i < client->pool_end; i++) {
         const struct client_operation *operation = client->pool[i];
         client_check_operation(client, operation, scratch);
@@ -108,11 +109,15 @@ void client_check(const struct client *client)
         abandoned += in_use && (operation->role == CLIENT_ROLE_ABANDONED ||
                                 operation->role == CLIENT_ROLE_GIVE_BACK);
         parts += in_use && operation->role == CLIENT_ROLE_PART;
+        KV_ASSERT((in_use && operation->role == CLIENT_ROLE_CONSULT) ==
+                  (operation == consult->question)); /* C7 */
     }
     KV_ASSERT(outstanding == client->outstanding &&
               outstanding <= client->outstanding_max + CLIENT_BEYOND_MAX); /* C5 */
     KV_ASSERT(abandoned == client->abandoned && abandoned <= CLIENT_ABANDONED_MAX);
     KV_ASSERT(parts == client->parts && parts <= CLIENT_PARTS_MAX);
+    KV_ASSERT(!consult->is_routing &&
+              (consult->holds_until.us == 0 || consult->question != NULL)); /* C7 */
     client_places_check(&client->places);
     kv_free(scratch);
     const struct client_session *session;

@@ -60,7 +60,8 @@ static bool client_has_room(const struct client *client)
 
 bool client_large_holds(struct client *client, struct client_operation *operation)
 {
-    if (operation->session != NULL || !client_is_wide(operation) ||
+    /* An attempt that has waited for the oracle's answer was given its room before. */
+    if (operation->session != NULL || !client_is_wide(operation) || client->consult.is_routing ||
         (TAILQ_EMPTY(&client->waiting_room) && client_has_room(client))) {
         return false;
     }

@@ -54,8 +54,12 @@ static bool client_learn_hint(struct client *client, kv_slice key, const struct 
         client_places_drop(&client->places, key);
         return true;
     }
-    return client_places_hear(&client->places, key,
-                              (struct client_place){place->group, place->version});
+    const bool is_news = client_places_hear(&client->places, key,
+                                            (struct client_place){place->group, place->version});
+    if (is_news && place->version.clock.value != 0) {
+        client_consult_on_news(client);
+    }
+    return is_news;
 }
 
 /* The owner that the attempt named is not the one, and came from the places: forget it. */

@@ -338,6 +338,9 @@ static void client_on_verdict(struct client *client, struct client_operation *op
     case CLIENT_ROLE_OPEN:
         client_on_opened(client, operation, reply);
         return;
+    case CLIENT_ROLE_CONSULT:
+        client_consult_on_answer(client);
+        return;
     case CLIENT_ROLE_LOADS:
         client_on_loads(client, operation);
         return;

@@ -73,6 +73,9 @@ void client_release(struct client *client, struct client_operation *operation)
         client->opening = NULL;
     } else if (operation->role == CLIENT_ROLE_LOADS) {
         client->asking = NULL;
+    } else if (operation->role == CLIENT_ROLE_CONSULT) {
+        client->consult.question = NULL;
+        client->consult.holds_until = (kv_instant){0};
     }
     client_set_state(operation, CLIENT_OPERATION_FREE);
     TAILQ_INSERT_TAIL(&client->released, operation, link);
@@ -339,6 +342,9 @@ void client_fail(struct client *client, struct client_operation *operation,
         return;
     case CLIENT_ROLE_OPEN: /* others wait for it: there is nothing better than to try again */
         client_pause(client, operation, &operation->leg);
+        return;
+    case CLIENT_ROLE_CONSULT:
+        client_consult_give_up(client);
         return;
     case CLIENT_ROLE_LOADS:
         client_release(client, operation);

@@ -49,6 +49,7 @@ enum client_operation_role {
     CLIENT_ROLE_OPEN,      /* registers a session */
     CLIENT_ROLE_GIVE_BACK, /* unlocks what was granted when its caller had given up */
     CLIENT_ROLE_END,       /* ends a session */
+    CLIENT_ROLE_CONSULT,   /* asks the oracle where keys are */
     CLIENT_ROLE_LOADS      /* asks the oracle how full the partitions are */
 };
 
@@ -135,6 +136,7 @@ struct client_operation {
     enum wire_request_mode mode;
     kv_group_set destinations;
     bool exec;
+    bool guesses; /* It spans partitions, and takes some key to be at its home. */
     bool recoded; /* its body is `body`; else it is `command` itself */
     kv_message_id id;
     struct client_session *session; /* of the id; NULL: a read, or not given one yet */
@@ -159,6 +161,7 @@ struct client_operation {
     char *stuck;                      /* a node's last text about a stuck key; or NULL */
     kv_group_id answered_by;
     kv_node_id answered_from;
+    bool consulted;               /* The oracle has been asked where its keys are. */
     bool gathered;                /* it has been tried without the log (client_gather.h) */
     struct client_gather *gather; /* while that is under way; else NULL */
 

@@ -25,6 +25,7 @@ struct wire_command *client_decode(struct client *client, kv_slice body)
  * whatever else is heard of a key. */
 static void client_find_owners(struct client *client, const struct wire_command *command)
 {
+    client->has_guessed = false;
     for (uint32_t i = 0; i < command->key_count; i++) {
         struct client_place place;
         if (command->op != WIRE_OP_CREATE &&
@@ -33,6 +34,7 @@ static void client_find_owners(struct client *client, const struct wire_command 
             client->owners[i] = (uint8_t)place.group.value;
         } else {
             client->counters.places_missed++;
+            client->has_guessed = true;
             client->owners[i] = (uint8_t)client_home_of(client, command->keys[i]).value;
         }
     }
@@ -69,6 +71,7 @@ void client_route_alone(struct client_operation *operation, kv_group_id group)
     operation->destinations = kv_group_set_of(group);
     operation->recoded = false;
     operation->exec = false;
+    operation->guesses = false;
 }
 
 static uint32_t client_bucket_of_range(const struct wire_range_step *step)
@@ -226,7 +229,10 @@ static bool client_route_over(struct client *client, struct client_operation *op
     }
     const uint64_t partitions =
         operation->destinations.bits & ~kv_group_set_of(KV_GROUP_ORACLE).bits;
-    if (kv_group_set_count((kv_group_set){partitions}) > 1 && !operation->several) {
+    const bool spans = kv_group_set_count((kv_group_set){partitions}) > 1;
+    operation->guesses = spans && client->has_guessed && wire_op_is_access(command->op) &&
+                         !operation->exec && operation->bundled == 0;
+    if (spans && !operation->several) {
         operation->several = true;
         client->counters.multi_partition++;
     }

@@ -261,7 +261,7 @@ void client_pump(struct client *client)
     struct client_operation *operation;
     while ((operation = TAILQ_FIRST(&client->waiting_session)) != NULL) {
         struct client_session *session = client_session_with_room(client);
-        if (session == NULL) {
+        if (session == NULL || client_consult_holds(client)) {
             return;
         }
         client_give_id(client, session, operation);
@@ -287,6 +287,9 @@ void client_on_opened(struct client *client, struct client_operation *operation,
                  (unsigned long long)id.registered.clock.value, "writes go on");
     client_release(client, operation);
     client->counters.sessions_opened++;
+    if (client->answer->verdict == WIRE_VERDICT_OK && client->answer->hint != 0) {
+        client_consult_on_placed(client);
+    }
     if (client->level.epoch.value == 0) {
         client_refresh(client); /* a new cluster has one before its first client */
     }

@@ -20,6 +20,10 @@ static void oracle_machine_open_session(struct oracle_machine *machine, struct w
     KV_ASSERT(oracle_session_by_id(&machine->sessions, id) ==
               NULL); /* final timestamps are unique */
     oracle_session_open(&machine->sessions, id, nonce);
+    /* Replicas may differ in this hint while keys move. A BFT service, whose answers must be
+     * equal, stays below the level. */
+    ret->hint =
+        machine->context.level >= WIRE_LEVEL_PLACED && store_count(machine->places.placed) > 0;
 }
 
 static void oracle_machine_close_session(struct oracle_machine *machine, struct wire_answer *ret)

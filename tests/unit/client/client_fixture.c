@@ -474,6 +474,7 @@ kv_session_id bench_open_session(struct bench *bench)
     struct wire_message message = {.kind = WIRE_MESSAGE_REPLY};
     static struct wire_answer answer;
     wire_answer_begin(&answer, WIRE_VERDICT_OK);
+    answer.hint = bench->has_placed;
     const kv_session_id session = {{{1000 + bench->next_session++}, KV_GROUP_ORACLE}};
     kv_buffer_clear(&bench->answer);
     wire_answer_encode(&answer, &bench->answer);

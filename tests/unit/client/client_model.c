@@ -144,6 +144,16 @@ static void add_place(struct model *model, const struct bench_send *send, uint32
     ret->places[ret->place_count++] = place_of(model, send, i, verdict);
 }
 
+/* A stale read of the oracle. Its places are as good as the hints of a NO. */
+static void locate(struct model *model, const struct bench_send *send, struct model_answer *ret)
+{
+    say(ret, WIRE_VERDICT_OK);
+    for (uint32_t i = 0; i < send->key_count && i < BENCH_KEYS_MAX; i++) {
+        add_place(model, send, i, WIRE_VERDICT_STALE, ret);
+        ret->places[i].verdict = WIRE_VERDICT_OK;
+    }
+}
+
 /* GET .. MPUT at its turn. */
 static void run_access(struct model *model, const struct bench_send *send, struct model_answer *ret)
 {
@@ -373,6 +383,8 @@ static void on_request(struct model *model, const struct bench_send *send)
         struct model_answer read;
         if (send->op == WIRE_OP_PARTITIONS) {
             say(&read, WIRE_VERDICT_OK);
+        } else if (send->op == WIRE_OP_WHERE) {
+            locate(model, send, &read);
         } else {
             run(model, send, &read);
         }
@@ -386,6 +398,7 @@ static void on_open(struct model *model, const struct bench_send *send)
     struct wire_message message = {.kind = WIRE_MESSAGE_REPLY};
     static struct wire_answer opened;
     wire_answer_begin(&opened, WIRE_VERDICT_OK);
+    opened.hint = 1; /* Some keys are placed. */
     assert_true(model->session_count < MODEL_SESSIONS_MAX);
     const kv_session_id id = {{{1000 + model->session_count}, KV_GROUP_ORACLE}};
     model->sessions[model->session_count++] = (struct model_session){.id = id};

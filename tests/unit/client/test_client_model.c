@@ -206,6 +206,7 @@ static void the_client_tells_the_truth_under_seeded_faults(void **state)
     assert_true(counters.pinned > 100);
     assert_true(counters.execs > 100);
     assert_true(counters.multi_partition > 1000);
+    assert_true(counters.places_asked > 50);
     assert_true(counters.restarted > 100);
     assert_true(counters.given_back > 10 && counters.given_back > locks / 2);
 }

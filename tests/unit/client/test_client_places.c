@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/core/client_closing.h"
 #include "client/core/client_places.h"
 
 #define SECOND     (1000 * 1000)
@@ -192,6 +193,9 @@ static void a_no_to_several_keys_keeps_what_it_does_not_name(void **state)
     assert_int_equal(
         bench_submit_command(bench, 1, bench_command(WIRE_OP_MPUT, keys, "v"), SECOND, false),
         STATUS_OK);
+    const struct bench_send question = bench_next_request(bench, 0); /* about the third key */
+    bench_answer_places(bench, &question, 1, (const enum wire_verdict[]){WIRE_VERDICT_OK},
+                        (const uint16_t[]){1}, 0);
     const struct bench_send send = bench_expect_send(bench);
     bench_skip(bench);
     assert_int_equal(send.destinations.bits, 0x6);
@@ -499,7 +503,173 @@ static void questions_to_the_oracle_are_answered_in_their_own_form(void **state)
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
+/* ---- Asking the oracle ---- */
+
+/* Returns keys at home on partitions 1 and 2. Each `nth` gives others. */
+static const char *const *pair(uint32_t nth)
+{
+    static char names[2][32];
+    static const char *keys[3];
+    keys[0] = bench_keep_key(names[0], 1, PARTITIONS, nth);
+    keys[1] = bench_keep_key(names[1], 2, PARTITIONS, nth);
+    return keys;
+}
+
+static void submit_pair(struct bench *bench, uintptr_t tag, enum wire_op op, uint32_t nth)
+{
+    assert_int_equal(
+        bench_submit_command(bench, tag, bench_command(op, pair(nth), "v"), SECOND, false),
+        STATUS_OK);
+}
+
+static struct bench_send expect_question(struct bench *bench, uint32_t key_count)
+{
+    const struct bench_send question = bench_next_request(bench, 0);
+    assert_int_equal(question.op, WIRE_OP_WHERE);
+    assert_int_equal(question.group.value, 0);
+    assert_int_equal(question.mode, WIRE_REQUEST_STALE);
+    assert_int_equal(question.key_count, key_count);
+    return question;
+}
+
+/* Says that all keys are on one partition; without a version, as a replica that knows no place. */
+static void answer_question(struct bench *bench, const struct bench_send *question, uint16_t group,
+                            uint64_t version)
+{
+    const enum wire_verdict verdicts[] = {WIRE_VERDICT_OK, WIRE_VERDICT_OK, WIRE_VERDICT_OK,
+                                          WIRE_VERDICT_OK};
+    bench_answer_places(bench, question, question->key_count, verdicts,
+                        (const uint16_t[]){group, group, group, group}, version);
+}
+
+static struct bench_send expect_write(struct bench *bench, enum wire_op op, uint64_t destinations)
+{
+    const struct bench_send send = bench_next_request(bench, 0);
+    assert_int_equal(send.op, op);
+    assert_int_equal(send.destinations.bits, destinations);
+    for (int leg = 1; leg < kv_group_set_count(send.destinations); leg++) {
+        assert_int_equal(bench_next_request(bench, 0).id.sequence, send.id.sequence);
+    }
+    return send;
+}
+
+/* A client whose registration has said that keys are placed. */
+static int open_placed(void **state)
+{
+    struct bench *bench = bench_new(42, CLIENT_OUTSTANDING_MAX);
+    bench->has_placed = true;
+    bench->version = WIRE_LEVEL_WIDE;
+    (void)bench_begin_session(bench, PARTITIONS);
+    *state = bench;
+    return 0;
+}
+
+static void without_placed_keys_the_oracle_is_not_asked(void **state)
+{
+    submit_pair(*state, 1, WIRE_OP_MPUT, 0);
+    (void)expect_write(*state, WIRE_OP_MPUT, 0x6);
+}
+
+static void a_new_client_asks_first_and_keeps_the_order_of_its_writes(void **state)
+{
+    struct bench *bench = *state;
+    submit_pair(bench, 1, WIRE_OP_MPUT, 0);
+    assert_int_equal(bench_submit(bench, 2, WIRE_OP_PUT, pair(0)[0], SECOND), STATUS_OK);
+    submit_pair(bench, 3, WIRE_OP_MPUT, 1);
+    submit_pair(bench, 4, WIRE_OP_MPUT, 2);
+    const struct bench_send question = expect_question(bench, 2);
+    bench_expect_nothing(bench);
+    assert_int_equal(get(bench, 5, pair(9)[0]).group.value, 1); /* A read does not wait. */
+    answer_question(bench, &question, 3, 50);
+    assert_int_equal(expect_write(bench, WIRE_OP_MPUT, 0x8).id.sequence, 2);
+    assert_int_equal(expect_write(bench, WIRE_OP_PUT, 0x8).id.sequence, 3);
+    const struct bench_send second = expect_question(bench, 4); /* for both that wait */
+    answer_question(bench, &second, 2, 60);
+    assert_string_equal(expect_write(bench, WIRE_OP_MPUT, 0x4).keys[0], pair(1)[0]);
+    assert_string_equal(expect_write(bench, WIRE_OP_MPUT, 0x4).keys[0], pair(2)[0]);
+    submit_pair(bench, 6, WIRE_OP_MPUT, 0);
+    (void)expect_write(bench, WIRE_OP_MPUT, 0x8);
+}
+
+static void a_write_does_not_overtake_one_that_has_guessed(void **state)
+{
+    struct bench *bench = *state;
+    assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, pair(0)[0], SECOND), STATUS_OK);
+    (void)expect_write(bench, WIRE_OP_PUT, 0x2);
+    submit_pair(bench, 2, WIRE_OP_MPUT, 0);
+    const struct bench_send question = expect_question(bench, 1);
+    answer_question(bench, &question, 3, 50);
+    (void)expect_write(bench, WIRE_OP_MPUT, 0xa); /* It follows the put to partition 1. */
+}
+
+static void a_silent_oracle_delays_one_write_briefly(void **state)
+{
+    struct bench *bench = *state;
+    teach(bench, pair(9)[0], 3, 50);
+    submit_pair(bench, 1, WIRE_OP_MPUT, 0);
+    const struct bench_send question = expect_question(bench, 2);
+    bench_advance(bench, 60000);
+    (void)expect_write(bench, WIRE_OP_MPUT, 0x6);
+    submit_pair(bench, 2, WIRE_OP_MPUT, 1);
+    (void)expect_write(bench, WIRE_OP_MPUT, 0x6);
+    answer_question(bench, &question, 3, 50); /* too late, because the write is on its way */
+    assert_int_equal(believed(bench, pair(0)[0]), 1);
+    submit_pair(bench, 3, WIRE_OP_MPUT, 2);
+    (void)expect_write(bench, WIRE_OP_MPUT, 0x6);
+}
+
+static void a_question_leaves_a_hurried_write_most_of_its_time(void **state)
+{
+    struct bench *bench = *state;
+    submit_pair(bench, 1, WIRE_OP_MPUT, 0);
+    (void)expect_question(bench, 2);
+    assert_int_equal(bench_submit(bench, 2, WIRE_OP_PUT, pair(1)[0], 20000), STATUS_OK);
+    bench_advance(bench, 5000);
+    (void)expect_write(bench, WIRE_OP_MPUT, 0x6);
+    (void)expect_write(bench, WIRE_OP_PUT, 0x2);
+}
+
+static void a_write_that_is_cancelled_during_the_question_is_not_in_doubt(void **state)
+{
+    struct bench *bench = *state;
+    submit_pair(bench, 1, WIRE_OP_MPUT, 0);
+    (void)expect_question(bench, 2);
+    client_expire(bench->client);
+    bench_advance(bench, 0);
+    bench_assert_completed(bench, 1, CLIENT_UNAVAILABLE);
+    bench_expect_nothing(bench);
+}
+
+static void questions_end_when_they_bring_no_news(void **state)
+{
+    struct bench *bench = *state;
+    teach(bench, pair(99)[0], 3, 50);
+    for (uint32_t i = 0; i < 40; i++) {
+        submit_pair(bench, 1 + i, WIRE_OP_MPUT, i);
+        if (i < 32) {
+            const struct bench_send question = expect_question(bench, 2);
+            answer_question(bench, &question, 3, 0);
+        }
+        const struct bench_send send = expect_write(bench, WIRE_OP_MPUT, 0x6);
+        bench_answer(bench, &send, WIRE_VERDICT_OK);
+    }
+}
+
+static void a_cold_mget_of_placed_keys_needs_no_log(void **state)
+{
+    struct bench *bench = *state;
+    submit_pair(bench, 1, WIRE_OP_MGET, 0);
+    const struct bench_send part = bench_expect_send(bench);
+    bench_skip(bench);
+    bench_say_no(bench, &part, WIRE_VERDICT_STALE, 0, 3, 50);
+    const struct bench_send question = expect_question(bench, 1);
+    answer_question(bench, &question, 1, 50);
+    assert_int_equal(bench_expect_send(bench).mode, WIRE_REQUEST_READ);
+    assert_int_equal(bench_expect_send(bench).mode, WIRE_REQUEST_READ);
+}
+
+#define PLACED(name) cmocka_unit_test_setup_teardown(name, open_placed, close_bench)
+#define TEST(name)   cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
 
 int main(void)
 {
@@ -524,6 +694,14 @@ int main(void)
         TEST(a_key_that_is_created_at_home_has_its_life),
         TEST(where_teaches_what_is_newer),
         TEST(questions_to_the_oracle_are_answered_in_their_own_form),
+        TEST(without_placed_keys_the_oracle_is_not_asked),
+        PLACED(a_new_client_asks_first_and_keeps_the_order_of_its_writes),
+        PLACED(a_write_does_not_overtake_one_that_has_guessed),
+        PLACED(a_silent_oracle_delays_one_write_briefly),
+        PLACED(a_question_leaves_a_hurried_write_most_of_its_time),
+        PLACED(a_write_that_is_cancelled_during_the_question_is_not_in_doubt),
+        PLACED(questions_end_when_they_bring_no_news),
+        PLACED(a_cold_mget_of_placed_keys_needs_no_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

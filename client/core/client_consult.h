@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client_consult: asks the oracle where keys are, before a command on several partitions is ordered
+ * with a guess. Each of those partitions would log a wrong guess. Pure; for the client core's
+ * files. [docs/internals/protocol/client.md, "Asking the oracle"]
+ *
+ * The commands wait in `waiting_session`, and so keep their order. They have not been sent, so none
+ * of them is in doubt. The answer is only a hint.
+ *
+ * Invariant. client_invariants.c asserts it.
+ *   C7 A client has at most one question, and commands wait only for one that is under way. */
+#ifndef KV_CLIENT_CLIENT_CONSULT_H
+#define KV_CLIENT_CLIENT_CONSULT_H
+
+#include "client/core/client_operation.h"
+
+struct client_consult {
+    struct client_operation *question; /* NULL: none */
+    kv_instant holds_until;            /* Commands wait for the answer until then; 0: none waits. */
+    kv_instant rests_until;            /* No question is asked before then. */
+    uint32_t credit;                   /* commands that may still ask */
+    bool is_routing;                   /* The commands that have waited are being routed again. */
+};
+
+/* The oracle has placed keys, so the next command that guesses may ask. */
+void client_consult_on_placed(struct client *client);
+
+/* An answer has named a place that the client did not know. */
+void client_consult_on_news(struct client *client);
+
+/* Return whether the commands in `waiting_session`, at least one, must wait. May ask a question. */
+bool client_consult_holds(struct client *client);
+
+/* The answer to the question is in client->answer. */
+void client_consult_on_answer(struct client *client);
+
+/* Release the question, if any, and let the commands go on with their guesses. */
+void client_consult_give_up(struct client *client);
+
+#endif
