@@ -69,30 +69,56 @@ static void a_place_is_replaced_by_a_newer_one_only(void **state)
     }
 }
 
-static void beyond_the_bound_the_place_unused_for_longest_goes(void **state)
+static kv_slice numbered(const uint32_t *number)
+{
+    return kv_slice_of(number, sizeof *number);
+}
+
+static void the_table_grows_with_its_places_and_loses_none(void **state)
 {
     (void)state;
     struct client_places places = {.count = 0};
     struct client_place found;
-    char key[16];
-    for (uint32_t i = 0; i < CLIENT_PLACES_MAX; i++) {
-        (void)snprintf(key, sizeof key, "%u", i);
-        client_places_set(&places, kv_slice_of_text(key), place(1, i + 1));
+    for (uint32_t i = 0; i < 100000; i++) {
+        client_places_set(&places, numbered(&i), place((uint16_t)(1 + i % 63), i + 1));
+        assert_true(places.capacity <= 64 + 3 * i);
     }
-    assert_true(client_places_use(&places, kv_slice_of_text("0"), &found)); /* used: stays */
-    assert_true(
-        client_places_look(&places, kv_slice_of_text("1"), &found)); /* looked at: does not */
-    client_places_set(&places, kv_slice_of_text("2"), place(2, 7));  /* set: stays */
-    client_places_set(&places, kv_slice_of_text("new"), place(3, 0));
-    client_places_set(&places, kv_slice_of_text("newer"), place(3, 0));
+    for (uint32_t i = 0; i < 100000; i += 3) {
+        client_places_drop(&places, numbered(&i));
+    }
+    client_places_check(&places);
+    for (uint32_t i = 0; i < 100000; i++) {
+        assert_int_equal(client_places_look(&places, numbered(&i), &found), i % 3 != 0);
+        assert_true(i % 3 == 0 ||
+                    (found.group.value == 1 + i % 63 && found.version.clock.value == i + 1));
+    }
+    client_places_clear(&places);
+}
+
+static void beyond_the_bound_places_go_that_were_not_used(void **state)
+{
+    (void)state;
+    enum { USED = 20000, NEW = 20000 };
+    struct client_places places = {.count = 0};
+    struct client_place found;
+    uint32_t kept = 0;
+    assert_true(CLIENT_PLACES_MAX > 1000000); /* what the planner places */
+    for (uint32_t i = 0; i < CLIENT_PLACES_MAX; i++) {
+        client_places_set(&places, numbered(&i), place(1, i + 1));
+    }
+    for (uint32_t i = 0; i < USED; i++) {
+        assert_true(client_places_use(&places, numbered(&i), &found));
+    }
+    for (uint32_t i = CLIENT_PLACES_MAX; i < CLIENT_PLACES_MAX + NEW; i++) {
+        client_places_set(&places, numbered(&i), place(3, 0));
+        assert_true(client_places_look(&places, numbered(&i), &found));
+    }
     assert_int_equal(places.count, CLIENT_PLACES_MAX);
     client_places_check(&places);
-    assert_place(&places, "0", 1, 1);
-    assert_place(&places, "1", 0, 0);
-    assert_place(&places, "2", 2, 7);
-    assert_place(&places, "3", 0, 0);
-    assert_place(&places, "4", 1, 5);
-    assert_place(&places, "newer", 3, 0);
+    for (uint32_t i = 0; i < USED; i++) {
+        kept += client_places_look(&places, numbered(&i), &found);
+    }
+    assert_in_range(kept, USED - 25, USED); /* By chance alone, 250 would go. */
     client_places_clear(&places);
 }
 
@@ -675,7 +701,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_place_is_replaced_by_a_newer_one_only),
-        cmocka_unit_test(beyond_the_bound_the_place_unused_for_longest_goes),
+        cmocka_unit_test(the_table_grows_with_its_places_and_loses_none),
+        cmocka_unit_test(beyond_the_bound_places_go_that_were_not_used),
         TEST(a_stale_answer_is_followed_and_remembered),
         TEST(the_places_of_a_no_obey_the_rule_of_versions),
         TEST(a_place_that_was_tried_in_vain_is_forgotten),
