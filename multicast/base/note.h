@@ -44,7 +44,7 @@
 #define NOTE_BACKLOG       "backlog"    /* those of them that have calls left to run */
 #define NOTE_BACKUP_US     "backup_us"  /* the Unix time of the last backup */
 #define NOTE_FROZEN        "frozen"     /* the number of frozen prefixes, if there are any */
-#define NOTE_REBALANCE     "rebalance"  /* the seven numbers of oracle_rebalance */
+#define NOTE_REBALANCE     "rebalance"  /* the eight numbers of oracle_rebalance */
 #define NOTE_SPLITS        "splits"     /* COUNT MAP_VERSION MOVES */
 #define NOTE_SPLIT_TARGETS "splits.%u"  /* one character for each bucket from this one on */
 

@@ -5,8 +5,8 @@
  * [docs/internals/protocol/elastic.md, B6, B11, W1-W5] */
 #include <stdlib.h>
 
-#include "multicast/wire/reader.h"
 #include "oracle/core/oracle_internal.h"
+#include "partition/placement/placement_hint.h"
 
 /* One MOVE has at most 2^MOVE_KEYS_LOG keys, because commands on all of them wait while it runs. */
 #define MOVE_KEYS_LOG 8u
@@ -150,25 +150,30 @@ static void look_up(const struct oracle_machine *machine, struct oracle_planned 
                                   (machine->directory.homes.tags && wire_has_tag(key));
 }
 
-void oracle_drive_hear(void *state, kv_slice hint)
+void oracle_drive_hear(void *state, kv_slice bytes)
 {
     struct oracle_machine *machine = state;
-    struct wire_reader reader = wire_reader_of(hint);
-    while (wire_reader_rest(&reader) > 0 &&
-           machine->directory.wanted.rebalance != WIRE_REBALANCE_OFF) {
+    struct oracle_planner *planner = &machine->drive.planner;
+    if (machine->directory.wanted.rebalance == WIRE_REBALANCE_OFF ||
+        planner->phase != ORACLE_PLANNER_SAMPLING) {
+        return;
+    }
+    struct placement_hint hint = placement_hint_open(bytes);
+    struct placement_sample sample;
+    planner->trial.retries += hint.retries;
+    while (placement_hint_next(&hint, &sample)) {
         struct oracle_planned *keys[PLACEMENT_HINT_KEYS_MAX];
         uint32_t count = 0;
-        const uint32_t sampled = wire_read_array(&reader, PLACEMENT_HINT_KEYS_MAX);
-        for (uint32_t i = 0; i < sampled; i++) {
-            const kv_slice key = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
-            keys[count] = key.size == 0 ? NULL : oracle_planner_key(&machine->drive.planner, key);
+        for (uint32_t i = 0; i < sample.count; i++) {
+            const kv_slice key = sample.keys[i];
+            keys[count] = key.size == 0 ? NULL : oracle_planner_key(planner, key);
             if (keys[count] != NULL) {
                 look_up(machine, keys[count++]);
             }
         }
         if (count > 1) {
-            oracle_planner_see(&machine->drive.planner, keys, count,
-                               sampled == PLACEMENT_HINT_KEYS_MAX);
+            oracle_planner_see(planner, keys, count, hint.weight,
+                               sample.count == PLACEMENT_HINT_KEYS_MAX);
         }
     }
 }
@@ -210,9 +215,10 @@ static bool end_trial(struct oracle_drive *drive)
     const bool gains = verdict != ORACLE_PLAN_USELESS;
     struct oracle_rebalance *told = &drive->told;
     told->trials++;
-    told->commands = trial->commands;
-    told->crossing = trial->crossing;
-    told->crossing_after = gains ? trial->crossing_after : trial->crossing;
+    told->commands = (uint64_t)trial->commands;
+    told->retries = trial->retries;
+    told->crossing = (uint64_t)trial->crossing;
+    told->crossing_after = (uint64_t)(gains ? trial->crossing_after : trial->crossing);
     told->planned = gains ? drive->planner.target_count : 0;
     return verdict == ORACLE_PLAN_READY;
 }
@@ -275,13 +281,14 @@ static void rebalance(struct oracle_machine *machine)
 }
 
 /* Discard the plan after `rebalance off`. The rest of the state stays, because the leader may still
- * be emptying retired partitions. */
+ * be emptying retired partitions, and is still asked how many keys it has moved. */
 static void stop_planning(struct oracle_drive *drive)
 {
     oracle_planner_clear(&drive->planner);
     drive->phase = ORACLE_DRIVE_TRYING;
     drive->trial_until = (kv_instant){0};
-    drive->told = (struct oracle_rebalance){0};
+    drive->told = (struct oracle_rebalance){.moved = drive->told.moved,
+                                            .moved_again = drive->told.moved_again};
 }
 
 kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
@@ -298,12 +305,14 @@ kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_insta
     }
     const bool plans = machine->directory.wanted.rebalance != WIRE_REBALANCE_OFF;
     const bool strays = has_strays(machine);
-    if (copy == NULL || (!plans && !strays)) {
-        oracle_drive_clear(drive);
-        return KV_INSTANT_NEVER;
-    }
     if (!plans) {
         stop_planning(drive);
+    }
+    if (copy == NULL || (!plans && !strays)) {
+        const struct oracle_rebalance told = drive->told;
+        oracle_drive_clear(drive);
+        drive->told = copy == NULL ? drive->told : told;
+        return KV_INSTANT_NEVER;
     }
     drive->now = now;
     const enum placement_pause pause = strays ? PLACEMENT_PAUSE_USUAL : PLACEMENT_PAUSE_PLANNED;

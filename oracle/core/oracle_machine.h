@@ -62,6 +62,7 @@ struct oracle_rebalance {
     uint64_t trials, moved, moved_again;
     /* Of the last trial: commands that were looked at, those over several partitions without the plan and with it, and its keys. */
     uint64_t commands, crossing, crossing_after, planned;
+    uint64_t retries; /* of that trial: attempts that were ordered with a wrong place */
 };
 struct oracle_rebalance oracle_machine_rebalance(const struct machine *machine);
 

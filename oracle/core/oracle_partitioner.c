@@ -27,7 +27,7 @@
  * the error of the samples. */
 #define FILL_PERCENT_MAX 110
 
-/* [W2] A key is drawn to its owner by this part of its load, so that it moves only for a reason. */
+/* [W2] A key is drawn to its owner by this part of its samples, so it moves only for a reason. */
 #define OWNER_PULL_PART 8
 
 /* Units are ordered by classes of load, eight for each power of two. Unlike a sort, that can be
@@ -224,7 +224,7 @@ static void fill_edges(struct oracle_partitioner *partitioner, const struct orac
 
 static double truncated_share(const struct oracle_vertex *vertex)
 {
-    return vertex->load == 0 ? 0 : (double)vertex->truncated_load / vertex->load;
+    return vertex->load == 0 ? 0 : (double)vertex->truncated_load / (double)vertex->load;
 }
 
 /* [W4] Truncated samples are few, and may always miss the same keys of a command. So the share of
@@ -241,7 +241,7 @@ static uint32_t weigh_key(struct oracle_partitioner *partitioner, uint32_t numbe
         shares += edge.count * truncated_share(&partitioner->keys[edge.key].vertex);
         weights += edge.count;
     }
-    const double unseen = vertex->load * shares / weights * (TRUNCATED_WEIGHT_MAX - 1);
+    const double unseen = (double)vertex->load * shares / weights * (TRUNCATED_WEIGHT_MAX - 1);
     key->load = (struct load){.low = vertex->load, .high = vertex->load + (uint64_t)unseen};
     return end - key->first_edge;
 }
@@ -388,7 +388,7 @@ static struct choice find_pulls(const struct oracle_partitioner *partitioner, ui
             continue;
         }
         load_add(&choice.load, keys[key].load);
-        pulls[vertex->owner] += 1 + vertex->load / OWNER_PULL_PART;
+        pulls[vertex->owner] += 1 + vertex->samples / OWNER_PULL_PART;
         for (uint32_t i = keys[key].first_edge; i < keys[key + 1].first_edge; i++) {
             const struct edge edge = partitioner->edges[i];
             const uint8_t place = partitioner->place_of[edge.key];

@@ -16,6 +16,9 @@
 
 #define ORACLE_LOAD_PERCENT_MAX 115
 
+/* This load stands for 134 million commands. No percentage of a sum of loads overflows. */
+#define ORACLE_LOAD_MAX (UINT64_C(1) << 35)
+
 /* Two keys that commands have used together. */
 struct oracle_pair {
     uint32_t keys[2]; /* the keys' numbers, ascending */
@@ -23,8 +26,9 @@ struct oracle_pair {
 };
 
 struct oracle_vertex {
-    uint32_t load;
-    uint32_t truncated_load; /* the part of `load` from samples that may lack keys */
+    uint32_t samples;        /* that have the key; the counts of its pairs come from these */
+    uint64_t load;           /* the commands that those stand for; at most ORACLE_LOAD_MAX */
+    uint64_t truncated_load; /* the part of `load` from samples that may lack keys */
     uint8_t owner;           /* a partition, which need not be serving */
     bool movable;
     bool moved; /* an earlier plan has put it where it is */

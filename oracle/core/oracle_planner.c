@@ -8,19 +8,25 @@
 #include "oracle/core/oracle_planner.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 
-/* [W2] Each plan forgets this part of all counts, and drops what is less than COUNT_MIN. */
-#define FORGOTTEN_PART 8
-#define COUNT_MIN      (ORACLE_SAMPLE / 4)
+/* [W2] A plan forgets this part of all counts, and drops what is less than COUNT_MIN. It does so
+ * once there has been a sample for this many keys, because rarely used keys need a long memory. */
+#define KEYS_PER_SAMPLE_AGED 2
+#define FORGOTTEN_PART       8
+#define COUNT_MIN            (ORACLE_SAMPLE / 4)
 
-/* [W2] The workload has changed if a trial of at least so many commands needs this multiple of the
+/* [W2] A new plan needs a new sample for this many keys, so that a quiet cluster costs no work. */
+#define KEYS_PER_SAMPLE_PLANNED 256
+
+/* [W2] The workload has changed if a trial of at least this many samples needs this multiple of the
  * visits that the last applied plan promised. The next plan then keeps a part of each count. */
-#define CHANGE_COMMANDS_MIN 100
-#define CHANGE_VISITS_MIN   1.25
-#define CHANGE_KEPT_PART    16
+#define CHANGE_SAMPLES_MIN 100
+#define CHANGE_VISITS_MIN  1.25
+#define CHANGE_KEPT_PART   16
 
 /* Each key of a sample is paired with this many of the next ones, so that the work grows with the
  * number of keys and not with its square. More partners find no better plans, and their pairs push
@@ -34,7 +40,7 @@
 
 /* [W3] A plan must save one visit to a partition in this many commands, one in this many commands
  * with a moving key, and this many standard deviations. */
-#define COMMANDS_PER_VISIT_MAX 100
+#define COMMANDS_PER_VISIT_MAX 140
 #define AFFECTED_PER_VISIT_MAX 4
 #define DEVIATIONS_MIN         5
 
@@ -53,7 +59,6 @@
 #define REST_US            UINT64_C(60000000)
 #define REST_DOUBLINGS_MAX 4
 
-#define SLOTS              ((size_t)2 * ORACLE_PLANNER_PAIRS_MAX)
 #define NONE               UINT32_MAX
 
 /* ---- Counting ---- */
@@ -76,20 +81,34 @@ void oracle_planner_clear(struct oracle_planner *planner)
     *planner = (struct oracle_planner){0};
 }
 
+static void resize_keys(struct oracle_planner *planner, uint32_t capacity)
+{
+    planner->key_capacity = capacity;
+    planner->keys = kv_realloc(planner->keys, capacity * sizeof(struct oracle_planned *));
+}
+
+/* This empties the slots. Fresh memory does so without touching a large table in one slice. */
+static void resize_pairs(struct oracle_planner *planner, uint32_t capacity)
+{
+    planner->pair_capacity = capacity;
+    planner->pairs = kv_realloc(planner->pairs, capacity * sizeof *planner->pairs);
+    kv_free(planner->slots);
+    planner->slots = kv_alloc_zero(2 * (size_t)capacity, sizeof *planner->slots);
+}
+
 struct oracle_planned *oracle_planner_key(struct oracle_planner *planner, kv_slice key)
 {
     struct oracle_planned *planned = NULL;
     if (planner->phase != ORACLE_PLANNER_SAMPLING) {
         return NULL;
     }
-    HASH_FIND(hh, planner->by_key, key.data, key.size, planned);
-    if (planned != NULL || planner->key_count == ORACLE_PLANNER_KEYS_MAX) {
-        return planned;
-    }
     if (planner->keys == NULL) {
-        planner->keys = kv_alloc_zero(ORACLE_PLANNER_KEYS_MAX, sizeof(struct oracle_planned *));
-        planner->pairs = kv_alloc_zero(ORACLE_PLANNER_PAIRS_MAX, sizeof *planner->pairs);
-        planner->slots = kv_alloc_zero(SLOTS, sizeof *planner->slots);
+        resize_keys(planner, ORACLE_PLANNER_KEYS_MIN);
+        resize_pairs(planner, ORACLE_PLANNER_PAIRS_MIN);
+    }
+    HASH_FIND(hh, planner->by_key, key.data, key.size, planned);
+    if (planned != NULL || planner->key_count == planner->key_capacity) {
+        return planned;
     }
     planned = kv_alloc_zero(1, sizeof *planned + key.size);
     memcpy(planned->key, key.data, key.size);
@@ -104,26 +123,33 @@ static uint32_t add_saturating(uint32_t a, uint32_t b)
     return a > UINT32_MAX - b ? UINT32_MAX : a + b;
 }
 
+static uint64_t add_load(uint64_t load, double weight)
+{
+    KV_ASSERT(weight >= 1);
+    return MIN(load + (uint64_t)(weight * ORACLE_SAMPLE), ORACLE_LOAD_MAX);
+}
+
 static void count_pair(struct oracle_planner *planner, uint32_t a, uint32_t b, uint32_t count)
 {
     const struct oracle_pair pair = {{a < b ? a : b, a < b ? b : a}, count};
     const uint64_t both = (uint64_t)pair.keys[0] * ORACLE_PLANNER_KEYS_MAX + pair.keys[1];
-    size_t slot = (both * UINT64_C(0x9e3779b97f4a7c15) >> 40) % SLOTS;
-    for (; planner->slots[slot] != 0; slot = (slot + 1) % SLOTS) {
+    const size_t mask = 2 * (size_t)planner->pair_capacity - 1;
+    size_t slot = (both * UINT64_C(0x9e3779b97f4a7c15) >> 40) & mask;
+    for (; planner->slots[slot] != 0; slot = (slot + 1) & mask) {
         struct oracle_pair *known = &planner->pairs[planner->slots[slot] - 1];
         if (memcmp(known->keys, pair.keys, sizeof pair.keys) == 0) {
             known->count = add_saturating(known->count, count);
             return;
         }
     }
-    if (planner->pair_count < ORACLE_PLANNER_PAIRS_MAX) {
+    if (planner->pair_count < planner->pair_capacity) {
         planner->pairs[planner->pair_count++] = pair;
         planner->slots[slot] = planner->pair_count;
     }
 }
 
 static void count_in_trial(struct oracle_trial *trial, struct oracle_planned *const *keys,
-                           uint32_t count)
+                           uint32_t count, double commands)
 {
     kv_group_set before = {0};
     kv_group_set after = {0};
@@ -134,55 +160,59 @@ static void count_in_trial(struct oracle_trial *trial, struct oracle_planned *co
         after.bits |= UINT64_C(1) << (moves ? keys[i]->target : keys[i]->owner);
         affected = affected || moves;
     }
-    const int64_t saved = kv_group_set_count(before) - kv_group_set_count(after);
-    trial->commands++;
-    trial->affected += affected;
-    trial->crossing += kv_group_set_count(before) > 1;
-    trial->crossing_after += kv_group_set_count(after) > 1;
-    trial->visits += (uint64_t)kv_group_set_count(before);
+    const double saved = commands * (kv_group_set_count(before) - kv_group_set_count(after));
+    trial->samples++;
+    trial->commands += commands;
+    trial->affected += affected ? commands : 0;
+    trial->crossing += kv_group_set_count(before) > 1 ? commands : 0;
+    trial->crossing_after += kv_group_set_count(after) > 1 ? commands : 0;
+    trial->visits += commands * kv_group_set_count(before);
     trial->saved += saved;
-    trial->squares += (uint64_t)(saved * saved);
+    trial->squares += saved * saved;
 }
 
 void oracle_planner_see(struct oracle_planner *planner, struct oracle_planned *const *keys,
-                        uint32_t count, bool truncated)
+                        uint32_t count, double weight, bool truncated)
 {
     KV_ASSERT(planner->phase == ORACLE_PLANNER_SAMPLING);
     for (uint32_t i = 0; i < count; i++) {
-        keys[i]->load = add_saturating(keys[i]->load, ORACLE_SAMPLE);
+        keys[i]->samples = add_saturating(keys[i]->samples, ORACLE_SAMPLE);
+        keys[i]->load = add_load(keys[i]->load, weight);
         if (truncated) {
-            keys[i]->truncated_load = add_saturating(keys[i]->truncated_load, ORACLE_SAMPLE);
+            keys[i]->truncated_load = add_load(keys[i]->truncated_load, weight);
         }
         for (uint32_t j = i + 1; j < count && j <= i + PARTNERS_MAX; j++) {
             count_pair(planner, keys[i]->number, keys[j]->number, ORACLE_SAMPLE);
         }
     }
-    count_in_trial(&planner->trial, keys, count);
+    planner->unplanned++;
+    planner->unaged++;
+    count_in_trial(&planner->trial, keys, count, weight);
 }
 
 /* ---- Trials and rests ---- */
 
 static bool is_worthwhile(const struct oracle_trial *trial)
 {
-    const double saved = (double)trial->saved;
-    return saved * COMMANDS_PER_VISIT_MAX > (double)trial->commands &&
-           saved * AFFECTED_PER_VISIT_MAX > (double)trial->affected &&
-           saved * saved > DEVIATIONS_MIN * DEVIATIONS_MIN * (double)trial->squares;
+    const double saved = trial->saved;
+    return saved * COMMANDS_PER_VISIT_MAX > trial->commands &&
+           saved * AFFECTED_PER_VISIT_MAX > trial->affected &&
+           saved * saved > DEVIATIONS_MIN * DEVIATIONS_MIN * trial->squares;
 }
 
 static bool is_needed_for_balance(const struct oracle_planner *planner)
 {
     const struct oracle_trial *trial = &planner->trial;
     return planner->relieving_plans >= RELIEVING_PLANS_MIN &&
-           -trial->saved * VISITS_PER_LOSS_MIN < (int64_t)trial->visits;
+           -trial->saved * VISITS_PER_LOSS_MIN < trial->visits;
 }
 
 static bool has_workload_changed(const struct oracle_planner *planner)
 {
     const struct oracle_trial *trial = &planner->trial;
-    const double promised = planner->promised_visits * (double)trial->commands;
-    return promised > 0 && trial->commands >= CHANGE_COMMANDS_MIN &&
-           (double)trial->visits > promised * CHANGE_VISITS_MIN;
+    const double promised = planner->promised_visits * trial->commands;
+    return promised > 0 && trial->samples >= CHANGE_SAMPLES_MIN &&
+           trial->visits > promised * CHANGE_VISITS_MIN;
 }
 
 enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner)
@@ -191,11 +221,11 @@ enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner
     const struct oracle_trial *trial = &planner->trial;
     /* So few commands cannot show a gain. If they counted as a plan without one, the plan of every
      * burst of commands would seem to improve, and none would be applied. */
-    if (trial->commands <= (uint64_t)DEVIATIONS_MIN * DEVIATIONS_MIN) {
+    if (trial->samples <= (uint64_t)DEVIATIONS_MIN * DEVIATIONS_MIN) {
         planner->outdated = false;
         return ORACLE_PLAN_USELESS;
     }
-    const double gain = (double)trial->saved / (double)(trial->commands + 1);
+    const double gain = trial->saved / trial->commands;
     const bool improving = gain > planner->previous_gain * IMPROVEMENT_MIN;
     planner->previous_gain = gain;
     planner->outdated = has_workload_changed(planner);
@@ -215,9 +245,9 @@ enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner
     }
     planner->previous_gain = 0;
     planner->relieving_plans = 0;
-    planner->promised_visits =
-        (double)((int64_t)trial->visits - trial->saved) / (double)trial->commands;
-    planner->decisive = trial->saved * AFFECTED_PER_VISIT_DECISIVE >= (int64_t)trial->affected;
+    planner->is_spent = true;
+    planner->promised_visits = (trial->visits - trial->saved) / trial->commands;
+    planner->decisive = trial->saved * AFFECTED_PER_VISIT_DECISIVE >= trial->affected;
     return ORACLE_PLAN_READY;
 }
 
@@ -252,16 +282,19 @@ void oracle_planner_moved(const struct oracle_planner *planner, struct oracle_pl
 
 /* ---- Making a plan ---- */
 
-static uint32_t decayed(const struct oracle_planner *planner, uint32_t count)
+static uint64_t decayed(const struct oracle_planner *planner, uint64_t count)
 {
-    return planner->outdated ? count / CHANGE_KEPT_PART : count - count / FORGOTTEN_PART;
+    if (planner->outdated) {
+        return count / CHANGE_KEPT_PART;
+    }
+    return planner->forgets ? count - count / FORGOTTEN_PART : count;
 }
 
 /* [W2] The count that entry i needs to stay in its table. A full table makes room by dropping from
  * its older half what was seen only once. The newer half is spared, since the plan needs it. */
-static uint32_t count_to_stay(const struct oracle_planner *planner, uint32_t i, uint32_t capacity)
+static uint32_t count_to_stay(const struct oracle_planner *planner, uint32_t i)
 {
-    const bool purged = planner->aged_count == capacity && i < capacity / 2;
+    const bool purged = planner->purges && i < planner->aged_count / 2;
     return purged ? ORACLE_SAMPLE : COUNT_MIN;
 }
 
@@ -275,8 +308,8 @@ static void age_key(struct oracle_planner *planner, uint32_t i)
     struct oracle_planned *planned = planner->keys[i];
     planned->load = decayed(planner, planned->load);
     planned->truncated_load = decayed(planner, planned->truncated_load);
-    if (planned->load < count_to_stay(planner, i, ORACLE_PLANNER_KEYS_MAX) &&
-        !is_resting(planner, planned)) {
+    planned->samples = (uint32_t)decayed(planner, planned->samples);
+    if (planned->samples < count_to_stay(planner, i) && !is_resting(planner, planned)) {
         planner->renumbered[i] = NONE;
         KV_ASSERT(planner->by_key != NULL);
         HASH_DELETE(hh, planner->by_key, planned);
@@ -294,8 +327,8 @@ static void age_pair(struct oracle_planner *planner, uint32_t i)
     const struct oracle_pair pair = planner->pairs[i];
     const uint32_t a = planner->renumbered[pair.keys[0]];
     const uint32_t b = planner->renumbered[pair.keys[1]];
-    const uint32_t count = decayed(planner, pair.count);
-    if (a != NONE && b != NONE && count >= count_to_stay(planner, i, ORACLE_PLANNER_PAIRS_MAX)) {
+    const uint32_t count = (uint32_t)decayed(planner, pair.count);
+    if (a != NONE && b != NONE && count >= count_to_stay(planner, i)) {
         count_pair(planner, a, b, count);
     }
 }
@@ -306,6 +339,7 @@ static void describe_key(struct oracle_planner *planner, uint32_t i)
     const struct oracle_vertex vertex = {
         .load = planned->load,
         .truncated_load = planned->truncated_load,
+        .samples = planned->samples,
         .owner = planned->owner,
         .moved = planned->moved,
         .movable = !planned->fixed && !is_resting(planner, planned),
@@ -325,16 +359,33 @@ static void enter_phase(struct oracle_planner *planner, enum oracle_planner_phas
     planner->position = 0;
 }
 
+static uint32_t next_capacity(uint32_t count, uint32_t capacity, uint32_t capacity_max)
+{
+    return count > capacity / 2 ? MIN(2 * capacity, capacity_max) : capacity;
+}
+
 void oracle_planner_begin(struct oracle_planner *planner, kv_group_set serving, kv_instant now)
 {
     KV_ASSERT(planner->phase == ORACLE_PLANNER_SAMPLING && serving.bits != 0);
+    planner->trial = (struct oracle_trial){0};
+    if (planner->unplanned * KEYS_PER_SAMPLE_PLANNED < planner->key_count && !planner->outdated &&
+        !planner->is_spent && planner->serving.bits == serving.bits) {
+        return;
+    }
     planner->serving = serving;
     planner->begun = now;
-    planner->trial = (struct oracle_trial){0};
+    planner->unplanned = 0;
+    planner->is_spent = false;
     planner->target_count = 0;
     if (planner->key_count == 0) {
         return;
     }
+    planner->purges = planner->key_count == ORACLE_PLANNER_KEYS_MAX;
+    planner->forgets = planner->unaged * KEYS_PER_SAMPLE_AGED >= planner->key_count ||
+                       planner->purges || planner->pair_count == ORACLE_PLANNER_PAIRS_MAX;
+    planner->unaged = planner->forgets ? 0 : planner->unaged;
+    resize_keys(planner,
+                next_capacity(planner->key_count, planner->key_capacity, ORACLE_PLANNER_KEYS_MAX));
     planner->renumbered = kv_alloc(planner->key_count * sizeof *planner->renumbered);
     planner->aged_count = planner->key_count;
     planner->key_count = 0;
@@ -343,7 +394,9 @@ void oracle_planner_begin(struct oracle_planner *planner, kv_group_set serving, 
 
 static void begin_aging_pairs(struct oracle_planner *planner)
 {
-    memset(planner->slots, 0, SLOTS * sizeof *planner->slots);
+    planner->purges = planner->pair_count == ORACLE_PLANNER_PAIRS_MAX;
+    resize_pairs(planner, next_capacity(planner->pair_count, planner->pair_capacity,
+                                        ORACLE_PLANNER_PAIRS_MAX));
     planner->aged_count = planner->pair_count;
     planner->pair_count = 0;
     enter_phase(planner, ORACLE_PLANNER_AGING_PAIRS);

@@ -26,12 +26,6 @@
 #define ROUND_PAUSE_US  500000
 #define WALK_REST_TIMES 10
 
-/* A hint is a sample of the keys that commands use together, for the oracle's planner. These are
- * its interval, and the most commands and bytes that it holds. */
-#define HINT_US          200000
-#define HINT_SAMPLES_MAX 100
-#define HINT_BYTES_MAX   50000
-
 /* The largest size of a timestamp in MessagePack. */
 #define VERSION_BYTES_MAX 10
 
@@ -39,7 +33,7 @@ void kv_drive_clear(struct kv_drive *drive)
 {
     kv_lists_destroy(&drive->lists);
     kv_buffer_close(&drive->body);
-    kv_buffer_close(&drive->hint);
+    placement_sampler_close(&drive->sampler);
     *drive = (struct kv_drive){0};
 }
 
@@ -337,34 +331,27 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
 
 /* ---- Hints ---- */
 
-void kv_drive_sample(struct kv_machine *machine)
+void kv_drive_sample(struct kv_machine *machine, enum wire_verdict verdict)
 {
     const struct wire_command *command = &machine->command;
-    struct kv_drive *drive = &machine->drive;
-    if (command->key_count < 2 || !wire_op_is_access(command->op) ||
-        wire_command_is_bundle(command) || drive->hint.size >= HINT_BYTES_MAX ||
+    struct placement_sampler *sampler = &machine->drive.sampler;
+    if (!sampler->is_on || command->key_count < 2 || !wire_op_is_access(command->op) ||
+        wire_command_is_bundle(command) ||
         !kv_group_equal(wire_command_owner(command, 0, machine->context.destinations),
                         machine->group)) {
         return;
     }
-    const uint32_t count =
-        command->key_count < PLACEMENT_HINT_KEYS_MAX ? command->key_count : PLACEMENT_HINT_KEYS_MAX;
-    drive->samples_left--;
-    wire_pack_array(&drive->hint, count);
-    for (uint32_t i = 0; i < count; i++) {
-        wire_pack_bytes(&drive->hint,
-                        command->keys[(i + drive->samples_left) % command->key_count]);
+    if (verdict == WIRE_VERDICT_STALE) {
+        sampler->retries += !machine->context.read;
+    } else {
+        placement_sampler_see(sampler, command->keys, command->key_count);
     }
 }
 
 static void send_hint(struct kv_drive *drive, kv_instant now, struct machine_errand *ret)
 {
-    const struct kv_buffer spare = drive->body;
-    drive->body = drive->hint;
-    drive->hint = spare;
-    kv_buffer_clear(&drive->hint);
-    drive->hint_at = kv_instant_add(now, HINT_US);
-    drive->samples_left = HINT_SAMPLES_MAX;
+    placement_sampler_take(&drive->sampler, &drive->body);
+    drive->hint_at = kv_instant_add(now, PLACEMENT_HINT_US);
     ret->body = kv_buffer_slice(&drive->body);
 }
 
@@ -377,6 +364,9 @@ static void learn(struct kv_drive *drive, const struct wire_directory *directory
         }
         drive->moves = directory->moves;
         drive->homes = directory->homes;
+    }
+    if (drive->sampler.is_on && directory->wanted.rebalance == WIRE_REBALANCE_OFF) {
+        placement_sampler_close(&drive->sampler);
     }
     if (drive->splits != directory->wanted.splits) {
         drive->splits = directory->wanted.splits;

@@ -8,6 +8,7 @@
 #include "partition/kv/kv_left.h"
 #include "partition/kv/kv_lists.h"
 #include "partition/kv/kv_machine.h"
+#include "partition/placement/placement_hint.h"
 #include "partition/placement/placement_pace.h"
 
 struct kv_machine;
@@ -35,8 +36,7 @@ struct kv_drive {
     bool spares_disk;   /* the pace is a long pause after a walk in vain */
     struct placement_pace pace;
     struct kv_buffer body;
-    uint32_t samples_left; /* commands that may still go into: */
-    struct kv_buffer hint;
+    struct placement_sampler sampler;
     kv_instant hint_at;
 };
 
@@ -70,7 +70,7 @@ void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_s
 /* Handle a HANDOVER whose decision would be too large. Returns whether a smaller part is tried. */
 bool kv_drive_shrink(struct kv_machine *machine);
 
-/* The command that is open may go into a hint [W1]. */
-void kv_drive_sample(struct kv_machine *machine);
+/* [W1] Count the open command, which has ended with this verdict, for the next hint. */
+void kv_drive_sample(struct kv_machine *machine, enum wire_verdict verdict);
 
 #endif

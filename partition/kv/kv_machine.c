@@ -168,9 +168,6 @@ static bool kv_machine_sweep(void *state)
 static void note_use(struct kv_machine *machine)
 {
     machine->drive.in_use = machine->drive.in_use || machine->context.id.attempt != KV_ATTEMPT_OWN;
-    if (machine->drive.samples_left > 0) {
-        kv_drive_sample(machine);
-    }
 }
 
 /* [R9] Also if no row arrives: a key that is absent may just have been deleted elsewhere. The end
@@ -234,13 +231,16 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
     } else {
         kv_execute_shared(machine, votes, count, ret);
     }
+    kv_drive_sample(machine, ret->verdict);
     return MACHINE_DONE;
 }
 
 static bool kv_machine_read(void *state, struct wire_answer *ret)
 {
     note_use(state);
-    return kv_read(state, ret);
+    const bool has_read = kv_read(state, ret);
+    kv_drive_sample(state, ret->verdict);
+    return has_read;
 }
 
 static uint64_t kv_machine_digest(const void *state)

@@ -170,9 +170,6 @@ void placement_take_births(bool write, struct machine_footprint *ret);
 bool placement_all_agree(const struct machine_vote *votes, uint32_t count, kv_group_id group,
                          kv_slice *ret);
 
-/* A hint [W1] is one array of keys behind the other, each of a command that used 2 to so many together. */
-#define PLACEMENT_HINT_KEYS_MAX 16
-
 /* ---- Tags [calls.md, Q1] ---- */
 
 void placement_tags(const struct machine_context *context, struct machine_footprint *ret);

@@ -6,8 +6,8 @@
 #include "client/kvctl/admin/elastic.h"
 #include "multicast/base/note.h"
 
-/* The numbers of the note "rebalance". */
-enum { TRIALS, MOVED, MOVED_AGAIN, COMMANDS, CROSSING, CROSSING_AFTER, PLANNED, NUMBERS };
+/* The numbers of the note "rebalance". Nodes of 0.10 and before do not tell the retries. */
+enum { TRIALS, MOVED, MOVED_AGAIN, COMMANDS, CROSSING, CROSSING_AFTER, PLANNED, RETRIES, NUMBERS };
 
 /* Trials that have ended when a plan can be told: that of nothing, one to look at commands, one to
  * try the plan. */
@@ -22,8 +22,17 @@ static void read_numbers(const struct kvctl_elastic *elastic, uint64_t ret[NUMBE
         if (kvctl_elastic_note(elastic, i, NOTE_REBALANCE, ret, NUMBERS)) {
             return;
         }
+        if (kvctl_elastic_note(elastic, i, NOTE_REBALANCE, ret, RETRIES)) {
+            ret[RETRIES] = 0;
+            return;
+        }
     }
     memset(ret, 0, NUMBERS * sizeof ret[0]);
+}
+
+static double percent_of_commands(const uint64_t n[NUMBERS], uint64_t count)
+{
+    return n[COMMANDS] == 0 ? 0 : 100.0 * (double)count / (double)n[COMMANDS];
 }
 
 static void tell(const struct kvctl_elastic *elastic)
@@ -31,23 +40,29 @@ static void tell(const struct kvctl_elastic *elastic)
     const char *setting = settings[elastic->directory.wanted.rebalance];
     uint64_t n[NUMBERS];
     char trial[160] = "no multi-key commands were observed";
+    char retries[96] = "";
     read_numbers(elastic, n);
-    const double now = n[COMMANDS] == 0 ? 0 : 100.0 * (double)n[CROSSING] / (double)n[COMMANDS];
-    const double after =
-        n[COMMANDS] == 0 ? 0 : 100.0 * (double)n[CROSSING_AFTER] / (double)n[COMMANDS];
+    const double now = percent_of_commands(n, n[CROSSING]);
+    const double after = percent_of_commands(n, n[CROSSING_AFTER]);
+    const double retried = percent_of_commands(n, n[RETRIES]);
     if (n[COMMANDS] > 0) {
         (void)snprintf(trial, sizeof trial,
                        "of %llu multi-key commands, %.0f %% span partitions; %.0f %% would "
                        "after moving %llu keys",
                        (unsigned long long)n[COMMANDS], now, after, (unsigned long long)n[PLANNED]);
     }
-    json_t *json = json_pack("{ss sI sI sI sf sf sI}", "rebalance", setting, "moved",
-                             (json_int_t)n[MOVED], "moved_again", (json_int_t)n[MOVED_AGAIN],
-                             "commands", (json_int_t)n[COMMANDS], "crossing_percent", now,
-                             "crossing_percent_after", after, "planned", (json_int_t)n[PLANNED]);
-    kvctl_elastic_result(elastic, json, "%s: %s; moved %llu keys, %llu of them more than once",
+    if (retried >= 1) {
+        (void)snprintf(retries, sizeof retries,
+                       "; %.0f retries in 100 commands, because a key was elsewhere", retried);
+    }
+    json_t *json =
+        json_pack("{ss sI sI sI sf sf sI sf}", "rebalance", setting, "moved", (json_int_t)n[MOVED],
+                  "moved_again", (json_int_t)n[MOVED_AGAIN], "commands", (json_int_t)n[COMMANDS],
+                  "crossing_percent", now, "crossing_percent_after", after, "planned",
+                  (json_int_t)n[PLANNED], "retries_percent", retried);
+    kvctl_elastic_result(elastic, json, "%s: %s; moved %llu keys, %llu of them more than once%s",
                          setting, trial, (unsigned long long)n[MOVED],
-                         (unsigned long long)n[MOVED_AGAIN]);
+                         (unsigned long long)n[MOVED_AGAIN], retries);
 }
 
 static enum kvctl_exit edit_setting(struct kvctl_elastic *elastic, struct wire_wanted *wanted)

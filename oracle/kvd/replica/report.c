@@ -131,11 +131,11 @@ void application_notes(void *state, const struct order_silence *silence, struct 
                   oracle_machine_alarms(&application->oracle));
     }
     const struct oracle_rebalance told = oracle_machine_rebalance(&application->oracle);
-    if (told.trials > 0) {
+    if (told.trials > 0 || told.moved > 0) {
         node_note(ret,
                   NOTE_REBALANCE "=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-                                 " %" PRIu64 " %" PRIu64,
+                                 " %" PRIu64 " %" PRIu64 " %" PRIu64,
                   told.trials, told.moved, told.moved_again, told.commands, told.crossing,
-                  told.crossing_after, told.planned);
+                  told.crossing_after, told.planned, told.retries);
     }
 }

@@ -9,10 +9,12 @@
 
 #include "multicast/base/limits.h"
 #include "oracle/core/oracle_planner.h"
-#include "partition/placement/placement.h"
+#include "partition/placement/placement_hint.h"
 
-/* [W1] Each partition samples the first commands of each period. */
-enum { HINTS_PER_SECOND = 5, HINT_SAMPLES = 100, TRIAL_SECONDS = ORACLE_TRIAL_US / 1000000 };
+enum { HINTS_PER_SECOND = 1000000 / PLACEMENT_HINT_US, TRIAL_SECONDS = ORACLE_TRIAL_US / 1000000 };
+
+/* The work of a slice, and the pause after it. */
+enum { SLICE_US = 2000 };
 
 enum { DRAWS_MAX = 20 };
 
@@ -36,6 +38,7 @@ struct model {
     struct model_settings settings;
     struct kv_prng prng;
     struct chirper_graph graph;
+    struct bench_zipfian activity; /* draws a community */
     struct oracle_planner planner;
     kv_instant now;
     struct name *names;        /* sorted */
@@ -43,8 +46,10 @@ struct model {
     uint8_t *owners;           /* by key */
     uint32_t *follow_accesses; /* by key, in this period */
     uint8_t *ideal;            /* by user */
-    uint32_t samples_left[KV_GROUPS_MAX];
-    uint64_t commands; /* with several keys */
+    struct placement_sampler samplers[KV_GROUPS_MAX];
+    struct kv_buffer hint;
+    double visits[KV_GROUPS_MAX], accesses[KV_GROUPS_MAX]; /* as counted in this period */
+    uint64_t commands;                                     /* with several keys */
     uint64_t posts;
     uint32_t repeated_moves;
     struct tally planned_tally;
@@ -69,6 +74,7 @@ struct model *model_new(const struct model_settings *settings)
     kv_prng_init(&model->prng, settings->seed);
     chirper_graph_init_shape(&model->graph, &settings->shape, &model->prng);
     chirper_graph_place(&model->graph, settings->partitions, model->ideal);
+    bench_zipfian_init(&model->activity, model->graph.communities);
     for (uint32_t user = 0; user < users; user++) {
         snprintf(model->names[user].text, sizeof model->names[user].text, "%u~", user);
         model->names[user].user = user;
@@ -80,12 +86,19 @@ struct model *model_new(const struct model_settings *settings)
     for (uint32_t key = 0; key < users * KINDS; key++) {
         model->owners[key] = (uint8_t)kv_prng_between(&model->prng, 1, settings->partitions);
     }
+    for (uint32_t group = 1; group <= settings->partitions; group++) {
+        placement_sampler_take(&model->samplers[group], &model->hint);
+    }
     return model;
 }
 
 void model_destroy(struct model **model)
 {
     oracle_planner_clear(&(*model)->planner);
+    for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
+        placement_sampler_close(&(*model)->samplers[group]);
+    }
+    kv_buffer_close(&(*model)->hint);
     chirper_graph_close(&(*model)->graph);
     kv_free((*model)->names);
     kv_free((*model)->rank_of);
@@ -109,19 +122,36 @@ static uint32_t key_of(const struct model *model, enum kind kind, uint32_t user)
 
 static void sample(struct model *model, const uint32_t *keys, uint32_t count)
 {
-    uint32_t *left = &model->samples_left[model->owners[keys[0]]];
-    const uint32_t size = count < PLACEMENT_HINT_KEYS_MAX ? count : PLACEMENT_HINT_KEYS_MAX;
-    struct oracle_planned *entries[PLACEMENT_HINT_KEYS_MAX];
-    if (count < 2 || *left == 0) {
-        return;
+    kv_slice slices[CHIRPER_FOLLOWERS_MAX + 1];
+    for (uint32_t i = 0; i < count; i++) {
+        slices[i] = kv_slice_of(&keys[i], sizeof keys[i]);
     }
-    (*left)--;
-    for (uint32_t i = 0; i < size; i++) {
-        const uint32_t key = keys[(i + *left) % count];
-        entries[i] = oracle_planner_key(&model->planner, kv_slice_of(&key, sizeof key));
-        entries[i]->owner = model->owners[key];
+    if (count >= 2) {
+        placement_sampler_see(&model->samplers[model->owners[keys[0]]], slices, count);
     }
-    oracle_planner_see(&model->planner, entries, size, size == PLACEMENT_HINT_KEYS_MAX);
+}
+
+static void send_hint(struct model *model, uint32_t group)
+{
+    struct placement_sample sample;
+    placement_sampler_take(&model->samplers[group], &model->hint);
+    struct placement_hint hint = placement_hint_open(kv_buffer_slice(&model->hint));
+    while (placement_hint_next(&hint, &sample)) {
+        struct oracle_planned *entries[PLACEMENT_HINT_KEYS_MAX];
+        uint32_t count = 0;
+        for (uint32_t i = 0; i < sample.count; i++) {
+            uint32_t key = 0;
+            memcpy(&key, sample.keys[i].data, sizeof key);
+            entries[count] = oracle_planner_key(&model->planner, sample.keys[i]);
+            if (entries[count] != NULL) {
+                entries[count++]->owner = model->owners[key];
+            }
+        }
+        if (count > 1) {
+            oracle_planner_see(&model->planner, entries, count, hint.weight,
+                               sample.count == PLACEMENT_HINT_KEYS_MAX);
+        }
+    }
 }
 
 static void execute(struct model *model, const uint32_t *keys, uint32_t count, bool is_post)
@@ -134,6 +164,10 @@ static void execute(struct model *model, const uint32_t *keys, uint32_t count, b
         planned.bits |= UINT64_C(1) << owner;
         ideal.bits |= UINT64_C(1) << ideal_owner;
         model->follow_accesses[keys[i]] += !is_post;
+        model->accesses[owner]++;
+    }
+    for (kv_group_set left = planned; left.bits != 0;) {
+        model->visits[kv_group_set_take(&left).value]++;
     }
     model->commands += count > 1;
     model->planned_tally.spanning += kv_group_set_count(planned) > 1;
@@ -183,18 +217,29 @@ static void follow_or_unfollow(struct model *model, uint32_t user)
     execute(model, keys, 2, false);
 }
 
+static uint32_t draw_user(struct model *model)
+{
+    const struct chirper_graph *graph = &model->graph;
+    if (!model->settings.has_busy_communities) {
+        return (uint32_t)kv_prng_below(&model->prng, graph->users);
+    }
+    const struct chirper_community *community = &graph->by_community[bench_zipfian_at(
+        &model->activity, graph->communities, kv_prng_unit(&model->prng))];
+    return graph->members[community->first + kv_prng_below(&model->prng, community->size)];
+}
+
 static void run_hint_period(struct model *model)
 {
-    for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
-        model->samples_left[group] = HINT_SAMPLES;
-    }
     for (uint32_t i = 0; i < model->settings.commands_per_second / HINTS_PER_SECOND; i++) {
-        const uint32_t user = (uint32_t)kv_prng_below(&model->prng, model->graph.users);
+        const uint32_t user = draw_user(model);
         if (kv_prng_chance(&model->prng, 1, 2)) {
             post(model, user);
         } else {
             follow_or_unfollow(model, user);
         }
+    }
+    for (uint32_t group = 1; group <= model->settings.partitions; group++) {
+        send_hint(model, group);
     }
 }
 
@@ -205,6 +250,7 @@ static uint32_t run_trial(struct model *model)
     const kv_group_set groups = kv_group_set_up_to(model->settings.partitions);
     oracle_planner_begin(planner, kv_group_set_without(groups, KV_GROUP_ORACLE), model->now);
     while (!oracle_planner_work(planner)) {
+        model->now = kv_instant_add(model->now, SLICE_US);
     }
     for (uint32_t i = 0; i < TRIAL_SECONDS * HINTS_PER_SECOND; i++) {
         run_hint_period(model);
@@ -243,13 +289,13 @@ static void tally_accesses(struct model *model)
     }
 }
 
-static double highest_load(const struct tally *tally, uint32_t partitions)
+static double highest_load(const double *loads, uint32_t partitions)
 {
     double sum = 0;
     double most = 0;
     for (uint32_t group = 1; group <= partitions; group++) {
-        sum += tally->accesses[group];
-        most = tally->accesses[group] > most ? tally->accesses[group] : most;
+        sum += loads[group];
+        most = loads[group] > most ? loads[group] : most;
     }
     return most * partitions / sum;
 }
@@ -259,10 +305,13 @@ struct model_figures model_run(struct model *model, uint32_t seconds)
     struct model_figures figures = {0};
     model->commands = 0;
     model->posts = 0;
+    memset(model->visits, 0, sizeof model->visits);
+    memset(model->accesses, 0, sizeof model->accesses);
     model->repeated_moves = 0;
     model->planned_tally = (struct tally){0};
     model->ideal_tally = (struct tally){0};
-    for (uint32_t i = 0; i < seconds / TRIAL_SECONDS; i++) {
+    const kv_instant end = kv_instant_add(model->now, seconds * UINT64_C(1000000));
+    while (!kv_instant_reached(end, model->now)) {
         figures.moves += run_trial(model);
     }
     tally_accesses(model);
@@ -271,7 +320,9 @@ struct model_figures model_run(struct model *model, uint32_t seconds)
     figures.spanning = (double)model->planned_tally.spanning / (double)model->commands;
     figures.ideal_spanning = (double)model->ideal_tally.spanning / (double)model->commands;
     figures.repeated_moves = model->repeated_moves;
-    figures.load = highest_load(&model->planned_tally, model->settings.partitions);
-    figures.ideal_load = highest_load(&model->ideal_tally, model->settings.partitions);
+    figures.load = highest_load(model->planned_tally.accesses, model->settings.partitions);
+    figures.ideal_load = highest_load(model->ideal_tally.accesses, model->settings.partitions);
+    figures.visit_peak = highest_load(model->visits, model->settings.partitions);
+    figures.access_peak = highest_load(model->accesses, model->settings.partitions);
     return figures;
 }

@@ -31,7 +31,7 @@ static void see_a_pair(struct world *world)
     const uint32_t step = 1 + (uint32_t)kv_prng_below(&world->prng, world->together - 1);
     const uint32_t b = a - a % world->together + (a + step) % world->together;
     struct oracle_planned *keys[] = {entry_of(world, a), entry_of(world, b)};
-    oracle_planner_see(&world->planner, keys, 2, false);
+    oracle_planner_see(&world->planner, keys, 2, 1, false);
 }
 
 static void run(struct world *world)
@@ -61,7 +61,7 @@ static void run(struct world *world)
             }
         }
     }
-    world->crossing = world->planner.trial.crossing;
+    world->crossing = (uint64_t)world->planner.trial.crossing;
     oracle_planner_clear(&world->planner);
 }
 
@@ -138,7 +138,7 @@ CASE(an_overload_that_the_planner_has_caused_is_ended_by_few_moves)
             const uint32_t other = key - key % SHOP + (key + 1 + i / USED) % SHOP;
             struct oracle_planned *keys[] = {entry_of(&world, key), entry_of(&world, other)};
             for (int k = round > ROUNDS / 2 && key < SHOP ? 6 : 1; k > 0; k--) {
-                oracle_planner_see(&world.planner, keys, 2, false);
+                oracle_planner_see(&world.planner, keys, 2, 1, false);
                 loads[world.owners[key]] += round == ROUNDS;
             }
         }

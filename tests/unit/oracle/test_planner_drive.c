@@ -6,6 +6,7 @@
 #include "multicast/base/prng.h"
 #include "multicast/wire/packer.h"
 #include "oracle/core/oracle_internal.h"
+#include "partition/placement/placement_hint.h"
 #include "tests/support/cases.h"
 
 enum { PARTITIONS = 4, SHOPS = 200, SHOP_KEYS = 10, HINT_SAMPLES = 100, TURNS_MAX = 5000 };
@@ -104,23 +105,28 @@ static int teardown(void **state)
 
 /* This test prints the longest stall, but asserts only what does not depend on the machine's
  * speed. */
-CASE(full_tables_are_planned_in_many_slices)
+CASE(full_tables_grow_and_are_planned_in_many_slices)
 {
     struct leader *leader = *state;
     const struct oracle_drive *drive = &leader->oracle->drive;
     uint32_t slices = 0;
-    while (drive->planner.pair_count < ORACLE_PLANNER_PAIRS_MAX) {
-        hear(leader, PARTITIONS, ORACLE_PLANNER_KEYS_MAX / PARTITIONS + 2000);
+    while (drive->planner.pair_count < ORACLE_PLANNER_PAIRS_MIN) {
+        hear(leader, PARTITIONS, ORACLE_PLANNER_KEYS_MIN / PARTITIONS + 2000);
     }
-    assert_int_equal(drive->planner.key_count, ORACLE_PLANNER_KEYS_MAX);
+    assert_int_equal(drive->planner.key_count, ORACLE_PLANNER_KEYS_MIN);
     do {
         turn(leader);
         hear(leader, SHOPS, SHOP_KEYS);
         slices++;
     } while (drive->phase == ORACLE_DRIVE_PLANNING);
     assert_in_range(slices, 100, TURNS_MAX);
-    assert_in_range(drive->planner.pair_count, ORACLE_PLANNER_PAIRS_MAX / 3,
-                    ORACLE_PLANNER_PAIRS_MAX * 2 / 3);
+    assert_true(drive->planner.pair_count >= ORACLE_PLANNER_PAIRS_MIN);
+    assert_int_equal(drive->planner.key_capacity, 2 * ORACLE_PLANNER_KEYS_MIN);
+    assert_int_equal(drive->planner.pair_capacity, 2 * ORACLE_PLANNER_PAIRS_MIN);
+    for (int i = 0; i < 3; i++) { /* Without samples, there is no further plan. */
+        turn(leader);
+        assert_int_equal(drive->phase, ORACLE_DRIVE_TRYING);
+    }
     leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
     turn(leader);
     print_message("%u slices, longest stall %.1f ms\n", slices, (double)leader->stall_us / 1000);
@@ -137,7 +143,7 @@ CASE(a_leader_can_step_down_after_any_slice)
             hear(leader, 1, 20000);
         }
         for (uint32_t i = 0; i < drive->planner.key_count; i += 4) {
-            drive->planner.keys[i]->load = 1;
+            drive->planner.keys[i]->samples = 1;
         }
         for (uint32_t i = 0; i < slices && planning; i++) {
             turn(leader);
@@ -216,6 +222,42 @@ CASE(a_plan_that_is_only_shown_keeps_the_counts)
     }
     assert_true(drive->told.crossing_after < drive->told.crossing / 10);
     assert_int_equal(leader->moves, 0);
+}
+
+/* Sends a hint for 400 commands on the same two keys, and 30 retries. */
+static void hear_busy_partition(struct leader *leader)
+{
+    const kv_slice keys[] = {kv_slice_of_text("a"), kv_slice_of_text("b")};
+    struct placement_sampler sampler = {0};
+    struct kv_buffer hint = {0};
+    placement_sampler_take(&sampler, &hint);
+    for (int i = 0; i < 400; i++) {
+        placement_sampler_see(&sampler, keys, 2);
+    }
+    sampler.retries = 30;
+    placement_sampler_take(&sampler, &hint);
+    oracle_drive_hear(leader->oracle, kv_buffer_slice(&hint));
+    for (size_t size = 0; size < 7; size++) { /* None of these has a whole sample. */
+        oracle_drive_hear(leader->oracle, kv_slice_of(hint.data, size));
+    }
+    placement_sampler_close(&sampler);
+    kv_buffer_close(&hint);
+}
+
+CASE(the_status_has_all_commands_and_retries_and_keeps_the_moves_after_off)
+{
+    struct leader *leader = *state;
+    struct oracle_drive *drive = &leader->oracle->drive;
+    hear_busy_partition(leader);
+    hear(leader, SHOPS, SHOP_KEYS); /* as an older node, whose samples have no weight */
+    turn(leader);
+    assert_int_equal(drive->told.commands, 400 + HINT_SAMPLES);
+    assert_int_equal(drive->told.retries, 30);
+    drive->told.moved = 7;
+    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
+    turn(leader);
+    turn(leader);
+    assert_true(drive->told.moved == 7 && drive->told.trials == 0 && drive->told.commands == 0);
 }
 
 CASES_MAIN(setup, teardown)
