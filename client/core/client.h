@@ -88,7 +88,7 @@ struct client_submit {
     bool checks_ends;          /* the caller compares an MGET's expiry times with its clock */
     bool skips_count;          /* the caller of a SCAN of keys does not need the store's count */
     enum client_policy policy; /* of an ACCESS command (footprint.h) on several partitions */
-    kv_group_id target;        /* for MOVE and BORROW; 0: the lowest partition with the most keys */
+    kv_group_id target;        /* for MOVE and BORROW; 0: a partition with the most keys */
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
     bool map_is_old;   /* a target that the map lacks is judged by the next map, and REFUSED then */

@@ -50,18 +50,23 @@ static bool client_is_one_owner(const struct client *client, uint32_t count)
     return true;
 }
 
-/* The partition with most of the keys, or the lowest of those. */
-static kv_group_id client_majority(const struct client *client, uint32_t count)
+/* The partition with most of the keys. A tie goes to the one with the least key, so keys that are
+ * used together settle where the least of them is, and unrelated ones in different partitions. */
+static kv_group_id client_majority(const struct client *client, const struct wire_command *command)
 {
+    const uint8_t *owners = client->owners;
     uint32_t keys[KV_GROUPS_MAX] = {0};
-    uint16_t best = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        keys[client->owners[i]]++;
+    uint32_t best = 0;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        keys[owners[i]]++;
     }
-    for (uint16_t group = 1; group < KV_GROUPS_MAX; group++) {
-        best = keys[group] > keys[best] ? group : best;
+    for (uint32_t i = 1; i < command->key_count; i++) {
+        const bool is_less = kv_slice_compare(command->keys[i], command->keys[best]) < 0;
+        if (keys[owners[i]] + is_less > keys[owners[best]]) {
+            best = i;
+        }
     }
-    return (kv_group_id){best};
+    return (kv_group_id){owners[best]};
 }
 
 /* ---- Attempts ---- */
@@ -171,8 +176,8 @@ static void client_apply_policy(const struct client *client, struct client_opera
         return; /* they stay with their tag */
     }
     command->policy = operation->policy;
-    command->target = operation->target.value != 0 ? operation->target
-                                                   : client_majority(client, command->key_count);
+    command->target =
+        operation->target.value != 0 ? operation->target : client_majority(client, command);
 }
 
 /* The attempt of client->command, whose owners are found. False: it waits for room; or it cannot
@@ -358,6 +363,11 @@ void client_route(struct client *client, struct client_operation *operation,
         client_find_owners(client, command);
         if (client_is_one_owner(client, command->key_count) &&
             (command->op != WIRE_OP_MGET || command->form == WIRE_FORM_PLAIN)) {
+            /* [elastic.md, W1] The planner ignores the parts of a gathered MGET. */
+            if (client->rebalances && operation->shared && operation->bundled == 0 &&
+                !operation->stale_ok && client_gather_start(client, operation, command)) {
+                return;
+            }
             client_route_alone(operation, (kv_group_id){client->owners[0]});
         } else if (client_gather_start(client, operation, command)) {
             return;

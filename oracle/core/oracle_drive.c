@@ -4,8 +4,10 @@
  * planner has chosen. Each is an ordinary MOVE, which is validated when it executes.
  * [docs/internals/protocol/elastic.md, B6, B11, W1-W5] */
 #include <stdlib.h>
+#include <string.h>
 
 #include "oracle/core/oracle_internal.h"
+#include "partition/command/rights.h"
 #include "partition/placement/placement_hint.h"
 
 /* One MOVE has at most 2^MOVE_KEYS_LOG keys, because commands on all of them wait while it runs. */
@@ -139,15 +141,24 @@ static void find_strays(struct oracle_machine *machine)
 
 /* ---- The planner ---- */
 
+/* [elastic.md, W7] A receipt stays at its home. It still counts in trials, and so draws the keys
+ * that are written with it. */
+static bool is_receipt(kv_slice key)
+{
+    static const char front[] = WIRE_GATE_PREFIX "I";
+    return key.size >= sizeof front && memcmp(key.data, front, sizeof front - 1) == 0;
+}
+
 static void look_up(const struct oracle_machine *machine, struct oracle_planned *planned)
 {
     struct kv_map_row row;
     const kv_slice key = oracle_planned_key(planned);
     const bool placed = oracle_find_placed(machine, key, &row);
     planned->owner = (uint8_t)(placed ? oracle_owner_in(&row) : oracle_home_of(machine, key)).value;
-    planned->fixed = placed ? (row.value.data[0] & ORACLE_PLACED_OWN) == 0
-                            : store_count(machine->places.placed) >= PLACED_MAX ||
-                                  (machine->directory.homes.tags && wire_has_tag(key));
+    planned->fixed = placed
+                         ? (row.value.data[0] & ORACLE_PLACED_OWN) == 0
+                         : store_count(machine->places.placed) >= PLACED_MAX || is_receipt(key) ||
+                               (machine->directory.homes.tags && wire_has_tag(key));
 }
 
 void oracle_drive_hear(void *state, kv_slice bytes)

@@ -331,6 +331,15 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
 
 /* ---- Hints ---- */
 
+/* An MGET with a form names only this partition's part of its keys. The others are counted as
+ * rarely as those that span partitions. Their number is hashed, because workloads have periods. */
+static bool is_sampled_read(struct kv_machine *machine)
+{
+    const uint64_t hash = ++machine->drive.reads * UINT64_C(0x9e3779b97f4a7c15);
+    return machine->command.form == WIRE_FORM_PLAIN &&
+           hash < UINT64_MAX / PLACEMENT_MGETS_PER_SAMPLE;
+}
+
 void kv_drive_sample(struct kv_machine *machine, enum wire_verdict verdict)
 {
     const struct wire_command *command = &machine->command;
@@ -343,7 +352,7 @@ void kv_drive_sample(struct kv_machine *machine, enum wire_verdict verdict)
     }
     if (verdict == WIRE_VERDICT_STALE) {
         sampler->retries += !machine->context.read;
-    } else {
+    } else if (!machine->context.read || is_sampled_read(machine)) {
         placement_sampler_see(sampler, command->keys, command->key_count);
     }
 }

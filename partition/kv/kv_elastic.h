@@ -37,6 +37,7 @@ struct kv_drive {
     struct placement_pace pace;
     struct kv_buffer body;
     struct placement_sampler sampler;
+    uint64_t reads; /* that the sampler could have seen */
     kv_instant hint_at;
 };
 

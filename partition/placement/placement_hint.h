@@ -12,6 +12,10 @@
 /* A sample has at most this many keys of its command. */
 #define PLACEMENT_HINT_KEYS_MAX 16
 
+/* Only one in this many MGETs is counted, because one that spans partitions must be ordered for
+ * that. Its client chooses it, and a partition chooses among those that it answers alone. */
+#define PLACEMENT_MGETS_PER_SAMPLE 16
+
 /* A partition sends a hint in each period of this length. */
 #define PLACEMENT_HINT_US 200000
 

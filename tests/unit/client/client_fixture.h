@@ -90,6 +90,7 @@ struct bench {
     uint16_t version;    /* of bench_welcome; 0: the first */
     uint32_t longest_us; /* the same */
     bool has_tags;       /* in the map of bench_welcome_grown */
+    bool rebalances;     /* in that map */
     bool has_placed;     /* as bench_open_session says */
     kv_term term;        /* of the answers that the bench gives */
     bool slow[KV_NODES_MAX + 1];

@@ -216,7 +216,7 @@ static void run(struct model *model, const struct bench_send *send, struct model
     /* An EXEC never gets a NO from a correct oracle; this one is not quite. */
     const uint32_t moods = send->exec ? 50 : 12;
     /* Some commands lose every race with a move, until the oracle runs them. */
-    const bool starves = !send->exec && send->id.sequence % 4 == 0;
+    const bool starves = !send->exec && send->id.sequence % 3 == 0;
     if (send->op == WIRE_OP_SESSION_CLOSE) {
         say(ret, WIRE_VERDICT_OK);
     } else if (model->faults && (starves || kv_prng_chance(&model->prng, 1, moods))) {

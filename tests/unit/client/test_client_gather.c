@@ -105,6 +105,35 @@ CASE(equal_stamps_give_the_values_of_the_first_round)
     assert_int_equal(completion->partitions, PARTITIONS);
 }
 
+/* Returns how many of 320 such MGETs name all their keys in a plain form, as the planner needs. */
+static uint32_t count_samples(struct bench *bench, const struct wire_command *command, bool shared)
+{
+    static uintptr_t tag;
+    uint32_t count = 0;
+    for (int i = 0; i < 320; i++) {
+        const struct client_submit wanted = {.command = command, .shared = shared};
+        assert_int_equal(bench_submit_as(bench, ++tag, wanted, SECOND), STATUS_OK);
+        const struct bench_send send = bench_next_request(bench, 0);
+        count += send.key_count == command->key_count && send.form == WIRE_FORM_PLAIN;
+        bench_skip(bench);
+    }
+    return count;
+}
+
+CASE(the_planner_gets_few_mgets_and_none_of_unrelated_callers)
+{
+    struct bench *bench = *state;
+    char names[2][32];
+    const char *const together[] = {bench_keep_key(names[0], 1, PARTITIONS, 0),
+                                    bench_keep_key(names[1], 1, PARTITIONS, 1), NULL};
+    begin(bench);
+    bench->rebalances = true;
+    bench_welcome_grown(bench, PARTITIONS);
+    assert_in_range(count_samples(bench, mget(), false), 8, 40);
+    assert_int_equal(count_samples(bench, mget(), true), 0);
+    assert_int_equal(count_samples(bench, bench_command(WIRE_OP_MGET, together, ""), true), 0);
+}
+
 CASE(another_stamp_has_the_read_ordered)
 {
     struct bench *bench = *state;

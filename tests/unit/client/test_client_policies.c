@@ -89,11 +89,25 @@ static void without_a_target_the_partition_with_most_keys_is_chosen(void **state
     struct bench *bench = *state;
     assert_int_equal(
         submit(bench, 1, WIRE_OP_MPUT, KEYS_ON(1, 3, 2, 3), CLIENT_POLICY_MOVE, 0).target, 3);
-    assert_int_equal(
-        submit(bench, 2, WIRE_OP_MPUT, KEYS_ON(3, 2, 1), CLIENT_POLICY_BORROW, 0).target,
-        1); /* a tie: the lowest */
-    assert_int_equal(
-        submit(bench, 3, WIRE_OP_MPUT, KEYS_ON(3, 2, 3, 1, 2), CLIENT_POLICY_MOVE, 0).target, 2);
+}
+
+static void a_tie_goes_to_the_partition_of_the_least_key(void **state)
+{
+    struct bench *bench = *state;
+    uint32_t wins[PARTITIONS + 1] = {0};
+    for (uint32_t i = 0; i < 60; i++) {
+        char names[2][32];
+        (void)snprintf(names[0], sizeof names[0], "tenant%u/b", i);
+        (void)snprintf(names[1], sizeof names[1], "tenant%u/a", i);
+        const char *const keys[] = {names[0], names[1], NULL};
+        const struct bench_send send =
+            submit(bench, 1 + i, WIRE_OP_MPUT, keys, CLIENT_POLICY_MOVE, 0);
+        if (send.owner_count > 0) {
+            assert_int_equal(send.target, send.owners[1]);
+            wins[send.target]++;
+        }
+    }
+    assert_true(wins[1] >= 5 && wins[2] >= 5 && wins[3] >= 5);
 }
 
 static void a_policy_concerns_only_access_to_several_partitions(void **state)
@@ -474,6 +488,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_policy_names_who_executes_and_who_is_concerned),
         TEST(without_a_target_the_partition_with_most_keys_is_chosen),
+        TEST(a_tie_goes_to_the_partition_of_the_least_key),
         TEST(a_policy_concerns_only_access_to_several_partitions),
         TEST(a_txn_of_one_partition_needs_no_policy),
         TEST(the_client_has_a_policy_that_an_operation_may_override),

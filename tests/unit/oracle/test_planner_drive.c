@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner as the oracle's leader drives it: hints come in, and MOVEs go out. No MOVE is ever
  * executed, so every plan finds the keys at their homes. [W2-W4] */
+#include <string.h>
 #include <time.h>
 
 #include "multicast/base/prng.h"
 #include "multicast/wire/packer.h"
 #include "oracle/core/oracle_internal.h"
+#include "partition/command/rights.h"
 #include "partition/placement/placement_hint.h"
 #include "tests/support/cases.h"
 
@@ -16,7 +18,8 @@ struct leader {
     struct oracle_machine *oracle;
     struct kv_prng prng;
     kv_instant now;
-    uint32_t moves;       /* MOVEs that were sent */
+    uint32_t moves; /* MOVEs that were sent */
+    uint32_t moved_receipts;
     kv_group_set targets; /* the destinations of those MOVEs */
     uint64_t stall_us;    /* the most CPU time that one call took */
 };
@@ -64,6 +67,9 @@ static void turn(struct leader *leader)
     leader->now = kv_instant_min(next, kv_instant_add(leader->now, ORACLE_TRIAL_US));
     if (errand.body.size > 0) {
         leader->moves++;
+        for (uint32_t i = 0; i < oracle->dispatch.key_count; i++) {
+            leader->moved_receipts += oracle->dispatch.keys[i].size > sizeof(uint64_t);
+        }
         leader->targets.bits |= kv_group_set_of(oracle->dispatch.target).bits;
     }
 }
@@ -222,6 +228,55 @@ CASE(a_plan_that_is_only_shown_keeps_the_counts)
     }
     assert_true(drive->told.crossing_after < drive->told.crossing / 10);
     assert_int_equal(leader->moves, 0);
+}
+
+/* A put has a receipt at its key's home, and a transaction on a tenant's three keys has one at the
+ * home of the first. Returns whether a plan has moved a key. */
+static bool plan_with_receipts(struct leader *leader, uint32_t puts_per_transaction)
+{
+    struct placement_sampler sampler = {0};
+    struct kv_buffer hint = {0};
+    placement_sampler_take(&sampler, &hint);
+    for (int turns = 0; turns < 400 && leader->oracle->drive.told.trials < 8; turns++) {
+        for (int i = 0; i < 2000 && leader->oracle->drive.phase == ORACLE_DRIVE_TRYING; i++) {
+            const uint32_t tenant = (uint32_t)kv_prng_below(&leader->prng, SHOPS);
+            const bool is_put = !kv_prng_chance(&leader->prng, 1, 1 + puts_per_transaction);
+            const uint32_t first = is_put ? (uint32_t)kv_prng_below(&leader->prng, 3) : 0;
+            const uint32_t names[] = {3 * tenant + first, 3 * tenant + 1, 3 * tenant + 2};
+            kv_slice keys[] = {{0},
+                               kv_slice_of(&names[0], sizeof names[0]),
+                               kv_slice_of(&names[1], sizeof names[1]),
+                               kv_slice_of(&names[2], sizeof names[2])};
+            char receipt[] = WIRE_GATE_PREFIX "I.....";
+            keys[0] = kv_slice_of(receipt, sizeof receipt - 1);
+            memcpy(&receipt[sizeof WIRE_GATE_PREFIX], &names[0], sizeof names[0]);
+            while (!kv_group_equal(oracle_home_of(leader->oracle, keys[0]),
+                                   oracle_home_of(leader->oracle, keys[1]))) {
+                receipt[sizeof receipt - 2]++;
+            }
+            placement_sampler_see(&sampler, keys, is_put ? 2 : 4);
+            if (i % HINT_SAMPLES == HINT_SAMPLES - 1) {
+                placement_sampler_take(&sampler, &hint);
+                oracle_drive_hear(leader->oracle, kv_buffer_slice(&hint));
+            }
+        }
+        turn(leader);
+    }
+    placement_sampler_close(&sampler);
+    kv_buffer_close(&hint);
+    return leader->moves > 0;
+}
+
+CASE(keys_stay_with_their_receipts_if_they_are_mostly_written_alone)
+{
+    assert_false(plan_with_receipts(*state, 9));
+}
+
+CASE(keys_move_to_the_receipt_of_their_transaction)
+{
+    struct leader *leader = *state;
+    assert_true(plan_with_receipts(leader, 0));
+    assert_int_equal(leader->moved_receipts, 0);
 }
 
 /* Sends a hint for 400 commands on the same two keys, and 30 retries. */
