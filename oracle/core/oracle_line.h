@@ -22,6 +22,7 @@
 
 #include "multicast/base/hash_table.h"
 #include "multicast/base/little_endian.h"
+#include "oracle/core/oracle_gap.h"
 #include "oracle/core/oracle_ids.h"
 #include "partition/engine/machine.h"
 
@@ -70,7 +71,7 @@ struct oracle_claim {
 
 /* A hold links a key to a lease that names it. */
 struct oracle_hold {
-    const struct oracle_lease *lease;
+    struct oracle_lease *lease;
     LIST_ENTRY(oracle_hold) link;
 };
 
@@ -136,6 +137,7 @@ struct oracle_line {
     kv_group_set down, lost;     /* the latter have been down for long */
     uint64_t down_at;            /* when the last one went down */
     uint64_t leadership;
+    struct oracle_gap gap;
 };
 
 /* ---- oracle_keys.c: the entries of keys ---- */

@@ -55,7 +55,8 @@ static bool is_held_back(const struct oracle_line *line, const struct oracle_cla
 {
     const uint32_t *leases = claim->key->leases;
     return leases[true] > 0 || ((claim->kind & ORACLE_CLAIM_WRITES) != 0 && leases[false] > 0) ||
-           ((claim->kind & ORACLE_CLAIM_LOCKS) != 0 && is_behind(line, claim));
+           ((claim->kind & ORACLE_CLAIM_LOCKS) != 0 &&
+            (is_behind(line, claim) || oracle_gap_covers(&line->gap, claim->key->name)));
 }
 
 /* [oracle_line.h, LN3] Return whether the waiter can be sent now: to be executed if its caller
@@ -251,6 +252,9 @@ static void follow_moment(struct oracle_machine *machine, const struct machine_m
     }
     if (is_new_leader || (down.bits & ~line->down.bits) != 0) {
         line->down_at = machine->leases.now;
+    }
+    if (is_new_leader) {
+        oracle_gap_clear(machine); /* A follower's gap may have been open for any time. */
     }
     line->leadership = now->leadership;
     line->lost.bits &= is_new_leader ? 0 : down.bits;

@@ -191,6 +191,7 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
     }
     if (machine->command.op == WIRE_OP_TAGS) {
         ret->verdict = placement_first_no(votes, count);
+        oracle_gap_on_fence(machine, ret->verdict);
         if (ret->verdict == WIRE_VERDICT_OK) {
             oracle_tags_begin(machine);
             prune(machine);
@@ -199,6 +200,7 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
     }
     if (wire_op_is_passage(machine->command.op)) {
         ret->verdict = oracle_passage_execute(machine, votes, count);
+        oracle_gap_on_fence(machine, ret->verdict);
         return MACHINE_DONE;
     }
     if (machine->command.op == WIRE_OP_SESSION_CLOSE) {

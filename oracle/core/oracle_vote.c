@@ -249,6 +249,7 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
     if (has_lease(machine->command.op)) {
         oracle_lease_execute(machine, verdict);
     }
+    oracle_gap_on_fence(machine, verdict);
     if (verdict != WIRE_VERDICT_OK) {
         placement_answer_no(&machine->tally, verdict, ret);
     } else if (has_lease(machine->command.op)) {

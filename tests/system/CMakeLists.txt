@@ -39,7 +39,7 @@ kv_script(system libkv_calls libkv_calls.sh)
 # Scripts that run real processes on the loopback network.
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store
-    directories disk_full emptied_disk failpoints flipped_bytes forks full_buffer full_disks hostile_input interrupted_work keys link_faults lives locks
+    directories disk_full emptied_disk failpoints flipped_bytes forks full_buffer full_disks hostile_input interrupted_work keys link_faults lives lock_gaps locks
     large_delete nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills timeline typed_input unread_output users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()

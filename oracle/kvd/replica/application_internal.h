@@ -31,6 +31,7 @@ struct application {
         uint64_t revision; /* the revision of `freezes` at the last tick */
         kv_instant until;  /* 0: no hold is active */
     } hold;
+    bool has_gap;                        /* as the oracle had after the last step */
     bool lacks_space;                    /* as the machine was last told */
     uint64_t bundled_puts, bundled_gets; /* as in node_application_status */
     struct fetcher fetcher;

@@ -126,14 +126,14 @@ class Operator:
     # ---- Placement ----
 
     @contextlib.contextmanager
-    def locks_ending(self):
-        """A bucket moves only while it has no lock, and the application's locks overlap. So it soon takes no more, and goes on with the rest."""
-        timer = threading.Timer(self.random.uniform(0, 3), setattr, (self.app, "may_lock", False))
+    def services_ending(self):
+        """A lock that is held for good keeps its bucket, so the services soon end. Short locks go on, and must leave a gap."""
+        timer = threading.Timer(self.random.uniform(0, 3), setattr, (self.app, "may_serve", False))
         timer.start()
         yield
         timer.cancel()
         timer.join()
-        self.app.may_lock = True
+        self.app.may_serve = True
 
     def home(self):
         return int(kvctl("where", TAG + "ballast/0").split()[-1])
@@ -149,12 +149,12 @@ class Operator:
 
     def enable_tags(self):
         self.app.has_tags = True
-        with self.locks_ending():
+        with self.services_ending():
             until(lambda: passes_without_conflict("tags", "enable", "--yes"), pause_s=1)
 
     def move_tag(self):
         here = self.home()
-        with self.locks_ending():
+        with self.services_ending():
             kvctl("move", "--tag", TAG, "--to", self.random.choice([each for each in self.partitions if each != here]))
         kvctl("move", "--tag", TAG, "--home")  # This lets the other actions move it.
 
@@ -163,7 +163,7 @@ class Operator:
         here = self.home()
         kvctl("move", "--tag" if self.app.has_tags else "--prefix", NEIGHBOUR, "--to", here)
         measure = measure or self.random.choice(["size", "load", "both", "count"])
-        with self.locks_ending():
+        with self.services_ending():
             print(kvctl("partition", "even", "--by", measure, *["--interval=1s"] * (measure in ("load", "both"))))
             if self.app.has_tags and measure == "size":
                 until(lambda: self.home() != here, pause_s=0.5)
@@ -171,7 +171,7 @@ class Operator:
     def reshape(self):
         """The cards name the partitions 1 and 2, so those stay."""
         self.reshapes += 1
-        with self.locks_ending():
+        with self.services_ending():
             if len(self.partitions) > 2:
                 kvctl("partition", "retire", self.partitions.pop())
             else:

@@ -35,12 +35,12 @@ class Application:
     """The checks use `gate`, which must not be disturbed. Each language has `workers` threads, which rest for `rest_s` after each card.
 
     Under faults, give it a number of `decks`. Endless rivals could starve an optimistic transaction whose requests are delayed.
-    While `may_lock` is false, the services end, and cards that need a lock are skipped.
+    While `may_serve` is false, the services end, and so hold no lock for long.
     """
 
     def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05, decks=None, kept=None, gateway_options=()):
         self.gateway_options, self.restricted_until, self.refusals = gateway_options, -math.inf, 0
-        self.decks, self.kept, self.may_lock = decks, prefix if kept is None else kept, True
+        self.decks, self.kept, self.may_serve = decks, prefix if kept is None else kept, True
         self.has_tags = False  # The keys have a hash tag that counts, so they cannot be placed singly.
         self.stages = {language: Stage(command, gate, prefix) for language, command in drivers.items()}
         self.stage, self.store = Stage(None, gate, prefix), kvclient.Client(gate.http, timeout=PATIENCE_S)

@@ -81,8 +81,6 @@ class Card(contextlib.ExitStack):
     # ---- Holds ----
 
     def hold(self, op, **fields):
-        if op == "lock" and not self.app.may_lock:
-            raise Failed
         token = self.ask(op, **fields)
         self.callback(self.ask, "release", lock=token)
         return token
@@ -133,7 +131,7 @@ class Card(contextlib.ExitStack):
         lock, lease, leader = self.take_lock(), self.take_lease(), self.hold("elect", key=chair, value=self.name, ttl=HOLD_S)
         self.ask("put", key=registration, value=self.name, lease=lease)
         while self.check_kept(lease, registration) and self.check_kept(leader, chair) and self.check_locked(lock):
-            if self.app.stopping.wait(0.5) or not self.app.may_lock:
+            if self.app.stopping.wait(0.5) or not self.app.may_serve:
                 break
 
     def play_close(self):

@@ -4,7 +4,8 @@
  * 1. A waiting request delays nothing but later locks on its keys.
  * 2. Locks are granted in the order of their requests, also across restarts and upgrades.
  * 3. A caller that has gone is granted nothing, and its write is not executed.
- * 4. Locks that follow each other without a gap starve no write and no other lock. */
+ * 4. Locks that follow each other without a gap starve no write, no other lock and no range
+ *    delete that is repeated. */
 #include <string.h>
 
 #include "client/lib/kv_read.h"
@@ -17,10 +18,13 @@
 #define LONG_MS 600000
 
 /* Until a caller that was killed counts as gone (LW5), with room for drifting clocks. */
-#define SILENT_US   (14 * OS_SECOND)
+#define SILENT_US (14 * OS_SECOND)
 
-#define WAITERS_MAX 4
-#define CONTENDERS  3
+/* A gap is demanded only if nodes are at most this far apart. */
+#define GAP_TRAVEL_US_MAX (100 * OS_MS)
+
+#define WAITERS_MAX       4
+#define CONTENDERS        3
 
 /* The first waiter wants all keys but FREE; the others want the first one. */
 enum { FIRST, SECOND, WANTED, FREE, KEYS };
@@ -249,6 +253,21 @@ static int contend(void *op)
     return 0;
 }
 
+/* [lock-waits.md, LG1 to LG3] Between distant nodes, a gap may end before the next try arrives. */
+static void delete_range_beside_contenders(kv_client *client)
+{
+    const kv_bytes key = scene.keys[FIRST];
+    const kv_step step = kv_step_of(KV_STEP_DELETE_RANGE, key, kv_bytes_of(key.data, key.size + 1));
+    const kv_op op = {.code = KV_OP_TXN, .steps = &step, .step_count = 1};
+    const uint64_t until = os.now + HEAL_US;
+    while (world_travel_us() <= GAP_TRAVEL_US_MAX && kv_execute(client, &op, NULL) == KV_LOCKED) {
+        if (os.now > until) {
+            os_fail("locks", "locks leave no gap for a range delete");
+        }
+        os_sleep(100 * OS_MS);
+    }
+}
+
 static void check_starvation(void)
 {
     struct os_process *contenders[CONTENDERS];
@@ -265,6 +284,7 @@ static void check_starvation(void)
     (void)expect(client, "a put beside contenders", write_of(FIRST, 1), KV_OK);
     (void)expect(client, "a write of two keys beside contenders", write_of(FIRST, 2), KV_OK);
     unlock(client, expect(client, "a lock beside contenders", lock_of(FIRST, 2), KV_OK));
+    delete_range_beside_contenders(client);
     kv_client_close(&client);
     scene.is_over = true;
     for (uint32_t i = 0; i < CONTENDERS; i++) {

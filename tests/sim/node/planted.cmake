@@ -368,8 +368,8 @@ mutate(oracle/core/oracle_line.c
   "if (machine->line.by_id == NULL ||"
   "@OLD@ PLANTED(LW3_LOCK_OVERTAKES) ||")
 mutate(oracle/core/oracle_line_turns.c
-  "&& is_behind(line, claim)"
-  "@OLD@ && !PLANTED(LW4_TURN_OUT_OF_ORDER)")
+  "(is_behind(line, claim) ||"
+  "((is_behind(line, claim) && !PLANTED(LW4_TURN_OUT_OF_ORDER)) ||")
 mutate(oracle/core/oracle_line_turns.c
   "(waiter->silent_at <= now || waiter->deadline <= now)"
   "@OLD@ && !PLANTED(LW5_GONE_CALLER_STAYS)")

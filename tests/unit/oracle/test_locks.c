@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A LOCKS with prefixes gives the rows of the whole list that lie under them, and its cost does not
- * grow with the locks on other keys. */
+ * grow with the locks on other keys. Locks leave a gap for a fence that they starve. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -203,12 +203,127 @@ static void locks_on_other_keys_are_not_read(void **state)
                      40000);
 }
 
+/* ---- Gaps [lock-waits.md, LG1 to LG3] ---- */
+
+static void pass_us(uint64_t us)
+{
+    oracle->leases.now += us;
+    oracle_gap_tick(oracle);
+}
+
+static void delete_range(const char *from, const char *to, enum wire_verdict verdict, int times)
+{
+    wire_command_begin(&oracle->command, WIRE_OP_TXN);
+    oracle->command.ranges.count = 1;
+    oracle->command.ranges.of[0].range =
+        (struct wire_range){kv_slice_of_text(from), kv_slice_of_text(to)};
+    for (int i = 0; i < times; i++) {
+        oracle_gap_on_fence(oracle, verdict);
+    }
+}
+
+static struct oracle_lease *lock(uint32_t number)
+{
+    add_lease(&number, 1);
+    struct oracle_lease *lease = oracle->leases.by_token;
+    while (lease->hh.next != NULL) {
+        lease = lease->hh.next;
+    }
+    return lease;
+}
+
+/* The lease stays, so the next refusal finds it again, as it would the lock's next holder. */
+static bool opens_gap(struct oracle_lease *lease)
+{
+    oracle_gap_on_lease_end(oracle, lease);
+    return oracle_machine_has_gap(&machine);
+}
+
+static bool is_held(enum wire_op op, const char *key)
+{
+    static struct wire_command command;
+    wire_command_begin(&command, op);
+    command.keys[command.key_count++] = kv_slice_of_text(key);
+    return oracle_machine_gap_holds(&machine, &command);
+}
+
+static void the_end_of_the_oldest_lock_opens_a_gap_for_a_starved_range(void **state)
+{
+    (void)state;
+    struct oracle_lease *outside = lock(20000);
+    struct oracle_lease *oldest = lock(10002);
+    struct oracle_lease *younger = lock(10001);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 2);
+    delete_range("1", "2", WIRE_VERDICT_DEFERRED, 5);
+    assert_false(opens_gap(oldest));
+    delete_range("3", "4", WIRE_VERDICT_OK, 1); /* Another range does not hide this one. */
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+    assert_false(opens_gap(outside) || opens_gap(younger));
+    assert_true(opens_gap(oldest));
+    assert_true(is_held(WIRE_OP_LOCK, "15"));
+    assert_false(is_held(WIRE_OP_LOCK, "25") || is_held(WIRE_OP_PUT, "15"));
+    delete_range("3", "4", WIRE_VERDICT_OK, 1);
+    assert_true(is_held(WIRE_OP_LOCK, "15"));
+    delete_range("1", "2", WIRE_VERDICT_OK, 1);
+    assert_false(is_held(WIRE_OP_LOCK, "15"));
+}
+
+static void a_fence_that_has_gone_or_a_new_leader_gets_no_gap(void **state)
+{
+    (void)state;
+    struct oracle_lease *lease = lock(10000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    pass_us(5000000);
+    assert_false(opens_gap(lease));
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    oracle_line_send(oracle, &(struct machine_moment){.leadership = 1});
+    assert_false(opens_gap(lease));
+}
+
+static void gaps_in_vain_end_and_get_rarer(void **state)
+{
+    (void)state;
+    static const uint64_t rests_s[] = {0, 8, 16, 32, 60, 60};
+    struct oracle_lease *lease = lock(10000);
+    for (size_t i = 0; i < sizeof rests_s / sizeof rests_s[0]; i++) {
+        for (uint64_t s = 0; s <= rests_s[i]; s++) {
+            delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+            assert_int_equal(opens_gap(lease), s == rests_s[i]);
+            pass_us(1000000);
+        }
+        assert_true(oracle_machine_has_gap(&machine));
+        pass_us(1000000);
+        assert_false(oracle_machine_has_gap(&machine));
+    }
+}
+
+static void a_waiter_is_dispatched_only_after_the_gap(void **state)
+{
+    (void)state;
+    const uint32_t free_key = 10001;
+    struct oracle_lease *lease = lock(10000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    assert_true(opens_gap(lease));
+    add_waiter(&free_key, 1);
+    struct oracle_waiter *waiter = TAILQ_FIRST(&oracle->line.all);
+    oracle_line_greet(oracle, waiter);
+    waiter->caller = ORACLE_CALLER_WAITS;
+    oracle_line_look(&oracle->line, waiter);
+    assert_int_equal(waiter->phase, ORACLE_WAITER_WAITS);
+    pass_us(2000000);
+    assert_int_equal(waiter->phase, ORACLE_WAITER_READY);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         TEST(prefixes_select_rows_of_the_whole_list_in_its_order),
         TEST(locks_on_other_keys_are_not_read),
+        TEST(the_end_of_the_oldest_lock_opens_a_gap_for_a_starved_range),
+        TEST(a_fence_that_has_gone_or_a_new_leader_gets_no_gap),
+        TEST(gaps_in_vain_end_and_get_rarer),
+        TEST(a_waiter_is_dispatched_only_after_the_gap),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

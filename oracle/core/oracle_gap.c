@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* oracle_gap: see the header. */
+#include <string.h>
+#include <sys/param.h>
+
+#include "oracle/core/oracle_internal.h"
+
+/* [LG1] A fence is starved after this many refusals in a row, until it stays away this long. */
+#define REFUSALS_MIN 3
+#define STARVED_US   5000000
+
+/* [LG3] A gap lasts at most this long. The next one waits this many times as long as it has lasted,
+ * and twice as long again for each earlier gap in vain, up to a limit. */
+#define GAP_US_MAX   2000000
+#define REST_TIMES   4
+#define REST_US_MAX  60000000
+#define FAILURES_MAX 3
+
+static bool covers(const struct oracle_fence *fence, kv_slice key)
+{
+    if (fence->record >= ORACLE_FENCE_RANGE) {
+        return wire_range_has((struct wire_range){kv_slice_of(fence->from, fence->from_size),
+                                                  kv_slice_of(fence->to, fence->to_size)},
+                              key);
+    }
+    if (fence->record == ORACLE_FENCE_TAGS) {
+        return wire_has_tag(key);
+    }
+    return wire_bucket_of(fence->has_tags && wire_has_tag(key) ? wire_tag_of(key) : key) ==
+           fence->record;
+}
+
+bool oracle_gap_covers(const struct oracle_gap *gap, kv_slice key)
+{
+    return gap->is_open && covers(&gap->fence, key);
+}
+
+bool oracle_machine_has_gap(const struct machine *machine)
+{
+    return ((const struct oracle_machine *)machine->state)->line.gap.is_open;
+}
+
+bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command)
+{
+    const struct oracle_gap *gap = &((const struct oracle_machine *)machine->state)->line.gap;
+    bool holds = false;
+    for (uint32_t i = 0; command->op == WIRE_OP_LOCK && i < command->key_count && !holds; i++) {
+        holds = oracle_gap_covers(gap, command->keys[i]);
+    }
+    return holds;
+}
+
+/* ---- Marks ---- */
+
+static bool is_recent(const struct oracle_machine *machine,
+                      const struct oracle_fence_record *record)
+{
+    return machine->leases.now - record->refused_at < STARVED_US;
+}
+
+static void unmark(struct oracle_gap *gap, struct oracle_lease *lease)
+{
+    if (lease->starved != NULL) {
+        struct oracle_fence_record *record = &gap->records[lease->starved->record];
+        KV_ASSERT(record->is_marked); /* LG4 */
+        record->is_marked = false;
+        kv_free(lease->starved);
+        lease->starved = NULL;
+    }
+}
+
+/* Return NULL if no lock is held on the fence's keys, or if there are too many keys to search. */
+static struct oracle_lease *find_oldest(const struct oracle_line *line,
+                                        const struct oracle_fence *fence)
+{
+    struct oracle_lease *oldest = NULL;
+    if (HASH_COUNT(line->keys) > ORACLE_SEARCH_STEPS_MAX) {
+        return NULL;
+    }
+    for (const struct oracle_key *key = line->keys; key != NULL; key = key->hh.next) {
+        const struct oracle_hold *hold = covers(fence, key->name) ? LIST_FIRST(&key->holds) : NULL;
+        for (; hold != NULL; hold = LIST_NEXT(hold, link)) {
+            if (hold->lease->held && (oldest == NULL || hold->lease->serial < oldest->serial)) {
+                oldest = hold->lease;
+            }
+        }
+    }
+    return oldest;
+}
+
+/* [LG1] Only the oldest lock opens a gap, so one that is held for good never delays the others. */
+static void on_refusal(struct oracle_machine *machine, const struct oracle_fence *fence)
+{
+    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_fence_record *record = &gap->records[fence->record];
+    record->refusals = is_recent(machine, record) ? MIN(record->refusals + 1, REFUSALS_MIN) : 1;
+    record->refused_at = machine->leases.now;
+    if (record->refusals < REFUSALS_MIN || record->is_marked) {
+        return;
+    }
+    struct oracle_lease *oldest = find_oldest(&machine->line, fence);
+    if (oldest == NULL) {
+        record->refusals = 0;
+        return;
+    }
+    unmark(gap, oldest);
+    oldest->starved = kv_alloc(sizeof *fence);
+    *oldest->starved = *fence;
+    record->is_marked = true;
+}
+
+/* ---- Gaps ---- */
+
+/* [LG2] */
+void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease *lease)
+{
+    struct oracle_gap *gap = &machine->line.gap;
+    const uint64_t now = machine->leases.now;
+    if (lease->starved == NULL) {
+        return;
+    }
+    const struct oracle_fence_record *record = &gap->records[lease->starved->record];
+    if (!gap->is_open && now >= gap->next_at && record->refusals == REFUSALS_MIN &&
+        is_recent(machine, record)) {
+        gap->is_open = true;
+        gap->fence = *lease->starved;
+        gap->opened_at = now;
+        gap->failures = now - gap->next_at < REST_US_MAX ? gap->failures : 0;
+    }
+    unmark(gap, lease);
+}
+
+/* [LG3] */
+static void close_gap(struct oracle_machine *machine, bool has_passed)
+{
+    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_waiter *waiter;
+    const uint64_t rest_us = REST_TIMES * (machine->leases.now - gap->opened_at);
+    gap->is_open = false;
+    gap->next_at =
+        machine->leases.now + MIN(has_passed ? rest_us : rest_us << gap->failures, REST_US_MAX);
+    gap->failures = has_passed ? 0 : MIN(gap->failures + 1, FAILURES_MAX);
+    TAILQ_FOREACH(waiter, &machine->line.all, by_ticket)
+    {
+        oracle_line_look(&machine->line, waiter);
+    }
+}
+
+void oracle_gap_tick(struct oracle_machine *machine)
+{
+    const struct oracle_gap *gap = &machine->line.gap;
+    if (gap->is_open && machine->leases.now - gap->opened_at >= GAP_US_MAX) {
+        close_gap(machine, /* has_passed */ false);
+    }
+}
+
+void oracle_gap_clear(struct oracle_machine *machine)
+{
+    struct oracle_gap *gap = &machine->line.gap;
+    for (struct oracle_lease *lease = machine->leases.by_token; lease != NULL;
+         lease = lease->hh.next) {
+        unmark(gap, lease);
+    }
+    for (uint32_t i = 0; i < ORACLE_FENCE_RECORDS; i++) {
+        KV_ASSERT(!gap->records[i].is_marked); /* LG4 */
+    }
+    memset(gap, 0, sizeof *gap);
+}
+
+/* ---- Fences ---- */
+
+static void on_keys(struct oracle_machine *machine, const struct oracle_fence *fence,
+                    enum wire_verdict verdict)
+{
+    struct oracle_gap *gap = &machine->line.gap;
+    if (verdict == WIRE_VERDICT_LOCKED) {
+        on_refusal(machine, fence);
+    } else if (verdict == WIRE_VERDICT_OK) {
+        gap->records[fence->record].refusals = 0;
+        if (gap->is_open && memcmp(&gap->fence, fence, sizeof *fence) == 0) {
+            close_gap(machine, /* has_passed */ true);
+        }
+    }
+}
+
+static uint32_t copy_bound(kv_slice bound, uint8_t ret[KV_KEY_BYTES_MAX])
+{
+    KV_ASSERT(bound.size <= KV_KEY_BYTES_MAX); /* The decoder has checked it. */
+    if (bound.size > 0) {
+        memcpy(ret, bound.data, bound.size);
+    }
+    return (uint32_t)bound.size;
+}
+
+void oracle_gap_on_fence(struct oracle_machine *machine, enum wire_verdict verdict)
+{
+    const struct wire_command *command = &machine->command;
+    if (command->op == WIRE_OP_TAGS) {
+        on_keys(machine, &(struct oracle_fence){.record = ORACLE_FENCE_TAGS}, verdict);
+    } else if (command->op == WIRE_OP_HANDOVER) {
+        const struct oracle_fence fence = {.record = wire_command_passage(command).bucket,
+                                           .has_tags = machine->directory.homes.tags};
+        /* The oracle does not hear why. The search for the oldest lock tells if there is none. */
+        on_keys(machine, &fence, verdict == WIRE_VERDICT_OK ? verdict : WIRE_VERDICT_LOCKED);
+    }
+    for (uint32_t i = 0; i < command->ranges.count; i++) {
+        const struct wire_range range = command->ranges.of[i].range;
+        struct oracle_fence fence = {0};
+        fence.from_size = copy_bound(range.from, fence.from);
+        fence.to_size = copy_bound(range.to, fence.to);
+        fence.record =
+            ORACLE_FENCE_RANGE + (uint32_t)(oracle_hash(&fence, sizeof fence) % ORACLE_GAP_RANGES);
+        on_keys(machine, &fence, verdict);
+    }
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* oracle_gap: a short time in which no lock begins on the keys of a fence that locks have starved.
+ * [docs/internals/protocol/lock-waits.md, LG1 to LG3]
+ *
+ * A fence is a command that needs many keys at once: a HANDOVER, TAGS, or a TXN that deletes a
+ * range. A gap is the leader's own judgement. Nothing here is replicated, and no safety rule relies
+ * on it. Times are replicated time, in microseconds.
+ *
+ * Invariants. LG4 A fence's record is marked if and only if exactly one lease has its mark.
+ * Threads.    Pure; one thread at a time. */
+#ifndef ORACLE_CORE_ORACLE_GAP_H
+#define ORACLE_CORE_ORACLE_GAP_H
+
+#include "partition/command/call.h"
+
+struct machine;
+struct oracle_lease;
+struct oracle_machine;
+
+/* Ranges share this many records, by their hashes. */
+#define ORACLE_GAP_RANGES 1024
+
+/* A fence's record is that of its bucket, or one of these. */
+enum {
+    ORACLE_FENCE_TAGS = KV_BUCKETS,
+    ORACLE_FENCE_RANGE,
+    ORACLE_FENCE_RECORDS = ORACLE_FENCE_RANGE + ORACLE_GAP_RANGES
+};
+
+/* The keys of a fence. */
+struct oracle_fence {
+    uint32_t record;
+    uint32_t has_tags;           /* Tags are enabled, and so choose their keys' buckets. */
+    uint32_t from_size, to_size; /* a range's bounds */
+    uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
+};
+
+struct oracle_fence_record {
+    uint64_t refused_at;
+    uint32_t refusals; /* in a row */
+    bool is_marked;    /* A lease has the fence as its `starved`. */
+};
+
+/* Zero-initialise it. */
+struct oracle_gap {
+    bool is_open;
+    struct oracle_fence fence; /* valid while the gap is open */
+    uint64_t opened_at, next_at;
+    uint32_t failures; /* the latest gaps in a row in which the fence has not passed */
+    struct oracle_fence_record records[ORACLE_FENCE_RECORDS];
+};
+
+/* The open command has been executed with this verdict. Only a fence counts. */
+void oracle_gap_on_fence(struct oracle_machine *machine, enum wire_verdict verdict);
+
+/* A lock ends. This frees its mark, and may open a gap. */
+void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease *lease);
+
+/* Replicated time has passed. */
+void oracle_gap_tick(struct oracle_machine *machine);
+
+/* Forget the gap, the refusals and the marks. The caller looks at the waiters again. */
+void oracle_gap_clear(struct oracle_machine *machine);
+
+/* Return whether a gap is open on this key. */
+bool oracle_gap_covers(const struct oracle_gap *gap, kv_slice key);
+
+/* Return whether a gap is open, and whether it keeps a leader from ordering this request. */
+bool oracle_machine_has_gap(const struct machine *machine);
+bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command);
+
+#endif

@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+# Locks that follow each other leave a gap for a move, and one that is held for good opens none.
+# [lock-waits.md, LG1-LG3]
+. "$(dirname "$0")/lib.sh"
+
+# work KEY: takes the lock again and again, and notes each turn. A % in the key stands for a number.
+work() {
+    while [ -e "$work/busy" ]; do
+        kvctl lock "${1/\%/$RANDOM}" --ttl 60s -- sleep 0.2 || echo "$1" >>"$work/failed"
+        echo >>"$work/turns"
+    done
+}
+
+has_turns() { [ "$(wc -l <"$work/turns")" -ge "$1" ]; }
+
+# beside KEY COUNT: starts that many workers.
+beside() {
+    touch "$work/busy"
+    : >"$work/turns"
+    for _ in $(seq "$2"); do work "$1" & done
+    await 60 has_turns 5
+}
+
+rest() {
+    rm "$work/busy"
+    wait
+    same "failed locks" "" "$(cat "$work/failed" 2>/dev/null)"
+}
+
+other_partition() { echo $((3 - $(kvctl where '{t}/data' | cut -f2))); }
+
+move() {
+    local begin
+    begin="$(now_ms)"
+    expect 0 kvctl move --tag '{t}' --to "$(other_partition)" --yes --timeout 120s
+    echo "  moved in $(($(now_ms) - begin)) ms"
+}
+
+start --nodes 3 --partitions 2 --tags
+expect 0 kvctl put '{t}/data' 1
+
+say "a tag moves beside a line"
+beside '{t}/lock' 3
+move
+
+say "a repeated range delete passes beside it"
+await 120 kvctl delete --prefix '{t}/l' --atomic
+rest
+
+say "a tag moves beside short locks that overlap"
+beside '{t}/lock%' 4
+move
+rest
+
+say "a lock that is held for good keeps the tag until it is unlocked, beside waiting candidates too"
+token="$(kvctl lock '{t}/chair' --ttl 1h)"
+beside '{t}/lock' 2
+target="$(other_partition)"
+kvctl move --tag '{t}' --to "$target" --yes --timeout 120s >/dev/null 2>&1 &
+await 60 status_is '.findings | tostring | contains("move_blocked")'
+await 60 has_turns 25
+same "the tag stays" "$target" "$(other_partition)"
+expect 0 kvctl unlock "$token"
+has_moved() { [ "$(other_partition)" != "$target" ]; }
+await 120 has_moved
+rest
+done_
