@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What the planner gains for each kind of client (docs/bench/placement.md).
 
-usage: planner_clients.py BIN [kvctl|redis|python|python-txns ...]
+usage: planner_clients.py BIN [kvctl|redis|redis-sets|python|python-txns ...]
 environment: PLAN_SECONDS=50 OLD_BIN=<the programs of an earlier release>
 
 Each load runs on a new node with eight partitions, and writes the three keys of one of 200 tenants
@@ -102,14 +102,14 @@ def run_kvctl(_: dict[str, str]) -> None:
     compare(piped(write), loads)
 
 
-def run_redis(gate: dict[str, str]) -> None:
+def run_redis(gate: dict[str, str], other: str, *value: str) -> None:
     host, port = gate["redis"].rsplit(":", 1)
     streams = [socket.create_connection((host, int(port))).makefile("rwb")
                for _ in range(CONNECTIONS)]
 
-    def send(mset_share: float) -> int:
+    def send() -> int:
         for stream in streams:
-            words = ["MSET", *pairs(tenant())] if random.random() < mset_share else ["GET", key()]
+            words = ["MSET", *pairs(tenant())] if random.random() < 0.15 else [other, key(), *value]
             stream.write(" ".join(words).encode() + b"\r\n")
             stream.flush()
         for stream in streams:
@@ -118,7 +118,7 @@ def run_redis(gate: dict[str, str]) -> None:
                 raise SystemExit(f"the gateway has answered {reply!r}")
         return CONNECTIONS
 
-    compare(lambda: send(0.15), {"Redis, 85 % GETs and 15 % MSETs": (lambda: send(0.15), 20000)})
+    compare(send, {f"Redis, 85 % {other}s and 15 % MSETs": (send, 20000)})
 
 
 def run_python(gate: dict[str, str], put_share: float, name: str) -> None:
@@ -148,7 +148,8 @@ def cluster() -> Iterator[dict[str, str]]:
 
 RUNS: dict[str, Callable[[dict[str, str]], None]] = {
     "kvctl": run_kvctl,
-    "redis": run_redis,
+    "redis": lambda gate: run_redis(gate, "GET"),
+    "redis-sets": lambda gate: run_redis(gate, "SET", "1"),
     "python": lambda gate: run_python(gate, 0.5, "Python, half puts and half writes of three keys"),
     "python-txns": lambda gate: run_python(gate, 0, "Python, only writes of three keys"),
 }

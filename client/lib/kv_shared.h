@@ -7,8 +7,10 @@
 #include "client/lib/kv.h"
 
 /* As kv_submit, but the operation does not wait for a stuck key. `done` gets KV_BUSY as soon as it
- * is certain that nothing was executed, so the caller can submit the parts separately. */
-kv_status kv_submit_shared(kv_client *client, const kv_op *op, kv_done done, void *context);
+ * is certain that nothing was executed, so the caller can submit the parts separately. The planner
+ * ignores a TXN whose keys are `unrelated`, because each part has only one. */
+kv_status kv_submit_shared(kv_client *client, const kv_op *op, bool unrelated, kv_done done,
+                           void *context);
 
 /* Return why a node has refused an operation for lack of space after `since_us` of kv_now_us, or
  * NULL if none has. The caller can then keep operations that need space apart from the others. */

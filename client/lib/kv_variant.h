@@ -8,7 +8,7 @@
 
 /* The options of a command that its kv_op does not carry. */
 struct kv_variant {
-    bool shared;
+    bool shared, unrelated;                             /* as in kv_submit_shared */
     bool apart, checks_ends, skips_count, leaves_early; /* as in client_submit */
     enum wire_form form;
     int64_t locks_number;  /* the `number` of a LOCKS (forms.h) */

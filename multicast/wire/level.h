@@ -111,11 +111,13 @@ enum {
     WIRE_LEVEL_AHEAD = 37,
     /* A call may borrow keys of other tags, and a procedure may list rows. */
     WIRE_LEVEL_BORROWING = 38,
+    /* A TXN may say that its keys are those of unrelated callers. */
+    WIRE_LEVEL_UNRELATED = 39,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_BORROWING
+#define WIRE_VERSION     WIRE_LEVEL_UNRELATED
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -31,6 +31,7 @@
     X(TXN_NAMES_STEP, TXN, 1, RECORDS,                                                             \
       "if a step fails, the answer's number is -(1 + WIRE_BRANCHES * step + branch)")              \
     X(TXN_GUARDS_NAMES, TXN, 2, NAMES, "range guards take each version as zeros [SN14]")           \
+    X(TXN_UNRELATED, TXN, 3, UNRELATED, "as plain, but the planner ignores it [elastic.md, W1]")   \
     X(MOVE_OWN, MOVE, 1, FIRST, "the oracle wants this move, and not a person")                    \
     X(CLOSE_CONFIRMED, SESSION_CLOSE, 1, CONFIRMED, "the answer waits for all groups' deliveries") \
     X(TAGS_IN_STEPS, TAGS, 1, PRUNE, "most outdated entries stay for PRUNE [tags.md, TG6]")        \

@@ -345,7 +345,7 @@ void kv_drive_sample(struct kv_machine *machine, enum wire_verdict verdict)
     const struct wire_command *command = &machine->command;
     struct placement_sampler *sampler = &machine->drive.sampler;
     if (!sampler->is_on || command->key_count < 2 || !wire_op_is_access(command->op) ||
-        wire_command_is_bundle(command) ||
+        wire_command_is_bundle(command) || command->form == WIRE_TXN_UNRELATED ||
         !kv_group_equal(wire_command_owner(command, 0, machine->context.destinations),
                         machine->group)) {
         return;

@@ -8,6 +8,7 @@
 #include "multicast/wire/packer.h"
 #include "oracle/core/oracle_internal.h"
 #include "partition/command/rights.h"
+#include "partition/kv/kv_internal.h"
 #include "partition/placement/placement_hint.h"
 #include "tests/support/cases.h"
 
@@ -313,6 +314,39 @@ CASE(the_status_has_all_commands_and_retries_and_keeps_the_moves_after_off)
     turn(leader);
     turn(leader);
     assert_true(drive->told.moved == 7 && drive->told.trials == 0 && drive->told.commands == 0);
+}
+
+/* Returns the counts of a partition that has ended 1600 such commands on two keys. */
+static struct placement_sampler counts_of(enum wire_op op, enum wire_form form,
+                                          enum wire_verdict verdict)
+{
+    const kv_group_id group = {1};
+    const struct machine machine = kv_machine_new(group, PARTITIONS);
+    struct kv_machine *partition = machine.state;
+    placement_sampler_take(&partition->drive.sampler, &partition->drive.body);
+    partition->context.destinations = kv_group_set_of(group);
+    partition->context.read = op == WIRE_OP_MGET;
+    wire_command_begin(&partition->command, op);
+    partition->command.form = form;
+    partition->command.keys[partition->command.key_count++] = kv_slice_of_text("a");
+    partition->command.keys[partition->command.key_count++] = kv_slice_of_text("b");
+    for (int i = 0; i < 1600; i++) {
+        kv_drive_sample(partition, verdict);
+    }
+    const struct placement_sampler counts = {.commands = partition->drive.sampler.commands,
+                                             .retries = partition->drive.sampler.retries};
+    machine.ops->destroy(machine.state);
+    return counts;
+}
+
+CASE(a_partition_counts_only_commands_whose_keys_belong_together)
+{
+    assert_int_equal(counts_of(WIRE_OP_TXN, WIRE_FORM_PLAIN, WIRE_VERDICT_OK).commands, 1600);
+    assert_int_equal(counts_of(WIRE_OP_TXN, WIRE_FORM_PLAIN, WIRE_VERDICT_STALE).commands, 0);
+    assert_int_equal(counts_of(WIRE_OP_TXN, WIRE_FORM_PLAIN, WIRE_VERDICT_STALE).retries, 1600);
+    assert_in_range(counts_of(WIRE_OP_MGET, WIRE_FORM_PLAIN, WIRE_VERDICT_OK).commands, 90, 110);
+    assert_int_equal(counts_of(WIRE_OP_MGET, WIRE_MGET_DATED, WIRE_VERDICT_OK).commands, 0);
+    assert_int_equal(counts_of(WIRE_OP_TXN, WIRE_TXN_UNRELATED, WIRE_VERDICT_OK).commands, 0);
 }
 
 CASES_MAIN(setup, teardown)
