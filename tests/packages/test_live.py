@@ -122,7 +122,8 @@ class BesideBorrowingCalls(Live):
         app.has_tags = True
         with concurrent.futures.ThreadPoolExecutor() as threads, app:
             callers = [threads.submit(keep_calling, language) for language in app.clients]
-            faults.disturb(app, list(proxy.ODDS))
+            # A call has no receipt, so a proxy that repeats requests would run it twice.
+            faults.disturb(app, [fault for fault in proxy.ODDS if fault != "repeat"])
             app.stopping.set()
             results = [caller.result() for caller in callers]
         numbers, doubts = [number for each, _ in results for number in each], sum(each for _, each in results)
