@@ -36,6 +36,9 @@ json_t *request_reason_json(const struct request_reason *reason, kv_status statu
     if (status == KV_SNAPSHOT_TOO_OLD && strstr(reason->error, "history") != NULL) {
         return format_text_json("%s", reason->error); /* A new snapshot would not help. */
     }
+    if (status == KV_UNSUPPORTED && reason->error[0] != '\0') {
+        return format_text_json("%s", reason->error); /* The cluster may be too old instead. */
+    }
     /* The client knows no more than the status about the other answers. */
     const bool explains = reason->error[0] != '\0' &&
                           strcmp(reason->error, kv_status_text(status)) != 0 &&
