@@ -54,6 +54,10 @@ static struct wire_entry *make_entry(const struct order *order, const struct ord
         entry->reach.value =
             at_least.value > entry->reach.value ? at_least.value : entry->reach.value;
     }
+    if (entry->kind == WIRE_ENTRY_PROPOSE && order->settings.vetoes != NULL &&
+        order->settings.vetoes(order->settings.vetoes_context, entry)) {
+        entry->kind = WIRE_ENTRY_OFFER; /* [isolation.md, I2] */
+    }
     return entry;
 }
 

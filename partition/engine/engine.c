@@ -137,7 +137,7 @@ void engine_step(struct engine *engine, const struct engine_event *event,
         engine_sample_begin(engine, event->position);
     }
     if (event->failed.bits != 0 || engine->stuck.review_at.us != KV_INSTANT_NEVER.us) {
-        engine_stuck_review(engine, event->failed);
+        engine_stuck_review(engine, event->failed, event->batch_held);
     }
     if (kv_instant_reached(engine->batches.at, engine->now)) {
         engine_batches_go_on(engine, event);

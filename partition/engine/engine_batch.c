@@ -258,6 +258,11 @@ enum machine_calls_kind engine_borrowing_role(const struct engine *engine)
     return calls != NULL && calls->borrows ? calls->kind : MACHINE_CALLS_OTHER;
 }
 
+bool engine_run_is_borrowing(const struct engine_run *run)
+{
+    return run->lends || (run->batch != NULL && run->batch->borrows);
+}
+
 uint64_t engine_outvoted(const struct engine *engine)
 {
     return engine->batches.outvoted;

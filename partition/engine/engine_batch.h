@@ -114,4 +114,7 @@ void engine_on_token(struct engine *engine, const struct wire_message *message);
 kv_instant engine_verify(struct engine *engine, struct engine_batch *batch,
                          const struct wire_config *members, struct kv_buffer *ret);
 
+/* Return whether the command is a call that borrows keys, at its target or at a lender. */
+bool engine_run_is_borrowing(const struct engine_run *run);
+
 #endif

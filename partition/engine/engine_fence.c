@@ -257,12 +257,16 @@ void engine_fence_advance(struct engine *engine, struct engine_run *run)
     }
 }
 
-static bool waits_for_running_batch(const struct engine_run *run)
+/* [borrowing.md, BC8] A borrowing call also computes while another partition has its turn. */
+static bool waits_for_running_batch(const struct engine *engine, const struct engine_run *run)
 {
     const struct engine_edge *edge;
     LIST_FOREACH(edge, &run->fenced.front, in_front)
     {
-        if (edge->front->batch != NULL && edge->front->batch->active) {
+        const struct engine_run *front = edge->front;
+        const bool is_stuck = engine->stuck.blamed.bits != 0 && front->stuck;
+        if ((front->batch != NULL && front->batch->active) ||
+            (engine_run_is_borrowing(front) && !is_stuck)) {
             return true;
         }
     }
@@ -276,7 +280,7 @@ static kv_instant patient_until(const struct engine *engine, struct engine_fence
                                 bool batch_held)
 {
     const bool computes = !batch_held && engine->now.us - fence->since.us < BATCH_PATIENCE_US &&
-                          waits_for_running_batch(fence->run);
+                          waits_for_running_batch(engine, fence->run);
     if (computes || fence->blocked != fence->run->blocked) {
         fence->blocked = fence->run->blocked;
         fence->moved_at = engine->now;

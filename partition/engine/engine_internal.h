@@ -107,6 +107,7 @@ struct engine_run {
     struct engine_wait wait;
     struct machine_view view; /* of a read of everything */
     kv_instant drains_since;  /* of the same; 0: it holds back no batches */
+    kv_instant repels_since;  /* 0: that read holds back no borrowing calls */
     struct engine_fenced fenced;
     struct engine_tagged *tagged; /* its places in the lines of tags */
     struct engine_batch *batch;   /* NULL: it is none */

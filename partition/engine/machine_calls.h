@@ -50,6 +50,12 @@ uint32_t engine_batches_of(const struct engine *engine, kv_slice tag, bool borro
 bool engine_is_locked(const struct engine *engine, kv_slice key, bool write);
 /* Return whether a new batch of the tag would wait for a failed group (engine_stuck.h). */
 bool engine_tag_is_stuck(const struct engine *engine, kv_slice tag);
+/* [BC6] Return whether the tag's batch has run for so long that a lent key would be stuck. */
+bool engine_tag_is_slow(const struct engine *engine, kv_slice tag);
+/* [BC8] Return whether a read needs the borrowing call that engine_fits has just seen to wait. That
+ * is never so while engine_has_draining_read, which needs no command, is false. */
+bool engine_drains_borrowing(const struct engine *engine);
+bool engine_has_draining_read(const struct engine *engine);
 /* [DR1] Return whether a read needs the tag to begin no batch. *ret_others_us is then how long the
  * oldest batch of another tag in its range has been running. */
 bool engine_drains_tag(const struct engine *engine, kv_slice tag, uint64_t *ret_others_us);

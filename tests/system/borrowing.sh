@@ -144,6 +144,25 @@ has "no key" "syntax error" "$(redis borrow)"
 has "no tag" "no hash tag" "$(redis borrow bob)"
 has "a wait limit" "cannot wait" "$(redis wait 100 borrow '{b}bob')"
 same "what was paid" 3 "$(kvctl get '{b}bob')"
+
+say "scans, snapshots and moves of borrowed keys end beside slow calls that leave no gap"
+use_procedures unruly
+for place in a:1 near:1 far:2; do expect 0 kvctl move --tag "{${place%:*}}" --to "${place#*:}" --timeout 60s; done
+callers=()
+for row in 1 2; do
+    line='"op":"call","tag":"{a}","procedure":"slow","argument":"100","timeout_ms":600000'
+    kvctl pipe >>"$work/called" < <(yes "{$line,\"borrow\":[\"{near}$row\",\"{far}$row\"]}") &
+    callers+=($!)
+done
+await 60 test -s "$work/called"
+for tag in '{near}' '{far}'; do
+    expect 0 kvctl scan --prefix "$tag" --timeout 60s
+    expect 0 kvctl snapshot open --prefix "$tag" --timeout 60s
+done
+expect 0 kvctl move --tag '{far}' --to 1 --timeout 60s
+same "calls that failed" "" "$(grep '"error"' "$work/called")"
+kill -9 "${callers[@]}"
+wait "${callers[@]}" 2>/dev/null
 expect 0 kvctl cluster destroy
 
 say "an older cluster refuses the call and the file"

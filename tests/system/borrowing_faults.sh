@@ -42,4 +42,26 @@ expect 0 kvctl put '{c}plain' 1 --timeout 60s
 expect 0 kvctl cluster resume "$lender"
 expect 0 wait $shifted; same "it ran once" 1 "$(cat "$work/shifted")"
 expect 0 kvctl get '{b}lent' --timeout 60s; same "the lent key" 2 "$out"
+expect 0 kvctl cluster destroy
+
+say "a quarantine does not spread where all groups have the same nodes, and so make no offers"
+start --nodes 1 --partitions 3
+for file in unruly lending; do use_procedures "$file"; done
+for place in a:1 c:1 b:2 d:3; do expect 0 kvctl move --tag "{${place%:*}}" --to "${place#*:}" --timeout 60s; done
+target=1
+call '{a}' crash --borrow '{b}lent' --borrow '{c}lent' 2>"$work/crashed" &
+crashed=$!
+await 240 is_quarantined
+for tag in '{b}' '{c}'; do
+    expect_soon 5 "the key '${tag}lent' is stuck" kvctl get "${tag}lent" --timeout 500ms
+    expect_soon 5 "the tag '$tag' is stuck" kvctl call "$tag" count --timeout 500ms
+    expect 0 kvctl put "${tag}free" 1 --timeout 60s
+    expect 1 exits 0 kvctl call '{d}' peek "${tag}lent" --borrow "${tag}lent" --timeout 500ms
+    expect 0 call '{d}' count
+done
+expect 1 exits 0 kvctl call '{a}' peek '{d}free' --borrow '{d}free' --timeout 500ms
+expect 0 kvctl put '{d}free' 1 --timeout 60s
+expect 0 kvctl procedures skip '{a}' --timeout 60s
+expect 1 wait $crashed
+expect 0 call '{d}' shift '{b}lent {c}lent' --borrow '{b}lent' --borrow '{c}lent'
 done_

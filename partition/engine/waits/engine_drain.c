@@ -14,6 +14,9 @@
 /* [DR4] Further pages may cost the calls this part of the time that the draining took. */
 #define PAGES_PART 4
 
+/* [BC8] Borrowing calls do not yield to a read that waits for a batch which has run this long. */
+#define LONG_BATCH_US 1000000
+
 /* Return the running batch in the view that began first, or NULL. The tag `except` is left out. */
 static const struct engine_batch *oldest_batch(const struct engine *engine,
                                                const struct machine_view *view, kv_slice except)
@@ -26,17 +29,40 @@ static const struct engine_batch *oldest_batch(const struct engine *engine,
     return batch;
 }
 
+static bool waits_for_borrowing(const struct engine *engine, const struct machine_view *view)
+{
+    const struct wire_range range = {view->from, view->to};
+    const struct engine_run *run = TAILQ_FIRST(&engine->waiting);
+    while (run != NULL && !(engine_run_is_borrowing(run) && engine_run_may_change(run, range))) {
+        run = TAILQ_NEXT(run, link);
+    }
+    return run != NULL && !engine_scan_is_stuck(engine, view);
+}
+
 void engine_drain_on_gate(struct engine *engine)
 {
     struct engine_run *read;
     TAILQ_FOREACH(read, &engine->scans, link)
     {
-        if (oldest_batch(engine, &read->view, (kv_slice){0}) == NULL) {
+        const struct engine_batch *batch = oldest_batch(engine, &read->view, (kv_slice){0});
+        const bool had_gate = read->position <= engine->gate.position;
+        if ((batch != NULL && engine->now.us - batch->since.us >= LONG_BATCH_US) ||
+            !waits_for_borrowing(engine, &read->view)) {
+            read->repels_since = (kv_instant){0};
+        } else if (read->repels_since.us == 0 && had_gate) {
+            read->repels_since = engine->now;
+        }
+        if (batch == NULL && read->repels_since.us == 0) {
             read->drains_since = (kv_instant){0}; /* The read waits for something else. */
-        } else if (read->drains_since.us == 0 && read->position <= engine->gate.position) {
+        } else if (batch != NULL && read->drains_since.us == 0 && had_gate) {
             read->drains_since = engine->now;
         }
     }
+}
+
+static uint64_t elapsed_us(const struct engine *engine, kv_instant since)
+{
+    return since.us == 0 ? 0 : engine->now.us - since.us;
 }
 
 static size_t keep_bound(uint8_t ret[KV_KEY_BYTES_MAX], kv_slice bound)
@@ -57,15 +83,17 @@ static void wake_closer(struct engine *engine)
 void engine_drain_on_answer(struct engine *engine, const struct engine_run *read, bool has_more)
 {
     struct engine_drain *drain = &engine->drain;
-    if (read->drains_since.us == 0) {
+    if (read->drains_since.us == 0 && read->repels_since.us == 0) {
         return;
     }
-    const uint64_t drained_us = engine->now.us - read->drains_since.us;
+    const uint64_t drained_us =
+        MAX(elapsed_us(engine, read->drains_since), elapsed_us(engine, read->repels_since));
     if (read->view.repeats || has_more) {
         const uint64_t kept_us = read->view.repeats
                                      ? KEPT_US_MIN + KEPT_TIMES * drained_us
                                      : engine_exchanges_us(engine) + drained_us / PAGES_PART;
         drain->until = kv_instant_add(engine->now, MIN(kept_us, KEPT_US_MAX));
+        drain->holds_borrowing = read->repels_since.us != 0;
         drain->from_size = keep_bound(drain->from, read->view.from);
         drain->to_size = keep_bound(drain->to, read->view.to);
     }
@@ -102,4 +130,44 @@ bool engine_drains_tag(const struct engine *engine, kv_slice tag, uint64_t *ret_
     }
     *ret_others_us = least_us;
     return true;
+}
+
+static bool writes_within(const struct machine_footprint *footprint, struct wire_range range)
+{
+    bool writes = false;
+    for (uint32_t i = 0; i < footprint->count && !writes; i++) {
+        const struct machine_variable *variable = &footprint->variables[i];
+        writes =
+            variable->key.size == MACHINE_TAG_VARIABLE_BYTES
+                ? engine_view_shows_tag(&(struct machine_view){.from = range.from, .to = range.to},
+                                        footprint->calls->tag)
+                : variable->write && wire_range_has(range, variable->key);
+    }
+    return writes;
+}
+
+bool engine_has_draining_read(const struct engine *engine)
+{
+    return !TAILQ_EMPTY(&engine->scans) ||
+           (engine->drain.holds_borrowing && !kv_instant_reached(engine->drain.until, engine->now));
+}
+
+bool engine_drains_borrowing(const struct engine *engine)
+{
+    const struct engine_drain *drain = &engine->drain;
+    const struct wire_range kept = {kv_slice_of(drain->from, drain->from_size),
+                                    kv_slice_of(drain->to, drain->to_size)};
+    const struct engine_run *read;
+    if (engine_borrowing_role(engine) == MACHINE_CALLS_OTHER) {
+        return false;
+    }
+    TAILQ_FOREACH(read, &engine->scans, link)
+    {
+        const struct wire_range range = {read->view.from, read->view.to};
+        if (read->repels_since.us != 0 && writes_within(&engine->footprint, range)) {
+            return true;
+        }
+    }
+    return drain->holds_borrowing && !kv_instant_reached(drain->until, engine->now) &&
+           writes_within(&engine->footprint, kept);
 }

@@ -38,6 +38,13 @@ static bool is_overdue_loan(const struct engine *engine, const struct engine_run
     return run->lends && run->state == ENGINE_RUN_GRANTED && has_waited(engine, run, LOAN_US);
 }
 
+/* [BC6] A call that cannot run also keeps the keys that it has borrowed in its own partition. */
+static bool is_held_call(const struct engine *engine, const struct engine_run *run)
+{
+    return engine->stuck.batch_held && run->batch != NULL && run->batch->borrows &&
+           engine_tag_is_slow(engine, engine_tag_name(run->batch->tag));
+}
+
 static bool is_overdue(const struct engine *engine, const struct engine_run *run)
 {
     const bool late = engine->stuck.failed.bits != 0 ? has_waited(engine, run, PATIENCE_US)
@@ -75,6 +82,9 @@ static bool is_stuck(const struct engine *engine, const struct engine_run *run)
     if (run->state == ENGINE_RUN_HELD) { /* Ending a lock needs all of its groups. */
         return (run->destinations.bits & engine->stuck.failed.bits) != 0 ||
                is_overdue_inside(engine, run->lock);
+    }
+    if (is_held_call(engine, run)) {
+        return true;
     }
     if (run->state == ENGINE_RUN_QUEUED) { /* A fence has its own timeout. */
         return run->fenced.fence == NULL && waits_for_stuck(run);
@@ -126,8 +136,9 @@ static void plan_loan_review(struct engine *engine)
 
 void engine_stuck_note_loan(struct engine *engine, struct engine_run *run)
 {
-    run->lends = engine_borrowing_role(engine) == MACHINE_CALLS_LOAN;
-    if (run->lends) {
+    const enum machine_calls_kind role = engine_borrowing_role(engine);
+    run->lends = role == MACHINE_CALLS_LOAN;
+    if (role != MACHINE_CALLS_OTHER) {
         plan_loan_review(engine);
     }
 }
@@ -137,25 +148,29 @@ static void review_loans(struct engine *engine)
     struct engine_run *run;
     TAILQ_FOREACH(run, &engine->waiting, link)
     {
-        if (!run->lends) {
+        if (!engine_run_is_borrowing(run)) {
             continue;
         }
         if (run->wait.since.us == 0) {
             run->wait.since = engine->now; /* the run was loaded from saved state */
         }
         engine->stuck.blamed.bits |= is_overdue_loan(engine, run) ? run->awaits.bits : 0;
+        engine->stuck.blamed.bits |=
+            is_held_call(engine, run) ? kv_group_set_of(engine->group).bits : 0;
         plan_loan_review(engine);
     }
 }
 
-void engine_stuck_review(struct engine *engine, kv_group_set failed)
+void engine_stuck_review(struct engine *engine, kv_group_set failed, bool batch_held)
 {
     struct engine_stuck *stuck = &engine->stuck;
     if (failed.bits == stuck->failed.bits && !kv_instant_reached(stuck->review_at, engine->now)) {
         return;
     }
-    *stuck =
-        (struct engine_stuck){.failed = failed, .blamed = failed, .review_at = KV_INSTANT_NEVER};
+    *stuck = (struct engine_stuck){.failed = failed,
+                                   .blamed = failed,
+                                   .batch_held = batch_held,
+                                   .review_at = KV_INSTANT_NEVER};
     if (failed.bits == 0) {
         review_loans(engine);
     }
@@ -171,6 +186,18 @@ void engine_stuck_review(struct engine *engine, kv_group_set failed)
 }
 
 /* ---- Questions ---- */
+
+bool engine_tag_is_slow(const struct engine *engine, kv_slice tag)
+{
+    const struct engine_batch *batch = TAILQ_FIRST(&engine->batches.active);
+    while (batch != NULL && engine->now.us - batch->since.us > LOAN_US) { /* The oldest is first. */
+        if (kv_slice_equal(engine_tag_name(batch->tag), tag)) {
+            return true;
+        }
+        batch = TAILQ_NEXT(batch, of_active);
+    }
+    return false;
+}
 
 bool engine_is_stuck(const struct engine *engine, struct machine_variable variable)
 {

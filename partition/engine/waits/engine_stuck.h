@@ -19,6 +19,7 @@ struct engine_stuck {
     /* The failed groups, and those whose calls keep lent keys for long. If there is none, nothing
      * is stuck, whatever runs and queues say. */
     kv_group_set blamed;
+    bool batch_held; /* as in engine_event */
     uint32_t keys;
     uint64_t longest_us;  /* that a stuck command has waited here */
     kv_instant review_at; /* NEVER, unless a group has failed or a key is lent */
@@ -45,11 +46,11 @@ bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret
 
 /* The rest is for the files of the engine. */
 
-/* [borrowing.md, BC6] Watch a run that has just been opened, if it lends keys to a call. */
+/* [borrowing.md, BC6] Watch a run that has just been opened, if it is a call that borrows. */
 void engine_stuck_note_loan(struct engine *engine, struct engine_run *run);
 
 /* After a step in which a group has failed, or a review is planned. */
-void engine_stuck_review(struct engine *engine, kv_group_set failed);
+void engine_stuck_review(struct engine *engine, kv_group_set failed, bool batch_held);
 
 /* Judge one run. Those that were delivered before it have been judged. */
 void engine_stuck_judge(struct engine *engine, struct engine_run *run);
