@@ -202,9 +202,33 @@ static bool learn_places(struct client *client)
     return has_news;
 }
 
+/* Return whether a command is on its way to a partition that one of its keys is known to have left.
+ * A later one with the right place would overtake it. */
+static bool has_misled_command(struct client *client)
+{
+    for (uint32_t i = 0; i < client->pool_end; i++) {
+        const struct client_operation *operation = client->pool[i];
+        if (operation->state != CLIENT_OPERATION_SENT || operation->session == NULL ||
+            operation->role != CLIENT_ROLE_USER || operation->exec ||
+            !wire_op_is_access(operation->op)) {
+            continue;
+        }
+        const struct wire_command *command = client_decode(client, client_body_of(operation));
+        for (uint32_t k = 0; k < command->key_count; k++) {
+            const kv_group_id named = wire_command_owner(command, k, operation->destinations);
+            struct client_place known;
+            if (client_places_look(&client->places, command->keys[k], &known) &&
+                !kv_group_equal(known.group, named)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Each operation goes to the end of the list in turn, which keeps their order. Those that did not
  * ask are routed again too, because they may share a key with one that did. */
-static void route_again(struct client *client)
+static void route_again(struct client *client, bool has_news)
 {
     struct client_operation *operation;
     uint32_t count = 0;
@@ -221,7 +245,7 @@ static void route_again(struct client *client)
         }
         /* An MGET that was to be ordered for a wrong guess can still do without the log. This
          * ends, because each time the client has learned a place. */
-        operation->gathered = operation->gathered && !operation->guesses;
+        operation->gathered = operation->gathered && !(has_news && operation->guesses);
         client_attempt(client, operation);
     }
     client->consult.is_routing = false;
@@ -230,11 +254,14 @@ static void route_again(struct client *client)
 void client_consult_on_answer(struct client *client)
 {
     /* After the wait, commands may be on their way to the homes of these keys. */
-    const bool has_news = client->consult.holds_until.us != 0 && learn_places(client);
+    const bool is_usable = client->consult.holds_until.us != 0 && !has_misled_command(client);
+    const bool has_news = is_usable && learn_places(client);
     client_release(client, client->consult.question);
     if (has_news) {
         client_consult_on_news(client);
-        route_again(client);
+    }
+    if (is_usable) { /* Even without news, because other answers may have brought it first. */
+        route_again(client, has_news);
     }
     client_pump(client);
 }

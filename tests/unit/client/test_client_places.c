@@ -628,6 +628,36 @@ static void a_write_does_not_overtake_one_that_has_guessed(void **state)
     (void)expect_write(bench, WIRE_OP_MPUT, 0xa); /* It follows the put to partition 1. */
 }
 
+static void a_place_that_a_read_teaches_meanwhile_keeps_the_order(void **state)
+{
+    struct bench *bench = *state;
+    submit_pair(bench, 1, WIRE_OP_MPUT, 0);
+    const struct bench_send question = expect_question(bench, 2);
+    teach(bench, pair(0)[0], 3, 50);
+    teach(bench, pair(0)[1], 3, 50);
+    assert_int_equal(bench_submit(bench, 2, WIRE_OP_PUT, pair(0)[0], SECOND), STATUS_OK);
+    answer_question(bench, &question, 3, 50); /* This is no news any more. */
+    (void)expect_write(bench, WIRE_OP_MPUT, 0x8);
+    (void)expect_write(bench, WIRE_OP_PUT, 0x8);
+}
+
+static void a_write_that_has_waited_follows_one_that_is_still_misled(void **state)
+{
+    struct bench *bench = *state;
+    assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, pair(0)[0], SECOND), STATUS_OK);
+    const struct bench_send first = expect_write(bench, WIRE_OP_PUT, 0x2);
+    assert_int_equal(bench_submit(bench, 2, WIRE_OP_PUT, pair(0)[0], SECOND), STATUS_OK);
+    (void)expect_write(bench, WIRE_OP_PUT, 0x2);
+    submit_pair(bench, 3, WIRE_OP_MPUT, 1);
+    const struct bench_send question = expect_question(bench, 2);
+    assert_int_equal(bench_submit(bench, 4, WIRE_OP_PUT, pair(0)[0], SECOND), STATUS_OK);
+    bench_say_no(bench, &first, WIRE_VERDICT_STALE, 0, 3, 50);
+    (void)expect_write(bench, WIRE_OP_PUT, 0x8);
+    answer_question(bench, &question, 3, 50);
+    (void)expect_write(bench, WIRE_OP_MPUT, 0x6);
+    (void)expect_write(bench, WIRE_OP_PUT, 0x2); /* The second put is still at partition 1. */
+}
+
 static void a_silent_oracle_delays_one_write_briefly(void **state)
 {
     struct bench *bench = *state;
@@ -724,6 +754,8 @@ int main(void)
         TEST(without_placed_keys_the_oracle_is_not_asked),
         PLACED(a_new_client_asks_first_and_keeps_the_order_of_its_writes),
         PLACED(a_write_does_not_overtake_one_that_has_guessed),
+        PLACED(a_place_that_a_read_teaches_meanwhile_keeps_the_order),
+        PLACED(a_write_that_has_waited_follows_one_that_is_still_misled),
         PLACED(a_silent_oracle_delays_one_write_briefly),
         PLACED(a_question_leaves_a_hurried_write_most_of_its_time),
         PLACED(a_write_that_is_cancelled_during_the_question_is_not_in_doubt),
