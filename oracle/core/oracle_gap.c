@@ -16,6 +16,9 @@
 #define REST_US_MAX  60000000
 #define FAILURES_MAX 3
 
+/* [LG2] A LOCK with `no_wait` is held only if it has this time left at the end of the gap. */
+#define ANSWER_US 1000000
+
 static bool covers(const struct oracle_fence *fence, kv_slice key)
 {
     if (fence->record >= ORACLE_FENCE_RANGE) {
@@ -40,14 +43,43 @@ bool oracle_machine_has_gap(const struct machine *machine)
     return ((const struct oracle_machine *)machine->state)->line.gap.is_open;
 }
 
-bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command)
+/* Return whether a lock that is held or awaited conflicts with this LOCK. */
+static bool meets_lock(const struct oracle_line *line, const struct wire_command *lock)
 {
-    const struct oracle_gap *gap = &((const struct oracle_machine *)machine->state)->line.gap;
+    for (uint32_t i = 0; i < lock->key_count; i++) {
+        const struct oracle_key *key = oracle_keys_find(line, lock->keys[i]);
+        if (key == NULL) {
+            continue;
+        }
+        const bool has_exclusive =
+            key->leases[true] > 0 ||
+            !TAILQ_EMPTY(&key->claims[ORACLE_CLAIM_LOCKS | ORACLE_CLAIM_WRITES]);
+        const bool has_shared =
+            key->leases[false] > 0 || !TAILQ_EMPTY(&key->claims[ORACLE_CLAIM_LOCKS]);
+        if (has_exclusive || (has_shared && !lock->shared)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool outlasts_gap(const struct oracle_machine *machine, uint32_t budget_ms)
+{
+    return budget_ms == 0 || machine->leases.now + UINT64_C(1000) * budget_ms >=
+                                 machine->line.gap.opened_at + GAP_US_MAX + ANSWER_US;
+}
+
+/* [LG2] Not every LOCK with `no_wait` can pass, because a gateway begins a waiting one with it. */
+bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command,
+                              uint32_t budget_ms)
+{
+    const struct oracle_machine *oracle = machine->state;
     bool holds = false;
     for (uint32_t i = 0; command->op == WIRE_OP_LOCK && i < command->key_count && !holds; i++) {
-        holds = oracle_gap_covers(gap, command->keys[i]);
+        holds = oracle_gap_covers(&oracle->line.gap, command->keys[i]);
     }
-    return holds;
+    return holds && (!command->no_wait ||
+                     (outlasts_gap(oracle, budget_ms) && !meets_lock(&oracle->line, command)));
 }
 
 /* ---- Marks ---- */

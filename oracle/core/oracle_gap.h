@@ -65,8 +65,10 @@ void oracle_gap_clear(struct oracle_machine *machine);
 /* Return whether a gap is open on this key. */
 bool oracle_gap_covers(const struct oracle_gap *gap, kv_slice key);
 
-/* Return whether a gap is open, and whether it keeps a leader from ordering this request. */
+/* Return whether a gap is open, and whether it keeps a leader from ordering a request whose caller
+ * has this time left; 0 means no limit. */
 bool oracle_machine_has_gap(const struct machine *machine);
-bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command);
+bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command,
+                              uint32_t budget_ms);
 
 #endif

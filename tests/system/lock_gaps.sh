@@ -39,6 +39,20 @@ move() {
 start --nodes 3 --partitions 2 --tags
 expect 0 kvctl put '{t}/data' 1
 
+say "in a gap, --no-wait is refused or granted in time"
+oldest="$(kvctl lock gap/a --ttl 1h)"
+younger="$(kvctl lock gap/b --ttl 1h)"
+for _ in 1 2 3; do expect 4 kvctl delete --prefix gap/ --atomic; done
+expect 0 kvctl unlock "$oldest"
+begin="$(now_ms)"
+expect 4 kvctl lock gap/b --no-wait
+if is_timed; then
+    same "the refusal takes less than a second" 1 $(($(now_ms) - begin < 1000))
+    expect 0 kvctl lock gap/c --no-wait --timeout 1s -- true
+fi
+expect 0 kvctl unlock "$younger"
+expect 0 kvctl delete --prefix gap/ --atomic
+
 say "a tag moves beside a line"
 beside '{t}/lock' 3
 move

@@ -244,7 +244,17 @@ static bool is_held(enum wire_op op, const char *key)
     static struct wire_command command;
     wire_command_begin(&command, op);
     command.keys[command.key_count++] = kv_slice_of_text(key);
-    return oracle_machine_gap_holds(&machine, &command);
+    return oracle_machine_gap_holds(&machine, &command, 0);
+}
+
+static bool is_try_held(const char *key, bool shared, uint32_t budget_ms)
+{
+    static struct wire_command command;
+    wire_command_begin(&command, WIRE_OP_LOCK);
+    command.keys[command.key_count++] = kv_slice_of_text(key);
+    command.shared = shared;
+    command.no_wait = true;
+    return oracle_machine_gap_holds(&machine, &command, budget_ms);
 }
 
 static void the_end_of_the_oldest_lock_opens_a_gap_for_a_starved_range(void **state)
@@ -314,6 +324,24 @@ static void a_waiter_is_dispatched_only_after_the_gap(void **state)
     assert_int_equal(waiter->phase, ORACLE_WAITER_READY);
 }
 
+static void a_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout(void **state)
+{
+    (void)state;
+    const uint32_t awaited = 10001;
+    struct oracle_lease *lease = lock(10000);
+    add_waiter(&awaited, 1);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    assert_true(opens_gap(lease));
+    assert_false(is_try_held("10000", /* shared */ false, 0));
+    assert_false(is_try_held("10001", /* shared */ false, 0));
+    assert_true(is_held(WIRE_OP_LOCK, "10000"));
+    assert_true(is_try_held("10000", /* shared */ true, 0)); /* Shared locks do not conflict. */
+    assert_true(is_try_held("10002", /* shared */ false, 3000));
+    assert_false(is_try_held("10002", /* shared */ false, 2999));
+    pass_us(1000000);
+    assert_true(is_try_held("10002", /* shared */ false, 2000));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -324,6 +352,7 @@ int main(void)
         TEST(a_fence_that_has_gone_or_a_new_leader_gets_no_gap),
         TEST(gaps_in_vain_end_and_get_rarer),
         TEST(a_waiter_is_dispatched_only_after_the_gap),
+        TEST(a_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
