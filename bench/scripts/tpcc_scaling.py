@@ -2,7 +2,7 @@
 """Order entry as procedures on 1 to 8 partitions of imitated machines (docs/bench/order-entry.md).
 
 usage: tpcc_scaling.py BIN PICTURE.svg
-environment: PARTITIONS="1 2 4 8" ROUNDS=3 TERMINALS=20 (for each warehouse) SLOWDOWN=8
+environment: PARTITIONS="1 2 4 8" ROUNDS=3 TERMINALS=10 (for each warehouse) SLOWDOWN=8
 """
 import json
 import os
@@ -19,7 +19,7 @@ from slow_cores import Cluster  # noqa: E402
 
 PARTITIONS = [int(count) for count in os.environ.get("PARTITIONS", "1 2 4 8").split()]
 ROUNDS = int(os.environ.get("ROUNDS", 3))
-TERMINALS = os.environ.get("TERMINALS", "20")
+TERMINALS = os.environ.get("TERMINALS", "10")
 SLOWDOWN = int(os.environ.get("SLOWDOWN", 8))
 SECONDS = 2
 LOADS = {"local work only": ["--local"], "with remote work": []}
@@ -27,7 +27,7 @@ LOADS = {"local work only": ["--local"], "with remote work": []}
 
 class Sample(NamedTuple):
     rate: float
-    leader_load: float
+    leader_load: float  # includes the terminals' set-up, and so may exceed 1
     entries: float
     failed: int
 
@@ -47,7 +47,7 @@ def run(cluster: Cluster, *options: str) -> Any:
 
 def sample(cluster: Cluster, load: str) -> Sample:
     before = cluster.busy_seconds()
-    report = run(cluster, "--terminals", TERMINALS, "--seconds", str(SECONDS), *LOADS[load])
+    report = run(cluster, "--terminals", TERMINALS, "--seconds", str(SECONDS), "--no-check", *LOADS[load])
     busy = [max(new - old for old, new in zip(*pair)) for pair in zip(before, cluster.busy_seconds())]
     total = report["by_kind"]["all"]
     return Sample(report["throughput"], statistics.mean(busy[1:]) / SECONDS, report["log_entries_per_transaction"],
@@ -62,6 +62,7 @@ def measure(programs: pathlib.Path, partitions: int, results: Results) -> None:
         for number in range(ROUNDS):
             for load in list(LOADS)[::-1 if number % 2 else 1]:
                 results.setdefault((load, partitions), []).append(sample(cluster, load))
+                print(f"{partitions} partitions, {load}:", results[load, partitions][-1], file=sys.stderr)
 
 
 def spread(values: list[float], digits: int) -> str:

@@ -25,6 +25,7 @@ enum option {
     LOCAL,
     BY_DISTRICT,
     PROCEDURES,
+    NO_CHECK,
     ONLY,
     SEED,
     TIMEOUT,
@@ -45,6 +46,7 @@ static const struct bench_option_text TEXTS[OPTIONS] = {
     {"local", 0, NULL, 1, "no transaction uses a second warehouse"},
     {"by-district", 0, NULL, 1, "a delivery takes one transaction for each district"},
     {"procedures", 0, NULL, 1, "each transaction is one call; installs tpcc.so in a local cluster"},
+    {"no-check", 0, NULL, 1, "do not read and check the data afterwards"},
     {"only", 0, "KIND", 1, "new-order, payment, order-status, delivery or stock-level"},
     {"seed", 0, "N", 1, "seed of the requests; default: 1"},
     {"timeout", 0, "TIME", 1, "how long a transaction is retried; default: 5s"},
@@ -104,6 +106,9 @@ static const char *set_option(void *context, int option, const char *text)
     case PROCEDURES:
         settings->uses_procedures = true;
         return NULL;
+    case NO_CHECK:
+        settings->skips_check = true;
+        return NULL;
     case ONLY:
         return set_kind(text, &settings->only);
     case SEED:
@@ -145,7 +150,7 @@ static enum bench_end run_phases(struct tpcc_run *run)
     if (end != BENCH_END_OK) {
         return end;
     }
-    end = tpcc_check(run);
+    end = run->settings.skips_check ? BENCH_END_OK : tpcc_check(run);
     tpcc_report(run);
     if (fflush(stdout) != 0 || run->violation_count > 0) {
         return BENCH_END_FAILURES;

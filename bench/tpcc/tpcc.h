@@ -39,8 +39,9 @@ struct tpcc_settings {
     enum tpcc_kind only; /* TPCC_KINDS: the usual mix */
     uint64_t seed, timeout_ms;
     const char *endpoints, *cluster; /* NULL: not given */
-    bool is_by_district;             /* a delivery takes one transaction for each district */
-    bool uses_procedures;            /* the store runs the transactions itself */
+    bool skips_check;
+    bool is_by_district;  /* a delivery takes one transaction for each district */
+    bool uses_procedures; /* the store runs the transactions itself */
     bool is_local, wants_json, wants_progress, wants_help;
 };
 
