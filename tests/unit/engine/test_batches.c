@@ -389,6 +389,11 @@ CASE(a_replica_that_takes_a_logged_outcome_reports_it_to_the_lender_after_a_rest
     end_all(follower);
     together_restart(together, follower);
     together_lead(together, follower->group, follower->number);
+    drop_all(together);
+    while (together->packet_count == 0) { /* The old leader must not report again first. */
+        together->now.us += ENGINE_RETRY_US;
+        together_tick(together, follower);
+    }
     run_for(together, 20 * SLOW_US);
     assert_int_equal(verdict_of(together, id), WIRE_VERDICT_OK);
     assert_string_equal(value_at(together, key, lender.value), (const char *)key.data);
