@@ -155,7 +155,7 @@ RUNS: dict[str, Callable[[dict[str, str]], None]] = {
 }
 
 if __name__ == "__main__":
-    for variable in "KV_ENDPOINTS", "KV_IDENTITY":
+    for variable in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
         os.environ.pop(variable, None)
     print("| load | hashed: visits, CPU | planned: visits, CPU | moved keys |\n|---|---|---|---|")
     for run in sys.argv[2:] or RUNS:
