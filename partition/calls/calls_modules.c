@@ -77,7 +77,7 @@ static bool imports(void *library, const char *symbol)
     }
     names += names < map->l_addr ? map->l_addr : 0; /* Only some loaders relocate the entry. */
     const char *start = (const char *)map->l_ld + (ptrdiff_t)(names - (ElfW(Addr))map->l_ld);
-    return memmem(start, size, symbol, strlen(symbol) + 1) != NULL;
+    return size > 0 && memmem(start, size, symbol, strlen(symbol) + 1) != NULL;
 }
 
 const kv_procedure *calls_modules_load(const char *path, uint16_t *ret_level,

@@ -128,7 +128,7 @@ static enum wire_verdict kv_machine_vote(void *state)
     if (op == WIRE_OP_TAGS) {
         return kv_tags_vote(machine);
     }
-    if (kv_borrow_runs_here(machine)) {
+    if (wire_command_borrows(&machine->command) && kv_borrow_runs_here(machine)) {
         return WIRE_VERDICT_OK; /* [BC5] Nobody gets this vote, so the keys are judged later. */
     }
     return op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE || wire_op_is_passage(op)
@@ -206,7 +206,7 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
             kv_tags_begin(machine);
             prune(machine);
         }
-    } else if (op == WIRE_OP_TXN && kv_borrow_runs_here(machine)) {
+    } else if (wire_command_borrows(&machine->command) && kv_borrow_runs_here(machine)) {
         kv_borrow_execute(machine, votes, count, ret);
     } else if (op == WIRE_OP_PRUNE) {
         prune(machine);
@@ -231,7 +231,9 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
     } else {
         kv_execute_shared(machine, votes, count, ret);
     }
-    kv_drive_sample(machine, ret->verdict);
+    if (machine->drive.sampler.is_on) {
+        kv_drive_sample(machine, ret->verdict);
+    }
     return MACHINE_DONE;
 }
 
