@@ -22,7 +22,7 @@ ROUNDS = int(os.environ.get("ROUNDS", 3))
 TERMINALS = os.environ.get("TERMINALS", "10")
 SLOWDOWN = int(os.environ.get("SLOWDOWN", 8))
 SECONDS = 2
-LOADS = {"local work only": ["--local"], "with remote work": []}
+LOADS: dict[str, list[str]] = {"local work only": ["--local"], "with remote work": []}
 
 
 class Sample(NamedTuple):
@@ -73,7 +73,8 @@ def print_table(results: Results) -> None:
     print("| load | partitions | transactions/s | of linear | busiest replica's load | log entries | failed |\n" + "|---" * 7 + "|")
     for (load, partitions), samples in sorted(results.items()):
         each = statistics.median(one.rate for one in results[load, PARTITIONS[0]]) / PARTITIONS[0]
-        rates, loads, entries, failures = map(list, zip(*samples))
+        rates, failures = [one.rate for one in samples], [one.failed for one in samples]
+        loads, entries = [one.leader_load for one in samples], [one.entries for one in samples]
         linear = [rate / partitions / each for rate in rates]
         print(f"| {load} | {partitions} | {spread(rates, 0)} | {spread(linear, 2)} | {spread(loads, 2)} | {spread(entries, 2)} | {sum(failures)} |")
 
