@@ -110,6 +110,7 @@ kv_slice calls_inside_key(struct calls_task *task, const char *name, uint8_t roo
     require(task, tag.size + size <= KV_KEY_BYTES_MAX,
             "a tag and a name together may have at most 480 bytes");
     memcpy(room, tag.data, tag.size);
+    /* NOLINTNEXTLINE(bugprone-not-null-terminated-result): a key has a size, not a NUL */
     memcpy(room + tag.size, name, size);
     return kv_slice_of(room, tag.size + size);
 }
