@@ -252,6 +252,9 @@ void engine_run_finish(struct engine *engine, struct engine_run *run, const void
     }
     const enum wire_verdict verdict = engine->answer.verdict;
     engine->slice.run_work += (run->place_count + 1) * (uint64_t)ENGINE_PLACE_WORK;
+    if (run->lends || run->batch != NULL) {
+        engine_stuck_note_end(engine, run, verdict);
+    }
     for (kv_group_set left = run->reports; left.bits != 0;) {
         engine_owe(engine, run, kv_group_set_take(&left), verdict, true);
     }

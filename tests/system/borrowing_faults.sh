@@ -53,7 +53,7 @@ call '{a}' crash --borrow '{b}lent' --borrow '{c}lent' 2>"$work/crashed" &
 crashed=$!
 await 240 is_quarantined
 for tag in '{b}' '{c}'; do
-    expect_soon 5 "the key '${tag}lent' is stuck" kvctl get "${tag}lent" --timeout 500ms
+    expect_soon 5 "the key '${tag}lent' is stuck: it waits for a slow or quarantined" kvctl get "${tag}lent" --timeout 500ms
     expect_soon 5 "the tag '$tag' is stuck" kvctl call "$tag" count --timeout 500ms
     expect 0 kvctl put "${tag}free" 1 --timeout 60s
     expect 1 exits 0 kvctl call '{d}' peek "${tag}lent" --borrow "${tag}lent" --timeout 500ms
@@ -64,4 +64,19 @@ expect 0 kvctl put '{d}free' 1 --timeout 60s
 expect 0 kvctl procedures skip '{a}' --timeout 60s
 expect 1 wait $crashed
 expect 0 call '{d}' shift '{b}lent {c}lent' --borrow '{b}lent' --borrow '{c}lent'
+
+say "calls that take seconds and overlap starve no scan, snapshot or move"
+expect 0 kvctl move --tag '{e}' --to 3 --timeout 60s
+for caller in a:1500 e:2300; do
+    line="\"op\":\"call\",\"tag\":\"{${caller%:*}}\",\"procedure\":\"idle\",\"argument\":\"${caller#*:}\""
+    kvctl pipe >>"$work/called" \
+        < <(yes "{$line,\"timeout_ms\":600000,\"borrow\":[\"{b}$caller\",\"{c}$caller\"]}") &
+done
+await 60 test -s "$work/called"
+for tag in '{b}' '{c}' '{'; do
+    expect 0 kvctl scan --prefix "$tag" --timeout 60s
+    expect 0 kvctl snapshot open --prefix "$tag" --timeout 60s
+done
+expect 0 kvctl move --tag '{b}' --to 3 --timeout 60s
+same "calls that failed" "" "$(grep '"error"' "$work/called")"
 done_

@@ -135,9 +135,10 @@ kv_slice obstacle_why_stuck(const struct engine *engine, kv_slice key, struct kv
                        shown);
     }
     name_groups(engine_stuck(engine)->blamed, failed);
-    const int size = snprintf(text, sizeof text,
-                              "%s is stuck: a command or lock holds it and gets no answer from %s",
-                              subject, failed);
+    const char *cause = engine_stuck(engine)->failed.bits != 0
+                            ? "a command or lock holds it and gets no answer from"
+                            : "it waits for a slow or quarantined procedure call in";
+    const int size = snprintf(text, sizeof text, "%s is stuck: %s %s", subject, cause, failed);
     kv_text_tame(text);
     kv_buffer_clear(room);
     kv_buffer_append(room, text, (size_t)size);

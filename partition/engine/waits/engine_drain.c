@@ -14,9 +14,6 @@
 /* [DR4] Further pages may cost the calls this part of the time that the draining took. */
 #define PAGES_PART 4
 
-/* [BC8] Borrowing calls do not yield to a read that waits for a batch which has run this long. */
-#define LONG_BATCH_US 1000000
-
 /* Return the running batch in the view that began first, or NULL. The tag `except` is left out. */
 static const struct engine_batch *oldest_batch(const struct engine *engine,
                                                const struct machine_view *view, kv_slice except)
@@ -46,7 +43,7 @@ void engine_drain_on_gate(struct engine *engine)
     {
         const struct engine_batch *batch = oldest_batch(engine, &read->view, (kv_slice){0});
         const bool had_gate = read->position <= engine->gate.position;
-        if ((batch != NULL && engine->now.us - batch->since.us >= LONG_BATCH_US) ||
+        if ((batch != NULL && engine->now.us - batch->since.us >= engine_stuck_loan_us(engine)) ||
             !waits_for_borrowing(engine, &read->view)) {
             read->repels_since = (kv_instant){0};
         } else if (read->repels_since.us == 0 && had_gate) {

@@ -3,6 +3,8 @@
  * failed (docs/internals/protocol/waiting.md). engine_stuck.h has the interface. */
 #include "partition/engine/waits/engine_stuck.h"
 
+#include <sys/param.h>
+
 #include "partition/engine/engine_internal.h"
 
 /* A group that is up may take this long to vote, plus a few round trips. After that, the command is
@@ -11,6 +13,11 @@
 
 /* A call may keep a lent key for this long. After that, it has probably been quarantined. */
 #define LOAN_US 1000000
+
+/* A call may also take this many times as long as one that has just ended. The limit is twice the
+ * default of --procedures-seconds. */
+#define LOAN_TIMES  3
+#define LOAN_US_MAX 120000000
 
 /* The pause between two reviews of all waiting commands. It grows with the number of items that the
  * last review examined, so that reviews use only a small share of a core. */
@@ -33,9 +40,16 @@ static bool has_waited(const struct engine *engine, const struct engine_run *run
     return engine->now.us - since.us > us + engine_exchanges_us(engine);
 }
 
+uint64_t engine_stuck_loan_us(const struct engine *engine)
+{
+    const struct engine_loans *loans = &engine->stuck.loans;
+    return kv_instant_reached(loans->until, engine->now) ? LOAN_US : loans->allowed_us;
+}
+
 static bool is_overdue_loan(const struct engine *engine, const struct engine_run *run)
 {
-    return run->lends && run->state == ENGINE_RUN_GRANTED && has_waited(engine, run, LOAN_US);
+    return run->lends && run->state == ENGINE_RUN_GRANTED &&
+           has_waited(engine, run, engine_stuck_loan_us(engine));
 }
 
 /* [BC6] A call that cannot run also keeps the keys that it has borrowed in its own partition. */
@@ -143,6 +157,25 @@ void engine_stuck_note_loan(struct engine *engine, struct engine_run *run)
     }
 }
 
+void engine_stuck_note_end(struct engine *engine, const struct engine_run *run,
+                           enum wire_verdict verdict)
+{
+    struct engine_loans *loans = &engine->stuck.loans;
+    if (verdict == WIRE_VERDICT_FAILED) { /* An operator has skipped the call. */
+        *loans = (struct engine_loans){.disturbed_at = engine->now};
+    }
+    if (!engine_run_is_borrowing(run) || run->wait.since.us <= loans->disturbed_at.us) {
+        return;
+    }
+    const uint64_t allowed_us =
+        MIN(LOAN_TIMES * (engine->now.us - run->wait.since.us), LOAN_US_MAX);
+    const kv_instant until = kv_instant_add(engine->now, allowed_us);
+    if (allowed_us > LOAN_US && until.us > loans->until.us) {
+        loans->allowed_us = allowed_us;
+        loans->until = until;
+    }
+}
+
 static void review_loans(struct engine *engine)
 {
     struct engine_run *run;
@@ -167,10 +200,14 @@ void engine_stuck_review(struct engine *engine, kv_group_set failed, bool batch_
     if (failed.bits == stuck->failed.bits && !kv_instant_reached(stuck->review_at, engine->now)) {
         return;
     }
+    if (failed.bits != 0 || batch_held) {
+        stuck->loans = (struct engine_loans){.disturbed_at = engine->now};
+    }
     *stuck = (struct engine_stuck){.failed = failed,
                                    .blamed = failed,
                                    .batch_held = batch_held,
-                                   .review_at = KV_INSTANT_NEVER};
+                                   .review_at = KV_INSTANT_NEVER,
+                                   .loans = stuck->loans};
     if (failed.bits == 0) {
         review_loans(engine);
     }
