@@ -488,8 +488,8 @@ static kv_status kv_check_borrowing(kv_client *client, const kv_op *op)
         }
         if (!wire_has_tag(kv_slice_of_bytes(key))) {
             kv_set_error(client,
-                         "the key '%.*s' cannot be borrowed, because it has no hash tag; begin it "
-                         "with one, as in {shop}ann",
+                         "a key with no hash tag cannot be borrowed; begin it with one, as in "
+                         "{shop}ann; the key is '%.*s'",
                          (int)key.size, (const char *)key.data);
             return KV_INVALID;
         }

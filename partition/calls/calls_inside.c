@@ -18,6 +18,9 @@
 /* Room for a refusal without the key that it names. */
 #define WHY_BYTES 128
 
+/* A message shows this much of a key, so that its end fits into a client's error text. */
+#define SHOWN_BYTES 200
+
 /* Allocations of up to a quarter of this size share a block. */
 #define SHARED_BLOCK_BYTES ((size_t)4096)
 
@@ -126,11 +129,12 @@ static kv_slice allowed_key(struct calls_task *task, const char *text, bool writ
                      : loan->is_writable || !writes) {
         return key;
     }
-    char why[KV_KEY_BYTES_MAX + WHY_BYTES];
-    snprintf(why, sizeof why, "the procedure %s the key '%s', which the caller has %s",
-             writes ? "writes" : "reads", text,
-             loan == NULL ? "not borrowed; borrow it with the call"
-                          : "borrowed only for reading; borrow it for writing");
+    const char *remedy = wire_has_tag(key) ? "not borrowed; borrow it with the call"
+                                           : "not borrowed; give it a hash tag, and borrow it";
+    char why[SHOWN_BYTES + WHY_BYTES];
+    snprintf(why, sizeof why, "the procedure %s the key '%.*s%s', which the caller has %s",
+             writes ? "writes" : "reads", SHOWN_BYTES, text, key.size > SHOWN_BYTES ? "..." : "",
+             loan == NULL ? remedy : "borrowed only for reading; borrow it for writing");
     calls_inside_leave(task, WIRE_VERDICT_DECLINED, calls_inside_keep(task, kv_text_of(why)));
 }
 

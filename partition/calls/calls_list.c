@@ -12,6 +12,7 @@ struct listing {
     size_t change_count; /* those that are left, in ascending order */
     kv_call_row *rows;
     uint32_t count, limit;
+    uint8_t *last_key; /* room for a key, which becomes a bound of the page */
 };
 
 static kv_slice key_of(const struct calls_row *row)
@@ -114,7 +115,6 @@ static void add_stored(struct listing *listing, kv_slice locked)
 {
     struct calls_task *task = listing->task;
     const struct calls_batch *batch = task->attempt->batch;
-    uint8_t room[KV_KEY_BYTES_MAX];
     kv_slice last = {0};
     bool has_more = true;
     while (has_more && listing->count < listing->limit) {
@@ -132,7 +132,7 @@ static void add_stored(struct listing *listing, kv_slice locked)
             if (!add_changes(listing, row.key)) {
                 add(listing, &row);
             }
-            last = kv_slice_of(memcpy(room, row.key.data, row.key.size), row.key.size);
+            last = kv_slice_of(memcpy(listing->last_key, row.key.data, row.key.size), row.key.size);
         }
         *(listing->page.backward ? &listing->page.range.to : &listing->page.range.from) = last;
     }
@@ -143,9 +143,12 @@ uint32_t calls_list(kv_call *call, const char *from, const char *to, kv_call_ord
 {
     struct calls_task *task = calls_task_of(call);
     const struct calls_batch *batch = task->attempt->batch;
-    uint8_t room[2][KV_KEY_BYTES_MAX];
-    struct listing listing = {
-        .task = task, .page.backward = order == KV_CALL_DESCENDING, .rows = rows, .limit = limit};
+    uint8_t room[3][KV_KEY_BYTES_MAX];
+    struct listing listing = {.task = task,
+                              .page.backward = order == KV_CALL_DESCENDING,
+                              .rows = rows,
+                              .limit = limit,
+                              .last_key = room[2]};
     struct wire_range *range = &listing.page.range;
     if (limit > KV_SCAN_ROWS_MAX) {
         calls_inside_leave(task, WIRE_VERDICT_TOO_LARGE,

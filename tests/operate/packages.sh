@@ -29,4 +29,10 @@ for nodes in 1 3 5; do
     expect 0 kvctl keygen --cluster "$work/$nodes"
     has "keys" "node-$nodes.pem" "$out"
 done
+
+say "order entry finds its procedures in the packages"
+dpkg-deb -x "$work"/kv-server_*.deb "$work/root"
+PATH="$work/root/usr/bin:$PATH"
+start --partitions 4 --tags
+expect 0 kvbench tpcc --terminals 10 --procedures --customers 30 --items 1000 --seconds 1
 done_

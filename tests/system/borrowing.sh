@@ -39,6 +39,8 @@ refused 4 "'{b}bob', which the caller has not borrowed" call '{a}' pay 'ann {b}b
 refused 4 "'{b}bob', which the caller has not borrowed" call '{a}' pay 'ann {b}bob 1'
 refused 4 "only for reading" call '{a}' pay 'ann {b}bob 1' --borrow-read '{b}bob'
 refused 2 "no hash tag" pay plain 1
+refused 2 "no hash tag" pay "$(printf '%0480d' 0)" 1
+refused 4 "give it a hash tag, and borrow it" call '{a}' peek "$(printf '%0480d' 0)"
 refused 2 "cannot wait" pay '{b}bob' 1 --wait 1s
 refused 4 TIMED_OUT call '{a}' take --borrow '{b}bob'
 refused 3 UNSUPPORTED call '{a}' missing --borrow '{b}bob'
@@ -142,6 +144,8 @@ same "Redis" 7 "$(redis BORROWREAD '{c}cy' BORROW '{b}bob' KEYS ann)"
 has "a key for reading" "only for reading" "$(redis borrowread '{b}bob')"
 has "no key" "syntax error" "$(redis borrow)"
 has "no tag" "no hash tag" "$(redis borrow bob)"
+mapfile -t many < <(printf 'borrow\n{b}%d\n' {1..1100})
+has "too many keys" "at most 1000" "$(redis "${many[@]}")"
 has "a wait limit" "cannot wait" "$(redis wait 100 borrow '{b}bob')"
 same "what was paid" 3 "$(kvctl get '{b}bob')"
 

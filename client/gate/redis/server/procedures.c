@@ -4,6 +4,7 @@
  * must not lock out the calls that would wake them. */
 #include "client/gate/access/lane.h"
 #include "client/gate/redis/server/server_internal.h"
+#include "partition/command/borrowing.h"
 
 /* Waiting calls of one account. Its client has room for so many operations beside its batches. */
 #define WAITING_MAX 200
@@ -54,8 +55,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
     server_session_on_done(task);
 }
 
-/* Both arrays have room for KV_BATCH_KEYS_MAX items. */
-static bool read_options(struct redis_call *call, kv_op *op, kv_bytes *names, kv_step *borrowed)
+static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_BATCH_KEYS_MAX],
+                         kv_step borrowed[WIRE_BORROWED_MAX])
 {
     uint32_t at = OPTIONS;
     if (redis_word_is(call, at, "wait") && at + 1 < call->count) {
@@ -64,10 +65,14 @@ static bool read_options(struct redis_call *call, kv_op *op, kv_bytes *names, kv
         }
         at += 2;
     }
-    for (; at + 1 < call->count && op->step_count < KV_BATCH_KEYS_MAX; at += 2) {
+    for (; at + 1 < call->count; at += 2) {
         const bool writes = redis_word_is(call, at, "borrow");
         if (!writes && !redis_word_is(call, at, "borrowread")) {
             break;
+        }
+        if (op->step_count == WIRE_BORROWED_MAX) {
+            redis_error(&call->reply, "ERR a call can borrow at most %d keys", WIRE_BORROWED_MAX);
+            return false;
         }
         borrowed[op->step_count++] = (kv_step){writes ? KV_STEP_BORROW : KV_STEP_BORROW_READ,
                                                .key = gate_bytes(call->words[at + 1])};
@@ -90,7 +95,7 @@ static void run_call(struct redis_call *call)
     struct gate_task *task = call->context;
     struct server_tenant *tenant = tenant_of(task);
     kv_bytes names[KV_BATCH_KEYS_MAX];
-    kv_step borrowed[KV_BATCH_KEYS_MAX];
+    kv_step borrowed[WIRE_BORROWED_MAX];
     kv_op op = {.code = KV_OP_CALL,
                 .steps = borrowed,
                 .key = gate_bytes(call->words[TAG]),
