@@ -151,8 +151,7 @@ void client_on_no(struct client *client, struct client_operation *operation, str
         }
         return;
     case CLIENT_ROLE_CONSULT: /* The read has waited for a key that is moving. */
-        client_release(client, operation);
-        client_pump(client);
+        client_consult_on_refusal(client);
         return;
     case CLIENT_ROLE_END:
         client_settle(client, operation);

@@ -117,6 +117,7 @@ static void limit_hold(struct client *client, const struct client_operation *ope
 /* Send the WHERE in client->command as a stale read, which needs neither a leader nor a quorum. */
 static void send_question(struct client *client)
 {
+    KV_ASSERT(client->consult.question == NULL && client->consult.holds_until.us == 0); /* C7 */
     struct client_operation *operation = client_acquire(client, CLIENT_ROLE_CONSULT);
     wire_command_encode(client->command, &operation->command);
     operation->op = WIRE_OP_WHERE;
@@ -152,35 +153,6 @@ static void maybe_ask(struct client *client)
     if (where->key_count > 0) {
         send_question(client);
     }
-}
-
-static void rest(struct client *client)
-{
-    client->consult.holds_until = (kv_instant){0};
-    client->consult.rests_until = kv_instant_add(client->now, REST_US);
-}
-
-bool client_consult_holds(struct client *client)
-{
-    struct client_consult *consult = &client->consult;
-    if (consult->is_routing) {
-        return true;
-    }
-    if (consult->credit > 0 && consult->question == NULL &&
-        wants_to_ask(TAILQ_FIRST(&client->waiting_session)) &&
-        kv_instant_reached(consult->rests_until, client->now)) {
-        maybe_ask(client);
-    }
-    if (consult->holds_until.us == 0) {
-        return false;
-    }
-    limit_hold(client, TAILQ_LAST(&client->waiting_session, client_operation_list));
-    if (kv_instant_reached(consult->holds_until, client->now)) {
-        rest(client);
-        return false;
-    }
-    client_wake_at(client, consult->holds_until);
-    return true;
 }
 
 /* A replica may lag, so only a place with a version counts: it cannot replace a newer one. */
@@ -251,26 +223,69 @@ static void route_again(struct client *client, bool has_news)
     client->consult.is_routing = false;
 }
 
-void client_consult_on_answer(struct client *client)
+/* Every wait ends here. The commands are routed again even without news, because other answers may
+ * have brought some, which only the later commands would otherwise use. */
+static void end_wait(struct client *client, bool has_answer)
 {
+    KV_ASSERT(client->consult.question != NULL && !client->consult.is_routing); /* C7 */
     /* After the wait, commands may be on their way to the homes of these keys. */
     const bool is_usable = client->consult.holds_until.us != 0 && !has_misled_command(client);
-    const bool has_news = is_usable && learn_places(client);
-    client_release(client, client->consult.question);
+    const bool has_news = has_answer && is_usable && learn_places(client);
+    client->consult.holds_until = (kv_instant){0};
     if (has_news) {
         client_consult_on_news(client);
     }
-    if (is_usable) { /* Even without news, because other answers may have brought it first. */
+    if (is_usable) {
         route_again(client, has_news);
     }
+}
+
+static void end_question(struct client *client, bool has_answer)
+{
+    end_wait(client, has_answer);
+    client_release(client, client->consult.question);
     client_pump(client);
+}
+
+bool client_consult_holds(struct client *client)
+{
+    struct client_consult *consult = &client->consult;
+    if (consult->is_routing) {
+        return true;
+    }
+    if (consult->credit > 0 && consult->question == NULL &&
+        wants_to_ask(TAILQ_FIRST(&client->waiting_session)) &&
+        kv_instant_reached(consult->rests_until, client->now)) {
+        maybe_ask(client);
+    }
+    if (consult->holds_until.us == 0) {
+        return false;
+    }
+    limit_hold(client, TAILQ_LAST(&client->waiting_session, client_operation_list));
+    if (kv_instant_reached(consult->holds_until, client->now)) {
+        consult->rests_until = kv_instant_add(client->now, REST_US);
+        end_wait(client, /* has_answer */ false);
+        client_pump(client);
+        return true; /* The caller's first command may have gone. */
+    }
+    client_wake_at(client, consult->holds_until);
+    return true;
+}
+
+void client_consult_on_answer(struct client *client)
+{
+    end_question(client, /* has_answer */ true);
+}
+
+void client_consult_on_refusal(struct client *client)
+{
+    end_question(client, /* has_answer */ false);
 }
 
 void client_consult_give_up(struct client *client)
 {
-    rest(client);
+    client->consult.rests_until = kv_instant_add(client->now, REST_US);
     if (client->consult.question != NULL) {
-        client_release(client, client->consult.question);
-        client_pump(client);
+        end_question(client, /* has_answer */ false);
     }
 }

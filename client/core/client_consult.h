@@ -27,13 +27,17 @@ void client_consult_on_placed(struct client *client);
 /* An answer has named a place that the client did not know. */
 void client_consult_on_news(struct client *client);
 
-/* Return whether the commands in `waiting_session`, at least one, must wait. May ask a question. */
+/* Return whether the caller must leave the commands in `waiting_session`, at least one, alone. This
+ * may ask a question, or send the commands that have waited for too long. */
 bool client_consult_holds(struct client *client);
 
 /* The answer to the question is in client->answer. */
 void client_consult_on_answer(struct client *client);
 
-/* Release the question, if any, and let the commands go on with their guesses. */
+/* The oracle has answered without places. */
+void client_consult_on_refusal(struct client *client);
+
+/* Release the question, if any, and let the commands go on with what the client knows. */
 void client_consult_give_up(struct client *client);
 
 #endif

@@ -9,6 +9,22 @@ shops() {
 
 start
 expect 0 shops '> 60'
+
+# ask NUMBER STEPS: runs a transaction in that lasting client.
+ask() {
+    echo "{\"op\":\"txn\",\"ops\":[$2]}" >&"${requests[$1]}"
+    read -r -u "${answers[$1]}" answer
+    [[ "$answer" != *'"error"'* ]]
+}
+requests=() answers=()
+trap 'kill $(jobs -p) 2>/dev/null; finish' EXIT
+for client in {0..49}; do
+    mkfifo "$work/to-$client" "$work/from-$client"
+    kvctl pipe --timeout 60s <"$work/to-$client" >"$work/from-$client" &
+    exec {to}>"$work/to-$client" {from}<"$work/from-$client"
+    requests+=("$to") answers+=("$from")
+    expect 0 ask "$client" '["put","first","1"]'
+done
 expect 0 kvctl rebalance on
 
 say "random pairs stay where they are"
@@ -31,4 +47,15 @@ for i in $(seq 0 3 57); do
 done
 echo "  $(($(visits) - before)) visits for 20 writes"
 same "at most 1.5 visits" 1 "$(($(visits) - before <= 30))"
+
+say "so do fifty separate clients that are older than the plan"
+before="$(visits)"
+for client in {0..49}; do
+    for i in $(seq 0 3 57); do
+        printf -v steps ',["put","%s","0"]' "${keys[@]:i:3}"
+        expect 0 ask "$client" "${steps#,}"
+    done
+done
+echo "  $(($(visits) - before)) visits for 1000 writes"
+same "at most 1.5 visits" 1 "$(($(visits) - before <= 1500))"
 done_

@@ -4,8 +4,8 @@
  * 1. A waiting request delays nothing but later locks on its keys.
  * 2. Locks are granted in the order of their requests, also across restarts and upgrades.
  * 3. A caller that has gone is granted nothing, and its write is not executed.
- * 4. Locks that follow each other without a gap starve no write, no other lock and no range
- *    delete that is repeated. */
+ * 4. Locks that follow each other without a gap starve no write, no other lock, no range
+ *    delete that is repeated, and no move of their tag. */
 #include <string.h>
 
 #include "client/lib/kv_read.h"
@@ -25,6 +25,7 @@
 
 #define WAITERS_MAX       4
 #define CONTENDERS        3
+#define TAG               "{line}"
 
 /* The first waiter wants all keys but FREE; the others want the first one. */
 enum { FIRST, SECOND, WANTED, FREE, KEYS };
@@ -35,15 +36,17 @@ static struct scene {
     kv_client *client;
     uint32_t queued, granted;
     struct os_process *waiters[WAITERS_MAX];
-    bool is_over;
+    bool has_tag, is_over;
 } scene;
 
 static void begin_scene(void)
 {
     static uint32_t count;
-    scene = (struct scene){.client = clients_open(PROBE_MS)};
+    scene = (struct scene){.client = clients_open(PROBE_MS),
+                           .has_tag = !world.old_waits && world.level_held == 0 && os_one_in(2)};
     for (uint32_t i = 0; i < KEYS; i++) {
-        const int size = snprintf(scene.texts[i], sizeof scene.texts[i], "line%u", ++count);
+        const int size = snprintf(scene.texts[i], sizeof scene.texts[i], "%sline%u",
+                                  scene.has_tag ? TAG : "", ++count);
         scene.keys[i] = kv_bytes_of(scene.texts[i], (size_t)size);
     }
 }
@@ -268,6 +271,16 @@ static void delete_range_beside_contenders(kv_client *client)
     }
 }
 
+static void move_tag_beside_contenders(void)
+{
+    const kv_group_id group = {(uint16_t)os_between(1, hosts_map()->partitions)};
+    if (scene.has_tag && world_travel_us() <= GAP_TRAVEL_US_MAX &&
+        !kv_group_set_has(hosts_map()->wanted.retired, group)) {
+        operator_insist(world_format("move --tag " TAG " --to %u --yes", (unsigned)group.value).of);
+        operator_insist("move --tag " TAG " --home --yes");
+    }
+}
+
 static void check_starvation(void)
 {
     struct os_process *contenders[CONTENDERS];
@@ -285,6 +298,7 @@ static void check_starvation(void)
     (void)expect(client, "a write of two keys beside contenders", write_of(FIRST, 2), KV_OK);
     unlock(client, expect(client, "a lock beside contenders", lock_of(FIRST, 2), KV_OK));
     delete_range_beside_contenders(client);
+    move_tag_beside_contenders();
     kv_client_close(&client);
     scene.is_over = true;
     for (uint32_t i = 0; i < CONTENDERS; i++) {

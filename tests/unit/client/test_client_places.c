@@ -641,6 +641,25 @@ static void a_place_that_a_read_teaches_meanwhile_keeps_the_order(void **state)
     (void)expect_write(bench, WIRE_OP_PUT, 0x8);
 }
 
+static void the_order_also_holds_if_the_oracle_gives_no_places(void **state)
+{
+    struct bench *bench = *state;
+    for (uint32_t is_silent = 0; is_silent < 2; is_silent++) {
+        submit_pair(bench, 1 + is_silent, WIRE_OP_MPUT, is_silent);
+        const struct bench_send question = expect_question(bench, 2);
+        teach(bench, pair(is_silent)[0], 3, 50);
+        assert_int_equal(
+            bench_submit(bench, 3 + is_silent, WIRE_OP_PUT, pair(is_silent)[0], SECOND), STATUS_OK);
+        if (is_silent) {
+            bench_advance(bench, 60000);
+        } else {
+            bench_say_no(bench, &question, WIRE_VERDICT_STALE, 0, 0, 0);
+        }
+        (void)expect_write(bench, WIRE_OP_MPUT, 0xc);
+        (void)expect_write(bench, WIRE_OP_PUT, 0x8);
+    }
+}
+
 static void a_write_that_has_waited_follows_one_that_is_still_misled(void **state)
 {
     struct bench *bench = *state;
@@ -755,6 +774,7 @@ int main(void)
         PLACED(a_new_client_asks_first_and_keeps_the_order_of_its_writes),
         PLACED(a_write_does_not_overtake_one_that_has_guessed),
         PLACED(a_place_that_a_read_teaches_meanwhile_keeps_the_order),
+        PLACED(the_order_also_holds_if_the_oracle_gives_no_places),
         PLACED(a_write_that_has_waited_follows_one_that_is_still_misled),
         PLACED(a_silent_oracle_delays_one_write_briefly),
         PLACED(a_question_leaves_a_hurried_write_most_of_its_time),
