@@ -215,6 +215,8 @@ static void on_ping(struct node *node, const struct wire_message *message)
 {
     if (is_of_this_epoch(node, &node->loop->reader)) {
         node_pings_on_message(node, message);
+    } else if (node_epoch(node).value == 0 && node->loop->reader.epoch.value == 0) {
+        node_pings_on_first_clock(node, message);
     }
 }
 

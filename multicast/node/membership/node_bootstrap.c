@@ -339,6 +339,9 @@ static void tell(struct node *node, kv_node_id to, bool asks)
     if (node->now.us + RESTORE_STEP_US > node->membership->bootstrap.restore_at.us) {
         return;
     }
+    if (!has_id(node)) {
+        node_pings_tell_first_clock(node, to);
+    }
     const struct wire_message message = {
         .kind = WIRE_MESSAGE_ORIGIN,
         .to = to,
@@ -412,6 +415,9 @@ static void decide(struct node *node)
     struct node_bootstrap_check *check = &node->membership->bootstrap;
     const bool waited = node->now.us - node->started.us >= node->settings.bootstrap_wait_us;
     if (!check->ready && may_be_new(node) && waited && all_consent(node, false)) {
+        if (check->proposed_us != 0) { /* [clocks.md, CK8] All clocks have been heard by now. */
+            check->proposed_us = node_wall_time(node).value;
+        }
         check->ready = true;
         ask_all(node);
     }

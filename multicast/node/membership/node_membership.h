@@ -217,6 +217,10 @@ void node_pings_tick(struct node *node);
 /* [clocks.md, CK1] Send a PING at once, so that a peer that starts hears this clock before it
  * leads. */
 void node_pings_tell_clock(struct node *node, kv_node_id peer);
+
+/* [CK7] Send and receive a clock while neither node has a cluster id. */
+void node_pings_tell_first_clock(struct node *node, kv_node_id peer);
+void node_pings_on_first_clock(struct node *node, const struct wire_message *message);
 void node_balance_tick(struct node *node);
 
 /* Rebuild each suspended replica whose group has a leader. The node then fails with STATUS_END, to

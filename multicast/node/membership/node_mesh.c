@@ -195,19 +195,16 @@ static uint64_t earliest_sending_us(const struct node_mesh *mesh, const struct n
     return has_echo ? ping->echo_us + ping->held_us : heard_us;
 }
 
-uint32_t node_mesh_readings(const struct node_mesh *mesh, struct node_reading ret[KV_NODES_MAX])
+bool node_mesh_reading(const struct node_mesh *mesh, kv_node_id id, struct node_reading *ret)
 {
-    uint32_t count = 0;
-    for (const struct node_mesh_peer *peer = mesh->of + 1; peer <= mesh->of + KV_NODES_MAX;
-         peer++) {
-        if (peer->told.wall_us != 0 && peer->told.wall_us < WALL_US_MAX) {
-            const int64_t wall_us = (int64_t)peer->told.wall_us;
-            ret[count++] = (struct node_reading){
-                .least_us = wall_us - (int64_t)peer->heard_at.us,
-                .most_us = wall_us - (int64_t)earliest_sending_us(mesh, peer)};
-        }
+    const struct node_mesh_peer *peer = &mesh->of[id.value];
+    if (peer->told.wall_us == 0 || peer->told.wall_us >= WALL_US_MAX) {
+        return false;
     }
-    return count;
+    const int64_t wall_us = (int64_t)peer->told.wall_us;
+    *ret = (struct node_reading){.least_us = wall_us - (int64_t)peer->heard_at.us,
+                                 .most_us = wall_us - (int64_t)earliest_sending_us(mesh, peer)};
+    return true;
 }
 
 enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id id)

@@ -85,8 +85,8 @@ struct wire_ping node_mesh_ping(const struct node_mesh *mesh, kv_node_id id, kv_
 void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wire_ping *ping,
                        kv_instant now);
 
-/* [clocks.md, CK1] Give the last reading of each peer's wall clock, and return their number. */
-uint32_t node_mesh_readings(const struct node_mesh *mesh, struct node_reading ret[KV_NODES_MAX]);
+/* [clocks.md, CK1] Give the last reading of a peer's wall clock. Return whether there is one. */
+bool node_mesh_reading(const struct node_mesh *mesh, kv_node_id id, struct node_reading *ret);
 
 /* Return the round trip to a peer, or 0 if it is not measured. */
 uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id id);

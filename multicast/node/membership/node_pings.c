@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "multicast/base/note.h"
 #include "multicast/node/membership/node_stop.h"
@@ -113,6 +114,34 @@ bool node_pings_may_stop(struct node *node)
     return true;
 }
 
+/* [clocks.md, CK2] Add the newest reading of each other machine after this node's own, and return
+ * the number of all. A node without a label counts as a machine. */
+static uint32_t add_readings(const struct node *node,
+                             struct node_reading readings[1 + KV_NODES_MAX])
+{
+    const struct wire_directory_node *nodes = node->membership->directory.copy.wanted.nodes;
+    const struct node_mesh *mesh = &node->membership->pings.mesh;
+    uint16_t voters[1 + KV_NODES_MAX] = {node->self.value};
+    uint32_t count = 1;
+    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
+        struct node_reading reading;
+        if (!node_mesh_reading(mesh, (kv_node_id){id}, &reading)) {
+            continue;
+        }
+        uint32_t at = nodes[id].machine[0] == '\0' ? count : 0;
+        while (at < count && strcmp(nodes[id].machine, nodes[voters[at]].machine) != 0) {
+            at++;
+        }
+        if (at == count ||
+            (at > 0 && mesh->of[id].heard_at.us > mesh->of[voters[at]].heard_at.us)) {
+            voters[at] = id;
+            readings[at] = reading;
+            count += at == count;
+        }
+    }
+    return count;
+}
+
 /* [clocks.md, CK2 and CK5] */
 static void compare_clocks(struct node *node)
 {
@@ -120,8 +149,8 @@ static void compare_clocks(struct node *node)
     const kv_instant now = node_clock();
     const int64_t own_us = (int64_t)own.value - (int64_t)now.us;
     struct node_reading readings[1 + KV_NODES_MAX] = {{own_us, own_us}};
-    const uint32_t peers = node_mesh_readings(&node->membership->pings.mesh, readings + 1);
-    node_median_set(&node->median, readings, 1 + peers);
+    const uint32_t count = add_readings(node, readings);
+    node_median_set(&node->median, readings, count);
     const kv_clock used = node_median_bound(&node->median, own, now);
     const int64_t skew_us = (int64_t)now.us + node->median.fastest_us - (int64_t)used.value;
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -174,6 +203,36 @@ void node_pings_on_message(struct node *node, const struct wire_message *message
     compare_clocks(node);
 }
 
+/* A frame without a feature level has no field for the wall clock, so `sent_us` carries it. */
+void node_pings_tell_first_clock(struct node *node, kv_node_id peer)
+{
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_PING, .to = peer, .as.ping.sent_us = node_clock_physical().value};
+    KV_ASSERT(node_epoch(node).value == 0);
+    node_outbox_send_alone(&node->outbox, &message);
+}
+
+void node_pings_on_first_clock(struct node *node, const struct wire_message *message)
+{
+    struct node_mesh_peer *peer = &node->membership->pings.mesh.of[message->from.value];
+    peer->told.wall_us = message->as.ping.sent_us;
+    peer->heard_at = node_clock();
+    compare_clocks(node);
+}
+
+/* [CK7] Without PINGs nothing renews those readings, so they would outvote corrected clocks. */
+static void maybe_forget_first_clocks(struct node *node)
+{
+    if (node->median.count < 2 || !node_bootstrap_knows_level(node) ||
+        node_bootstrap_awaits_id_after_restore(node)) {
+        return;
+    }
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        node->membership->pings.mesh.of[id].told.wall_us = 0;
+    }
+    compare_clocks(node);
+}
+
 void node_pings_tick(struct node *node)
 {
     struct node_mesh *mesh = &node->membership->pings.mesh;
@@ -189,6 +248,8 @@ void node_pings_tick(struct node *node)
     }
     if (node_level(node) >= WIRE_LEVEL_ZONES) {
         send_pings(node, &peers);
+    } else {
+        maybe_forget_first_clocks(node);
     }
 }
 

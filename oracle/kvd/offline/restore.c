@@ -551,6 +551,18 @@ static enum status restore_all(struct restore *restore)
     return status;
 }
 
+static void maybe_warn_of_clock(uint64_t clock_us)
+{
+    const uint64_t own_us = kv_unix_us();
+    if (clock_us > own_us + ORDER_LEAD_US) {
+        fprintf(stderr,
+                "kvd: warning: the restore's clock is %llu s ahead of this machine's, so keys with "
+                "a shorter TTL will expire at once; unless this machine is the one that is wrong, "
+                "restore again with a correct --clock\n",
+                (unsigned long long)((clock_us - own_us) / 1000000));
+    }
+}
+
 enum status restore_node(const struct restore_settings *settings, struct node_error *error)
 {
     struct backup_key *key = NULL;
@@ -583,6 +595,7 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
         restore->anew = restore->head.cut;
         if (settings->clock > restore->anew.clock.value) {
             restore->anew = (kv_timestamp){{settings->clock}, KV_GROUP_ORACLE};
+            maybe_warn_of_clock(settings->clock);
         }
         status = restore_all(restore);
         erase_progress(restore);

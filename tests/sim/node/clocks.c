@@ -12,6 +12,7 @@
 
 #define SLIPS        3
 #define STATUS_TRIES 3
+#define BACKUP       "clocks.kvb"
 
 /* Look-ahead and clients can bring timestamps this far ahead of right clocks. */
 #define AHEAD_US_MAX (2 * OS_SECOND)
@@ -129,15 +130,29 @@ static uint64_t history_start_us(void)
     return facts.since_us;
 }
 
-/* Some neighbouring nodes, whose clocks are all wrong by the same time. */
+static uint32_t machine_count(void)
+{
+    return world.labels == 0 ? world.nodes : world.labels;
+}
+
+/* Some neighbouring machines, whose clocks are all wrong by the same time. */
 struct slip {
     uint32_t first, count;
     int64_t by_us;
 };
 
-static struct host *host_of(struct slip slip, uint32_t i)
+static struct slip at_founding;
+
+static bool includes(struct slip slip, uint32_t host)
 {
-    return &world.hosts[(slip.first + i) % world.nodes];
+    return (host + machine_count() - slip.first) % machine_count() < slip.count;
+}
+
+static void shift_clocks(struct slip slip, int64_t by_us)
+{
+    for (uint32_t i = 0; i < world.nodes; i++) {
+        world.machines[1 + i].wall_base_us += includes(slip, i) ? (uint64_t)by_us : 0;
+    }
 }
 
 static void set_clocks(struct slip slip, int64_t by_us)
@@ -145,16 +160,16 @@ static void set_clocks(struct slip slip, int64_t by_us)
     os_say("moves %u clocks from node %u on by %" PRId64 " ms", slip.count, slip.first + 1,
            by_us / 1000);
     os.result->faults++;
-    for (uint32_t i = 0; i < slip.count; i++) {
-        host_of(slip, i)->machine->wall_base_us += (uint64_t)by_us;
-    }
+    shift_clocks(slip, by_us);
 }
 
 static void restart(struct slip slip)
 {
-    os_say("kills %u nodes", slip.count);
-    for (uint32_t i = 0; i < slip.count; i++) {
-        host_kill(host_of(slip, i));
+    os_say("kills the nodes of %u machines", slip.count);
+    for (uint32_t i = 0; i < world.nodes; i++) {
+        if (includes(slip, i)) {
+            host_kill(&world.hosts[i]);
+        }
     }
     (void)timestamp_error_us(); /* This command is ordered as early as any can be. */
     operator_settle();
@@ -184,13 +199,13 @@ static void await_end_of_lead(uint64_t lead_us)
 static bool is_outvoted(struct slip slip, bool restarts)
 {
     return world.level_held == 0 &&
-           (restarts ? slip.count == 1 && world.replicas > 1 : 2 * slip.count <= world.nodes);
+           (restarts ? slip.count == 1 && world.replicas > 1 : 2 * slip.count <= machine_count());
 }
 
 static void let_clocks_slip(void)
 {
-    struct slip slip = {.first = (uint32_t)os_between(0, world.nodes - 1),
-                        .count = os_one_in(2) ? 1 : (uint32_t)os_between(1, world.nodes)};
+    struct slip slip = {.first = (uint32_t)os_between(0, machine_count() - 1),
+                        .count = os_one_in(2) ? 1 : (uint32_t)os_between(1, machine_count())};
     const bool restarts = os_one_in(3);
     const bool is_ahead = os_one_in(2);
     const bool leaves_lead = is_ahead && !is_outvoted(slip, restarts);
@@ -243,9 +258,9 @@ static void expect_compensated_skew(void)
 /* [CK6] The monotonic clocks stand still while a laptop sleeps. */
 static void wake_all_machines(void)
 {
-    const uint64_t fast = os_between(1, world.nodes);
-    const uint64_t skew_us = os_one_in(3) ? 0 : OS_SECOND;
-    world.machines[fast].wall_base_us += skew_us;
+    const struct slip fast = {.first = (uint32_t)os_between(0, machine_count() - 1), .count = 1};
+    const int64_t skew_us = os_one_in(3) ? 0 : (int64_t)OS_SECOND;
+    shift_clocks(fast, skew_us);
     os_sleep(HEARD_US);
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
         world.machines[i].wall_base_us += 3600 * OS_SECOND;
@@ -253,14 +268,67 @@ static void wake_all_machines(void)
     put_dated("after waking", LONG_TTL_MS);
     os_sleep(HEARD_US);
     expect_key("after waking", KV_OK);
-    world.machines[fast].wall_base_us -= skew_us;
+    shift_clocks(fast, -skew_us);
     os_sleep(HEARD_US + 4 * OS_SECOND); /* The lead melts. */
+}
+
+/* Return one machine that is ahead by more than the long TTL, or none if it is not outvoted. */
+static struct slip draw_slip_for_start(void)
+{
+    const struct slip slip = {.first = (uint32_t)os_between(0, machine_count() - 1),
+                              .count = 1,
+                              .by_us = (int64_t)os_spread(3600 * OS_SECOND, ERROR_US_MAX)};
+    return is_outvoted(slip, /* restarts */ true) ? slip : (struct slip){0};
+}
+
+static void restore_all(void)
+{
+    const uint64_t clock_us = true_us();
+    hosts_forget_cluster();
+    operator_lay_out(world.nodes, world.replicas, world.partitions);
+    for (struct host *host = world.hosts; host < world.hosts + world.nodes; host++) {
+        const struct world_text command =
+            world_format("restore --config " WORLD_FILE " --node %u --dir " WORLD_DATA
+                         " --clock %" PRIu64 " %s " BACKUP,
+                         (unsigned)host->node, clock_us, hosts_security());
+        disk_put(host->machine->disk, BACKUP, disk_find(world.machines[0].disk, BACKUP));
+        if (host_run(host, command.of) != 0) {
+            os_fail("restore", "node %u cannot be restored", (unsigned)host->node);
+        }
+    }
+}
+
+/* [CK2, CK7] All nodes stop, and may be restored. The wrong machine then boots first. */
+static void boot_with_wrong_clock(struct slip slip)
+{
+    put_dated("before the boot", LONG_TTL_MS);
+    kv_client_close(&client);
+    operator_insist("backup " BACKUP);
+    for (uint32_t i = 0; i < world.nodes; i++) {
+        host_disable(&world.hosts[i], /* gracefully */ false);
+    }
+    set_clocks(slip, slip.by_us);
+    if (os_one_in(2)) {
+        restore_all();
+    }
+    for (uint32_t machine = 0; machine < machine_count(); machine++) {
+        for (uint32_t i = (slip.first + machine) % machine_count(); i < world.nodes;
+             i += machine_count()) {
+            host_enable(&world.hosts[i]);
+            os_sleep(os_spread(100 * OS_MS, 4 * OS_SECOND));
+        }
+    }
+    operator_settle();
+    client = clients_open(HEAL_US / OS_MS);
+    expect_timestamps_within(OUTVOTED_US_MAX, "after a boot with one wrong machine");
+    expect_key("before the boot", KV_OK);
 }
 
 void clocks_draw_world(void)
 {
-    world.nodes = (uint32_t)os_between(1, 5);
-    world.replicas = world.nodes < 3 || os_one_in(4) ? 1 : 3;
+    world.nodes = (uint32_t)os_between(1, 6);
+    world.labels = world.nodes == 6 ? 3 : 0;
+    world.replicas = world.nodes < 3 || (world.labels == 0 && os_one_in(4)) ? 1 : 3;
     world.partitions = 2;
     world.apart = (kv_group_set){0};
     /* Below that level, nodes know as little of each other's clocks as of those of release 0.9. */
@@ -272,6 +340,8 @@ void clocks_draw_world(void)
         world.machines[i].wall_base_us = world.machines[0].wall_base_us;
         world.machines[i].rate_permille = 1000;
     }
+    at_founding = draw_slip_for_start();
+    shift_clocks(at_founding, at_founding.by_us);
 }
 
 void clocks_run(void)
@@ -281,6 +351,8 @@ void clocks_run(void)
     for (uint32_t i = 0; i < 2; i++) {
         provoked_expect_ok(client, kv_create(client, pair[i], pair[i], i + 1));
     }
+    expect_timestamps_within(OUTVOTED_US_MAX, "after the founding");
+    shift_clocks(at_founding, -at_founding.by_us);
     os_sleep(2 * HEARD_US);
     provoked_expect_ok(client, kv_history_keep(client, (kv_bytes){0}, HISTORY_MS, 0, 0));
     const uint64_t since_us = history_start_us();
@@ -293,6 +365,9 @@ void clocks_run(void)
     wake_all_machines();
     if (world.level_held == 0 && world.replicas == 1 && world.nodes >= 3) {
         expect_compensated_skew();
+    }
+    if (at_founding.count > 0) {
+        boot_with_wrong_clock(draw_slip_for_start());
     }
     kv_client_close(&client);
     sim_report_verdict(&os.result->report, SIM_JUDGE_RUN, /* decided */ true);

@@ -3,9 +3,10 @@
  *
  * In the profile of this name, some clocks go wrong and are corrected while a client writes.
  *
- * The clocks of one to five nodes err by seconds or years, also across restarts. Keys and their
- * history must survive, TTLs must end, and a lead must be shown and end in time. In every profile,
- * no timestamp may be over 2 s ahead of the highest wall clock so far. */
+ * The clocks of one to five machines, which may have two nodes each, err by seconds or years. They
+ * do so from the founding, and across restarts and a restore. Keys and their history must survive,
+ * TTLs must end, and a lead must be shown and end in time. In every profile, no
+ * timestamp may be over 2 s ahead of the highest wall clock so far. */
 #ifndef TESTS_SIM_NODE_CLOCKS_H
 #define TESTS_SIM_NODE_CLOCKS_H
 

@@ -130,9 +130,10 @@ void operator_lay_out(uint32_t nodes, uint32_t replicas, uint32_t partitions)
     FILE *text = open_memstream((char **)&file.data, &file.size);
     fprintf(text, "cluster: " WORLD_NAME "\npartitions: %u\nnodes:\n", partitions);
     for (uint32_t i = 0; i < nodes; i++) {
-        fprintf(text, "  - {id: %u, endpoint: \"tcp://%s\"%s%s}\n", i + 1,
+        fprintf(text, "  - {id: %u, endpoint: \"tcp://%s\"%s%s%s}\n", i + 1,
                 host_address(&world.hosts[i]).of, world.zones ? ", zone: " : "",
-                world.zones ? world_zone(&world.hosts[i]).of : "");
+                world.zones ? world_zone(&world.hosts[i]).of : "",
+                world.labels == 0 ? "" : world_format(", machine: m%u", i % world.labels).of);
     }
     fputs("groups:\n", text);
     const uint32_t shared = nodes - replicas * (uint32_t)__builtin_popcountll(world.apart.bits);

@@ -525,6 +525,12 @@ mutate(partition/kv/history/history_tracks.c
 mutate(multicast/node/base/node_median.c
   "median->count = count;"
   "median->count = PLANTED(CK2_OWN_CLOCK_TRUSTED) ? 1 : count;")
+mutate(multicast/node/membership/node_pings.c
+  "? count : 0"
+  "|| PLANTED(CK2_NODES_VOTE) @OLD@")
+mutate(multicast/node/membership/node_pings.c
+  "message->as.ping.sent_us"
+  "PLANTED(CK7_NO_FIRST_CLOCK) ? 0 : @OLD@")
 mutate(multicast/node/base/node_median.c
   "now.us < median->waits_until.us"
   "!PLANTED(CK6_NO_DOUBT) && @OLD@")

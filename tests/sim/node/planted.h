@@ -204,6 +204,8 @@
     X(CK4_STEP_ADDS_TO_OFFSET, "ck4_step_adds_to_offset", 20)                                      \
     X(CK5_LEAD_STAYS, "ck5_lead_stays", 20)                                                        \
     X(CK5_SKEW_SHRINKS, "ck5_skew_shrinks", 100)                                                   \
+    X(CK2_NODES_VOTE, "ck2_nodes_vote", 100)                                                       \
+    X(CK7_NO_FIRST_CLOCK, "ck7_no_first_clock", 20)                                                \
     X(CK6_NO_DOUBT, "ck6_no_doubt", 20)                                                            \
     X(K10_LEAD_IGNORED, "k10_lead_ignored", 20)
 

@@ -120,6 +120,7 @@ extern struct world {
     bool clocks_differ; /* by so much that a client's writes need not keep their order */
     bool bft;           /* the profile of bft.h */
     bool gateways;      /* the profile of ../gate/run.h */
+    uint32_t labels;    /* nodes take turns at this many machine labels; 0: they have none */
     bool clocks;        /* the profile of clocks.h */
     bool provoked;      /* the profile of provoked.h */
     bool catch_up;      /* the profile in which every task lets a node come back */
