@@ -95,6 +95,8 @@ enum problem_flag {
     X(HISTORY_SHORT, "history_short", ADVICE, NODE, PLAIN, "a history's size limit cuts it short") \
     X(BAD_LINK, "bad_link", ADVICE, NODE, PLAIN,                                                   \
       "a link between nodes loses packets, or has lately failed")                                  \
+    X(SNAPSHOT_REPEATS, "snapshot_repeats", ADVICE, NODE, NOTE,                                    \
+      "the transfer of a snapshot has started over")                                               \
     X(CLOCK_LEAD, "clock_lead", ADVICE, NODE, NOTE, "timestamps are ahead of the clocks")          \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \
       "the oracle had to dispatch a command again")                                                \

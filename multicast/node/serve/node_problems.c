@@ -127,6 +127,14 @@ static void note_member(const struct node *node, const struct node_member *membe
                      "the log of group %u grows without a checkpoint, because %s", group,
                      node_checkpoint_obstacle(member));
     }
+    const kv_node_id behind = node_keep_restarted_transfer(member);
+    if (behind.value != 0) {
+        node_problem(ret, PROBLEM_SNAPSHOT_REPEATS,
+                     "the transfer of group %u to node %u has started over, because the log "
+                     "outgrew its room meanwhile; raise --log-mib-max, free disk space, speed up "
+                     "the link, or write less",
+                     group, (unsigned)behind.value);
+    }
     if (node_transfer_lacks_room(node, member)) {
         node_problem(ret, PROBLEM_SNAPSHOT_FAILS,
                      "a replica of group %u cannot catch up, because this node cannot store the "

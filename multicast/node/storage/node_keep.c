@@ -289,6 +289,7 @@ static void note_overrun(struct node *node, struct node_member *member, kv_index
         const struct need need = need_of(member, i);
         if (need.index.value < floor.value) {
             if (need.at_any_cost && !has_stalled_learner(order_raft(member->order))) {
+                member->storage->keep.restarts = config->members[i].node;
                 node_complain(node, NODE_WARN,
                               "group %u: node %u needs another snapshot, because the log since its "
                               "last one no longer fits; if this repeats, raise --log-mib-max, free "
@@ -319,12 +320,22 @@ static void raise_floor(struct node *node, struct node_member *member, const str
     node_kept_raise(&member->storage->keep.entries, floor);
 }
 
+kv_node_id node_keep_restarted_transfer(const struct node_member *member)
+{
+    const kv_node_id id = member->storage->keep.restarts;
+    struct raft_follower follower;
+    return raft_follower(order_raft(member->order), id, &follower) && follower.behind
+               ? id
+               : KV_NODE_NONE;
+}
+
 void node_keep_tick(struct node *node)
 {
     const struct room room = room_of(node);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         send_report(node, member);
+        member->storage->keep.restarts = node_keep_restarted_transfer(member);
         /* The replica's effects may hold records that its kept entries do not reflect yet. */
         if (member->effects.raft.persist_count == 0) {
             raise_floor(node, member, &room);

@@ -29,8 +29,9 @@ struct node_keep {
         bool needs_log;  /* the replica cannot load the checkpoints of this one */
         bool is_overrun; /* entries that the replica lacks have been given up since its report */
     } reports[KV_MEMBERS_MAX];
-    kv_index recovered; /* the checkpoint's index when the node started */
-    kv_index told;      /* this replica's last report */
+    kv_node_id restarts; /* This replica's transfer has started over, and it is still behind. */
+    kv_index recovered;  /* the checkpoint's index when the node started */
+    kv_index told;       /* this replica's last report */
     kv_instant tell_at;
 };
 

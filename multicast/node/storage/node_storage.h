@@ -108,6 +108,10 @@ void node_keep_on_report(struct node_member *member, const struct wire_message *
 /* Send such reports, and give up the entries that need not or cannot be kept. */
 void node_keep_tick(struct node *node);
 
+/* At a leader, return a replica that is behind because the log has outgrown its room during the
+ * transfer of a snapshot, or none. */
+kv_node_id node_keep_restarted_transfer(const struct node_member *member);
+
 /* Give up the segments that nobody needs any more. Call this once in a turn. */
 void node_keep_prune(struct node *node);
 

@@ -153,6 +153,13 @@ static bool status_vouches_for(const struct host *host)
             strstr((const char *)status->output.data, " unreachable ") == NULL);
 }
 
+static bool status_notes_repeat(void)
+{
+    struct os_process *status = operator_kvctl("%s", operator_status_command().of);
+    (void)os_join(status);
+    return strstr((const char *)status->output.data, "has started over") != NULL;
+}
+
 bool operator_await_return(void)
 {
     struct host *host = hosts_any();
@@ -173,8 +180,8 @@ bool operator_await_return(void)
     const uint64_t until = os.now + HEAL_US;
     const uint32_t overruns = world.overruns;
     while (!status_vouches_for(host)) {
-        /* Follow the advice of a repeated warning, which only a small --log-mib-max justifies. */
-        if (world.log_bytes_max != 0 && world.overruns > overruns + 1) {
+        /* Follow the advice of the log and of status, which only a small --log-mib-max justifies. */
+        if (world.log_bytes_max != 0 && world.overruns > overruns + 1 && status_notes_repeat()) {
             network.slow_us[machine] = 0;
         }
         if (os.now > until) {
@@ -183,6 +190,9 @@ bool operator_await_return(void)
         os_sleep(os_spread(OS_MS, OS_SECOND));
     }
     check_nodes_have_caught_up();
+    if (world.overruns > overruns + 1 && network.slow_us[machine] == 0 && status_notes_repeat()) {
+        os_fail("health", "status still notes a transfer that has ended");
+    }
     network.slow_us[machine] = 0;
     operator_probe_without_one();
     return true;
