@@ -143,3 +143,20 @@ kv_node_id client_distance_missed_leader(const struct client *client,
     }
     return KV_NODE_NONE;
 }
+
+bool client_distance_can_spare(const struct client *client, const struct wire_node_set *nodes)
+{
+    for (uint32_t group = 0; group <= client->partitions; group++) {
+        const struct wire_config *config = &client->groups[group].config;
+        uint32_t voters = 0;
+        uint32_t lost = 0;
+        for (uint32_t i = 0; i < config->count; i++) {
+            voters += config->members[i].voter;
+            lost += config->members[i].voter && wire_node_set_has(nodes, config->members[i].node);
+        }
+        if (lost > 0 && 2 * lost >= voters) {
+            return false;
+        }
+    }
+    return true;
+}

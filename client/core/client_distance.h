@@ -48,4 +48,7 @@ uint32_t client_distance_choose(struct client *client, const struct client_group
 kv_node_id client_distance_missed_leader(const struct client *client,
                                          const struct client_operation *operation);
 
+/* Return whether each known group has a majority of its voters outside this set. */
+bool client_distance_can_spare(const struct client *client, const struct wire_node_set *nodes);
+
 #endif

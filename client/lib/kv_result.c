@@ -9,6 +9,7 @@
 #include <string.h>
 #include <stdlib.h>
 
+#include "client/core/client_distance.h"
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/kv_internal.h"
 
@@ -204,20 +205,41 @@ void kv_note_status(kv_client *client, kv_status status)
     }
 }
 
+/* Return why no failed node explains a wait, or NULL if one may. */
+static const char *kv_why_not_nodes(const kv_client *client)
+{
+    struct wire_node_set failed = {{0}};
+    const char *why = "no connection has failed";
+    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX; slot++) {
+        if (net_client_why(client->net, slot)[0] == '\0') {
+            continue;
+        }
+        if (client->sealed != NULL) {
+            return NULL;
+        }
+        why = "too few nodes have failed to stop a group";
+        if (kv_node_of_slot(slot).value != 0) {
+            wire_node_set_add(&failed, kv_node_of_slot(slot));
+        }
+    }
+    return client_distance_can_spare(client->core, &failed) ? why : NULL;
+}
+
 /* A node says nothing while a command waits for a lock, so only the lack of another cause tells. */
 static void kv_explain_wait(kv_client *client, const struct client_completion *completion)
 {
     const size_t at = strlen(client->error);
+    const char *why =
+        completion->may_wait_for_lock && !kv_is_cut_short(client) ? kv_why_not_nodes(client) : NULL;
+    if (why != NULL) {
+        (void)snprintf(client->error + at, sizeof client->error - at,
+                       "; %s, so perhaps it waited for a lock: see 'kvctl locks'%s", why,
+                       kv_locks_any(client)
+                           ? "; this client's own locks hold it up too, unless it has their token"
+                           : "");
+    }
     kv_name_unreachable(client, completion->unreachable);
     kv_explain_silence(client);
-    if (completion->may_wait_for_lock && client->error[at] == '\0' && !kv_is_cut_short(client)) {
-        (void)snprintf(
-            client->error + at, sizeof client->error - at,
-            "; no connection has failed, so perhaps it waited for a lock: see 'kvctl locks'%s",
-            kv_locks_any(client)
-                ? "; this client's own locks hold it up too, unless it has their token"
-                : "");
-    }
 }
 
 void kv_complete(kv_client *client, const struct client_completion *completion)

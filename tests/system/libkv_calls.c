@@ -540,5 +540,8 @@ int main(int count, char **words)
         TEST(the_end_of_a_prefix_carries),
     };
     endpoints = words[count - 1];
+    if (count > 2) {
+        cmocka_set_test_filter(words[1]);
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

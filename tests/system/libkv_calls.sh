@@ -25,4 +25,12 @@ done >"$work/lines"
 values() { jq -r 'select(.id == 1) | .result'; }
 same "kvctl" "$(seq 100)" "$(kvctl pipe --ordered --timeout 60s <"$work/lines" | values)"
 same "HTTP" "$(seq 100)" "$(curl -sS --noproxy '*' --json "@$work/lines" "$http/v1/pipe?ordered=true" | values)"
+
+say "a node that the groups can spare does not hide a wait for a lock"
+expect 0 kvctl cluster destroy
+start --nodes 3 --partitions 1
+endpoints="$(status_of '[.nodes[].endpoint] | reverse | join(",")')"
+expect 0 kvctl cluster kill 3
+expect 0 kvctl put awake 1 --timeout 60s
+expect 0 libkv_calls '*names_the_lock' "$endpoints"
 done_
