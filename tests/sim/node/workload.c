@@ -261,19 +261,45 @@ static void run_locked(kv_client *client)
     }
 }
 
+struct call {
+    uint32_t number; /* in the record */
+    bool is_done;
+};
+
+static void on_call(void *context, kv_status status, kv_result *result)
+{
+    struct call *call = context;
+    record_count_end(call->number, status, number_of(kv_result_value(result, 0)));
+    if (status == KV_OK) {
+        os_count(COUNT_CALLS);
+    }
+    call->is_done = true;
+}
+
+/* Only calls that arrive together share a batch, and so run on several threads. */
 static void run_call(kv_client *client)
 {
     const struct name key = key_of(workload.era, 'p');
-    kv_result *result = NULL;
-    if (workload.calls) {
-        const uint32_t number = record_count_begin(bytes_of(key.of));
-        const kv_status status =
-            kv_call(client, TAG, PROCEDURES_COUNT, bytes_of(key.of + strlen(TAG)), &result);
-        record_count_end(number, status, number_of(kv_result_value(result, 0)));
-        if (status == KV_OK) {
-            os_count(COUNT_CALLS);
+    const kv_op op = {.code = KV_OP_CALL,
+                      .key = bytes_of(TAG),
+                      .expect = bytes_of(PROCEDURES_COUNT),
+                      .value = bytes_of(key.of + strlen(TAG))};
+    struct call calls[4];
+    if (!workload.calls) {
+        return;
+    }
+    const size_t count = os_one_in(4) ? sizeof calls / sizeof calls[0] : 1;
+    for (size_t i = 0; i < count; i++) {
+        calls[i] = (struct call){.number = record_count_begin(bytes_of(key.of))};
+        const kv_status status = kv_submit(client, &op, on_call, &calls[i]);
+        if (status != KV_OK) {
+            on_call(&calls[i], status, NULL);
         }
-        kv_result_free(result);
+    }
+    for (size_t i = 0; i < count; i++) {
+        while (!calls[i].is_done) {
+            (void)kv_client_run(client, 1000);
+        }
     }
 }
 
