@@ -43,7 +43,7 @@ static inline enum engine_answer_size engine_answer_size_of(uint32_t bytes)
 }
 
 /* Slots of a session that has records; a client with one operation in flight needs one. */
-#define ENGINE_RECORD_SLOTS_MIN 4
+#define ENGINE_RECORD_SLOTS_MIN 1
 
 /* ---- Sessions and records ---- */
 
