@@ -14,7 +14,7 @@ as_new_user() {
     make install
     ldconfig
     # shellcheck disable=SC2016 # the backquotes are Markdown
-    sed -n '/^```c$/,/^```$/{/^```/d; p}' README.md >/tmp/hello.c
+    sed -n '/^```c$/,/^```$/{/^```$/q; /^```/d; p}' README.md >/tmp/hello.c
     # shellcheck disable=SC2046 # as in the README
     cc /tmp/hello.c $(pkg-config --cflags --libs libkv) -o /tmp/hello
     export KV_CLUSTER=/tmp/cluster

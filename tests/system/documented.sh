@@ -130,5 +130,18 @@ for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/
     expect 0 kvctl txn --timeout 60s <<<$'then\ndelete-range "" ""'
     check_page "$page"
 done
+
+say "the README's procedure"
+{
+    echo '#include "kv_procedure.h"'
+    sed -n '/^static void pay/,/^}$/p' "$root/README.md"
+    echo 'KV_PROCEDURES({"pay", pay});'
+} >readme.c
+expect 0 kvctl cluster restart 2 --timeout 60s
+expect 0 cc -Wall -Werror -shared -fPIC -o "$KV_CLUSTER/procedures/readme.so" readme.c
+expect 0 kvctl procedures use readme --timeout 60s
+expect 0 kvctl put '{bank}ann' 7 --timeout 60s
+expect 0 eval "$(grep -o "kvctl call '{bank}'[^\`]*" "$root/README.md") --timeout 60s"
+same "the balances" "2 5" "$(kvctl mget '{bank}ann' '{shop}till' --timeout 60s | cut -f2 | xargs)"
 [ "$checks" -ge 150 ] || complain "only $checks checks: are the examples still there?"
 done_
