@@ -62,21 +62,30 @@ expect 0 lives_for_minutes kept
 expect 0 ctl get far
 expect 0 test "$(lead)" -le 1
 
-say "--restore with one clock an hour ahead keeps the key"
 expect 0 kvctl cluster destroy
-start --nodes 3 --partitions 2
+start --nodes 5 --partitions 2
 expect 0 dated kept 480
 expect 0 ctl backup "$work/backup"
 expect 0 ctl cluster stop
 write_clock 3600
 trap 'kill $(jobs -p) 2>/dev/null; wait; finish' EXIT
-for node in 1 2 3; do
-    LD_PRELOAD="$([ $node != 1 ] || echo "$shim")" kvd --config "$KV_CLUSTER/cluster.yaml" --node $node \
-        --dir "$work/restored-$node" --monitor off --restore "$work/backup" 2>>"$work/restored.log" &
+# Each letter is a node's machine, and is a capital if that node is an hour ahead.
+for machines in AbcAA Aaaaa; do
+    say "--restore on the machines $machines keeps the key"
+    nodes=()
+    for node in 1 2 3 4 5; do
+        machine="${machines:node-1:1}"
+        LD_PRELOAD="$([ "$machine" != A ] || echo "$shim")" kvd --config "$KV_CLUSTER/cluster.yaml" \
+            --node $node --machine "${machine,}" --dir "$work/$machines-$node" --monitor off \
+            --restore "$work/backup" 2>>"$work/restored.log" &
+        nodes+=($!)
+    done
+    await 60 kvctl status
+    expect 0 test "$(lead)" -le 1
+    expect 0 lives_for_minutes kept
+    kill "${nodes[@]}"
+    wait "${nodes[@]}"
 done
-await 60 kvctl status
-expect 0 test "$(lead)" -le 1
-expect 0 lives_for_minutes kept
 expect 0 kvd restore --config "$KV_CLUSTER/cluster.yaml" --node 1 --dir "$work/ahead" \
     --clock "$(date -d '1 hour' +%s%6N)" "$work/backup"
 has "the warning" "s ahead of this machine's" "$err"

@@ -62,6 +62,7 @@ struct node_mesh_peer {
     uint32_t loss_percent; /* packet loss when the link was last LOSSY */
     kv_node_id via;        /* the node that relays to the peer, or none */
     uint32_t relayed_ticks;
+    uint64_t first_machine; /* [clocks.md, CK7] 0 from the peer's first regular PING on */
 };
 
 struct node_mesh {

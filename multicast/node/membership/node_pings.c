@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "multicast/base/note.h"
 #include "multicast/node/membership/node_stop.h"
@@ -114,27 +115,61 @@ bool node_pings_may_stop(struct node *node)
     return true;
 }
 
+/* Return a number that nodes share if they have one machine label. What a node says of itself comes
+ * first, because the map learns that only once the cluster runs. */
+static uint64_t machine_of(const struct node *node, uint16_t id)
+{
+    const struct node_mesh_peer *peer = &node->membership->pings.mesh.of[id];
+    const char *label = id == node->self.value ? node->settings.machine : peer->told.machine;
+    if (peer->first_machine != 0) {
+        return peer->first_machine;
+    }
+    if (label == NULL || label[0] == '\0') {
+        label = node->membership->directory.copy.wanted.nodes[id].machine;
+    }
+    return label[0] == '\0' ? id : XXH3_64bits(label, strlen(label));
+}
+
+static bool has_three_machines(const struct node *node)
+{
+    const uint64_t own = machine_of(node, node->self.value);
+    uint64_t second = own;
+    for (kv_node_id id = {1}; id.value <= node->membership->links.last; id.value++) {
+        const uint64_t machine = is_peer(node, id) ? machine_of(node, id.value) : own;
+        if (second == own) {
+            second = machine;
+        } else if (machine != own && machine != second) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* [clocks.md, CK2] Add the newest reading of each other machine after this node's own, and return
- * the number of all. A node without a label counts as a machine. */
+ * the number of all. Fewer than three machines could outvote none, so their nodes vote instead. */
 static uint32_t add_readings(const struct node *node,
                              struct node_reading readings[1 + KV_NODES_MAX])
 {
-    const struct wire_directory_node *nodes = node->membership->directory.copy.wanted.nodes;
     const struct node_mesh *mesh = &node->membership->pings.mesh;
-    uint16_t voters[1 + KV_NODES_MAX] = {node->self.value};
+    const bool by_machine = has_three_machines(node);
+    struct voter {
+        uint64_t machine;
+        kv_instant heard_at;
+    } voters[1 + KV_NODES_MAX];
     uint32_t count = 1;
+    voters[0] = (struct voter){machine_of(node, node->self.value), KV_INSTANT_NEVER};
     for (uint16_t id = 1; id <= node->membership->links.last; id++) {
         struct node_reading reading;
         if (!node_mesh_reading(mesh, (kv_node_id){id}, &reading)) {
             continue;
         }
-        uint32_t at = nodes[id].machine[0] == '\0' ? count : 0;
-        while (at < count && strcmp(nodes[id].machine, nodes[voters[at]].machine) != 0) {
+        const struct voter voter = {machine_of(node, id), mesh->of[id].heard_at};
+        uint32_t at = by_machine ? 0 : count;
+        while (at < count && voters[at].machine != voter.machine) {
             at++;
         }
-        if (at == count ||
-            (at > 0 && mesh->of[id].heard_at.us > mesh->of[voters[at]].heard_at.us)) {
-            voters[at] = id;
+        if (at == count || voter.heard_at.us > voters[at].heard_at.us) {
+            voters[at] = voter;
             readings[at] = reading;
             count += at == count;
         }
@@ -203,11 +238,14 @@ void node_pings_on_message(struct node *node, const struct wire_message *message
     compare_clocks(node);
 }
 
-/* A frame without a feature level has no field for the wall clock, so `sent_us` carries it. */
+/* A frame without a feature level lacks the fields for the wall clock and the machine. */
 void node_pings_tell_first_clock(struct node *node, kv_node_id peer)
 {
     const struct wire_message message = {
-        .kind = WIRE_MESSAGE_PING, .to = peer, .as.ping.sent_us = node_clock_physical().value};
+        .kind = WIRE_MESSAGE_PING,
+        .to = peer,
+        .as.ping = {.sent_us = node_clock_physical().value,
+                    .held_us = machine_of(node, node->self.value)}};
     KV_ASSERT(node_epoch(node).value == 0);
     node_outbox_send_alone(&node->outbox, &message);
 }
@@ -216,6 +254,7 @@ void node_pings_on_first_clock(struct node *node, const struct wire_message *mes
 {
     struct node_mesh_peer *peer = &node->membership->pings.mesh.of[message->from.value];
     peer->told.wall_us = message->as.ping.sent_us;
+    peer->first_machine = message->as.ping.held_us;
     peer->heard_at = node_clock();
     compare_clocks(node);
 }

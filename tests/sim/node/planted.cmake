@@ -526,8 +526,8 @@ mutate(multicast/node/base/node_median.c
   "median->count = count;"
   "median->count = PLANTED(CK2_OWN_CLOCK_TRUSTED) ? 1 : count;")
 mutate(multicast/node/membership/node_pings.c
-  "? count : 0"
-  "|| PLANTED(CK2_NODES_VOTE) @OLD@")
+  "? 0 : count"
+  "&& !PLANTED(CK2_NODES_VOTE) @OLD@")
 mutate(multicast/node/membership/node_pings.c
   "message->as.ping.sent_us"
   "PLANTED(CK7_NO_FIRST_CLOCK) ? 0 : @OLD@")
