@@ -217,7 +217,7 @@ static const char *kv_why_not_nodes(const kv_client *client)
         if (client->sealed != NULL) {
             return NULL;
         }
-        why = "too few nodes have failed to stop a group";
+        why = "the failed connections alone do not explain that";
         if (kv_node_of_slot(slot).value != 0) {
             wire_node_set_add(&failed, kv_node_of_slot(slot));
         }
@@ -229,14 +229,17 @@ static const char *kv_why_not_nodes(const kv_client *client)
 static void kv_explain_wait(kv_client *client, const struct client_completion *completion)
 {
     const size_t at = strlen(client->error);
-    const char *why =
-        completion->may_wait_for_lock && !kv_is_cut_short(client) ? kv_why_not_nodes(client) : NULL;
+    const bool may_wait = completion->may_wait_for_lock && completion->unreachable.value == 0;
+    const char *why = may_wait && !kv_is_cut_short(client) ? kv_why_not_nodes(client) : NULL;
     if (why != NULL) {
-        (void)snprintf(client->error + at, sizeof client->error - at,
-                       "; %s, so perhaps it waited for a lock: see 'kvctl locks'%s", why,
-                       kv_locks_any(client)
-                           ? "; this client's own locks hold it up too, unless it has their token"
-                           : "");
+        (void)snprintf(
+            client->error + at, sizeof client->error - at,
+            "; %s, so perhaps it waited for a lock: see 'kvctl locks'; or a node hangs: see "
+            "'kvctl status'%s",
+            why,
+            kv_locks_any(client)
+                ? "; this client's own locks hold it up too, unless it has their token"
+                : "");
     }
     kv_name_unreachable(client, completion->unreachable);
     kv_explain_silence(client);

@@ -324,7 +324,8 @@ kv_node_id node_keep_restarted_transfer(const struct node_member *member)
 {
     const kv_node_id id = member->storage->keep.restarts;
     struct raft_follower follower;
-    return raft_follower(order_raft(member->order), id, &follower) && follower.behind
+    return raft_follower(order_raft(member->order), id, &follower) && follower.answers &&
+                   follower.behind
                ? id
                : KV_NODE_NONE;
 }
