@@ -450,6 +450,9 @@ static const char *client_why(const struct client *client, const struct client_o
     case CLIENT_OPERATION_SENT:
         return client_why_sent(client, operation);
     case CLIENT_OPERATION_PAUSED:
+        if (operation->borrows) {
+            return CLIENT_WHY_NOT_LENT;
+        }
         return operation->op == WIRE_OP_TXN && operation->never_ordered
                    ? "the last attempt was rejected, and no time was left to retry; a transaction "
                      "with a range gives way to unfinished commands on its keys, so look for a "

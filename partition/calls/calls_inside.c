@@ -131,9 +131,13 @@ static kv_slice allowed_key(struct calls_task *task, const char *text, bool writ
     }
     const char *remedy = wire_has_tag(key) ? "not borrowed; borrow it with the call"
                                            : "not borrowed; give it a hash tag, and borrow it";
+    size_t shown = key.size > SHOWN_BYTES ? SHOWN_BYTES : key.size;
+    while (shown > 0 && (text[shown] & 0xc0) == 0x80) { /* Do not cut a UTF-8 character. */
+        shown--;
+    }
     char why[SHOWN_BYTES + WHY_BYTES];
     snprintf(why, sizeof why, "the procedure %s the key '%.*s%s', which the caller has %s",
-             writes ? "writes" : "reads", SHOWN_BYTES, text, key.size > SHOWN_BYTES ? "..." : "",
+             writes ? "writes" : "reads", (int)shown, text, key.size > SHOWN_BYTES ? "..." : "",
              loan == NULL ? remedy : "borrowed only for reading; borrow it for writing");
     calls_inside_leave(task, WIRE_VERDICT_DECLINED, calls_inside_keep(task, kv_text_of(why)));
 }

@@ -264,9 +264,8 @@ static bool waits_for_running_batch(const struct engine *engine, const struct en
     LIST_FOREACH(edge, &run->fenced.front, in_front)
     {
         const struct engine_run *front = edge->front;
-        const bool is_stuck = engine->stuck.blamed.bits != 0 && front->stuck;
         if ((front->batch != NULL && front->batch->active) ||
-            (engine_run_is_borrowing(front) && !is_stuck)) {
+            (engine_run_is_borrowing(front) && !engine_stuck_for_long(engine, front))) {
             return true;
         }
     }

@@ -162,7 +162,8 @@ bool engine_scan_is_stuck(const struct engine *engine, const struct machine_view
 {
     const struct engine_run *run =
         engine->stuck.blamed.bits == 0 ? NULL : TAILQ_FIRST(&engine->waiting);
-    while (run != NULL && !(run->stuck && run->state == ENGINE_RUN_GRANTED && shows(view, run))) {
+    while (run != NULL && !(engine_stuck_for_long(engine, run) &&
+                            run->state == ENGINE_RUN_GRANTED && shows(view, run))) {
         run = TAILQ_NEXT(run, link);
     }
     return run != NULL;

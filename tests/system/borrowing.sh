@@ -137,6 +137,7 @@ same "the pipe's answer" 9 "$(jq -r .result <<<"$out")"
 post() { curl -s --noproxy '*' "$http/v1/call" --json "{$request,$1}"; }
 same "HTTP" 8 "$(post '"borrow":["{b}bob"],"borrow_read":["{c}cy"]' | jq -r .result)"
 has "a key for reading" "only for reading" "$(post '"borrow_read":["{b}bob"]')"
+has "a long key stays text" "é...', which" "$(kvctl pipe <<<"{${request/bob/$(printf 'é%.0s' {1..150})},\"op\":\"call\"}")"
 has "no list" "must be an array" "$(post '"borrow":"{b}bob"')"
 has "no tag" "no hash tag" "$(post '"borrow":["bob"]')"
 redis() { redis-cli -u "redis://$redis" kv.call '{a}' pay 'ann {b}bob 1' "$@"; }

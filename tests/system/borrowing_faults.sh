@@ -6,7 +6,7 @@ alarms_expected=1
 trap 'kill $(jobs -p) 2>/dev/null; finish' EXIT
 call() { kvctl call --timeout 120s "$@"; }
 pid_of() { head -n 1 "$KV_CLUSTER/node-$1/pid" | cut -d ' ' -f 1; }
-start --nodes 3 --partitions 2 --replicas 1
+start --nodes 4 --partitions 3 --replicas 1
 for file in unruly lending; do use_procedures "$file"; done
 for place in a:1 c:1 b:2 d:2; do expect 0 kvctl move --tag "{${place%:*}}" --to "${place#*:}" --timeout 60s; done
 target="$(leader_of 1)" lender="$(leader_of 2)"
@@ -42,6 +42,15 @@ expect 0 kvctl put '{c}plain' 1 --timeout 60s
 expect 0 kvctl cluster resume "$lender"
 expect 0 wait $shifted; same "it ran once" 1 "$(cat "$work/shifted")"
 expect 0 kvctl get '{b}lent' --timeout 60s; same "the lent key" 2 "$out"
+
+say "a scan passes slow calls while a partition that neither uses is down"
+expect 0 kvctl cluster kill "$(leader_of 3)"
+kvctl pipe >"$work/idled" 2>/dev/null \
+    < <(yes '{"op":"call","tag":"{a}","procedure":"idle","argument":"1500","borrow":["{b}x"],"timeout_ms":600000}') &
+caller=$!
+await 60 awk 'END { exit NR < 3 }' "$work/idled"
+expect 0 kvctl scan --prefix '{b}' --timeout 60s
+kill -9 $caller
 expect 0 kvctl cluster destroy
 
 say "a quarantine does not spread where all groups have the same nodes, and so make no offers"
@@ -64,6 +73,18 @@ expect 0 kvctl put '{d}free' 1 --timeout 60s
 expect 0 kvctl procedures skip '{a}' --timeout 60s
 expect 1 wait $crashed
 expect 0 call '{d}' shift '{b}lent {c}lent' --borrow '{b}lent' --borrow '{c}lent'
+
+say "a slow call after another holds up no plain key, and a killed scan no call"
+expect 0 call '{a}' idle 8000 --borrow '{b}slow'
+call '{a}' idle 15000 --borrow '{b}slow' &
+slow=$!
+expect_soon 5 "is stuck" kvctl get '{b}slow' --timeout 500ms
+expect_soon 5 "a key is not lent" kvctl call '{d}' peek '{b}slow' --borrow '{b}slow' --timeout 500ms
+expect 0 kvctl put '{d}free' 2 --timeout 60s
+expect 137 timeout --foreground -s KILL 1 kvctl scan --prefix '{b}' --timeout 60s
+expect 0 call '{d}' peek '{b}free' --borrow '{b}free'
+expect 5 kvctl get '{b}slow' --timeout 500ms # The slow call is still running.
+expect 0 wait $slow
 
 say "calls that take seconds and overlap starve no scan, snapshot or move"
 expect 0 kvctl move --tag '{e}' --to 3 --timeout 60s

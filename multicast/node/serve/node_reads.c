@@ -392,7 +392,8 @@ void node_reads_give_up(struct node *node, struct node_member *member)
          i++) {
         struct node_read *read = &member->serve->reads[i];
         if (read->used && read->runs &&
-            (!leads(member) || kv_instant_reached(read->give_up, node->now))) {
+            (!leads(member) || kv_instant_reached(read->give_up, node->now) ||
+             net_server_has_lost(node->net, &read->route))) {
             member->application.ops->drop_read(member->application.state, i);
             node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
             end_read(member, read);

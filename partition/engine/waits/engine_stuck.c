@@ -14,8 +14,8 @@
 /* A call may keep a lent key for this long. After that, it has probably been quarantined. */
 #define LOAN_US 1000000
 
-/* A call may also take this many times as long as one that has just ended. The limit is twice the
- * default of --procedures-seconds. */
+/* Reads of ranges and fences wait for this many times the length of a call that has just ended. The
+ * limit is twice the default of --procedures-seconds. */
 #define LOAN_TIMES  3
 #define LOAN_US_MAX 120000000
 
@@ -48,8 +48,7 @@ uint64_t engine_stuck_loan_us(const struct engine *engine)
 
 static bool is_overdue_loan(const struct engine *engine, const struct engine_run *run)
 {
-    return run->lends && run->state == ENGINE_RUN_GRANTED &&
-           has_waited(engine, run, engine_stuck_loan_us(engine));
+    return run->lends && run->state == ENGINE_RUN_GRANTED && has_waited(engine, run, LOAN_US);
 }
 
 /* [BC6] A call that cannot run also keeps the keys that it has borrowed in its own partition. */
@@ -161,10 +160,8 @@ void engine_stuck_note_end(struct engine *engine, const struct engine_run *run,
                            enum wire_verdict verdict)
 {
     struct engine_loans *loans = &engine->stuck.loans;
-    if (verdict == WIRE_VERDICT_FAILED) { /* An operator has skipped the call. */
-        *loans = (struct engine_loans){.disturbed_at = engine->now};
-    }
-    if (!engine_run_is_borrowing(run) || run->wait.since.us <= loans->disturbed_at.us) {
+    const bool was_skipped = verdict == WIRE_VERDICT_FAILED;
+    if (!engine_run_is_borrowing(run) || was_skipped || run->wait.since.us == 0) {
         return;
     }
     const uint64_t allowed_us =
@@ -200,9 +197,6 @@ void engine_stuck_review(struct engine *engine, kv_group_set failed, bool batch_
     if (failed.bits == stuck->failed.bits && !kv_instant_reached(stuck->review_at, engine->now)) {
         return;
     }
-    if (failed.bits != 0 || batch_held) {
-        stuck->loans = (struct engine_loans){.disturbed_at = engine->now};
-    }
     *stuck = (struct engine_stuck){.failed = failed,
                                    .blamed = failed,
                                    .batch_held = batch_held,
@@ -223,6 +217,16 @@ void engine_stuck_review(struct engine *engine, kv_group_set failed, bool batch_
 }
 
 /* ---- Questions ---- */
+
+bool engine_stuck_for_long(const struct engine *engine, const struct engine_run *run)
+{
+    if (engine->stuck.blamed.bits == 0 || !run->stuck) {
+        return false;
+    }
+    return !engine_run_is_borrowing(run) || is_held_call(engine, run) ||
+           (run->destinations.bits & engine->stuck.failed.bits) != 0 ||
+           has_waited(engine, run, engine_stuck_loan_us(engine));
+}
 
 bool engine_tag_is_slow(const struct engine *engine, kv_slice tag)
 {

@@ -13,11 +13,10 @@
 
 struct engine_run;
 
-/* [borrowing.md, BC6] What the borrowing calls that have ended say about the next ones. */
+/* [borrowing.md, BC9] What the borrowing calls that have ended say about the next ones. */
 struct engine_loans {
     uint64_t allowed_us; /* A call may take this long, if `until` has not passed. */
     kv_instant until;
-    kv_instant disturbed_at; /* Calls from before this outage or quarantine say nothing. */
 };
 
 /* As of the last review. */
@@ -57,12 +56,15 @@ bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret
 /* [borrowing.md, BC6] Watch a run that has just been opened, if it is a call that borrows. */
 void engine_stuck_note_loan(struct engine *engine, struct engine_run *run);
 
-/* [BC6] Learn from a batch or a loan that has just been executed. */
+/* [BC9] Learn from a batch or a loan that has just been executed. */
 void engine_stuck_note_end(struct engine *engine, const struct engine_run *run,
                            enum wire_verdict verdict);
 
-/* [BC6] Return how long a borrowing call may take before it counts as stuck. */
+/* [BC9] Return how long a read of a range, or a fence, waits for a borrowing call. */
 uint64_t engine_stuck_loan_us(const struct engine *engine);
+
+/* [BC9] Return whether the command is stuck, and is not merely a call that is as slow as usual. */
+bool engine_stuck_for_long(const struct engine *engine, const struct engine_run *run);
 
 /* After a step in which a group has failed, or a review is planned. */
 void engine_stuck_review(struct engine *engine, kv_group_set failed, bool batch_held);
