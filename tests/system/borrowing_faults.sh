@@ -45,12 +45,14 @@ expect 0 kvctl get '{b}lent' --timeout 60s; same "the lent key" 2 "$out"
 
 say "a scan passes slow calls while a partition that neither uses is down"
 expect 0 kvctl cluster kill "$(leader_of 3)"
-kvctl pipe >"$work/idled" 2>/dev/null \
-    < <(yes '{"op":"call","tag":"{a}","procedure":"idle","argument":"1500","borrow":["{b}x"],"timeout_ms":600000}') &
-caller=$!
-await 60 awk 'END { exit NR < 3 }' "$work/idled"
+touch "$work/busy"
+for row in 1 2; do
+    while [ -e "$work/busy" ]; do call '{a}' idle 1500 --borrow "{b}$row"; done >>"$work/idled" &
+done
+await 60 awk 'END { exit NR < 4 }' "$work/idled"
 expect 0 kvctl scan --prefix '{b}' --timeout 60s
-kill -9 $caller
+rm "$work/busy"
+wait
 expect 0 kvctl cluster destroy
 
 say "a quarantine does not spread where all groups have the same nodes, and so make no offers"
