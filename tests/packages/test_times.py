@@ -116,6 +116,13 @@ class Times(Case):
         for name, answers in self.answers(["yesterday 23:50", "Yesterday", "1.5h", "10 m", "0.5 hours ago"]):
             self.assertEqual(["oldest moment" in answer for answer in answers], [True] * 5, (name, answers))
 
+    def test_python_warns_of_a_time_that_the_clocks_skip(self):
+        script = PYTHON.replace("at=at", "at=eval(at)")
+        for hour in (2, 3):
+            times = [f"'2094-03-28 0{hour}:30'", f"datetime(2094, 3, 28, {hour}, 30)", f"datetime(2094, 3, 28, {hour}, 30, tzinfo=ZoneInfo('{ZONE}'))"]
+            answers = run(sys.executable, "-Bc", "from datetime import datetime; from zoneinfo import ZoneInfo" + script, self.gate.http, *times)
+            self.assertEqual(["the local time" in answer for answer in answers.split("\0")[:-1]], [hour == 2] * 3, answers)
+
     def test_a_restore_warns_of_a_time_that_is_still_to_come(self):
         offset = f"{datetime.now(ZoneInfo('UTC')).hour * -1 + 11:+03}:00"  # There it is between 11:00 and 12:00.
         for text, advice in ((f"23:50 {offset}", "did you mean 'yesterday 23:50"), ("2094-07-14", "check its date")):

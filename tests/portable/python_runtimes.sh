@@ -6,6 +6,7 @@ for module in eventlet gevent; do
     /usr/bin/python3 -c "import $module" || { echo "skipped: python3-$module is not installed"; exit 77; }
 done
 export KV_RUNTIMES="eventlet gevent proactor" PYTHONPATH="$PWD/../gate"
+bash ../support/unittest.sh test_green
 for table in Quick Secure Slow; do
     bash ../support/unittest.sh "test_scenarios.$table"
 done

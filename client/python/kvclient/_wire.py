@@ -8,7 +8,7 @@ from datetime import datetime
 from urllib.parse import quote, urlencode
 
 from ._errors import Conflict, Denied, Error, InDoubt, Invalid, Lost, Unavailable
-from ._zones import with_zone
+from ._zones import unix_time, with_zone
 
 Data = str | bytes
 Step = Sequence[Data | int]
@@ -63,7 +63,7 @@ def milliseconds(seconds: float | None) -> int | None:
 def moment(time: Moment | None) -> str | None:
     if time is None or isinstance(time, str):
         return time and with_zone(time)
-    return f"@{time.timestamp() if isinstance(time, datetime) else time:.6f}"
+    return f"@{unix_time(time) if isinstance(time, datetime) else time:.6f}"
 
 
 def flag(value: bool) -> str | None:

@@ -32,6 +32,13 @@ def day_of(words: str) -> date:
     return date(int(year[0]) if year else today.year - (month > today.month), month, int(day[0]))
 
 
+def unix_time(time: datetime) -> float:
+    """A time that occurs twice needs no warning, because its `fold` says which one is meant."""
+    if time.replace(fold=0).timestamp() > time.replace(fold=1).timestamp():
+        log.warning("kvclient: the clocks skip the local time %s; give it in UTC", time)
+    return time.timestamp()
+
+
 def with_zone(text: str) -> str:
     """Append the offset to a local time, in place of any abbreviation of the local zone."""
     words = COMPACT.sub(r"\1-\2-\3 \4:\5", text.strip().upper()[:TEXT_LENGTH_MAX])
