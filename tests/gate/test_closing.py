@@ -1,10 +1,11 @@
 """Leaked Redis connections can be ended, and a client without TLS at a TLS port is named in the log."""
+import contextlib
 import socket
 import ssl
 import subprocess
 import time
 
-from rig import Case, Wire, kvctl, pack, place, program, until
+from rig import PATIENCE_S, Case, Wire, kvctl, pack, place, program, until
 
 
 def is_closed(wire):
@@ -109,6 +110,13 @@ class Closing(Case):
             socket.create_connection(place(address)).close()
             with self.assertRaises(ssl.SSLCertVerificationError):
                 ssl.create_default_context().wrap_socket(socket.create_connection(place(address)), server_hostname="gate")
+            trusting = ssl.create_default_context(cafile=certificate)
+            with trusting.wrap_socket(socket.create_connection(place(address), PATIENCE_S), server_hostname="gate") as check:
+                # As after a health check of HAProxy, the gateway closes with a record still unread.
+                check.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+                check.sendall(b"GET /livez HTTP/1.0\r\n\r\n" if listener == "http" else pack("quit"))
+                with contextlib.suppress(OSError):
+                    check.unwrap()
             plain = [Wire(address) for _ in range(5)]
             for wire in plain:
                 wire.send(request)

@@ -4,8 +4,11 @@
 #include "client/gate/access/tls.h"
 
 #include <errno.h>
+#include <linux/tcp.h>
+#include <netinet/in.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -27,6 +30,9 @@
 
 /* A TLS client's first byte. */
 #define HANDSHAKE_RECORD 22
+
+/* The random bytes of a ClientHello alone have this size. */
+#define HELLO_BYTES_MIN 32
 
 /* PEM, each with a NUL. */
 struct pair {
@@ -181,14 +187,27 @@ void gate_tls_close(struct gate_tls *tls)
     *tls = (struct gate_tls){0};
 }
 
+/* Only the socket can tell, because libmicrohttpd frees the TLS session before it reports a
+ * connection's end. */
+static bool may_have_read_hello(int socket)
+{
+    struct tcp_info info = {0};
+    int unread = 0;
+    if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) != 0 ||
+        ioctl(socket, FIONREAD, &unread) != 0) {
+        return true;
+    }
+    return info.tcpi_bytes_received >= (uint64_t)unread + HELLO_BYTES_MIN;
+}
+
 /* GnuTLS gives up after the five bytes of a record's head, so the rest is still in the socket. If
  * it has not even begun, a TLS client's first byte is there. */
-void gate_tls_note_end(gnutls_session_t session, int socket)
+void gate_tls_note_end(int socket)
 {
     static _Atomic uint64_t logged_us;
     uint8_t unread;
-    if ((int)gnutls_handshake_get_last_in(session) > 0 ||
-        recv(socket, &unread, 1, MSG_PEEK | MSG_DONTWAIT) != 1 || unread == HANDSHAKE_RECORD) {
+    if (recv(socket, &unread, 1, MSG_PEEK | MSG_DONTWAIT) != 1 || unread == HANDSHAKE_RECORD ||
+        may_have_read_hello(socket)) {
         return;
     }
     char peer[GATE_ADDRESS_BYTES], local[GATE_ADDRESS_BYTES], text[4 * GATE_ADDRESS_BYTES];
@@ -222,7 +241,7 @@ void gate_stream_close(struct gate_stream *stream)
     if (stream->session != NULL && !stream->shaking) {
         (void)gnutls_bye(stream->session, GNUTLS_SHUT_WR);
     } else if (stream->session != NULL) {
-        gate_tls_note_end(stream->session, stream->socket);
+        gate_tls_note_end(stream->socket);
     }
     gnutls_deinit(stream->session);
     close(stream->socket);

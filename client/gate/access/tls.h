@@ -32,9 +32,9 @@ void gate_tls_reload(struct gate_tls *tls);
 /* For GnuTLS: gives a handshake its own copy of the current certificate and key. */
 gnutls_certificate_retrieve_function3 gate_tls_retrieve_cb;
 
-/* Call this before a session's socket is closed. It logs, at most once a minute, if the client has
- * sent something other than TLS. Any thread. */
-void gate_tls_note_end(gnutls_session_t session, int socket);
+/* Call this before a TLS socket is closed. It logs, at most once a minute, if the client
+ * has sent something other than TLS. Any thread. */
+void gate_tls_note_end(int socket);
 
 /* A socket that does not block, with or without TLS. One thread. */
 struct gate_stream {

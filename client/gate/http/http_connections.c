@@ -146,9 +146,7 @@ static void connection_cb(void *context, struct MHD_Connection *connection, void
         return;
     }
     if (http->gate->tls != NULL) {
-        gate_tls_note_end(
-            MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session,
-            socket_of(connection));
+        gate_tls_note_end(socket_of(connection));
     }
     if (own == http->newest && has_had_no_thread(http, socket_of(connection))) {
         gate_log_limit(&http->threads_logged_us,
