@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/calls/kv_sequence.h"
 #include "client/lib/kv_internal.h"
 #include "client/lib/kv_shared.h"
 #include "multicast/base/assert.h"
@@ -37,7 +38,8 @@ struct kv_held {
     uint64_t good_until; /* the cluster ends it no earlier */
     uint64_t asked_at;   /* of the renewal that is under way */
     bool asking, lost;
-    bool left; /* by its holder; is freed when no renewal is under way */
+    bool left;         /* by its holder; is freed when no renewal is under way */
+    bool is_unlocking; /* It is left, but stays and is renewed while its unlock keeps the order. */
     struct kv_held *next;
 };
 
@@ -87,12 +89,17 @@ static void kv_held_free(struct kv_held *gone)
     kv_free(gone);
 }
 
+static bool kv_held_is_needed(const struct kv_held *held)
+{
+    return !held->left || held->is_unlocking;
+}
+
 static void kv_on_renewed(void *context, kv_status status, kv_result *result)
 {
     struct kv_held *held = context;
     (void)result;
     held->asking = false;
-    if (held->left) {
+    if (!kv_held_is_needed(held)) {
         kv_held_free(held);
         return;
     }
@@ -117,17 +124,40 @@ static void kv_held_renew(struct kv_held *held, uint64_t now)
     const kv_op op = {.code = KV_OP_KEEPALIVE,
                       .token = held->token,
                       .deadline_us = kv_now_us() + kv_answer_us(held->client, held->ttl_us)};
-    KV_ASSERT(!held->asking && !held->lost && !held->left);
+    KV_ASSERT(!held->asking && !held->lost && kv_held_is_needed(held));
     held->asked_at = now;
     held->renew_at = now + LOCK_RETRY_US;
     held->asking = kv_submit(held->client, &op, kv_on_renewed, held) == KV_OK;
 }
 
+void kv_locks_on_unlock_end(kv_client *client, kv_token token)
+{
+    for (struct kv_held *held = client->held; held != NULL; held = held->next) {
+        if (held->token.clock == token.clock && held->token.group == token.group) {
+            held->is_unlocking = false;
+        }
+    }
+}
+
+static void kv_locks_sweep(kv_client *client)
+{
+    for (struct kv_held **at = &client->held; *at != NULL;) {
+        struct kv_held *held = *at;
+        if (held->asking || kv_held_is_needed(held)) {
+            at = &held->next;
+        } else {
+            *at = held->next;
+            kv_free(held);
+        }
+    }
+}
+
 void kv_locks_turn(kv_client *client)
 {
     const uint64_t now = kv_lock_now_us();
+    kv_locks_sweep(client);
     for (struct kv_held *held = client->held; held != NULL; held = held->next) {
-        if (!held->asking && !held->lost && !held->left && now >= held->renew_at) {
+        if (!held->asking && !held->lost && kv_held_is_needed(held) && now >= held->renew_at) {
             kv_held_renew(held, now);
         }
     }
@@ -136,7 +166,7 @@ void kv_locks_turn(kv_client *client)
 /* When there is something to do for it, or to see: that it may be lost. */
 static uint64_t kv_held_deadline(const struct kv_held *held, uint64_t now)
 {
-    if (held->left || held->lost) {
+    if (!kv_held_is_needed(held) || held->lost) {
         return UINT64_MAX;
     }
     const uint64_t renew_at = held->asking ? UINT64_MAX : held->renew_at;
@@ -441,7 +471,8 @@ static void kv_held_leave(struct kv_held *held)
 {
     if (held != NULL) {
         held->left = true;
-        if (!held->asking) {
+        held->is_unlocking = kv_sequence_holds_unlock_of(held->client->sequence, held->token);
+        if (!held->asking && !held->is_unlocking) {
             kv_held_free(held);
         }
     }

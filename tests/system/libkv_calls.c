@@ -487,6 +487,51 @@ static void a_holder_never_waits_for_what_waits_for_its_lock(void **state)
     assert_int_equal(plain.number, 4);
 }
 
+#define SLOW_WRITES 70
+
+static void dawdle_on_success(void *context, kv_status status, kv_result *result)
+{
+    (status == KV_OK ? dawdle : note)(context, status, result);
+}
+
+/* Submit writes under a new lock that take seven seconds in all, and then its unlock. */
+static void write_slowly_and_unlock(uint32_t ttl_ms, struct outcome all[SLOW_WRITES + 1])
+{
+    kv_op raise = {KV_OP_INCR, .key = key, .number = 1};
+    OK(kv_client_keep_order(client, true));
+    OK(kv_lock(client, &key, 1, &(kv_lock_options){.ttl_ms = ttl_ms}, &raise.token));
+    for (int i = 0; i < SLOW_WRITES; i++) {
+        OK(kv_submit(client, &raise, dawdle_on_success, &all[i]));
+    }
+    OK(kv_submit_unlock(client, raise.token, note, &all[SLOW_WRITES]));
+    assert_true(kv_lock_is_lost(client, raise.token));
+}
+
+/* [KO5] */
+static void a_lock_is_renewed_while_its_unlock_waits_even_if_that_is_cancelled(void **state)
+{
+    (void)state;
+    struct outcome all[SLOW_WRITES + 1] = {0};
+    write_slowly_and_unlock(5000, all);
+    OK(kv_cancel(client, note, &all[SLOW_WRITES]));
+    for (int i = 0; i < SLOW_WRITES; i++) {
+        OK(await(&all[i]));
+    }
+    OK(kv_put(client, key, key));
+}
+
+static void closing_sends_an_unlock_that_waits(void **state)
+{
+    (void)state;
+    struct outcome all[SLOW_WRITES + 1] = {0};
+    write_slowly_and_unlock(600000, all);
+    kv_client_close(&client);
+    for (int i = 0; i <= SLOW_WRITES; i++) {
+        assert_int_equal(all[i].calls, 1);
+    }
+    OK(kv_put(other, key, key));
+}
+
 static void nothing_that_waits_for_a_write_in_doubt_is_sent(void **state)
 {
     (void)state;
@@ -536,6 +581,8 @@ int main(int count, char **words)
         TEST(a_chain_that_makes_progress_does_not_time_out),
         TEST(a_transaction_reads_what_was_submitted_before_it),
         TEST(a_holder_never_waits_for_what_waits_for_its_lock),
+        TEST(a_lock_is_renewed_while_its_unlock_waits_even_if_that_is_cancelled),
+        TEST(closing_sends_an_unlock_that_waits),
         TEST(nothing_that_waits_for_a_write_in_doubt_is_sent),
         TEST(the_end_of_a_prefix_carries),
     };

@@ -13,6 +13,9 @@ void kv_locks_turn(kv_client *client);
 uint64_t kv_locks_deadline(const kv_client *client);
 uint32_t kv_locks_renewals(const kv_client *client);
 
+/* [KO5] An unlock that kept the order has ended, so its lock or lease is no longer renewed. */
+void kv_locks_on_unlock_end(kv_client *client, kv_token token);
+
 /* Return whether the client holds a lock. A lease does not count. */
 bool kv_locks_any(const kv_client *client);
 

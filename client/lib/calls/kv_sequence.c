@@ -159,6 +159,11 @@ struct ending {
     kv_status status;
 };
 
+static kv_token token_of(const struct kv_ticket *ticket)
+{
+    return (kv_token){.clock = ticket->token.clock.value, .group = ticket->token.group.value};
+}
+
 static bool is_later(const void *call, const void *context)
 {
     const struct kv_ticket *other = ((const struct kv_call *)call)->ticket;
@@ -202,13 +207,63 @@ void kv_sequence_remove(kv_client *client, struct kv_call *call, kv_status statu
     if (own->reach != REACH_KEYS) {
         LIST_REMOVE(own, in_wide);
     }
+    if (own->reach == REACH_TOKEN) {
+        kv_locks_on_unlock_end(client, token_of(own));
+    }
     call->ticket = NULL;
     kv_free(own);
 }
 
+/* ---- Unlocks [KO5] ---- */
+
 bool kv_sequence_holds_unlock(const struct kv_call *call)
 {
     return call->ticket != NULL && call->ticket->reach == REACH_TOKEN && call->ticket->awaited > 0;
+}
+
+/* Return the unlock that follows `last` in the list, the first one for NULL, or else NULL. */
+static const struct kv_ticket *next_unlock(const struct kv_sequence *sequence,
+                                           const struct kv_ticket *last)
+{
+    if (sequence == NULL) {
+        return NULL;
+    }
+    const struct kv_ticket *ticket =
+        last == NULL ? LIST_FIRST(&sequence->wide) : LIST_NEXT(last, in_wide);
+    while (ticket != NULL && ticket->reach != REACH_TOKEN) {
+        ticket = LIST_NEXT(ticket, in_wide);
+    }
+    return ticket;
+}
+
+bool kv_sequence_holds_unlock_of(const struct kv_sequence *sequence, kv_token token)
+{
+    for (const struct kv_ticket *at = next_unlock(sequence, NULL); at != NULL;
+         at = next_unlock(sequence, at)) {
+        if (token_of(at).clock == token.clock && token_of(at).group == token.group) {
+            return at->awaited > 0;
+        }
+    }
+    return false;
+}
+
+static bool has_no_unlock(kv_client *client, struct kv_wait *wait)
+{
+    (void)wait;
+    return client->spent || next_unlock(client->sequence, NULL) == NULL;
+}
+
+void kv_sequence_end_unlocks(kv_client *client, uint64_t until_us)
+{
+    if (has_no_unlock(client, NULL)) {
+        return;
+    }
+    kv_turn(client);
+    (void)kv_wait(client, until_us, has_no_unlock, NULL);
+    for (const struct kv_ticket *at = next_unlock(client->sequence, NULL);
+         at != NULL && !client->spent; at = next_unlock(client->sequence, at)) {
+        (void)client_cancel(client->core, at->call, "the client was closed");
+    }
 }
 
 void kv_sequence_close(struct kv_sequence **sequence)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_sequence: the order of kv_client_keep_order. [docs/internals/protocol/client.md, KO1 to KO4]
+/* kv_sequence: the order of kv_client_keep_order. [docs/internals/protocol/client.md, KO1 to KO5]
  *
  * Each operation counts the earlier ones that it must follow, and the core keeps it back until that
- * count is zero. Everything but kv_sequence_close runs inside of kv_try, and leaves it to the
- * caller to carry out the core's effects. */
+ * count is zero. Adding and removing run inside of kv_try, and leave it to the caller to
+ * carry out the core's effects. */
 #ifndef CLIENT_LIB_CALLS_KV_SEQUENCE_H
 #define CLIENT_LIB_CALLS_KV_SEQUENCE_H
 
@@ -22,6 +22,13 @@ void kv_sequence_remove(kv_client *client, struct kv_call *call, kv_status statu
 
 /* Return whether this call is an unlock that waits for operations under its lock. */
 bool kv_sequence_holds_unlock(const struct kv_call *call);
+
+/* Return whether the newest unlock of this token waits in that way. */
+bool kv_sequence_holds_unlock_of(const struct kv_sequence *sequence, kv_token token);
+
+/* Before a client closes, run it until its unlocks have ended. Those that are left at `until_us`
+ * give up their places, and go on without their callers (client_has_outliving). */
+void kv_sequence_end_unlocks(kv_client *client, uint64_t until_us);
 
 void kv_sequence_close(struct kv_sequence **sequence);
 
