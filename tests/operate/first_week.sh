@@ -89,13 +89,14 @@ wait $counter
 same "each count once" "$(seq "$(wc -l <counts)")" "$(cat counts)"
 
 expect 0 kvctl put day thursday --timeout 60s
+manual backup-key
 manual backup
 manual timer
-expect 0 ssh db1 'kvctl backup check /var/lib/kv-backup/*'
+expect 0 ssh db1 'kvctl backup check --backup-key /etc/kv/backup.key /var/lib/kv-backup/*'
 expect 0 kvctl put day friday --timeout 60s
 manual backup
 expect 0 kvctl delete day --timeout 60s
-file="$(printf '%s\n' backups/*.kvb | tail -n 1)" manual restore
+file="$(printf '%s\n' backups/*.kvb | tail -n 1)" backup_key=backup.key manual restore
 same "what the increment had" friday "$(kvctl get day --timeout 60s)"
 
 say "a disk is replaced; later it is the only one left"

@@ -60,6 +60,30 @@ await 30 upload_fails 1
 has "the note" "--upload true" "$(status_of '.findings[].text')"
 recorded="$(last)"
 
+say "no file of a series ever changes, and a kill during an upload loses no mark"
+files() { find fixed -type f -printf '%p %s %T@ ' -exec cksum {} ';' | sort; }
+expect 1 kvctl backup --keep 9 fixed --upload false
+before="$(files)"
+rm fixed/.uploaded
+expect 0 kvctl backup --keep 9 fixed --upload true
+# shellcheck disable=SC2016 # The upload's shell expands it.
+expect 137 kvctl backup --keep 9 fixed --upload 'kill -KILL $PPID'
+same "the changed files" "" "$(comm -23 <(echo "$before") <(files))"
+await 30 flock -n fixed true
+cp -a fixed released
+rmdir released/.uploaded-2 && echo 2 >released/.uploaded # as version 0.10 wrote it
+for name in fixed released; do
+    expect 0 kvctl backup --keep 1 "$name"
+    same "the files that were not uploaded" "deletes $name/000003" "$(grep -o 'deletes [^-]*' <<<"$err")"
+done
+
+say "an upload with a key is preceded by a warning of each file without one"
+expect 0 kvctl keygen backup backup.key
+expect 0 kvctl backup --keep 9 fixed --backup-key backup.key
+expect 0 kvctl backup --keep 9 fixed --backup-key backup.key --upload 'echo copying'
+same "the messages" "$(echo fixed/000004*) is not encrypted copying" "$(grep -oE '\S+ is not encrypted|copying' <<<"$err" | xargs)"
+recorded="$(last)"
+
 say "the command's processes end with kvctl, and hold the directory's lock until then"
 for signal in TERM KILL; do
     rm -f pid

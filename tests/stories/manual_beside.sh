@@ -22,6 +22,7 @@ export KV_IDENTITY="$KV_CLUSTER/keys/user-admin.pem"
 await 60 status_is '.level == .nodes[0].level_max'
 expect 0 kvctl mput account:a 1 acme/a 1 other 1
 expect 0 kvctl backup monday.kvb
+manual backup-key
 manual backup
 between="$(date -u +%FT%T.%6NZ)"
 expect 0 kvctl mput account:a 2 acme/a 2 other 2
@@ -46,22 +47,20 @@ manual secure-start
 manual secure-user
 same "the live keys" "account:a 1 acme/a 1 other 2 shop/1 tea" "$(rows)"
 
-# This directory stands in for the host's /etc/kv.
-ssh() { sh -c "systemctl() { :; }; ${2//\/etc\/kv/.}"; }
-printf KV_KEEP=48 >client.env
-manual timer
-manual timer
-same "the host's settings" "KV_KEEP=48 KV_IDENTITY=./keys/node-1.pem" "$(xargs <client.env)"
-
-# The machine may have neither rclone nor the user kv.
+# The directory "host" stands in for the host's /etc/kv. The machine may have neither rclone nor the user kv.
 ssh() {
     local line="${2/ -o kv/}"
     sh -c "systemctl() { :; }; ${line//\/etc\/kv/host}"
 }
+mkdir -p host
+printf KV_KEEP=48 >host/client.env
+manual timer
+manual timer
+same "the host's settings" "KV_KEEP=48 KV_IDENTITY=host/keys/node-1.pem KV_BACKUP_OPTIONS=--backup-key=host/backup.key" \
+    "$(xargs <host/client.env)"
+
 rclone() { printf 'Configuration file is stored at:\n%s\n' "$work/own.conf"; }
 echo '[s3]' >own.conf
-[ -e backup.key ] || kvctl keygen backup backup.key -q
-mkdir -p host && mv client.env host
 manual timer-upload
 same "the timer's settings of rclone" "[s3] 600" "$(cat host/rclone.conf) $(stat -c %a host/rclone.conf)"
 # The unit's own command, with the host's settings, makes a backup that needs the key.

@@ -159,6 +159,23 @@ static enum kvctl_exit upload_and_record(const struct series *series, const char
     return code;
 }
 
+/* The upload command copies the whole directory, also the files from before it had a key. */
+static void warn_of_plain_files(const struct series *series, const struct backup_catalog *catalog)
+{
+    if (series->key == NULL || kvctl_upload_command(series->options) == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct file_path path = backup_catalog_path(catalog, &catalog->entries[i]);
+        if (access(path.text, R_OK) == 0 && !backup_is_encrypted(path.text)) {
+            kvctl_warn(series->options,
+                       "backup: %s is not encrypted, and the upload command may copy it; move it "
+                       "out of that directory, and delete any uploaded copy",
+                       path.text);
+        }
+    }
+}
+
 /* The upload has its own result. Pruning goes on after its failure, so that an outage of the remote
  * store fills no disk. */
 static enum kvctl_exit add(const struct series *series, enum kvctl_exit *ret_upload)
@@ -168,6 +185,9 @@ static enum kvctl_exit add(const struct series *series, enum kvctl_exit *ret_upl
     struct file_path added = {""};
     uint64_t created_us = 0;
     enum kvctl_exit code = backup_catalog_open(&catalog, options, series->key, series->directory);
+    if (code == KVCTL_EXIT_OK) {
+        warn_of_plain_files(series, &catalog);
+    }
     code = code == KVCTL_EXIT_OK ? remove_partial(series) : code;
     code = code == KVCTL_EXIT_OK ? add_to(series, &catalog, &added, &created_us) : code;
     backup_catalog_close(&catalog);

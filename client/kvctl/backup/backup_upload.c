@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* backup_upload: runs the operator's upload command as a job (job.h), so that its processes end
  * when kvctl is interrupted or killed. It also records the outcome. */
+#include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -9,6 +11,7 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <utime.h>
 
 #include "client/kvctl/backup/backup.h"
 #include "client/kvctl/cli/report.h"
@@ -16,9 +19,14 @@
 #include "client/kvctl/data/job.h"
 #include "client/survey/survey.h"
 
-/* The catalog of a series skips names that begin with a dot. */
-#define MARK_NAME  ".uploaded"
-#define MARK_BYTES sizeof "18446744073709551615\n"
+/* The command may copy the whole series to a store in which no file can change. So the *mark*,
+ * which says that a series is uploaded, has the same bytes and time on every machine. The number of
+ * the last uploaded file is in the name of the *counter*, an empty directory, which no bucket
+ * stores. The catalog of a series skips names that begin with a dot. */
+#define COUNTER_FRONT ".uploaded-"
+#define MARK_TIME_S   1000000000
+#define MARK_NAME     ".uploaded"
+#define MARK_BYTES    sizeof "18446744073709551615\n"
 
 /* An upload tool has this long to abort its transfers before it is killed. */
 #define GRACE_US 5000000
@@ -118,15 +126,69 @@ void kvctl_upload_tell(const struct kvctl_options *options, bool has_failed)
     kv_client_close(&client);
 }
 
+/* Return false if the series has no counter. */
+static bool read_counter(const char *directory, unsigned long *ret)
+{
+    DIR *files = opendir(directory);
+    if (files == NULL) {
+        return false;
+    }
+    const struct dirent *file = readdir(files);
+    while (file != NULL && fnmatch(COUNTER_FRONT "+([0-9])", file->d_name, FNM_EXTMATCH) != 0) {
+        file = readdir(files);
+    }
+    const bool has_counter = file != NULL;
+    if (has_counter) {
+        *ret = strtoul(file->d_name + strlen(COUNTER_FRONT), NULL, 10);
+    }
+    (void)closedir(files);
+    return has_counter;
+}
+
+static enum status name_counter(const char *directory, unsigned long number, struct file_path *ret,
+                                struct file_error *error)
+{
+    char name[sizeof COUNTER_FRONT + MARK_BYTES];
+    (void)snprintf(name, sizeof name, COUNTER_FRONT "%lu", number);
+    return file_path_join(ret, directory, name, error);
+}
+
+static enum status write_counter(const char *directory, unsigned long number,
+                                 struct file_error *error)
+{
+    struct file_path old, path;
+    unsigned long last = 0;
+    enum status status = name_counter(directory, number, &path, error);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    if (!read_counter(directory, &last)) {
+        return file_create_directory(path.text, 0750, error);
+    }
+    status = name_counter(directory, last, &old, error);
+    if (status == STATUS_OK) {
+        status = file_rename(NULL, old.text, path.text, error);
+    }
+    return status == STATUS_OK ? file_persist_name(path.text, error) : status;
+}
+
+static enum status maybe_create_mark(const char *directory, struct file_error *error)
+{
+    struct file_path path;
+    enum status status = file_path_join(&path, directory, MARK_NAME, error);
+    if (status == STATUS_OK && access(path.text, F_OK) != 0) {
+        status = file_replace(NULL, path.text, kv_slice_of_text("0\n"), error);
+        (void)utime(path.text, &(struct utimbuf){MARK_TIME_S, MARK_TIME_S});
+    }
+    return status;
+}
+
 void kvctl_upload_mark(const struct kvctl_options *options, const char *directory,
                        unsigned long number)
 {
-    struct file_path path;
     struct file_error error;
-    char text[MARK_BYTES];
-    (void)snprintf(text, sizeof text, "%lu\n", number);
-    if (file_path_join(&path, directory, MARK_NAME, &error) != STATUS_OK ||
-        file_replace(NULL, path.text, kv_slice_of_text(text), &error) != STATUS_OK) {
+    if (write_counter(directory, number, &error) != STATUS_OK ||
+        maybe_create_mark(directory, &error) != STATUS_OK) {
         kvctl_warn(options, "backup: cannot note which files have been uploaded: %s", error.text);
     }
 }
@@ -142,7 +204,9 @@ bool kvctl_upload_read_mark(const char *directory, unsigned long *ret)
     if (file == NULL) {
         return false;
     }
-    *ret = fgets(text, sizeof text, file) != NULL ? strtoul(text, NULL, 10) : 0;
+    if (!read_counter(directory, ret)) { /* Version 0.10 kept the number in the mark. */
+        *ret = fgets(text, sizeof text, file) != NULL ? strtoul(text, NULL, 10) : 0;
+    }
     (void)fclose(file);
     return true;
 }
