@@ -191,6 +191,9 @@ static void compare_part(struct comparison *comparison, uint32_t part)
         if (mirror->status != KV_OK || (!has_source && !has_target)) {
             break;
         }
+        if (comparison->writes && !mirror_maybe_revoke(mirror)) {
+            break;
+        }
         take_row(comparison,
                  has_source && has_target
                      ? kv_slice_compare(mirror_slice(key_of(source)), mirror_slice(key_of(target)))

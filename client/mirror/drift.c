@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* drift: records at the target what an operator must know of the source, also after its loss: its
- * users and settings, and the outage that its history covers. [mirror.md, MI10] */
+ * users and settings, and the outage that its history covers. It also repeats the source's
+ * revocations. [mirror.md, MI10, MI12, MI13] */
 #include <sys/param.h>
 
 #include "client/lib/admin/kv_directory.h"
@@ -35,18 +36,17 @@ static kv_status get_record(kv_client *target, kv_slice prefix, kv_result **ret)
     return status;
 }
 
-static kv_status fetch_settings(kv_client *client, kv_slice prefix, struct mirror_settings *ret)
+static kv_status fetch_settings(kv_client *client, kv_slice prefix, struct wire_users *ret_users,
+                                struct mirror_settings *ret)
 {
-    struct wire_users users = {0};
     struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
-    kv_status status = kv_users_fetch(client, &users);
+    kv_status status = kv_users_fetch(client, ret_users);
     if (status == KV_OK) {
         status = kv_directory_get(client, map);
     }
     if (status == KV_OK) {
-        mirror_settings_collect(ret, prefix, &users, map);
+        mirror_settings_collect(ret, prefix, ret_users, map);
     }
-    wire_users_close(&users);
     kv_free(map);
     return status;
 }
@@ -139,43 +139,153 @@ static kv_status fetch_reversed(struct mirror *mirror, struct mirror_settings *r
     return status == KV_NOT_FOUND ? KV_OK : status;
 }
 
-/* *ret_client is the one that has failed. */
-static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **ret_client)
+/* Both clusters' settings at about one moment. */
+struct sides {
+    struct mirror_settings source, target;
+    struct wire_users source_users, target_users;
+    kv_result *record;
+};
+
+static void close_sides(struct sides *sides)
+{
+    mirror_settings_close(&sides->source);
+    mirror_settings_close(&sides->target);
+    wire_users_close(&sides->source_users);
+    wire_users_close(&sides->target_users);
+    kv_result_free(sides->record);
+}
+
+/* The caller closes *ret in any case. Here and below, *ret_client is the one that has failed. */
+static kv_status fetch_sides(struct mirror *mirror, struct sides *ret, kv_client **ret_client)
 {
     const struct mirror_options *options = &mirror->options;
-    struct mirror_settings source = {0}, target = {0}, earlier = {0};
-    kv_result *record = NULL;
+    struct mirror_settings earlier = {0};
     *ret_client = options->source;
-    kv_status status = measure_history(mirror);
-    if (status == KV_OK) {
-        status = fetch_settings(options->source, options->prefix, &source);
-    }
+    kv_status status =
+        fetch_settings(options->source, options->prefix, &ret->source_users, &ret->source);
     if (status == KV_OK) {
         *ret_client = options->target;
-        status = fetch_settings(options->target, options->prefix, &target);
+        status = fetch_settings(options->target, options->prefix, &ret->target_users, &ret->target);
     }
     if (status == KV_OK) {
-        status = get_record(options->target, options->prefix, &record);
+        status = get_record(options->target, options->prefix, &ret->record);
     }
-    const kv_slice stored = mirror_slice(kv_result_value(record, 0));
     /* The record of an earlier copy may be that of another source. */
     const bool is_first = status == KV_NOT_FOUND || mirror->position.facts.compared_us == 0;
     if (status == KV_OK && !is_first) {
-        mirror_settings_read(&earlier, stored);
+        mirror_settings_read(&earlier, mirror_slice(kv_result_value(ret->record, 0)));
     } else if (status == KV_OK || status == KV_NOT_FOUND) {
         *ret_client = options->source;
         status = fetch_reversed(mirror, &earlier);
     }
     if (status == KV_OK) {
-        mirror_settings_follow(&source, &target, &earlier, is_first);
-        tell(mirror, mirror_settings_compare(&source, &target, options->prefix, NULL, NULL));
-        store(mirror, &source, stored);
+        mirror_settings_follow(&ret->source, &ret->target, &earlier, is_first);
+    }
+    mirror_settings_close(&earlier);
+    return status;
+}
+
+/* ---- Revoking [MI12] ---- */
+
+/* Return the admin that the mirror never locks out: its own user, if it has one. Otherwise it is
+ * the target's first admin that the source has not removed, or else the last. */
+static kv_slice spared_admin(const struct mirror *mirror, const struct sides *sides)
+{
+    kv_slice spared = kv_slice_of_text(kv_certified_user(mirror->options.target));
+    const struct wire_user *own = NULL;
+    if (spared.size > 0) {
+        return spared;
+    }
+    for (uint32_t i = 1; (own = wire_users_at(&sides->target_users, i)) != NULL; i++) {
+        if (own->role != WIRE_USER_ADMIN) {
+            continue;
+        }
+        const struct wire_user *user =
+            wire_users_at(&sides->source_users, wire_users_find(&sides->source_users, own->name));
+        spared = own->name;
+        if (user == NULL || user->role != WIRE_USER_NONE) {
+            break;
+        }
+    }
+    return spared;
+}
+
+/* No position guards this write, so a mirror that was paused must first look for a promotion. */
+static kv_status revoke_user(struct mirror *mirror, const struct wire_user *user)
+{
+    kv_client *target = mirror->options.target;
+    const bool removes = user->role == WIRE_USER_NONE;
+    struct mirror_freeze freeze = {0};
+    kv_status status = mirror_read_freeze(target, mirror->options.prefix, &freeze);
+    if (status != KV_OK || !freeze.is_mirrored) {
+        return status;
+    }
+    status = kv_user_revoke_since(target, removes ? WIRE_USER_REMOVE : WIRE_USER_ROTATE, user->name,
+                                  user->since_us);
+    if (status == KV_OK) {
+        mirror_say(mirror, MIRROR_NOTE, "%s the user '%.*s', as the source has",
+                   removes ? "removed" : "revoked the certificates and password of",
+                   (int)user->name.size, (const char *)user->name.data);
+    }
+    return status == KV_NOT_FOUND ? KV_OK : status;
+}
+
+static kv_status revoke_users(struct mirror *mirror, kv_client **ret_client)
+{
+    struct sides sides = {0};
+    const struct wire_user *user = NULL;
+    KV_ASSERT(mirror->options.revokes && !mirror->options.restores);
+    kv_status status = fetch_sides(mirror, &sides, ret_client);
+    const kv_slice spared = spared_admin(mirror, &sides);
+    for (uint32_t i = 1; status == KV_OK && (user = wire_users_at(&sides.source_users, i)) != NULL;
+         i++) {
+        if (!kv_slice_equal(user->name, spared) &&
+            mirror_settings_must_revoke(&sides.source, &sides.target, user)) {
+            *ret_client = mirror->options.target;
+            status = revoke_user(mirror, user);
+        }
+    }
+    close_sides(&sides);
+    mirror->revoke_at_us = kv_now_us() + (status == KV_OK ? COMPARE_US : COMPARE_AGAIN_US);
+    return status;
+}
+
+bool mirror_maybe_revoke(struct mirror *mirror)
+{
+    kv_client *client = NULL;
+    if (!mirror->options.revokes || kv_now_us() < mirror->revoke_at_us) {
+        return true;
+    }
+    kv_status status = revoke_users(mirror, &client);
+    while (mirror->options.once && mirror_retries(mirror, client, status)) {
+        status = revoke_users(mirror, &client);
+    }
+    if (status != KV_OK && mirror->status == KV_OK) {
+        mirror_say(mirror, MIRROR_WARNING,
+                   "cannot repeat the source's revocations, and will try again within a minute: %s",
+                   kv_client_error(client));
+    }
+    return mirror->status == KV_OK;
+}
+
+/* ---- Comparing ---- */
+
+static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **ret_client)
+{
+    const struct mirror_options *options = &mirror->options;
+    struct sides sides = {0};
+    *ret_client = options->source;
+    kv_status status = measure_history(mirror);
+    if (status == KV_OK) {
+        status = fetch_sides(mirror, &sides, ret_client);
+    }
+    if (status == KV_OK) {
+        tell(mirror, mirror_settings_compare(&sides.source, &sides.target, options->prefix,
+                                             MIRROR_EVERYTHING, NULL, NULL));
+        store(mirror, &sides.source, mirror_slice(kv_result_value(sides.record, 0)));
         mirror->position.facts.compared_us = asked_us;
     }
-    kv_result_free(record);
-    mirror_settings_close(&source);
-    mirror_settings_close(&target);
-    mirror_settings_close(&earlier);
+    close_sides(&sides);
     return status;
 }
 
@@ -184,6 +294,10 @@ bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us)
     kv_client *client = NULL;
     if (mirror->options.restores || kv_now_us() < mirror->compare_at_us) {
         return true;
+    }
+    mirror->revoke_at_us = 0; /* The comparison must show only what is left to the operator. */
+    if (!mirror_maybe_revoke(mirror)) {
+        return false;
     }
     /* A switch relies on the last comparison, but a standby must not stop for one. */
     kv_status status = compare(mirror, asked_us, &client);
@@ -199,12 +313,16 @@ bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us)
     return mirror->status == KV_OK;
 }
 
-kv_status mirror_differences(kv_client *target, kv_slice prefix, mirror_difference_visitor *each,
-                             void *context)
+kv_status mirror_differences(kv_client *target, kv_slice prefix, enum mirror_scope scope,
+                             mirror_difference_visitor *each, void *context)
 {
     struct mirror_settings source = {0}, own = {0};
+    struct wire_users users = {0};
     kv_result *record = NULL;
     kv_status status = get_record(target, prefix, &record);
+    if (status == KV_NOT_FOUND && scope == MIRROR_LEFTOVERS) {
+        return KV_OK;
+    }
     if (status == KV_NOT_FOUND) { /* Any writer may delete a range of keys around it. */
         each(context, &(struct mirror_difference){
                           .kind = "record",
@@ -214,14 +332,40 @@ kv_status mirror_differences(kv_client *target, kv_slice prefix, mirror_differen
         return KV_OK;
     }
     if (status == KV_OK) {
-        status = fetch_settings(target, prefix, &own);
+        status = fetch_settings(target, prefix, &users, &own);
     }
     if (status == KV_OK) {
         mirror_settings_read(&source, mirror_slice(kv_result_value(record, 0)));
-        (void)mirror_settings_compare(&source, &own, prefix, each, context);
+        (void)mirror_settings_compare(&source, &own, prefix, scope, each, context);
     }
     kv_result_free(record);
     mirror_settings_close(&source);
     mirror_settings_close(&own);
+    wire_users_close(&users);
     return status;
+}
+
+/* The rest of the record stays for a failback. The guard spares that of a new mirror. */
+kv_status mirror_dismiss(kv_client *target, kv_slice prefix)
+{
+    struct mirror_settings settings = {0};
+    struct kv_buffer name = {0}, text = {0};
+    kv_result *record = NULL;
+    kv_status status = get_record(target, prefix, &record);
+    if (status == KV_OK) {
+        mirror_settings_read(&settings, mirror_slice(kv_result_value(record, 0)));
+        mirror_settings_dismiss(&settings);
+        name_record(prefix, &name);
+        kv_buffer_append(&text, RECORD_HEAD, sizeof RECORD_HEAD - 1);
+        mirror_settings_write(&settings, &text);
+        const kv_bytes key = mirror_bytes(kv_buffer_slice(&name));
+        const kv_step guard = kv_step_of(KV_GUARD_EQ, key, kv_result_value(record, 0));
+        const kv_step put = kv_step_of(KV_STEP_PUT, key, mirror_bytes(kv_buffer_slice(&text)));
+        status = kv_txn(target, &guard, 1, &put, 1, NULL, 0, NULL);
+    }
+    kv_result_free(record);
+    mirror_settings_close(&settings);
+    kv_buffer_close(&name);
+    kv_buffer_close(&text);
+    return status == KV_NOT_FOUND ? KV_OK : status;
 }

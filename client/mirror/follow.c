@@ -334,7 +334,10 @@ static bool step(struct follower *follower)
         return mirror_flush(mirror) && fail_gap(mirror);
     }
     mirror_end_wait(mirror);
-    return commit.count == 0 ? reach_present(follower) : apply(follower, &commit);
+    if (commit.count == 0) {
+        return reach_present(follower);
+    }
+    return apply(follower, &commit) && mirror_maybe_revoke(mirror);
 }
 
 static void follow(struct mirror *mirror)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mirror: copies a prefix from one cluster's history to another cluster, and promotes that copy.
- * The rules MI1 to MI11 are in docs/internals/protocol/mirror.md.
+ * The rules MI1 to MI13 are in docs/internals/protocol/mirror.md.
  *
  * The target's prefix is frozen for all other writers. A reserved key there, the *position*, says
  * how far the copy is. Each batch is one transaction that guards and replaces the position.
@@ -75,6 +75,7 @@ struct mirror_options {
     bool once;     /* Return when the copy has caught up. */
     bool again;    /* Begin with a first copy, whatever the position says. */
     bool restores; /* Keep the target's leased keys and freeze. This needs `once` and `again`. */
+    bool revokes;  /* Repeat the source's removals and revocations of users. [MI12] */
     uint64_t timeout_ms; /* for one wait of mirror_run or mirror_promote; 0: without end */
     void (*say)(void *context, enum mirror_tone tone, const char *text);
     void (*progress)(void *context, const struct mirror_counts *counts); /* after each page */
@@ -124,10 +125,18 @@ struct mirror_difference {
 };
 typedef void mirror_difference_visitor(void *context, const struct mirror_difference *difference);
 
+enum mirror_scope {
+    MIRROR_EVERYTHING,
+    MIRROR_LEFTOVERS /* only users that an ended mirror has left different [MI13] */
+};
+
 /* Compare the target's present users and settings with those that the mirror last saw at the
  * source. This needs an admin, and facts with `compared_us`. */
-kv_status mirror_differences(kv_client *target, kv_slice prefix, mirror_difference_visitor *each,
-                             void *context);
+kv_status mirror_differences(kv_client *target, kv_slice prefix, enum mirror_scope scope,
+                             mirror_difference_visitor *each, void *context);
+
+/* Accept the MIRROR_LEFTOVERS of a mirror that has ended, so that there are none any more. */
+kv_status mirror_dismiss(kv_client *target, kv_slice prefix);
 
 /* Return the Unix time at which a mirror that has ended was marked so, or 0 after a failure. */
 uint64_t mirror_ended_us(kv_client *target, kv_slice prefix);

@@ -36,6 +36,7 @@ struct mirror {
 
     uint64_t compare_at_us; /* [MI10] when the settings are compared next */
     uint32_t differences;   /* at the last comparison */
+    uint64_t revoke_at_us;  /* [MI12] when revocations are repeated next */
 
     uint64_t source_id, target_id;
     bool is_new;    /* The run begins with a new position. */
@@ -142,5 +143,9 @@ bool mirror_spares(const struct mirror *mirror, kv_slice key);
 /* [MI10] If that is due, compare the clusters' settings, and add the result to the batch. Call this
  * only between two transactions. `asked_us` is a Unix time before the call. */
 bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us);
+
+/* [MI12] If that is wanted and due, repeat the source's removals and revocations. Without `once`, a
+ * failure is only a warning, because the next comparison reports what is left. */
+bool mirror_maybe_revoke(struct mirror *mirror);
 
 #endif

@@ -27,9 +27,9 @@
 #define TOO_LONG " (too long to record)"
 
 /* The kinds are in the order in which their commands must run: a rotation removes the password, and
- * a mode needs tags. The last two are never reported. OWN_PASSWORD is a password that only the
- * target had at the last comparison. OUTSIDE holds a user's rights beyond the mirror's prefix, and
- * is never written. */
+ * a mode needs tags. The last three are never reported. OWN_PASSWORD is a password that only the
+ * target had at the last comparison, and OWN_USER describes a user of the target at that time.
+ * OUTSIDE holds a user's rights beyond the mirror's prefix, and is never written. */
 enum kind {
     USER,
     REVOCATION,
@@ -40,16 +40,19 @@ enum kind {
     PLACED_TAG,
     FREEZE,
     OWN_PASSWORD,
+    OWN_USER,
     OUTSIDE,
     KINDS
 };
 
 static const char *const kind_names[KINDS] = {"user",         "revocation", "password",   "tags",
                                               "procedures",   "mode",       "placed-tag", "freeze",
-                                              "own-password", "outside"};
+                                              "own-password", "own-user",   "outside"};
 
 /* One user or setting. `number`, `seen` and `needed` are generations of the user in a row for a
- * password, and times in a row for a revocation. */
+ * password, and times in a row for a revocation. An OWN_USER row has the time of the last
+ * revocation in `number`, the generation of the password in `seen`, and a hash of the rights as
+ * its state. */
 struct row {
     enum kind kind;
     char name[NAME_BYTES];
@@ -328,6 +331,24 @@ static void follow_revocation(struct row *row, const struct row *own,
     }
 }
 
+static uint64_t number_of(const struct mirror_settings *settings, enum kind kind, const char *name)
+{
+    const struct row *row = find(settings, kind, name);
+    return row != NULL ? row->number : 0;
+}
+
+static struct row describe_own_user(const struct mirror_settings *target, const struct row *user)
+{
+    struct row row = {.kind = OWN_USER,
+                      .number = number_of(target, REVOCATION, user->name),
+                      .seen = number_of(target, PASSWORD, user->name)};
+    KV_ASSERT(user->kind == USER);
+    memcpy(row.name, user->name, sizeof row.name);
+    (void)snprintf(row.state, sizeof row.state, "%016" PRIx64,
+                   (uint64_t)XXH3_64bits(user->state, strlen(user->state)));
+    return row;
+}
+
 void mirror_settings_follow(struct mirror_settings *source, const struct mirror_settings *target,
                             const struct mirror_settings *earlier, bool is_first)
 {
@@ -346,6 +367,9 @@ void mirror_settings_follow(struct mirror_settings *source, const struct mirror_
         if (own->kind == PASSWORD && find(source, PASSWORD, own->name) == NULL) {
             struct row row = {.kind = OWN_PASSWORD, .seen = own->number};
             memcpy(row.name, own->name, sizeof row.name);
+            kv_buffer_append(&lone, &row, sizeof row);
+        } else if (own->kind == USER) {
+            const struct row row = describe_own_user(target, own);
             kv_buffer_append(&lone, &row, sizeof row);
         }
     }
@@ -367,6 +391,32 @@ void mirror_settings_reverse(struct mirror_settings *settings)
     }
 }
 
+bool mirror_settings_must_revoke(const struct mirror_settings *source,
+                                 const struct mirror_settings *target, const struct wire_user *user)
+{
+    char name[NAME_BYTES]; /* A user's name has nothing to escape. */
+    (void)snprintf(name, sizeof name, "'%.*s'", (int)user->name.size,
+                   (const char *)user->name.data);
+    if (find(target, USER, name) == NULL || find(target, OUTSIDE, name) != NULL) {
+        return false;
+    }
+    const uint64_t revoked_us = number_of(target, REVOCATION, name);
+    if (user->role == WIRE_USER_NONE) {
+        return revoked_us < user->since_us;
+    }
+    const struct row *wanted = find(source, REVOCATION, name);
+    return wanted != NULL && revoked_us < MIN(wanted->needed, user->since_us);
+}
+
+void mirror_settings_dismiss(struct mirror_settings *settings)
+{
+    size_t kept = 0;
+    while (kept < count_of(settings) && row_at(settings, kept)->kind < OWN_USER) { /* MR4 */
+        kept++;
+    }
+    settings->rows.size = kept * sizeof(struct row);
+}
+
 /* ---- The stored form ---- */
 
 void mirror_settings_write(const struct mirror_settings *settings, struct kv_buffer *ret)
@@ -376,7 +426,9 @@ void mirror_settings_write(const struct mirror_settings *settings, struct kv_buf
         const struct row *row = row_at(settings, i);
         char line[LINE_BYTES];
         KV_ASSERT(i == 0 || compare_rows(row - 1, row) < 0); /* MR4 */
-        if (row->kind == OUTSIDE) {
+        /* MR5: the other kinds fit even at all their limits, but not always with OWN_USER. */
+        const bool has_room = ret->size + sizeof line < KV_VALUE_BYTES_MAX;
+        if (row->kind == OUTSIDE || (row->kind == OWN_USER && !has_room)) {
             continue;
         }
         (void)snprintf(line, sizeof line, "%s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\n",
@@ -567,9 +619,30 @@ static bool is_rotated_anyway(const struct mirror_settings *source,
     return row->kind == PASSWORD && wanted != NULL && (own == NULL || own->number < wanted->needed);
 }
 
+/* [MI13] Return whether the row is about a user of the target that, in this respect, is still as
+ * the mirror last saw it. */
+static bool is_leftover(const struct mirror_settings *source, const struct mirror_settings *target,
+                        const struct row *row)
+{
+    const struct row *then = find(source, OWN_USER, row->name);
+    const struct row *user = find(target, USER, row->name);
+    if (row->kind > PASSWORD || then == NULL || user == NULL) {
+        return false;
+    }
+    const struct row now = describe_own_user(target, user);
+    if (row->kind == PASSWORD) {
+        return now.seen != 0 && now.seen == then->seen;
+    }
+    if (row->kind == USER && find(source, USER, row->name) != NULL) {
+        return strcmp(now.state, then->state) == 0;
+    }
+    return now.number == then->number;
+}
+
 uint32_t mirror_settings_compare(const struct mirror_settings *source,
                                  const struct mirror_settings *target, kv_slice prefix,
-                                 mirror_difference_visitor *each, void *context)
+                                 enum mirror_scope scope, mirror_difference_visitor *each,
+                                 void *context)
 {
     uint32_t count = 0;
     for (size_t s = 0, t = 0; s < count_of(source) || t < count_of(target);) {
@@ -588,6 +661,9 @@ uint32_t mirror_settings_compare(const struct mirror_settings *source,
         }
         s += order <= 0;
         t += order >= 0;
+        if (scope == MIRROR_LEFTOVERS && !is_leftover(source, target, row)) {
+            continue;
+        }
         count += comparison.why != NULL;
         if (comparison.why != NULL && each != NULL) {
             const char *command = comparison.command[0] != '\0' ? comparison.command : NULL;

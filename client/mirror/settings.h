@@ -41,6 +41,15 @@ void mirror_settings_follow(struct mirror_settings *source, const struct mirror_
 /* Turn a result of the other direction into an `earlier` with what the clusters agreed on. */
 void mirror_settings_reverse(struct mirror_settings *settings);
 
+/* [MI12] Return whether the target has yet to repeat the removal or revocation of this user of the
+ * source, and can do so without touching other prefixes. `source` has been followed. */
+bool mirror_settings_must_revoke(const struct mirror_settings *source,
+                                 const struct mirror_settings *target,
+                                 const struct wire_user *user);
+
+/* [MI13] Make a table that was read give no more MIRROR_LEFTOVERS. */
+void mirror_settings_dismiss(struct mirror_settings *settings);
+
 void mirror_settings_write(const struct mirror_settings *settings, struct kv_buffer *ret);
 
 /* Add the lines to an empty table. Malformed ones are skipped. */
@@ -50,6 +59,7 @@ void mirror_settings_read(struct mirror_settings *settings, kv_slice text);
  * differences. */
 uint32_t mirror_settings_compare(const struct mirror_settings *source,
                                  const struct mirror_settings *target, kv_slice prefix,
-                                 mirror_difference_visitor *each, void *context);
+                                 enum mirror_scope scope, mirror_difference_visitor *each,
+                                 void *context);
 
 #endif

@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import pathlib
+import re
 import select
 import shutil
 import signal
@@ -529,6 +530,66 @@ class Surprises(Case):
         self.assertNotIn("differ", self.exits(0, target, "promote"))
         self.assertFalse(os.path.exists("injected"))
 
+    def test_users_that_differ_are_reported_after_a_promotion_until_mended_or_dismissed(self) -> None:
+        source, target = self.pair()
+        for cluster in source, target:
+            for name in "ann", "bob", "eve":
+                cluster(f"user add {name} --role writer")
+        target("user add own --role reader")
+        source("user rotate bob")
+        source("user remove eve")
+        target(f"mirror {source} --once")
+        self.exits(3, target, "mirror --dismiss", "promoted or thawed")
+        target("promote")
+        self.assertEqual(self.findings(target), {"mirror_differs": "note"})
+        self.assertEqual(self.mends(target), ["kvctl user remove 'eve'", "kvctl user remove 'own'", "kvctl user rotate 'bob'"])
+        for line in "remove eve", "add eve --role writer", "rotate bob --password <<<new", "add new --role reader", "add ann --role reader":
+            target(f"user {line}")
+        self.assertEqual(self.mends(target), ["kvctl user remove 'own'"])
+        target("mirror --dismiss")
+        self.assertEqual(self.findings(target), {})
+
+    @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
+    def test_a_mirror_repeats_revocations_but_not_that_of_its_own_user(self) -> None:
+        source, target = self.pair(options="--secure")
+        for name, role in ("bob", "reader"), ("eve", "admin"), ("copier", "admin"):
+            for cluster in source, target:
+                cluster(f"user add {name} --role {role}")
+            target(f"keygen user {name}")
+        target("user add own --role reader")
+        identity = f"--identity={target}/keys/user-%s.pem"
+        with self.following(source, target, "--revoke", identity % "copier", f"--source-identity={source}/keys/user-admin.pem"):
+            until(lambda: target.state() == "whole")
+            for line in "remove copier", "rotate bob", "remove eve":
+                source(f"user {line}")
+            until(lambda: "'eve'" in pathlib.Path("messages").read_text() and len(self.mends(target)) == 2)
+            source("put later 1")
+            until(lambda: target.has("later"))
+        for name in "bob", "eve":
+            self.exits(7, target, f"get later {identity % name}")
+        self.assertEqual(self.mends(target), ["kvctl user remove 'copier'", "kvctl user remove 'own'"])
+
+    def test_revoking_spares_the_last_admin_other_tenants_and_what_was_only_repeated(self) -> None:
+        east, west = self.pair()
+        west("keep-history '' --for 1h")
+        for cluster in east, west:
+            for line in "bob", "inside --prefix a/", "shared --prefix a/ --prefix b/":
+                cluster(f"user add {line} --role reader")
+        for line in "remove inside", "remove shared", "rotate admin":
+            east(f"user {line}")
+
+        def revoked(target: Cluster, line: str) -> list[str]:
+            return re.findall(r"the user '(\w+)'", self.exits(0, target, f"mirror {line} --once --revoke"))
+
+        self.assertEqual(revoked(west, f"{east} --prefix a/"), ["inside"])
+        west("promote --prefix a/")
+        self.assertEqual(revoked(west, f"{east} --again"), ["shared"])
+        for cluster in east, west:
+            cluster("user rotate bob")
+        self.assertEqual(revoked(west, f"{east}"), [])
+        west("promote")
+        self.assertEqual(revoked(east, f"{west}"), [])
+
     def test_a_password_differs_until_the_standby_has_changed_it_after_the_source(self) -> None:
         source, target = self.pair()
         steps = [(source, True), (target, False), (target, False), (source, True), (source, True), (target, False)]
@@ -749,3 +810,21 @@ class Surprises(Case):
         # One partition holds nearly half of its limit, in new and old values.
         covers_ms = json.loads(target("mirror -o json --lag 1h"))["result"][0]["covers_ms"]
         self.assertTrue(0 < covers_ms < 3000 * (time.monotonic() - began), covers_ms)
+
+
+class Outage(Case):
+    def test_the_healthy_partitions_of_a_standby_can_be_thawed_beside_a_dead_one(self) -> None:
+        source, target = Cluster(self), Cluster(self, "--nodes 3 --partitions 2 --replicas 1")
+        source("keep-history '' --for 1h")
+        target(f"mirror {source} --once")
+
+        def home(key: bytes) -> int:
+            return int(json.loads(target(f"where --encoding hex {key.hex()} -o json"))["result"][0]["partition"])
+
+        dead = home(RESERVED + b"M")
+        key = next(f"k{i}" for i in itertools.count() if home(b"k%d" % i) != dead)
+        target(f"cluster kill {json.loads(target(f'status -o json --timeout {PATIENCE_S}s'))['groups'][dead]['leader']}")
+        self.exits(5, target, "freeze '' --off", "the freeze stays", "--yes")
+        self.exits(7, target, f"put {key} 1", "frozen")
+        self.exits(5, target, "freeze '' --off --yes", "one more batch")
+        target(f"put {key} 1")

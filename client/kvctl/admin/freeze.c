@@ -106,15 +106,20 @@ static void say(void *context, enum mirror_tone tone, const char *text)
 }
 
 /* [mirror.md, MI8] A refusal is no failure. A freeze that refuses the mark refuses the mirror's
- * batches too, and a user who is no admin will not be able to thaw. */
+ * batches too, and a user who is no admin will not be able to thaw. With `goes_on`, a failure is
+ * only a warning. */
 static enum kvctl_exit fence(const struct kvctl_options *options, kv_client *client,
-                             kv_slice prefix, const char *outcome)
+                             kv_slice prefix, bool goes_on, const char *outcome)
 {
     struct mirror *mirror = mirror_new(&(struct mirror_options){
         .target = client, .prefix = prefix, .say = say, .context = &options});
     const kv_status status = mirror_fence(mirror);
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    if (status != KV_OK && status != KV_REFUSED) {
+    const bool has_failed = status != KV_OK && status != KV_REFUSED;
+    if (has_failed && goes_on && !kvctl_interrupted()) {
+        kvctl_warn(options, "freeze: the mirror could not be stopped, %s: %s", outcome,
+                   mirror_error(mirror));
+    } else if (has_failed) {
         code = kvctl_fail(options, format_exit_of(status, /* is_write */ false),
                           "freeze: the mirror could not be stopped, %s: %s", outcome,
                           mirror_error(mirror));
@@ -141,7 +146,11 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     struct mirror_facts facts = {0};
     if (code == KVCTL_EXIT_OK && around.own == KV_MIRRORED) {
         facts = kvctl_mirror_facts(client, prefix); /* On a full disk, the fence deletes them. */
-        code = fence(options, client, prefix, "so the freeze stays; repeat this");
+        const bool goes_on = kvctl_given(options, KVCTL_OPTION_YES);
+        code =
+            fence(options, client, prefix, goes_on,
+                  goes_on ? "and may write one more batch; end its process before clients write"
+                          : "so the freeze stays; repeat this, or end its process and add --yes");
     }
     if (code != KVCTL_EXIT_OK) {
         return code;
@@ -157,7 +166,8 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     }
     json_t *differences = NULL;
     if (around.own == KV_MIRRORED) { /* A mirror with --again may have begun since the first one. */
-        (void)fence(options, client, prefix, "if one has begun with --again just now");
+        (void)fence(options, client, prefix, /* goes_on */ true,
+                    "if one has begun with --again just now");
         differences = kvctl_tell_last_differences(options, client, prefix, &facts);
     }
     if (kind != KV_FROZEN && around.others > 0) {

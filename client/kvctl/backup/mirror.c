@@ -121,6 +121,7 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
         .once = once,
         .again = restores || kvctl_given(options, KVCTL_OPTION_AGAIN),
         .restores = restores,
+        .revokes = kvctl_given(options, KVCTL_OPTION_REVOKE),
         .timeout_ms = follows ? 0 : kvctl_timeout_ms(options, WAIT_MS_DEFAULT),
         .say = say,
         .progress = show_progress,
@@ -209,11 +210,8 @@ static void add_row(void *context, kv_slice prefix, const struct mirror_facts *f
     const struct kvctl_options *options = listing->run->options;
     const uint64_t lag_ms_max = options->lag_ms != 0 ? options->lag_ms : KVCTL_MIRROR_LAG_MS;
     if (options->prefix == NULL || kv_slice_equal(prefix, listing->run->settings.prefix)) {
-        /* After a promotion, the two clusters have their own lives. */
         json_t *differences =
-            mirror_has_ended(facts->state)
-                ? NULL
-                : kvctl_mirror_differences(listing->run->settings.target, prefix, facts);
+            kvctl_mirror_differences(listing->run->settings.target, prefix, facts);
         json_array_append_new(listing->rows, row_of(listing->run, prefix, facts, differences));
         kvctl_print_differences(options, differences);
         json_decref(differences);
@@ -243,6 +241,41 @@ static enum kvctl_exit list(struct run *run)
                           "yet; read the messages of its 'kvctl mirror SOURCE', or start that");
     }
     return KVCTL_EXIT_OK;
+}
+
+struct dismissal {
+    const struct run *run;
+    kv_status status; /* KV_NOT_FOUND: no mirror has been dismissed yet */
+};
+
+static void dismiss_one(void *context, kv_slice prefix, const struct mirror_facts *facts)
+{
+    struct dismissal *dismissal = context;
+    const struct run *run = dismissal->run;
+    const bool is_meant =
+        run->options->prefix == NULL || kv_slice_equal(prefix, run->settings.prefix);
+    const bool has_failed = dismissal->status != KV_OK && dismissal->status != KV_NOT_FOUND;
+    if (is_meant && mirror_has_ended(facts->state) && !has_failed) {
+        dismissal->status = mirror_dismiss(run->settings.target, prefix);
+    }
+}
+
+static enum kvctl_exit dismiss(struct run *run)
+{
+    struct dismissal dismissal = {run, KV_NOT_FOUND};
+    const kv_status status = mirror_list(run->mirror, dismiss_one, &dismissal);
+    if (status != KV_OK) {
+        return fail(run, status);
+    }
+    if (dismissal.status == KV_NOT_FOUND) {
+        return kvctl_fail(run->options, KVCTL_EXIT_NOT_FOUND,
+                          "mirror: --dismiss needs a mirror that was promoted or thawed; 'kvctl "
+                          "mirror' lists the mirrors");
+    }
+    if (dismissal.status != KV_OK) {
+        return kvctl_fail_status(run->options, run->settings.target, dismissal.status, "mirror");
+    }
+    return list(run);
 }
 
 /* ---- Copying ---- */
@@ -306,21 +339,27 @@ enum kvctl_exit kvctl_run_mirror(const struct kvctl_command *command,
                                  const struct kvctl_options *options)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    const bool copies = kvctl_given(options, KVCTL_OPTION_ONCE) ||
+    const bool revokes = kvctl_given(options, KVCTL_OPTION_REVOKE);
+    const bool dismisses = kvctl_given(options, KVCTL_OPTION_DISMISS);
+    const bool copies = revokes || kvctl_given(options, KVCTL_OPTION_ONCE) ||
                         kvctl_given(options, KVCTL_OPTION_AGAIN) ||
                         kvctl_given(options, KVCTL_OPTION_RESTORE) ||
                         kvctl_given(options, KVCTL_OPTION_YES) || options->source_identity != NULL;
-    if (arguments.count == 0 ? copies : options->lag_ms != 0) {
+    if (arguments.count == 0 ? copies : options->lag_ms != 0 || dismisses) {
         return kvctl_fail(
             options, KVCTL_EXIT_USAGE,
-            "mirror: --once, --again, --restore, --yes and --source-identity need a SOURCE, and "
-            "--lag is for the listing without one");
+            "mirror: --once, --again, --restore, --revoke, --yes and --source-identity need a "
+            "SOURCE, and --lag and --dismiss are for the listing without one");
+    }
+    if (revokes && kvctl_given(options, KVCTL_OPTION_RESTORE)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "mirror: --restore leaves the users as they are; omit --revoke");
     }
     if (arguments.count > 0 && arguments.words[0][0] == '\0') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "mirror: SOURCE is empty; for the service, set KV_MIRROR_SOURCE");
     }
-    return arguments.count == 0 ? with_mirror(command, options, NULL, list)
+    return arguments.count == 0 ? with_mirror(command, options, NULL, dismisses ? dismiss : list)
                                 : with_mirror(command, options, arguments.words[0], copy);
 }
 

@@ -186,6 +186,8 @@ static const struct option abbreviations[] = {
     {"source", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_SOURCE_PASSWORD_FILE},
     {"source-", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_SOURCE_PASSWORD_FILE},
     {"b", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_BACKUP_KEY},
+    {"rev", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_REVERSE},
+    {"di", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_DIR},
     {NULL, 0, NULL, 0},
 };
 

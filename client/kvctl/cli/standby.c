@@ -36,12 +36,26 @@ static void add_difference(void *rows, const struct mirror_difference *differenc
                                           "command", text_or_null(difference->command)));
 }
 
-json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
-                                 const struct mirror_facts *facts)
+static json_t *differences_of(kv_client *client, kv_slice prefix, enum mirror_scope scope,
+                              const struct mirror_facts *facts)
 {
     json_t *rows = json_array();
     if (facts->compared_us != 0 &&
-        mirror_differences(client, prefix, add_difference, rows) == KV_OK) {
+        mirror_differences(client, prefix, scope, add_difference, rows) == KV_OK) {
+        return rows;
+    }
+    json_decref(rows);
+    return NULL;
+}
+
+json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
+                                 const struct mirror_facts *facts)
+{
+    if (!mirror_has_ended(facts->state)) {
+        return differences_of(client, prefix, MIRROR_EVERYTHING, facts);
+    }
+    json_t *rows = differences_of(client, prefix, MIRROR_LEFTOVERS, facts);
+    if (json_array_size(rows) > 0) {
         return rows;
     }
     json_decref(rows);
@@ -99,7 +113,7 @@ struct mirror_facts kvctl_mirror_facts(kv_client *client, kv_slice prefix)
 json_t *kvctl_tell_last_differences(const struct kvctl_options *options, kv_client *client,
                                     kv_slice prefix, const struct mirror_facts *facts)
 {
-    json_t *differences = kvctl_mirror_differences(client, prefix, facts);
+    json_t *differences = differences_of(client, prefix, MIRROR_EVERYTHING, facts);
     if (differences == NULL && !facts->restores) {
         kvctl_warn(options,
                    "%s: users and settings could not be compared with the source's; "
@@ -166,14 +180,12 @@ static json_t *name_of(kv_slice prefix, const struct mirror_facts *facts)
 static void judge_mirror(void *context, kv_slice prefix, const struct mirror_facts *facts)
 {
     struct judging *judging = context;
-    if (mirror_has_ended(facts->state)) {
-        return;
-    }
+    const bool has_ended = mirror_has_ended(facts->state);
     json_t *named = name_of(prefix, facts);
     json_t *differences = kvctl_mirror_differences(judging->client, prefix, facts);
     const char *name = json_string_value(named);
     const uint64_t lag_ms = kvctl_mirror_lag_ms(facts);
-    if (facts->complete_us == 0 || lag_ms > KVCTL_MIRROR_LAG_MS) {
+    if (!has_ended && (facts->complete_us == 0 || lag_ms > KVCTL_MIRROR_LAG_MS)) {
         add_finding(judging->health, PROBLEM_MIRROR_BEHIND,
                     json_sprintf("%s %s%s; read the messages of its 'kvctl mirror SOURCE', or "
                                  "start that",
@@ -182,7 +194,13 @@ static void judge_mirror(void *context, kv_slice prefix, const struct mirror_fac
                                                          : "is behind by ",
                                  facts->complete_us == 0 ? "" : duration_of(lag_ms).text));
     }
-    if (json_array_size(differences) > 0) {
+    if (json_array_size(differences) > 0 && has_ended) {
+        add_finding(judging->health, PROBLEM_MIRROR_DIFFERS,
+                    json_sprintf("%s has ended, and users here still differ from the source's, so "
+                                 "revoked access may work; 'kvctl mirror' lists the commands that "
+                                 "mend that, and its --dismiss accepts it",
+                                 name));
+    } else if (json_array_size(differences) > 0) {
         add_finding(judging->health, PROBLEM_MIRROR_DIFFERS,
                     json_sprintf("%s does not copy users and settings, and they differ; 'kvctl "
                                  "mirror' lists the commands that mend that",
@@ -199,21 +217,22 @@ static void judge_mirror(void *context, kv_slice prefix, const struct mirror_fac
     json_decref(named);
 }
 
-static void note_mirrored(void *ret, kv_bytes prefix, kv_freeze_kind kind)
+/* Most clusters have never frozen anything, and so need no search for positions. Status must stay
+ * quick, so it asks for no map. */
+static bool is_known_to_have_frozen(const kv_client *client)
 {
-    (void)prefix;
-    *(bool *)ret |= kind == KV_MIRRORED;
+    struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
+    const bool has = kv_directory_get_known(client, map) && map->wanted.freezes.revision > 0;
+    kv_free(map);
+    return has;
 }
 
 json_t *kvctl_judge_mirrors(kv_client *client, const kv_cluster_status *status,
                             struct health *health)
 {
     struct judging judging = {client, health, json_array()};
-    bool is_standby = false;
-    if (health->healthy && health_frozen_prefixes(status) > 0) {
-        (void)kv_freeze_list(client, note_mirrored, &is_standby);
-    }
-    if (is_standby) {
+    if (health->healthy &&
+        (health_frozen_prefixes(status) > 0 || is_known_to_have_frozen(client))) {
         visit(client, judge_mirror, &judging);
     }
     return judging.sentences;

@@ -20,7 +20,8 @@ uint64_t kvctl_mirror_lag_ms(const struct mirror_facts *facts);
 /* Return the outage that the source's history covers, or 0 if no recent measurement says that. */
 uint64_t kvctl_mirror_covers_ms(const struct mirror_facts *facts);
 
-/* Return a new array of {kind, name, why, command}, or NULL if the differences are unknown. */
+/* Return a new array of {kind, name, why, command}, or NULL if the differences are unknown. For a
+ * mirror that has ended, it has only the MIRROR_LEFTOVERS, and is NULL without any. */
 json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
                                  const struct mirror_facts *facts);
 
@@ -28,7 +29,7 @@ json_t *kvctl_mirror_differences(kv_client *client, kv_slice prefix,
 void kvctl_print_differences(const struct kvctl_options *options, const json_t *differences);
 
 /* For a command that ends a mirror: print the differences, warn of what was not compared, and
- * return them as kvctl_mirror_differences does. */
+ * return all of them in the form of kvctl_mirror_differences. */
 json_t *kvctl_tell_last_differences(const struct kvctl_options *options, kv_client *client,
                                     kv_slice prefix, const struct mirror_facts *facts);
 

@@ -46,6 +46,12 @@ kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
     return get_until(client, kv_now_us() + client->timeout_ms * 1000, ret);
 }
 
+bool kv_directory_get_known(const kv_client *client, struct wire_directory *ret)
+{
+    return !client->spent &&
+           wire_directory_decode(client_directory(client->core), ret) == STATUS_OK;
+}
+
 static void prepare(kv_client *client, void *context)
 {
     const struct wire_directory *const *next = context;

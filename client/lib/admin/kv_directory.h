@@ -12,6 +12,9 @@
  * It waits for a node that knows that level. */
 kv_status kv_directory_get(kv_client *client, struct wire_directory *ret);
 
+/* Set the copy that the client already has, without waiting. Return false if it has none. */
+bool kv_directory_get_known(const kv_client *client, struct wire_directory *ret);
+
 /* Want what `next` wants. KV_MISMATCH: its version is not the one behind the oracle's. */
 kv_status kv_directory_set(kv_client *client, const struct wire_directory *next);
 

@@ -82,6 +82,36 @@ static void prepare_change(kv_client *client, void *context)
     client->command->values[client->command->value_count++] = kv_buffer_slice(&client->piece);
 }
 
+static kv_status execute_change(kv_client *client, struct change *change, kv_result **ret)
+{
+    return kv_try(client, prepare_change, change)
+               ? kv_execute_command(client, (struct kv_sending){0}, ret)
+               : KV_CLOSED;
+}
+
+kv_status kv_user_revoke_since(kv_client *client, enum wire_user_change kind, kv_slice name,
+                               uint64_t since_us)
+{
+    struct change change = {.kind = kind, .user = {.name = name, .since_us = since_us}};
+    kv_result *result = NULL;
+    KV_ASSERT(kind != WIRE_USER_SET);
+    kv_status status = begin(client);
+    if (status == KV_OK) {
+        status = execute_change(client, &change, &result);
+    }
+    if (status == KV_OK) {
+        await_obeyed(client, kv_result_number(result));
+    }
+    kv_result_free(result);
+    return status;
+}
+
+const char *kv_certified_user(const kv_client *client)
+{
+    const struct keys_who *who = client->keys.loaded == NULL ? NULL : keys_who(client->keys.loaded);
+    return who != NULL && who->kind == KEYS_USER ? who->name : "";
+}
+
 static kv_status invalid(kv_client *client, const char *why)
 {
     if (client != NULL) {
@@ -104,9 +134,7 @@ static kv_status send_change(kv_client *client, struct change change, const char
     change.user.hash = kv_slice_of_text(hash);
     /* The admin's clock also dates certificates, and none was issued before time 0. */
     change.user.since_us = change.keeps_certificates ? 0 : kv_unix_us();
-    status = kv_try(client, prepare_change, &change)
-                 ? kv_execute_command(client, (struct kv_sending){0}, &result)
-                 : KV_CLOSED;
+    status = execute_change(client, &change, &result);
     if (status == KV_OK) {
         await_obeyed(client, kv_result_number(result));
     } else if (status == KV_NOT_FOUND) {

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_users: what a gateway needs beyond kv.h to keep its logins up to date. Threads: the
- * client's. */
+/* kv_users: what a gateway and a mirror need of users beyond kv.h. Threads: the client's. */
 #ifndef CLIENT_LIB_ADMIN_KV_USERS_H
 #define CLIENT_LIB_ADMIN_KV_USERS_H
 
@@ -9,6 +8,14 @@
 
 /* The current table of users, for an admin's client. Blocks. The caller closes *ret in any case. */
 kv_status kv_users_fetch(kv_client *client, struct wire_users *ret);
+
+/* Repeat another cluster's removal or rotation of a user with its time, so that certificates which
+ * were issued since stay valid. Blocks. */
+kv_status kv_user_revoke_since(kv_client *client, enum wire_user_change kind, kv_slice name,
+                               uint64_t since_us);
+
+/* Return the user of the client's certificate, or "" if it has no user's certificate. */
+const char *kv_certified_user(const kv_client *client);
 
 /* The user's generation when kv_client_login succeeded. The login is valid while it stays the
  * same. */

@@ -304,10 +304,48 @@ kv_status kv_history_describe(kv_client *client, kv_bytes prefix, kv_history_fac
 }
 
 /* A mirror without `once` outlasts any failure of a comparison, so this one is always passing. */
+static void change_user(struct wire_users *users, enum wire_user_change kind, const char *name)
+{
+    struct kv_buffer change = {0};
+    const struct wire_user user = {.name = kv_slice_of_text(name),
+                                   .role =
+                                       kind == WIRE_USER_SET ? WIRE_USER_READER : WIRE_USER_NONE,
+                                   .since_us = 1,
+                                   .prefix_count = kind == WIRE_USER_SET,
+                                   .prefixes = {kv_slice_of_text(PREFIX)}};
+    wire_user_change_encode(kind, &user, &change);
+    CHECK(wire_users_change(users, kv_buffer_slice(&change)) == STATUS_OK);
+    kv_buffer_close(&change);
+}
+
 kv_status kv_users_fetch(kv_client *client, struct wire_users *ret)
 {
     CHECK(sites.mirror->status == KV_OK);
+    change_user(ret, WIRE_USER_SET, "eve");
+    if (client == &sites.source || sites.has_revoked) {
+        change_user(ret, WIRE_USER_REMOVE, "eve");
+    }
+    if (client == &sites.source) {
+        change_user(ret, WIRE_USER_ROTATE, "admin");
+    }
     return draw(1u << FAULT_UNAVAILABLE) == FAULT_UNAVAILABLE ? KV_UNAVAILABLE : KV_OK;
+}
+
+const char *kv_certified_user(const kv_client *client)
+{
+    return "";
+}
+
+/* [MI12] */
+kv_status kv_user_revoke_since(kv_client *client, enum wire_user_change kind, kv_slice name,
+                               uint64_t since_us)
+{
+    CHECK(sites.mirror->options.revokes && client == &sites.target &&
+          client->freeze == KV_MIRRORED);
+    CHECK(kind == WIRE_USER_REMOVE && kv_slice_equal(name, kv_slice_of_text("eve")));
+    CHECK(!sites.has_revoked);
+    sites.has_revoked = draw(1u << FAULT_UNAVAILABLE) != FAULT_UNAVAILABLE;
+    return sites.has_revoked ? KV_OK : KV_UNAVAILABLE;
 }
 
 static kv_status watch_after(uint32_t commits, kv_ordered **ret)

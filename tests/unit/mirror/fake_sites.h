@@ -52,6 +52,7 @@ struct sites {
     uint32_t odds;         /* One in so many calls meets a fault, but more of them after one. */
     uint32_t calls, faulty_call, pauses;
     bool owes_present;
+    bool has_revoked; /* The target has repeated the source's removal of a user. */
 };
 
 extern struct sites sites;

@@ -62,6 +62,7 @@ static void begin_command(bool once)
                                                  .source_name = "east",
                                                  .prefix = kv_slice_of_text(PREFIX),
                                                  .once = once,
+                                                 .revokes = below(2) == 0,
                                                  .say = say,
                                                  .is_interrupted = is_interrupted});
     sites.mirror = mirror;
@@ -116,6 +117,7 @@ static void run_mirror(void)
     const kv_status status = mirror_run(mirror, &facts);
     if (status == KV_OK) {
         CHECK(mirror->options.once && facts.state == MIRROR_WHOLE);
+        CHECK(sites.has_revoked || !mirror->options.revokes || sites.target.freeze != KV_MIRRORED);
         CHECK(memcmp(sites.copy, sites.states[sites.committed], sizeof sites.copy) == 0);
         CHECK(!sites_have_met(FAULT_REFUSED) && !sites_have_met(FAULT_GAP) &&
               !sites_have_met(FAULT_RANGE));
