@@ -70,6 +70,7 @@
     X(ORDER, "pipeline-order", "ORDER", "strict (default), or key: only per key, but faster")      \
     X(EVENTS, "notify-keyspace-events", "CLASSES", "as in redis.conf, such as KEA")                \
     X(SENTINEL, "sentinel-address", "HOST:PORT", "the address that SENTINEL gives to clients")     \
+    X(AGREE, "sentinel-agree", "", "name one master with the other gateways that have this")       \
     X(MASTER, "master-name", "NAME", "a name for Sentinel clients beside kv, such as mymaster")    \
     X(IDLE, "idle-timeout", "TIME",                                                                \
       "close Redis connections that are idle so long; default: 0, off")                            \
@@ -99,6 +100,17 @@ static const struct option names[] = {
     /* These are older than --idle-timeout. */
     {"i", required_argument, NULL, OPTION_IDENTITY},
     {"id", required_argument, NULL, OPTION_IDENTITY},
+    /* These are older than --sentinel-agree. */
+    {"s", required_argument, NULL, OPTION_SENTINEL},
+    {"se", required_argument, NULL, OPTION_SENTINEL},
+    {"sen", required_argument, NULL, OPTION_SENTINEL},
+    {"sent", required_argument, NULL, OPTION_SENTINEL},
+    {"senti", required_argument, NULL, OPTION_SENTINEL},
+    {"sentin", required_argument, NULL, OPTION_SENTINEL},
+    {"sentine", required_argument, NULL, OPTION_SENTINEL},
+    {"sentinel", required_argument, NULL, OPTION_SENTINEL},
+    {"sentinel-", required_argument, NULL, OPTION_SENTINEL},
+    {"sentinel-a", required_argument, NULL, OPTION_SENTINEL},
     {"help", no_argument, NULL, 'h'},
     {"version", no_argument, NULL, 'V'},
     {0},
@@ -225,6 +237,13 @@ static bool is_chosen(const struct program *program, enum option_name option, co
     return given != NULL && strcmp(given, other) == 0;
 }
 
+static bool is_wildcard(const char *address)
+{
+    char host[GATE_ADDRESS_BYTES];
+    return gate_address_split(address, host) != NULL &&
+           (strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0);
+}
+
 static void check_sentinel_address(const struct program *program)
 {
     const char *given = program->options[OPTION_SENTINEL];
@@ -235,7 +254,7 @@ static void check_sentinel_address(const struct program *program)
     const char *port = gate_address_split(given, host);
     const long number = port == NULL ? 0 : strtol(port, NULL, 10);
     if (number < 1 || number > UINT16_MAX || host[0] == '\0' || strpbrk(host, "/*, \t") != NULL ||
-        strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0) {
+        is_wildcard(given)) {
         fail(EXIT_USAGE, "--sentinel-address",
              "must be the HOST:PORT at which clients reach this gateway, such as db1:6379");
     }
@@ -284,6 +303,10 @@ static void read_redis_options(struct program *program)
     check_sentinel_address(program);
     program->gate.sentinel_address = program->options[OPTION_SENTINEL];
     program->gate.master_name = name;
+    program->gate.agrees_on_master = program->options[OPTION_AGREE] != NULL;
+    if (program->gate.agrees_on_master && program->options[OPTION_REDIS] == NULL) {
+        fail(EXIT_USAGE, "--sentinel-agree", "it needs a Redis listener; add --redis");
+    }
 }
 
 static void make_gate(struct program *program)
@@ -396,6 +419,10 @@ static void open_listeners(struct program *program)
     if (program->options[OPTION_REDIS] != NULL && program->gate.redis_address == NULL) {
         gate_address_of(program->listeners[OPTION_REDIS], /* peer */ false, program->redis_address);
         program->gate.redis_address = program->redis_address;
+    }
+    if (program->gate.agrees_on_master && is_wildcard(program->gate.redis_address)) {
+        fail(EXIT_USAGE, "--sentinel-agree",
+             "other gateways cannot name a listener on all addresses; add --sentinel-address");
     }
     if (program->gate.has_console) {
         char address[GATE_ADDRESS_BYTES], line[2 * GATE_ADDRESS_BYTES];

@@ -6,6 +6,11 @@
 #include "client/lib/kv.h"
 #include "multicast/wire/message_watch.h"
 
+/* Open a watch from the present, as kv_watch_open does, but need only one partition. Each partition
+ * that does not answer soon begins with a gap when it does. */
+kv_status kv_watch_open_partly(kv_client *client, kv_bytes prefix, uint64_t timeout_ms,
+                               kv_watch **ret);
+
 /* Return true if every partition has accepted its position, which might have been another
  * cluster's, and no gap is outstanding. Another watch may then take over from its positions. */
 bool kv_watch_is_confirmed(const kv_watch *watch);

@@ -1,6 +1,7 @@
 """The Redis listener with real clients, and with bad ones."""
 import os
 import pathlib
+import random
 import re
 import resource
 import socket
@@ -125,12 +126,36 @@ class Redis(Case):
             self.assertEqual(Wire(gate.redis)("ping"), b"+PONG", name)
 
     def test_a_refusal_for_too_many_keys_is_logged(self):
-        for command in ("del", *range(16385)), ("eval", "for i = 1, 5500 do redis.call('setex', i, 9, 1) end", 0):
+        for command in ("mset", *range(2 * 16385)), ("eval", "for i = 1, 5500 do redis.call('setex', i, 9, 1) end", 0):
             gate = Gate("--timeout=30s", stderr=subprocess.PIPE)
             reply = Wire(gate.redis)(*command)
             gate.close()
             self.assertRegex(reply, b"^-ERR .*16384")
             self.assertIn("too many keys", gate.process.stderr.read())
+
+    def test_a_wide_del_works_in_steps_and_admits_a_partial_failure(self):
+        keys = ["first", *range(16383), "last"]
+        self.redis.mset({"first": 1, 1022: 1, 1023: 1, "last": 1, "other": 1})
+        self.assertRegex([self.wire(*words) for words in (["multi"], ["del", *keys], ["exec"])][-1], b"^-.*16384")
+        self.assertEqual(self.wire("unlink", *keys, "first"), b":4")
+        self.redis.mset({"first": 1, "last": 1})
+        kvctl("freeze", "last")
+        self.addCleanup(kvctl, "freeze", "last", "--off")
+        self.assertRegex(self.wire("del", *reversed(keys)), b"^-NOPERM .*frozen")
+        self.assertRegex(self.wire("del", *keys), b"^-INDOUBT only some .*frozen")
+        self.assertEqual(self.redis.keys(), [b"last", b"other"])
+
+    def test_client_reply_mutes_what_it_mutes_in_redis(self):
+        def heard(address, steps):
+            wire = Wire(address)
+            wire.send(b"".join(pack(*words.split()) for words in ";".join([*steps, "ping; client reply on; get n; echo end"]).split(";")))
+            return list(iter(wire.read, b"$end"))
+
+        steps = random.Random(int(os.environ.get("KV_SEED", 1))).choices(
+            ["client reply on", "client reply OFF", "client reply skip", "client reply odd", "incr n", "get n", "get", "dbsize", "reset",
+             "multi; incr n; ping; exec", "subscribe c; unsubscribe c"], k=200)
+        self.assertEqual(heard(self.gate.redis, steps), heard(self.original_redis(), steps))
+        self.assertRegex(heard(self.gate.redis, ["multi; client reply off; exec"])[2][1], b"^-ERR .* inside a transaction")
 
     def test_a_locked_key_holds_up_only_those_who_want_it(self):
         release = self.hold("held")
@@ -184,7 +209,7 @@ class Redis(Case):
         self.wire = Wire(self.another_gate("--timeout=30s", "--paging=off").redis)
         self.wire("hset", "h", "a", bytes(MIB // 2))
         for command, error in [(("set", "k", bytes(MIB + 1)), b"1 MiB"), (("hset", "h", "b", bytes(MIB // 2)), b"1 MiB"),
-                               (("get", "k" * 481), b"480"), (("del", *range(16385)), b"16384"), (("hmget", "h", *"a" * 9999), b"32 MiB"),
+                               (("get", "k" * 481), b"480"), (("exists", *range(16385)), b"16384"), (("hmget", "h", *"a" * 9999), b"32 MiB"),
                                (("set", "k", b"\xff\xff\xffkv\x01h"), b"cannot begin"), (("get", "\0kvgate\0x"), b"reserved")]:
             self.assertRegex(self.wire(*command), b"^-ERR.*" + error)
         self.assertEqual((self.wire("hlen", "h"), self.wire("dbsize")), (b":1", b":1"))

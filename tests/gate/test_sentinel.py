@@ -210,6 +210,31 @@ class Switches(Listening):
         self.assertEqual(survivor.events.read(), switch(frozen, survivor, "mymaster"))
 
 
+class Agreement(Listening):
+    def await_agreement(self, master, *others):
+        for gate in (master, *others):
+            rest = {place(each.redis) for each in (master, *others) if each is not gate}
+            until(lambda: {(row["ip"], row["port"]) for row in client(gate.redis).sentinel_sentinels("kv")} == rest)
+            self.assertEqual(Wire(gate.redis)(*ASK), address(*place(master.redis)))
+            self.assertEqual(client(gate.redis).sentinel_masters()["kv"]["num-other-sentinels"], len(others))
+
+    def test_gateways_name_the_oldest_one_and_list_each_other(self):
+        alone, first, second = self.listen(), self.start("--sentinel-agree"), self.start("--sentinel-agree")
+        third = self.listen("--sentinel-agree")
+        self.await_agreement(first, second, third)
+        self.await_agreement(alone)
+        first.close()
+        self.assertEqual(third.events.read(), switch(first, second))
+        first = self.start("--sentinel-agree", port=first.port)
+        self.await_agreement(second, third, first)
+        second.process.kill()
+        self.assertEqual(third.events.read(), switch(second, third))
+        self.await_agreement(third, first)
+        for listener, advice in (("--redis=0.0.0.0:0", "add --sentinel-address"), ("--http=127.0.0.1:0", "add --redis")):
+            ended = subprocess.run([program("kvgate"), "--sentinel-agree", "--plaintext", listener], capture_output=True, text=True, timeout=PATIENCE_S)
+            self.assertEqual((ended.returncode, advice in ended.stderr), (2, True), ended)
+
+
 class Calm(Listening):
     def test_a_gateway_that_serves_is_not_announced(self):
         """Neither the end of its subscribers, nor an outage of the cluster, nor a stall of the observer makes it look dead."""

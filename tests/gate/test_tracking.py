@@ -239,6 +239,17 @@ class ReadKeys(Tracked):
                 last = max(i for i, message in enumerate(messages) if message[:2] != ALL[:2])
                 self.assertEqual(messages[last + 1:last + 2], [ALL if write == "flushdb" else invalidation(key)], (mode, write))
 
+    def test_each_message_names_one_key(self):
+        wire, keys = self.connect(self.address), ["one", "t\r\n$3\r\nwo", "three" * 20]
+        wire("mget", *keys)
+        self.redis.mset(dict.fromkeys(keys, 1))
+        self.assertCountEqual([wire.read() for _ in keys], map(invalidation, keys))
+
+    def test_an_own_wide_del_counts_as_a_write(self):
+        """The key is absent, so the feed brings no change of it."""
+        replies = exchange(self.connect(self.address), ["get", "wide"], ["del", "wide", *range(16384)], ["ping"])
+        self.assertEqual(replies, ([b"_", b":0", b"+PONG"], ["wide"]))
+
     def test_a_script_with_more_keys_than_are_noted_invalidates_everything(self):
         wire = self.connect(self.address)
         self.assertEqual(exchange(wire, ["eval", "for i = 1, 200 do redis.call('get', string.rep('k', 400) .. i) end", 0], ["ping"])[1], [None])
@@ -275,7 +286,8 @@ class Cache:
 
     def reply(self):
         while (message := self.wire.read())[:2] == ALL[:2]:
-            self.values = {} if message == ALL else {key: value for key, value in self.values.items() if b"$" + key not in message[2]}
+            named = message[2] if self.mode == ("bcast",) else message[2][:2]  # Redisson reads only the first key.
+            self.values = {} if message == ALL else {key: value for key, value in self.values.items() if b"$" + key not in named}
         return message
 
     def run(self, steps):
@@ -380,3 +392,24 @@ class Silence(Tracked):
             kvctl("cluster", "pause", group["leader"])
             self.addCleanup(kvctl, "cluster", "resume", group["leader"])
             self.assertEqual(wire.read(), ALL)
+
+
+class Outage(Tracked):
+    cluster = Silence.cluster
+
+    def test_tracking_begins_beside_a_dead_partition_whose_return_invalidates_everything(self):
+        for partition, key in enumerate(("alive", "dead"), 1):
+            self.redis.set(key, 1)
+            kvctl("move", key, "--to", partition, "--timeout=60s")
+        node = json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"][2]["leader"]
+        self.redis.mset({"alive": 2, "dead": 2})
+        kvctl("cluster", "kill", node)
+        wires = [self.track(), self.track()]
+        self.assertEqual(wires[0].read(), ALL)  # The partition's silence causes this one.
+        self.redis.set("alive", 3)
+        for wire in wires:
+            until(lambda: wire.read() == invalidation("alive"))
+        kvctl("cluster", "restart", node, "--timeout=60s")
+        self.assertEqual([wire.read() for wire in wires], [ALL] * 2)
+        self.redis.set("dead", 3)
+        self.assertEqual([wire.read() for wire in wires], [invalidation("dead")] * 2)

@@ -242,7 +242,7 @@ static void count_descriptors(struct gate *gate)
 
 /* The nodes keep an announcement only in memory, so an idle cluster still writes nothing. */
 void gate_announce(const struct gate *gate, kv_client *client, const char *address,
-                   const char *state)
+                   const char *state, uint64_t candidate_us)
 {
     gate->accounts->has_sentinel_state = state != NULL;
     char host[HOST_NAME_MAX + 1] = "";
@@ -251,6 +251,9 @@ void gate_announce(const struct gate *gate, kv_client *client, const char *addre
         "{ss so ss ss sI}", "ask", "gateway", "host", survey_text(host, strlen(host)), "listeners",
         gate->listeners, "version", GATE_VERSION, "connections", (json_int_t)gate->client_sockets);
     json_object_update_new(question, json_pack("{ss* ss*}", "redis", address, "sentinel", state));
+    if (candidate_us != 0) {
+        json_object_set_new(question, "candidate_us", json_integer((json_int_t)candidate_us));
+    }
     char text[WIRE_QUESTION_BYTES_MAX] = "";
     const size_t size = json_dumpb(question, text, sizeof text - 1, JSON_COMPACT);
     if (size > 0 && size < sizeof text) {
@@ -305,7 +308,8 @@ static void *run_reviewer(void *context)
             gate_claims_submit(&gate->accounts->claims, own);
             if (gate->listeners != NULL && kv_is_welcome(own) && kv_now_us() >= announce_us &&
                 !gate->accounts->has_sentinel_state) {
-                gate_announce(gate, own, gate->redis_address, /* state */ NULL);
+                gate_announce(gate, own, gate->redis_address, /* state */ NULL,
+                              /* candidate_us */ 0);
                 announce_us = kv_now_us() + ANNOUNCE_US;
             }
             (void)kv_client_run(own, 0);

@@ -115,9 +115,9 @@ void gate_account_give(struct gate_account *account, kv_client **client);
 
 /* Renew this gateway's entry in the nodes' lists, without waiting. `address` is where Redis clients
  * reach it, or NULL. With a `state` for Sentinel, the caller takes over the periodic renewal, until
- * it passes NULL. [gate.md, R78] */
+ * it passes NULL. `candidate_us` is its rank for --sentinel-agree, or 0. [gate.md, R78] */
 void gate_announce(const struct gate *gate, kv_client *client, const char *address,
-                   const char *state);
+                   const char *state, uint64_t candidate_us);
 
 /* Return KV_OK if the cluster answers within the timeout, and otherwise the failure. */
 kv_status gate_probe(const struct gate *gate, uint64_t timeout_us);

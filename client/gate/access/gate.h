@@ -49,7 +49,8 @@ struct gate {
     const char *master_name;        /* a second name for SENTINEL; NULL: none */
     uint64_t idle_timeout_ms;       /* for Redis clients; 0: none. The main thread's alone. */
     enum gate_paging paging;
-    bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
+    bool agrees_on_master; /* --sentinel-agree */
+    bool orders_by_key;    /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
     struct gate_account *own; /* with the gate's key: never for a user's keys */
     /* For clients that do not log in; NULL: refuse them. When the login of `anonymous_user` has

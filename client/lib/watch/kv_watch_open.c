@@ -2,12 +2,18 @@
 /* kv_watch_open: finds the partitions of a new watch and their positions, in steps that never
  * wait. */
 #include <string.h>
+#include <sys/param.h>
 
+#include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_watch.h"
 #include "client/lib/watch/kv_watch_internal.h"
 
 /* Nodes that are asked for their map before a partition is said not to exist. */
 #define WATCH_MAPS_MAX 3
+
+/* A watch that may open partly waits this long for all partitions, so that healthy ones cause no
+ * gap. */
+#define WATCH_PARTLY_US 500000
 
 /* No history reaches this index, so it gives a gap wherever it is resumed. JSON holds it
  * exactly. */
@@ -285,5 +291,46 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
                              "or use kv_watch_begin");
     }
     *ret = watch;
+    return status;
+}
+
+static void maybe_finish_partly(kv_watch *watch)
+{
+    bool has_answer = false;
+    for (uint32_t i = 0; i < watch->group_count; i++) {
+        has_answer = has_answer || watch->groups[i].confirmed;
+    }
+    if (watch->opening.phase != KV_OPENING_POSITIONS || !has_answer) {
+        return;
+    }
+    for (uint32_t i = 0; i < watch->group_count; i++) {
+        if (!watch->groups[i].confirmed) {
+            kv_streams_skip(watch->streams, watch->group_count, i, /* first */ 0);
+        }
+    }
+    finish(watch, KV_OK);
+}
+
+kv_status kv_watch_open_partly(kv_client *client, kv_bytes prefix, uint64_t timeout_ms,
+                               kv_watch **ret)
+{
+    *ret = NULL;
+    KV_CLAIM(claim, client);
+    if (!claim.is_held || !kv_may_block(client)) {
+        return KV_INVALID;
+    }
+    kv_status status = make(client, prefix, /* positions */ NULL, 0, timeout_ms, ret);
+    if (status != KV_OK) {
+        return status;
+    }
+    const uint64_t wait_us = MIN(kv_patience_us(client, WATCH_PARTLY_US), 1000 * timeout_ms / 2);
+    while ((*ret)->opening.phase != KV_OPENING_OVER) {
+        (void)kv_watch_await_open(*ret, kv_now_us() + wait_us);
+        maybe_finish_partly(*ret);
+    }
+    status = (*ret)->opening.status;
+    if (status != KV_OK) {
+        kv_watch_close(ret);
+    }
     return status;
 }

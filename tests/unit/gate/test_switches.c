@@ -26,7 +26,7 @@
 static struct facts {
     uint64_t now_us;
     const char *report; /* NULL: the node does not answer */
-    bool has_map;
+    bool has_map, is_candidate;
     uint32_t map_requests, warnings, announcements;
 } facts;
 
@@ -82,8 +82,9 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
 void gate_account_give(struct gate_account *account, kv_client **client) {}
 
 void gate_announce(const struct gate *gate, kv_client *client, const char *address,
-                   const char *state)
+                   const char *state, uint64_t candidate_us)
 {
+    facts.is_candidate = candidate_us != 0;
 }
 
 bool gate_is_loopback(const char *address)
@@ -187,6 +188,34 @@ CASE(silence_counts_only_while_a_node_lists_the_observer)
     assert_true(facts.warnings > 0);
     run_rounds(LONG_ROUNDS, ALONE);
     assert_int_equal(facts.announcements, 1);
+}
+
+#define CANDIDATE(name, us)                                                                        \
+    "\"" name "\":{\"redis\":\"" name "\",\"sentinel\":\"watched\",\"candidate_us\":" #us "}"
+#define WITH_OWN(entry) "{\"gateways\":{" CANDIDATE("own", 5) "," entry "}}"
+
+CASE(agreeing_gateways_keep_the_oldest_candidate_until_it_goes)
+{
+    static struct gate gate = {
+        .listeners = "redis", .redis_address = "own", .agrees_on_master = true};
+    server_switches_destroy(&fake.switches);
+    fake.gate = &gate;
+    fake.switches = server_switches_new(&fake);
+    assert_null(server_switches_candidate(fake.switches, 0));
+    run_rounds(1, WITH_OWN(CANDIDATE("other", 4) "," CANDIDATE("new", 6)));
+    run_rounds(LONG_ROUNDS, NULL);
+    assert_string_equal(server_switches_candidate(fake.switches, 0), "other");
+    run_rounds(LONG_ROUNDS, WITH_OWN(CANDIDATE("other", 4)));
+    assert_int_equal(facts.announcements, 0);
+    run_rounds(LONG_ROUNDS, WITH_OWN(CANDIDATE("new", 6)));
+    run_rounds(LONG_ROUNDS, WITH_OWN(CANDIDATE("other", 7) "," ENTRY("alone")));
+    assert_string_equal(server_switches_candidate(fake.switches, 0), "own");
+    assert_null(server_switches_candidate(fake.switches, 2));
+    assert_int_equal(facts.announcements, 1);
+    assert_true(facts.is_candidate);
+    fake.sentinel.contact = SERVER_CONTACT_LOST;
+    run_rounds(1, NULL);
+    assert_false(facts.is_candidate);
 }
 
 /* NOLINTEND(misc-unused-parameters) */

@@ -432,7 +432,10 @@ bool server_feed_open(struct redis_call *call, struct gate_account *account, kv_
 {
     feed->account = account;
     kv_status status = gate_account_take(account, &feed->link.client);
-    if (status == KV_OK) {
+    if (status == KV_OK && feed->may_open_partly) {
+        status = kv_watch_open_partly(feed->link.client, gate_bytes(prefix),
+                                      server_job_left_ms(call->context), &feed->watch);
+    } else if (status == KV_OK) {
         status = kv_watch_open(feed->link.client, gate_bytes(prefix), NULL, 0,
                                server_job_left_ms(call->context), &feed->watch);
     }

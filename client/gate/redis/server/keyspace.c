@@ -428,8 +428,7 @@ static bool delete_keys(struct walk *walk, bool *begun)
     }
     if (walk->failed && *begun) {
         kv_buffer_clear(&walk->call->reply.bytes);
-        redis_error(&walk->call->reply, "INDOUBT only some of the keys may have been deleted: %s",
-                    kv_client_error(walk->job->client));
+        redis_error(&walk->call->reply, SERVER_PARTLY_DELETED, kv_client_error(walk->job->client));
     }
     walk_close(walk);
     return !walk->failed;

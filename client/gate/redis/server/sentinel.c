@@ -113,6 +113,9 @@ static void on_probed(struct server_job *job)
     struct server_sentinel *sentinel = &server->sentinel;
     sentinel->contact = sentinel->probed;
     sentinel->probe_us = kv_now_us() + PROBE_PAUSE_US;
+    if (sentinel->probed == SERVER_CONTACT_GOOD && job->gate->agrees_on_master) {
+        sentinel->has_named_itself = true; /* Other gateways may have named this one. */
+    }
     if (sentinel->probed == SERVER_CONTACT_LOST && sentinel->has_named_itself &&
         !job->gate->draining) {
         fputs("kvgate: the cluster does not answer; closing the Redis connections, so that "
@@ -126,8 +129,9 @@ static void on_probed(struct server_job *job)
 void server_sentinel_turn(struct server *server)
 {
     struct server_sentinel *sentinel = &server->sentinel;
-    if (sentinel->contact == SERVER_CONTACT_UNKNOWN || server->gate->draining ||
-        kv_now_us() < sentinel->probe_us) {
+    const bool is_in_use =
+        sentinel->contact != SERVER_CONTACT_UNKNOWN || server->gate->agrees_on_master;
+    if (!is_in_use || server->gate->draining || kv_now_us() < sentinel->probe_us) {
         return;
     }
     sentinel->probe_us = UINT64_MAX;
@@ -139,9 +143,42 @@ void server_sentinel_turn(struct server *server)
 
 /* ---- SENTINEL ---- */
 
-static void describe_master(struct redis_reply *reply, const char *name, const char *host,
+static void write_fields(struct redis_reply *reply, const char *const fields[][2], size_t count)
+{
+    redis_map(reply, count);
+    for (size_t i = 0; i < count; i++) {
+        redis_text(reply, fields[i][0]);
+        redis_text(reply, fields[i][1]);
+    }
+}
+
+/* Return the number of the other candidates, and describe each in `ret` unless that is NULL. */
+static uint32_t describe_others(const struct server *server, struct redis_reply *ret)
+{
+    const char *address = NULL;
+    uint32_t count = 0;
+    for (uint32_t i = 0; (address = server_switches_candidate(server->switches, i)) != NULL; i++) {
+        char host[GATE_ADDRESS_BYTES];
+        const char *port = gate_address_split(address, host);
+        if (port == NULL || strcmp(address, server->gate->redis_address) == 0) {
+            continue;
+        }
+        const char *const fields[][2] = {
+            {"name", address}, {"ip", host}, {"port", port}, {"flags", "sentinel"}};
+        if (ret != NULL) {
+            write_fields(ret, fields, sizeof fields / sizeof *fields);
+        }
+        count++;
+    }
+    return count;
+}
+
+static void describe_master(struct redis_call *call, const char *name, const char *host,
                             const char *port)
 {
+    const struct server_connection *connection = call->context;
+    char others[sizeof "4294967295"];
+    (void)snprintf(others, sizeof others, "%u", describe_others(connection->server, NULL));
     const char *const fields[][2] = {{"name", name},
                                      {"ip", host},
                                      {"port", port},
@@ -149,13 +186,9 @@ static void describe_master(struct redis_reply *reply, const char *name, const c
                                      {"role-reported", "master"},
                                      {"config-epoch", "0"},
                                      {"num-slaves", "0"},
-                                     {"num-other-sentinels", "0"},
+                                     {"num-other-sentinels", others},
                                      {"quorum", "1"}};
-    redis_map(reply, sizeof fields / sizeof *fields);
-    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
-        redis_text(reply, fields[i][0]);
-        redis_text(reply, fields[i][1]);
-    }
+    write_fields(&call->reply, fields, sizeof fields / sizeof *fields);
 }
 
 /* Valkey's clients say "primary" where those of Redis say "master". */
@@ -220,14 +253,15 @@ bool server_sentinel_words(const char *address, char ret[SERVER_SENTINEL_WORDS_B
     return port != NULL;
 }
 
-static void name_itself(struct redis_call *call)
+/* `agreed` is NULL for a gateway that names itself. */
+static void name_master(struct redis_call *call, const char *agreed)
 {
     const struct server_connection *connection = call->context;
     const char *names[SERVER_MASTER_NAMES_MAX];
     const uint32_t count = server_sentinel_names(connection->server, names);
     char address[SERVER_SENTINEL_ADDRESS_BYTES], words[SERVER_SENTINEL_WORDS_BYTES], *port = words;
     server_sentinel_address(connection, address);
-    (void)server_sentinel_words(address, words);
+    (void)server_sentinel_words(agreed != NULL ? agreed : address, words);
     const char *host = strsep(&port, " ");
     connection->server->sentinel.has_named_itself = true;
     if (asks_for_address(call)) {
@@ -237,10 +271,10 @@ static void name_itself(struct redis_call *call)
     } else if (asks_for_list(call)) {
         redis_array(&call->reply, count);
         for (uint32_t i = 0; i < count; i++) {
-            describe_master(&call->reply, names[i], host, port);
+            describe_master(call, names[i], host, port);
         }
     } else {
-        describe_master(&call->reply, redis_word(call, 2), host, port);
+        describe_master(call, redis_word(call, 2), host, port);
     }
 }
 
@@ -251,14 +285,26 @@ static void finish_sentinel(struct server_job *job)
     struct redis_call *call = job->task->calls;
     const struct server *server = ((struct server_connection *)call->context)->server;
     const bool serves = !job->gate->draining && server->sentinel.contact == SERVER_CONTACT_GOOD;
-    if (serves) {
-        name_itself(call);
+    const char *agreed = server_switches_candidate(server->switches, 0);
+    if (serves && (agreed != NULL || !job->gate->agrees_on_master)) {
+        name_master(call, agreed);
     } else if (asks_for_list(call)) {
         redis_array(&call->reply, 0);
+    } else if (serves) {
+        redis_error(&call->reply, "TRYAGAIN this gateway does not know the other gateways yet; ask "
+                                  "another one, and read this one's log if that lasts");
     } else {
         redis_error(&call->reply, "TRYAGAIN this gateway %s; ask another one",
                     job->gate->draining ? "is stopping" : "gets no answer from the cluster");
     }
+}
+
+static void finish_sentinels(struct server_job *job)
+{
+    struct redis_call *call = job->task->calls;
+    const struct server *server = ((struct server_connection *)call->context)->server;
+    redis_array(&call->reply, describe_others(server, NULL));
+    (void)describe_others(server, &call->reply);
 }
 
 static void run_sentinel(struct redis_call *call)
@@ -276,6 +322,8 @@ static void run_sentinel(struct redis_call *call)
     } else if (!lists && !is_master_name(server, call->words[2])) {
         redis_error(&call->reply, "ERR No such master with that name; use '" MASTER_NAME
                                   "', or start kvgate with --master-name");
+    } else if (redis_word_is(call, 1, "sentinels")) {
+        job->finish = finish_sentinels;
     } else if (asks_for_others) {
         redis_array(&call->reply, 0);
     } else {

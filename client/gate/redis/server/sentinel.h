@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sentinel: each gateway is a Redis Sentinel that names itself as the master, so a client can list
- * several gateways and fail over between them. On the loop's thread. [gate.md, R74] */
+ * several gateways and fail over between them. With --sentinel-agree, it names the master of
+ * switches.h instead. On the loop's thread. [gate.md, R74] */
 #ifndef CLIENT_GATE_REDIS_SERVER_SENTINEL_H
 #define CLIENT_GATE_REDIS_SERVER_SENTINEL_H
 

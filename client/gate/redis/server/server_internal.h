@@ -41,6 +41,9 @@
 /* The version of Redis whose commands these are; clients choose theirs by it. */
 #define SERVER_REDIS_VERSION "7.0.15"
 
+/* The error of a deletion in steps that has failed after it began; %s is the reason. */
+#define SERVER_PARTLY_DELETED "INDOUBT only some of the keys may have been deleted: %s"
+
 /* A client that the loop runs. */
 struct server_link {
     kv_client *client; /* NULL: none */
@@ -83,6 +86,7 @@ struct server_tenant {
         struct server_link link;
         kv_watch *watch;
         struct gate_account *account; /* channels.c: the lender of the client */
+        bool may_open_partly;         /* as kv_watch_open_partly does */
     } feeds[SERVER_FEEDS];
 };
 
@@ -134,6 +138,7 @@ struct server_connection {
     struct gate_task *unrelayed;    /* the first of `tasks` that relay.c has yet to look at */
     uint32_t task_count, unordered_count, reading_count;
     uint64_t answered_count;
+    uint64_t muted_count; /* CLIENT REPLY: replies are dropped while answered_count is below this */
     size_t task_bytes;
     bool waits_for_window; /* `held` does */
     bool blocked;          /* by the last task */
@@ -277,8 +282,8 @@ void server_procedures_turn(struct server_tenant *tenant);
 
 /* ---- wide.c ---- */
 
-/* Make a job of a bound call that is an MGET with too many keys for one command of the
- * store. */
+/* Make a job of a bound call that is an MGET, DEL or UNLINK with too many keys for one command of
+ * the store. */
 void server_maybe_widen(struct redis_call *call);
 
 /* ---- scripts.c: true if they have taken the task. ---- */

@@ -7,6 +7,7 @@
 #include "client/gate/redis/server/switches.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <xxhash.h>
@@ -16,6 +17,7 @@
 #include "client/lib/kv_discovery.h"
 #include "client/survey/survey.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 
 /* From the start of one round to that of the next. */
 #define ROUND_US 500000
@@ -61,11 +63,13 @@ struct peer {
     char address[SERVER_SENTINEL_ADDRESS_BYTES];
     enum state state; /* in the present round */
     uint32_t silent_rounds;
+    uint64_t candidate_us; /* the Unix time of its start, by its own clock; 0: it is no candidate */
 };
 
 /* The job of a round has this while it runs. */
 struct watch {
     enum state state; /* this gateway's own */
+    uint64_t candidate_us;
     char address[SERVER_SENTINEL_ADDRESS_BYTES];
     bool is_listed;         /* a node has listed this gateway in the present round */
     bool has_heard_watched; /* a node has listed a watched gateway in any round */
@@ -86,6 +90,12 @@ struct server_switches {
     uint64_t alert_end_us, look_us;   /* after the first, a round also waits for the second */
     char address[SERVER_SENTINEL_ADDRESS_BYTES]; /* the address that subscribers have reached */
     struct watch watch;
+
+    /* These are for --sentinel-agree. */
+    uint64_t started_us;                        /* a Unix time */
+    char master[SERVER_SENTINEL_ADDRESS_BYTES]; /* the last one that was chosen; empty: none yet */
+    uint32_t candidate_count;
+    struct peer candidates[PEERS_MAX]; /* as of the last round, the oldest first */
 };
 
 /* ---- A round, on a job's thread ---- */
@@ -145,9 +155,11 @@ static void take_report(void *context, uint32_t node, kv_bytes answer)
         if (age_us >= FRESH_US) {
             continue;
         }
-        struct peer heard = {.name = XXH3_64bits(name, strlen(name)),
-                             .state = state_of(entry),
-                             .silent_rounds = (uint32_t)(MAX(age_us, 0) / ROUND_US)};
+        struct peer heard = {
+            .name = XXH3_64bits(name, strlen(name)),
+            .state = state_of(entry),
+            .candidate_us = (uint64_t)json_integer_value(json_object_get(entry, "candidate_us")),
+            .silent_rounds = (uint32_t)(MAX(age_us, 0) / ROUND_US)};
         (void)snprintf(heard.address, sizeof heard.address, "%s", survey_word(entry, "redis"));
         watch->is_listed = watch->is_listed || strcmp(heard.address, watch->address) == 0;
         watch->has_heard_watched = watch->has_heard_watched || heard.state == STATE_WATCHED;
@@ -170,7 +182,7 @@ static const char *exchange(const struct gate *gate, struct watch *watch)
         (void)kv_discovery_await(client, kv_now_us() + CONTACT_US);
     }
     if (status == KV_OK) {
-        gate_announce(gate, client, watch->address, state_names[watch->state]);
+        gate_announce(gate, client, watch->address, state_names[watch->state], watch->candidate_us);
         status = kv_inspect(client, /* status */ NULL, /* node */ 0, "{\"ask\":\"report\"}",
                             kv_patience_us(client, ANSWER_US) / 1000, take_report, watch);
     }
@@ -242,8 +254,10 @@ static void run_round(struct server_job *job)
 
 /* ---- On the loop's thread ---- */
 
+/* Send the subscribers from the gateway `gone` to the agreed master, or else to this gateway. */
 static void announce(struct server *server, const char *gone)
 {
+    const char *master = server_switches_candidate(server->switches, 0);
     const kv_slice channel = kv_slice_of_text(SERVER_SWITCH_CHANNEL);
     const char *names[SERVER_MASTER_NAMES_MAX];
     const uint32_t count = server_sentinel_names(server, names);
@@ -261,17 +275,60 @@ static void announce(struct server *server, const char *gone)
             continue;
         }
         server_sentinel_address(connection, address);
-        (void)server_sentinel_words(address, words);
+        (void)server_sentinel_words(master != NULL ? master : address, words);
         for (uint32_t i = 0; i < count; i++) {
             (void)snprintf(text, sizeof text, "%s %s %s", names[i], old_words, words);
             server_channels_tell(connection, channel, kv_slice_of_text(text));
         }
         told++;
     }
+    if (master != NULL) {
+        (void)fprintf(stderr,
+                      "kvgate: Sentinel clients that were told to leave %s for the master %s: %u\n",
+                      gone, master, told);
+        return;
+    }
     (void)fprintf(
         stderr,
         "kvgate: the gateway %s has gone; Sentinel clients that were told to use this one: %u\n",
         gone, told);
+}
+
+const char *server_switches_candidate(const struct server_switches *switches, uint32_t rank)
+{
+    return rank < switches->candidate_count ? switches->candidates[rank].address : NULL;
+}
+
+static int compare_candidates(const void *left, const void *right)
+{
+    const struct peer *a = left, *b = right;
+    if (a->candidate_us != b->candidate_us) {
+        return a->candidate_us < b->candidate_us ? -1 : 1;
+    }
+    return strcmp(a->address, b->address);
+}
+
+/* [R78] All gateways read the same lists, so they agree without a vote, whatever their clocks say.
+ * The oldest one wins, so that a gateway that starts moves no clients. */
+static void choose_master(struct server_switches *switches)
+{
+    const struct watch *watch = &switches->watch;
+    switches->candidate_count = 0;
+    for (uint32_t i = 0; i < watch->peer_count; i++) {
+        if (watch->peers[i].candidate_us != 0) {
+            switches->candidates[switches->candidate_count++] = watch->peers[i];
+        }
+    }
+    qsort(switches->candidates, switches->candidate_count, sizeof *switches->candidates,
+          compare_candidates);
+    const char *master = server_switches_candidate(switches, 0);
+    if (master == NULL || strcmp(master, switches->master) == 0) {
+        return;
+    }
+    if (switches->master[0] != '\0') {
+        announce(switches->server, switches->master);
+    }
+    memcpy(switches->master, master, sizeof switches->master);
 }
 
 static void on_round(struct server_job *job)
@@ -280,8 +337,17 @@ static void on_round(struct server_job *job)
     const struct peer *gone = (const struct peer *)job->found.data;
     KV_ASSERT(switches->is_running && job->found.size % sizeof *gone == 0);
     switches->is_running = false;
-    for (size_t i = 0; i < job->found.size / sizeof *gone && !job->gate->draining; i++) {
-        announce(switches->server, gone[i].address);
+    if (job->gate->draining) {
+        return;
+    }
+    if (job->gate->agrees_on_master) {
+        choose_master(switches);
+    }
+    for (size_t i = 0; i < job->found.size / sizeof *gone; i++) {
+        /* A candidate has had clients only if it was the master. */
+        if (!job->gate->agrees_on_master || gone[i].candidate_us == 0) {
+            announce(switches->server, gone[i].address);
+        }
     }
 }
 
@@ -311,6 +377,9 @@ static enum state next_state(const struct server_switches *switches)
     if (server->gate->draining) {
         return was_watched ? STATE_STOPPED : STATE_IDLE;
     }
+    if (server->gate->agrees_on_master) {
+        return STATE_WATCHED;
+    }
     const bool was_asked = server->sentinel.contact != SERVER_CONTACT_UNKNOWN;
     return has_subscriber(server, /* by_pattern */ was_asked) ||
                    (was_watched && switches->is_wanted)
@@ -339,7 +408,7 @@ void server_switches_turn(struct server_switches *switches)
         return;
     }
     const uint64_t now_us = kv_now_us();
-    if (has_subscriber(server, /* by_pattern */ true)) {
+    if (server->gate->agrees_on_master || has_subscriber(server, /* by_pattern */ true)) {
         switches->linger_end_us = now_us + LINGER_US;
     }
     switches->is_wanted = !is_draining && now_us < switches->linger_end_us;
@@ -350,6 +419,8 @@ void server_switches_turn(struct server_switches *switches)
     if (is_draining && switches->watch.state == STATE_IDLE) {
         return;
     }
+    switches->watch.candidate_us =
+        server->sentinel.contact == SERVER_CONTACT_LOST ? 0 : switches->started_us;
     memcpy(switches->watch.address, switches->address, sizeof switches->address);
     switches->round_us = MAX(switches->round_us, now_us - ROUND_US / 2) + ROUND_US;
     if (may_skip_round(switches, now_us)) {
@@ -367,7 +438,8 @@ void server_switches_note(struct server_switches *switches,
                           const struct server_connection *connection)
 {
     char address[SERVER_SENTINEL_ADDRESS_BYTES];
-    if (switches->server->gate->listeners == NULL || connection->stream.socket < 0) {
+    const struct gate *gate = switches->server->gate;
+    if (gate->listeners == NULL || gate->agrees_on_master || connection->stream.socket < 0) {
         return;
     }
     server_sentinel_address(connection, address);
@@ -390,6 +462,12 @@ struct server_switches *server_switches_new(struct server *server)
 {
     struct server_switches *switches = kv_alloc_zero(1, sizeof *switches);
     switches->server = server;
+    if (server->gate->agrees_on_master) {
+        (void)snprintf(switches->address, sizeof switches->address, "%s",
+                       server->gate->redis_address);
+        switches->started_us = kv_unix_us();
+        switches->is_wanted = true;
+    }
     return switches;
 }
 

@@ -4,12 +4,15 @@
  *
  * Model.      A gateway that has subscribers of that channel renews its entry in the nodes' lists
  *             of gateways, and reads those lists. It announces itself to its subscribers, once, for
- *             each such gateway that has stopped or fallen silent. On the loop's thread.
+ *             each such gateway that has stopped or fallen silent. With --sentinel-agree, a gateway
+ *             always does these rounds, and announces the oldest *candidate*: a gateway that has
+ *             that option and is not cut off. On the loop's thread.
  * Ownership.  The server owns one. */
 #ifndef CLIENT_GATE_REDIS_SERVER_SWITCHES_H
 #define CLIENT_GATE_REDIS_SERVER_SWITCHES_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #define SERVER_SWITCH_CHANNEL "+switch-master"
 
@@ -27,6 +30,10 @@ void server_switches_note(struct server_switches *switches,
 
 /* Renew the entry and read the others, if that is due. */
 void server_switches_turn(struct server_switches *switches);
+
+/* Return the address of a candidate, or NULL after the last. Rank 0 is the master. The text lasts
+ * until the next round ends. A gateway without --sentinel-agree knows no candidates. */
+const char *server_switches_candidate(const struct server_switches *switches, uint32_t rank);
 
 /* Return true once a draining gateway has told the others, has failed to, or has no need to. */
 bool server_switches_have_ended(const struct server_switches *switches);

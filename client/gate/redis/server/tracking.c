@@ -3,6 +3,7 @@
  * prefixes only the changes of database 0. So the gateway checks the users' rights itself. */
 #include "client/gate/redis/server/tracking.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -70,7 +71,7 @@ static bool is_broken(const struct server_tracker *tracker)
     return tracker->receiver == NULL || tracker->receiver->tenant != tracker->connection->tenant;
 }
 
-static void write_invalidation(struct redis_reply *message, struct invalidation *invalidation)
+static void write_head(struct redis_reply *message)
 {
     redis_push(message, message->resp3 ? 2 : 3);
     if (message->resp3) {
@@ -79,11 +80,35 @@ static void write_invalidation(struct redis_reply *message, struct invalidation 
         redis_text(message, "message");
         redis_text(message, SERVER_TRACKING_CHANNEL);
     }
+}
+
+/* Without BCAST, Redis names one key in each message, and Redisson reads only the first. */
+static void write_each_key(struct redis_reply *message, const struct invalidation *invalidation)
+{
+    const char *bulk = (const char *)invalidation->keys.bytes.data;
+    for (size_t i = 0; i < invalidation->count; i++) {
+        char *head_end = NULL;
+        const size_t size = strtoul(bulk + strlen("$"), &head_end, 10);
+        const char *key = head_end + strlen("\r\n");
+        write_head(message);
+        redis_array(message, 1);
+        redis_bulk(message, kv_slice_of(key, size));
+        bulk = key + size + strlen("\r\n");
+    }
+}
+
+static void write_invalidation(struct redis_reply *message, enum tracker_mode mode,
+                               struct invalidation *invalidation)
+{
     if (invalidation->of_all) {
+        write_head(message);
         redis_null(message);
-    } else {
+    } else if (mode == TRACKER_BROADCAST) {
+        write_head(message);
         redis_array(message, invalidation->count);
         redis_elements(message, &invalidation->keys);
+    } else {
+        write_each_key(message, invalidation);
     }
 }
 
@@ -99,7 +124,7 @@ static void send_now(struct server_tracker *tracker, struct server_connection *r
             redis_integer(&message, tracker->redirect);
         }
     } else if (receiver->resp3 || (tracker->redirect != 0 && receiver->subscription_count > 0)) {
-        write_invalidation(&message, invalidation);
+        write_invalidation(&message, tracker->mode, invalidation);
     }
     server_connection_send(receiver, &message);
     server_touch(receiver);
@@ -570,7 +595,7 @@ static void finish_on(struct server_job *job)
     server_feed_adopt(server, &server->tracking_feed, &job->feeds[SERVER_FEED_KEYS]);
 }
 
-/* The job always opens a feed, because the present one may be closed by the time it finishes. */
+/* A partition that answers late gives the feed a gap, which invalidates the earlier reads. */
 static void run_on(struct redis_call *call)
 {
     struct server_job *job = call->context;
@@ -579,6 +604,7 @@ static void run_on(struct redis_call *call)
         return;
     }
     job->finish = finish_on;
+    job->feeds[SERVER_FEED_KEYS].may_open_partly = true;
     (void)server_feed_open(call, job->gate->own, (kv_slice){0}, &job->feeds[SERVER_FEED_KEYS]);
 }
 
@@ -590,6 +616,16 @@ void server_maybe_track(struct redis_call *call)
         redis_word_is(call, 1, "tracking") && redis_word_is(call, 2, "on")) {
         call->command = &on;
     }
+}
+
+bool server_tracking_join(struct redis_call *call)
+{
+    const struct server_connection *connection = call->context;
+    if (call->command->run != run_on || connection->server->tracking_feed.watch == NULL) {
+        return false;
+    }
+    start_tracking(call);
+    return true;
 }
 
 void server_tracking_run(struct redis_call *call)

@@ -21,6 +21,9 @@ struct server_connection;
 /* Make a job of a call that is CLIENT TRACKING ON, because it opens a feed. */
 void server_maybe_track(struct redis_call *call);
 
+/* If a job that begins is such a call, and the feed is open, answer it and return true. */
+bool server_tracking_join(struct redis_call *call);
+
 /* Answer any other CLIENT TRACKING; answer CLIENT TRACKINGINFO; answer CLIENT CACHING. */
 void server_tracking_run(struct redis_call *call);
 void server_tracking_describe(struct redis_call *call);

@@ -129,8 +129,11 @@ static void follow_call(struct server_tracker *tracker, const struct gate_trace 
         (redis_word_is(call, 0, "flushall") || redis_word_is(call, 0, "flushdb"))) {
         own->of_all = true;
     }
+    const bool is_wide_deletion =
+        call->command->way == REDIS_WAY_JOB &&
+        (redis_word_is(call, 0, "del") || redis_word_is(call, 0, "unlink"));
     for (uint32_t i = 0; i < redis_key_count(call); i++) {
-        if (redis_command_writes(call->command)) {
+        if (redis_command_writes(call->command) || is_wide_deletion) {
             on_write(tracker, redis_key(call, i), own);
         } else {
             on_read(tracker, trace, redis_key(call, i));

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* wide: an MGET with more keys than a command of the store takes. It runs as a job, and reads
- * its keys in parts from one snapshot of the range that they span. */
+/* wide: commands with more keys than a command of the store takes, which run as jobs. An MGET reads
+ * its keys in parts from one snapshot of the range that they span. A DEL or UNLINK deletes them in
+ * parts, and so is not atomic. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/format/operation.h"
 #include "client/gate/redis/server/server_internal.h"
@@ -77,11 +79,51 @@ static void run_wide_mget(struct redis_call *call)
     kv_snapshot_close(&snapshot);
 }
 
+/* Delete one part of the keys, from `first` on, and add those that existed to *deleted. */
+static kv_status delete_part(const struct redis_call *call, uint32_t first, int64_t *deleted)
+{
+    const struct server_job *job = call->context;
+    const uint32_t count = MIN(redis_key_count(call) - first, KV_BATCH_KEYS_MAX);
+    kv_step steps[KV_BATCH_KEYS_MAX];
+    kv_result *result = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        steps[i] = (kv_step){.code = KV_STEP_DELETE, .key = gate_bytes(redis_key(call, first + i))};
+    }
+    const kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = count};
+    const kv_status status = kv_execute(job->client, &op, &result);
+    for (uint32_t row = 0; status == KV_OK && row < count; row++) {
+        *deleted += kv_result_present(result, row);
+    }
+    kv_result_free(result);
+    return status;
+}
+
+static void run_wide_delete(struct redis_call *call)
+{
+    struct server_job *job = call->context;
+    int64_t deleted = 0;
+    kv_status status = gate_account_take(job->account, &job->client);
+    for (uint32_t at = 0; at < redis_key_count(call) && status == KV_OK; at += KV_BATCH_KEYS_MAX) {
+        status = job->gate->stopping ? KV_CLOSED : delete_part(call, at, &deleted);
+    }
+    if (status == KV_OK) {
+        redis_integer(&call->reply, deleted);
+    } else if (deleted > 0 || kv_status_in_doubt(status)) {
+        redis_error(&call->reply, SERVER_PARTLY_DELETED, kv_client_error(job->client));
+    } else {
+        gate_reply_failure(&call->reply, status, job->client, /* wrote */ true);
+    }
+}
+
 void server_maybe_widen(struct redis_call *call)
 {
     static const struct redis_command wide = {"mget",        -2, REDIS_KEYS_ALL, REDIS_WAY_JOB,
                                               run_wide_mget, 0};
+    static const struct redis_command deletion = {
+        "del", -2, REDIS_KEYS_ALL, REDIS_WAY_JOB, run_wide_delete, 0};
     if (redis_key_count(call) > KV_BATCH_KEYS_MAX && strcmp(call->command->name, wide.name) == 0) {
         call->command = &wide;
+    } else if (call->command->way == REDIS_WAY_DELETE && redis_key_count(call) > KV_TXN_STEPS_MAX) {
+        call->command = &deletion;
     }
 }
