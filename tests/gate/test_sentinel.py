@@ -225,6 +225,7 @@ class Agreement(Listening):
         self.await_agreement(alone)
         first.close()
         self.assertEqual(third.events.read(), switch(first, second))
+        self.await_agreement(second, third)
         first = self.start("--sentinel-agree", port=first.port)
         self.await_agreement(second, third, first)
         second.process.kill()
