@@ -123,6 +123,10 @@ class Times(Case):
             answers = run(sys.executable, "-Bc", "from datetime import datetime; from zoneinfo import ZoneInfo" + script, self.gate.http, *times)
             self.assertEqual(["the local time" in answer for answer in answers.split("\0")[:-1]], [hour == 2] * 3, answers)
 
+    def test_python_sends_the_last_day_of_its_calendar(self):
+        script = "from datetime import datetime" + PYTHON.replace("at=at", "at=datetime.fromisoformat(at)")
+        self.assertNotIn("year 10000", run(sys.executable, "-Bc", script, self.gate.http, "9999-12-31"))
+
     def test_a_restore_warns_of_a_time_that_is_still_to_come(self):
         offset = f"{datetime.now(ZoneInfo('UTC')).hour * -1 + 11:+03}:00"  # There it is between 11:00 and 12:00.
         for text, advice in ((f"23:50 {offset}", "did you mean 'yesterday 23:50"), ("2094-07-14", "check its date")):

@@ -34,7 +34,8 @@ def day_of(words: str) -> date:
 
 def unix_time(time: datetime) -> float:
     """A time that occurs twice needs no warning, because its `fold` says which one is meant."""
-    if time.replace(fold=0).timestamp() > time.replace(fold=1).timestamp():
+    has_next_day = time.year < date.max.year  # With a fold, Python looks one day ahead.
+    if has_next_day and time.replace(fold=0).timestamp() > time.replace(fold=1).timestamp():
         log.warning("kvclient: the clocks skip the local time %s; give it in UTC", time)
     return time.timestamp()
 
