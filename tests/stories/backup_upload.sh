@@ -72,10 +72,18 @@ same "the changed files" "" "$(comm -23 <(echo "$before") <(files))"
 await 30 flock -n fixed true
 cp -a fixed released
 rmdir released/.uploaded-2 && echo 2 >released/.uploaded # as version 0.10 wrote it
-for name in fixed released; do
+cp -a fixed fetched
+mkdir fetched/.uploaded-{0,1} # as rsync leaves them
+for name in fixed released fetched; do
     expect 0 kvctl backup --keep 1 "$name"
     same "the files that were not uploaded" "deletes $name/000003" "$(grep -o 'deletes [^-]*' <<<"$err")"
 done
+expect 0 kvctl backup --keep 1 fetched --upload true
+same "the counters" fetched/.uploaded-5 "$(echo fetched/.uploaded-*)"
+
+say "the timer's user can read what a first run by root has left for good"
+expect 0 sh -c 'umask 077 && kvctl backup --keep 1 private --upload true'
+same "the modes" "644 755" "$(stat -c %a private/.uploaded private/.uploaded-1 | xargs)"
 
 say "an upload with a key is preceded by a warning of each file without one"
 expect 0 kvctl keygen backup backup.key

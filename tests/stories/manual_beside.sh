@@ -61,6 +61,10 @@ same "the host's settings" "KV_KEEP=48 KV_IDENTITY=host/keys/node-1.pem KV_BACKU
 
 rclone() { printf 'Configuration file is stored at:\n%s\n' "$work/own.conf"; }
 echo '[s3]' >own.conf
+mv host/client.env keyed.env && echo KV_KEEP=48 >host/client.env
+has "the refusal" "has no key" "$(eval "$(manual_block run timer-upload)" 2>&1)"
+same "the settings of a timer without a key" KV_KEEP=48 "$(cat host/client.env)"
+mv keyed.env host/client.env
 manual timer-upload
 same "the timer's settings of rclone" "[s3] 600" "$(cat host/rclone.conf) $(stat -c %a host/rclone.conf)"
 # The unit's own command, with the host's settings, makes a backup that needs the key.

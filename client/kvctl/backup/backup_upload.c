@@ -3,12 +3,14 @@
  * when kvctl is interrupted or killed. It also records the outcome. */
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <utime.h>
@@ -27,6 +29,10 @@
 #define MARK_TIME_S   1000000000
 #define MARK_NAME     ".uploaded"
 #define MARK_BYTES    sizeof "18446744073709551615\n"
+
+/* Root may have begun the timer's series, and rclone fails at a directory that it cannot read. */
+#define COUNTER_MODE 0755
+#define MARK_MODE    0644
 
 /* An upload tool has this long to abort its transfers before it is killed. */
 #define GRACE_US 5000000
@@ -126,50 +132,65 @@ void kvctl_upload_tell(const struct kvctl_options *options, bool has_failed)
     kv_client_close(&client);
 }
 
-/* Return false if the series has no counter. */
-static bool read_counter(const char *directory, unsigned long *ret)
+/* Return the name of the next counter, or NULL. A series has several after a kill, or if it was
+ * fetched from a copy that has kept each one. */
+static const char *next_counter(DIR *files)
 {
-    DIR *files = opendir(directory);
-    if (files == NULL) {
-        return false;
-    }
     const struct dirent *file = readdir(files);
     while (file != NULL && fnmatch(COUNTER_FRONT "+([0-9])", file->d_name, FNM_EXTMATCH) != 0) {
         file = readdir(files);
     }
-    const bool has_counter = file != NULL;
-    if (has_counter) {
-        *ret = strtoul(file->d_name + strlen(COUNTER_FRONT), NULL, 10);
+    return file != NULL ? file->d_name : NULL;
+}
+
+/* Set the highest number. Return false if the series has no counter. */
+static bool read_counter(const char *directory, unsigned long *ret)
+{
+    bool has_counter = false;
+    DIR *files = opendir(directory);
+    if (files == NULL) {
+        return false;
+    }
+    for (const char *name = next_counter(files); name != NULL; name = next_counter(files)) {
+        const unsigned long number = strtoul(name + strlen(COUNTER_FRONT), NULL, 10);
+        if (!has_counter || number > *ret) {
+            *ret = number;
+        }
+        has_counter = true;
     }
     (void)closedir(files);
     return has_counter;
 }
 
-static enum status name_counter(const char *directory, unsigned long number, struct file_path *ret,
-                                struct file_error *error)
+static void remove_other_counters(const char *directory, const char *kept)
 {
-    char name[sizeof COUNTER_FRONT + MARK_BYTES];
-    (void)snprintf(name, sizeof name, COUNTER_FRONT "%lu", number);
-    return file_path_join(ret, directory, name, error);
+    DIR *files = opendir(directory);
+    if (files == NULL) {
+        return;
+    }
+    for (const char *name = next_counter(files); name != NULL; name = next_counter(files)) {
+        if (strcmp(name, kept) != 0) {
+            (void)unlinkat(dirfd(files), name, AT_REMOVEDIR);
+        }
+    }
+    (void)closedir(files);
 }
 
 static enum status write_counter(const char *directory, unsigned long number,
                                  struct file_error *error)
 {
-    struct file_path old, path;
-    unsigned long last = 0;
-    enum status status = name_counter(directory, number, &path, error);
-    if (status != STATUS_OK) {
-        return status;
-    }
-    if (!read_counter(directory, &last)) {
-        return file_create_directory(path.text, 0750, error);
-    }
-    status = name_counter(directory, last, &old, error);
+    struct file_path path;
+    char name[sizeof COUNTER_FRONT + MARK_BYTES];
+    (void)snprintf(name, sizeof name, COUNTER_FRONT "%lu", number);
+    enum status status = file_path_join(&path, directory, name, error);
     if (status == STATUS_OK) {
-        status = file_rename(NULL, old.text, path.text, error);
+        status = file_create_directory(path.text, COUNTER_MODE, error);
     }
-    return status == STATUS_OK ? file_persist_name(path.text, error) : status;
+    if (status == STATUS_OK) {
+        (void)fchmodat(AT_FDCWD, path.text, COUNTER_MODE, AT_SYMLINK_NOFOLLOW);
+        remove_other_counters(directory, name);
+    }
+    return status;
 }
 
 static enum status maybe_create_mark(const char *directory, struct file_error *error)
@@ -178,6 +199,7 @@ static enum status maybe_create_mark(const char *directory, struct file_error *e
     enum status status = file_path_join(&path, directory, MARK_NAME, error);
     if (status == STATUS_OK && access(path.text, F_OK) != 0) {
         status = file_replace(NULL, path.text, kv_slice_of_text("0\n"), error);
+        (void)fchmodat(AT_FDCWD, path.text, MARK_MODE, AT_SYMLINK_NOFOLLOW);
         (void)utime(path.text, &(struct utimbuf){MARK_TIME_S, MARK_TIME_S});
     }
     return status;
