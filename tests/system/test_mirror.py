@@ -535,14 +535,18 @@ class Surprises(Case):
         for cluster in source, target:
             for name in "ann", "bob", "eve":
                 cluster(f"user add {name} --role writer")
+            cluster("user add dan --role writer --password <<<old")
         target("user add own --role reader")
+        source("user add dan --role reader --password <<<new")
         source("user rotate bob")
         source("user remove eve")
         target(f"mirror {source} --once")
         self.exits(3, target, "mirror --dismiss", "promoted or thawed")
         target("promote")
         self.assertEqual(self.findings(target), {"mirror_differs": "note"})
-        self.assertEqual(self.mends(target), ["kvctl user remove 'eve'", "kvctl user remove 'own'", "kvctl user rotate 'bob'"])
+        dan = "kvctl user add 'dan' --role reader"
+        self.assertEqual(self.mends(target), [dan, "kvctl user remove 'eve'", "kvctl user remove 'own'", "kvctl user rotate 'bob'", f"{dan} --password"])
+        target("user add dan --role reader --password <<<new")
         for line in "remove eve", "add eve --role writer", "rotate bob --password <<<new", "add new --role reader", "add ann --role reader":
             target(f"user {line}")
         self.assertEqual(self.mends(target), ["kvctl user remove 'own'"])
@@ -589,6 +593,12 @@ class Surprises(Case):
         self.assertEqual(revoked(west, f"{east}"), [])
         west("promote")
         self.assertEqual(revoked(east, f"{west}"), [])
+        east("user add inside --role reader")  # It was added after the removal, and so stays.
+        west("user add chief --role admin")
+        west("user remove admin")
+        self.assertEqual(revoked(east, f"{west}"), [])
+        east("user add chief --role admin")
+        self.assertEqual(revoked(east, f"{west}"), ["admin"])
 
     def test_a_password_differs_until_the_standby_has_changed_it_after_the_source(self) -> None:
         source, target = self.pair()
