@@ -23,6 +23,7 @@
 #include "client/gate/access/tls.h"
 #include "client/gate/access/withdrawal.h"
 #include "client/gate/zeromq/zeromq.h"
+#include "client/lib/service_client_file.h"
 #include "multicast/file/file.h"
 #include "multicast/file/resources.h"
 #include "multicast/net/keys.h"
@@ -348,6 +349,20 @@ static void make_gate(struct program *program)
     gate_budget_open(gate);
 }
 
+static void notice_bft_service(struct gate *gate)
+{
+    struct service_client_file file;
+    gate->is_bft = service_is_client_file(gate->endpoints) &&
+                   service_client_file_read(gate->endpoints, &file) == NULL && file.sealed;
+    if (gate->is_bft) {
+        fprintf(stderr,
+                "kvgate: warning: %s is a Byzantine fault-tolerant service, but the clients of a "
+                "gateway verify nothing and must trust it; only plain reads and writes work, so "
+                "prefer kvctl or libkv\n",
+                file.name);
+    }
+}
+
 static void load_tls(struct program *program)
 {
     const char *certificate = program->options[OPTION_CERTIFICATE],
@@ -595,6 +610,7 @@ int main(int argc, char **argv)
         fail(EXIT_FAILURE, "libev", "failed to start");
     }
     load_tls(&program);
+    notice_bft_service(&program.gate);
     open_listeners(&program);
     open_accounts(&program);
     start_servers(&program, loop);

@@ -67,7 +67,9 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
 {
     kv_begin_call(client);
     if (client->sealed != NULL) {
-        kv_set_error(client, KV_SEALED_UNSUPPORTED "; see 'kvctl service status'");
+        kv_set_error(
+            client, "a BFT service supports only commands on keys, and none that inspect or change "
+                    "a cluster; use 'kvctl service status FILE' and the replicas' /metrics");
         client->refused = true;
         return false;
     }

@@ -294,7 +294,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         }
     }
     if (client->sealed != NULL) {
-        status = kv_sealed_explain(client, status);
+        status = kv_sealed_explain(client, call, completion->why, status);
         result = status == KV_REFUSED ? NULL : result;
     }
     kv_call_back(client, call, status, result);

@@ -22,7 +22,7 @@
 
 #define THE_NODE            ((kv_node_id){1})
 
-/* Each copy of a request is ordered, so copies make a busy service busier. A copy therefore waits
+/* A resent request may be ordered again, which makes a busy service busier. A copy therefore waits
  * for three times the recent response time. The first limit applies while only one replica has the
  * request, because that one may be slow on purpose; the second once all have it. */
 #define ALONE_US_MAX  1000000
@@ -35,6 +35,18 @@
 #define COPY_BYTES_MAX (2 * PACKET_BYTES_WANTED)
 #define KEPT_BYTES_MAX (1024 * 1024)
 
+#define LACKS_COMMAND                                                                              \
+    "a BFT service supports no locks, placement, users, snapshots, list of sessions, range "       \
+    "guards, atomic range deletes or reverse scans, and no expiry dates, which Redis expiry, "     \
+    "Idempotency-Key and the writes of the Python, JavaScript and Go packages need; use plain "    \
+    "commands and TTLs of kvctl or libkv, or a service of kind crash"
+#define LACKS_TTL                                                                                  \
+    "a BFT service supports neither keeping a TTL nor one of over 49 days; give each write its "   \
+    "TTL"
+#define LACKS_SETTINGS                                                                             \
+    "a BFT service supports TTLs, leases and procedures only once no replica is of version 0.2; "  \
+    "run 'kvctl service renew', and connect again"
+
 /* Precedes each packet that is kept for that. */
 struct kept {
     uint64_t due_us;
@@ -46,6 +58,14 @@ struct kept {
 struct flight {
     kv_message_id id;
     uint64_t first_us, last_us;
+};
+
+/* [C2] Each replica answers a copied packet, and only the first reply is verified. This many recent
+ * ones are remembered. */
+#define BELIEVED_MAX 32
+struct believed {
+    uint64_t index; /* 0: none */
+    uint32_t position;
 };
 
 struct kv_sealed {
@@ -69,6 +89,8 @@ struct kv_sealed {
     uint64_t answer_us; /* rises at once, and falls slowly */
     const char *doubt;  /* since the last answer that was believed */
     uint32_t doubted;
+    struct believed believed[BELIEVED_MAX];
+    uint32_t believed_count;
     struct wire_answer *answer;
 };
 
@@ -399,11 +421,42 @@ static void meet_replicas(kv_client *client, const struct bft_list *list)
     }
 }
 
+static bool is_believed(const struct kv_sealed *bft, struct believed shown)
+{
+    for (uint32_t i = 0; i < BELIEVED_MAX && shown.index != 0; i++) {
+        if (bft->believed[i].index == shown.index && bft->believed[i].position == shown.position) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The replica in `slot` has replied, and names this leader. */
+static void choose_target(kv_client *client, uint32_t slot, uint32_t hint)
+{
+    struct kv_sealed *bft = client->sealed;
+    const struct bft_list *list = &bft->verifier.list;
+    const uint32_t leader = slot_of_replica(client, list, hint % list->count);
+    const uint64_t now_us = kv_now_us();
+    if (bft->target == NO_SLOT || bft->target == slot) {
+        if (is_reached(client, leader) && bft->shunned_until_us[leader] < now_us) {
+            bft->target = leader;
+        } else {
+            bft->target = bft->shunned_until_us[slot] < now_us ? slot : NO_SLOT;
+        }
+    }
+}
+
 static const char *on_reply(kv_client *client, uint32_t slot, const struct bft_reply *reply)
 {
     struct kv_sealed *bft = client->sealed;
     const struct bft_list *list = &bft->verifier.list;
     const uint32_t epoch = list->epoch;
+    const struct believed shown = {reply->attestations.attestations[0].mark.index, reply->position};
+    if (bft->target != NO_SLOT && is_believed(bft, shown)) {
+        choose_target(client, slot, reply->leader);
+        return NULL;
+    }
     /* Ids are never used for two requests, so answers to this client are answers to these very
      * requests. */
     const char *doubt = BFT_SAME(reply->client, bft->self)
@@ -415,21 +468,15 @@ static const char *on_reply(kv_client *client, uint32_t slot, const struct bft_r
     if (list->epoch != epoch) {
         meet_replicas(client, list);
     }
-    const uint32_t leader = slot_of_replica(client, list, reply->leader % list->count);
-    const uint64_t now_us = kv_now_us();
-    if (bft->target == NO_SLOT || bft->target == slot) {
-        if (is_reached(client, leader) && bft->shunned_until_us[leader] < now_us) {
-            bft->target = leader;
-        } else {
-            bft->target = bft->shunned_until_us[slot] < now_us ? slot : NO_SLOT;
-        }
-    }
+    choose_target(client, slot, reply->leader);
+    bft->believed[bft->believed_count % BELIEVED_MAX] = shown;
+    bft->believed_count++;
     bft->doubt = NULL;
     for (struct coder coder = {.rest = reply->answers}; coder_has_more(&coder) && !client->spent;) {
         struct bft_answer answer;
         bft_code_answer(&coder, &answer);
         note_answered(bft, answer.id);
-        on_answer(client, &answer, reply->attestations.attestations[0].mark.index);
+        on_answer(client, &answer, shown.index);
     }
     return NULL;
 }
@@ -473,13 +520,20 @@ void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
     }
 }
 
-kv_status kv_sealed_explain(kv_client *client, kv_status status)
+kv_status kv_sealed_explain(kv_client *client, const struct kv_call *call, const char *why,
+                            kv_status status)
 {
     const struct kv_sealed *bft = client->sealed;
     const char *endpoint = net_client_endpoint(client->net, bft->doubted);
     if (bft->refuses && (status == KV_REFUSED || status == KV_UNSUPPORTED)) {
-        kv_set_error(client, KV_SEALED_UNSUPPORTED);
+        kv_set_error(client, "%s", call->needs_settings ? LACKS_SETTINGS : LACKS_COMMAND);
         return KV_REFUSED;
+    }
+    /* The core advises an upgrade, which would not help. */
+    if (why != NULL && strcmp(why, CLIENT_WHY_TTL) == 0) {
+        kv_set_error(client, LACKS_TTL);
+    } else if (why != NULL && strcmp(why, CLIENT_WHY_STEP) == 0) {
+        kv_set_error(client, LACKS_COMMAND);
     }
     if (bft->doubt == NULL || endpoint == NULL ||
         (status != KV_UNAVAILABLE && status != KV_IN_DOUBT)) {

@@ -13,11 +13,7 @@
 #include "client/lib/service_client_file.h"
 #include "multicast/wire/message.h"
 
-#define KV_SEALED_UNSUPPORTED                                                                      \
-    "a BFT service supports no locks, watches, moves, users, snapshots, range guards, atomic "     \
-    "range deletes, or reverse scans; ttl, leases and procedures need "                            \
-    "replicas of version 0.3, and a client that has connected since their upgrade"
-
+struct kv_call;
 struct kv_sealed;
 
 /* Sets client->attested; `client_file` is a struct service_client_file, borrowed. */
@@ -42,7 +38,9 @@ void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame);
 uint32_t kv_sealed_slot(const kv_client *client);
 
 /* The status of an operation, with its reason as the error: KV_REFUSED if it is not served here;
- * KV_UNVERIFIED if it got no answer, but something came that was not believed. */
-kv_status kv_sealed_explain(kv_client *client, kv_status status);
+ * KV_UNVERIFIED if it got no answer, but something came that was not believed. `why` is the
+ * core's reason, and may be NULL. */
+kv_status kv_sealed_explain(kv_client *client, const struct kv_call *call, const char *why,
+                            kv_status status);
 
 #endif

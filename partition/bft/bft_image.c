@@ -83,7 +83,7 @@ bool bft_image_open(kv_slice bytes, const struct bft_state *wanted, struct bft_i
     bft_code_mark(&of_mark, &mark);
     const struct bft_state found = bft_state_of(
         kv_slice_of(whole_mark.data, whole_mark.size - of_mark.rest.size), head, &mark.sum);
-    *ret = (struct bft_image){.time_us = bft_time_us(&mark),
+    *ret = (struct bft_image){.time_us = bft_expiry_us(&mark),
                               .module_count = mark.shared.policy.module_count};
     for (uint32_t i = 0; i < tables; i++) {
         (void)get_name(&coder);

@@ -15,6 +15,22 @@
 /* A bit of the encoded clock, which no timestamp reaches. */
 #define HAS_SETTINGS (UINT64_C(1) << 63)
 
+/* [rule 41] These are such bits of `configured`, so that a released kvctl still reads the mark. */
+#define HAS_VERSION_3 (UINT64_C(1) << 63)
+#define AWAITS_TICK   (UINT64_C(1) << 62)
+
+static void code_configured(struct coder *coder, struct bft_mark *mark)
+{
+    uint64_t word = mark->configured | (mark->shared.has_version_3 ? HAS_VERSION_3 : 0) |
+                    (mark->shared.awaits_tick ? AWAITS_TICK : 0);
+    coder_u64(coder, &word);
+    if (coder->out == NULL) {
+        mark->configured = word & ~(HAS_VERSION_3 | AWAITS_TICK);
+        mark->shared.has_version_3 = (word & HAS_VERSION_3) != 0;
+        mark->shared.awaits_tick = (word & AWAITS_TICK) != 0;
+    }
+}
+
 static void code_table(struct coder *coder, struct kv_buffer *table, uint32_t bytes_max)
 {
     kv_slice bytes = kv_buffer_slice(table);
@@ -38,7 +54,7 @@ void bft_code_mark(struct coder *coder, struct bft_mark *mark)
     coder_u64(coder, &mark->sum.bytes);
     if ((clock & HAS_SETTINGS) != 0) {
         bft_code_shared(coder, &mark->shared);
-        coder_u64(coder, &mark->configured);
+        code_configured(coder, mark);
         code_table(coder, &mark->leases, BFT_LEASES_MAX * sizeof(struct bft_lease));
     }
 }

@@ -46,10 +46,22 @@ struct bft_mark {
 void bft_code_mark(struct coder *coder, struct bft_mark *mark);
 void bft_mark_close(struct bft_mark *mark);
 
-/* The time by which keys and leases expire. */
+/* The time from which lifetimes count. */
 static inline uint64_t bft_time_us(const struct bft_mark *mark)
 {
     return mark->shared.clock.ticks * BFT_TICK_US;
+}
+
+/* [rule 30] The most that this time can gain on real time, between any two ticks. */
+static inline uint64_t bft_gain_us(const struct bft_mark *mark)
+{
+    return mark->shared.has_version_3 ? BFT_TICK_US : 0;
+}
+
+/* The time by which keys and leases expire. */
+static inline uint64_t bft_expiry_us(const struct bft_mark *mark)
+{
+    return mark->shared.clock.ticks > 0 ? bft_time_us(mark) - bft_gain_us(mark) : 0;
 }
 
 /* Add a row of the table with this number, or take it away. */

@@ -179,15 +179,11 @@ void engine_release_hear(struct engine *engine, kv_slice body)
     }
 }
 
-/* Return the trim for the size class that exceeds its share most. Below WIRE_LEVEL_BOUNDS only
- * large results can be trimmed, so return NULL if those are within the budget. */
-static const struct trim *choose_trim(const struct engine *engine)
+/* Return the trim for the size class that exceeds its share most. */
+static const struct trim *largest_excess(const struct engine *engine)
 {
     const uint64_t *bytes_of = engine->sessions.bytes_of;
     const struct trim *chosen = &trims[ENGINE_ANSWER_LARGE];
-    if (engine->level.number < WIRE_LEVEL_BOUNDS) {
-        return bytes_of[ENGINE_ANSWER_LARGE] > KV_GROUP_RECORD_BYTES_MAX ? chosen : NULL;
-    }
     for (const struct trim *trim = trims; trim < trims + ENGINE_ANSWER_SIZES; trim++) {
         if ((int64_t)bytes_of[trim->size] - trim->share_bytes >
             (int64_t)bytes_of[chosen->size] - chosen->share_bytes) {
@@ -197,23 +193,54 @@ static const struct trim *choose_trim(const struct engine *engine)
     return chosen;
 }
 
-void engine_release_trim(struct engine *engine)
+/* Below WIRE_LEVEL_BOUNDS only large results can be trimmed, so return NULL if those are within the
+ * budget. */
+static const struct trim *choose_trim(const struct engine *engine)
+{
+    if (engine->level.number < WIRE_LEVEL_BOUNDS) {
+        const uint64_t bytes = engine->sessions.bytes_of[ENGINE_ANSWER_LARGE];
+        return bytes > KV_GROUP_RECORD_BYTES_MAX ? &trims[ENGINE_ANSWER_LARGE] : NULL;
+    }
+    return largest_excess(engine);
+}
+
+/* The result is empty if the size class is within its share. */
+static kv_slice encode_trim(struct engine *engine, const struct trim *trim)
 {
     const struct engine_session *session = NULL;
-    const struct trim *trim = may_order(engine) ? choose_trim(engine) : NULL;
     int64_t kept = 0;
-    if (trim == NULL || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
-        return;
-    }
     TAILQ_FOREACH_REVERSE(session, &engine->sessions.by_age, engine_session_list, by_age)
     {
         kept += session->records.bytes_of[trim->size];
         if (kept > trim->share_bytes) {
-            order(engine, encode(trim->kind, session->last, &engine->releases.trim));
-            engine->releases.quiet_until = kv_instant_add(engine->now, AGAIN_US);
-            return;
+            return encode(trim->kind, session->last, &engine->releases.trim);
         }
     }
+    return (kv_slice){0};
+}
+
+void engine_release_trim(struct engine *engine)
+{
+    const struct trim *trim = may_order(engine) ? choose_trim(engine) : NULL;
+    if (trim == NULL || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
+        return;
+    }
+    const kv_slice body = encode_trim(engine, trim);
+    if (body.size > 0) {
+        order(engine, body);
+        engine->releases.quiet_until = kv_instant_add(engine->now, AGAIN_US);
+    }
+}
+
+kv_slice engine_release_close_body(struct engine *engine, kv_session_id session)
+{
+    return encode(RELEASE_CLOSE, session.registered, &engine->releases.close);
+}
+
+kv_slice engine_release_trim_body(struct engine *engine)
+{
+    const bool is_over = engine->sessions.bytes > KV_GROUP_RECORD_BYTES_MAX;
+    return is_over ? encode_trim(engine, largest_excess(engine)) : (kv_slice){0};
 }
 
 void engine_release_deliver(struct engine *engine, kv_slice body)

@@ -51,13 +51,28 @@ expect 0 ask create c 3
 expect 0 ask delete b
 expect 0 ask scan
 same "the rows" "a 6 c 3" "$(xargs <<<"$out")"
-for refused in "lock a -- true" "watch" "status" "scan --reverse" "delete --prefix a --atomic"; do
+for refused in "lock a -- true" "watch" "status" "doctor" "put a 1 --keep-ttl" "scan --reverse" "delete --prefix a --atomic"; do
     # shellcheck disable=SC2086 # words are wanted
     ask $refused 2>err && complain "$refused is served"
     has "$refused" "a BFT service supports" "$(cat err)"
+    expect 1 grep 'version 0\|upgrade' <<<"$(cat err)"
 done
+await 60 service_is '.leader == .members[.members[0].term % 3].place'
 sed 's/$/\r/' vault.kvs | iconv -t UTF-16 >windows.kvs
 expect 0 ask --endpoints windows.kvs get a
+
+if [ -x "$KV_BIN/kvgate" ]; then
+    say "a gateway warns, is ready, and says what the service lacks"
+    kvgate --http 127.0.0.1:8080 >gate.log 2>&1 & # the network is this test's own
+    gateway=$!
+    http() { curl -sS --noproxy '*' "http://127.0.0.1:8080/$1" "${@:2}"; }
+    await 60 http readyz -f
+    has "its log" "must trust it" "$(cat gate.log)"
+    await 60 http v1/keys/c -f -X PUT -d 3
+    expect_soon 0 "a BFT service supports no" http v1/keys/c -X PUT -d 3 -H "Idempotency-Key: 1"
+    kill -KILL $gateway
+    wait $gateway 2>/dev/null
+fi
 
 say "with another key no answer counts"
 sed "s/^key: .*/key: $(kvctl service keygen other.key)/" vault.kvs >other.kvs

@@ -1,16 +1,7 @@
 #!/usr/bin/env bash
 # A service of kind process whose replica c is 100 ms away. Its TLS handshake ends long after the others have answered.
 source "$(dirname "$0")/lib.sh"
-[ -w /dev/net/tun ] || skip "it needs /dev/net/tun and a network of its own"
-
-python3 "$root/bench/scripts/delay_link.py" near far 50 100000000 >delay &
-await 60 grep ready delay
-ip link delete to-c
-ip link set far netns c
-printf '%s\n' "address add 10.0.0.3/32 dev far" "link set far up" "route add default dev far" | ip -n c -batch -
-printf '%s\n' "link set near up" "route add 10.0.0.3/32 dev near" | ip -batch -
-echo 1 | tee /proc/sys/net/ipv4/{ip_forward,conf/hub/proxy_arp} >/dev/null
-echo 0 >/proc/sys/net/ipv4/neigh/hub/proxy_delay
+move_away 3 50
 
 say "deploy and status wait for the distant replica"
 describe process 3

@@ -53,6 +53,20 @@ describe() {
     mv vault.new vault.yaml
 }
 
+# move_away NUMBER MS: packets to and from the place with that number, from 1, each take that long.
+move_away() {
+    local place=${places[$1 - 1]}
+    [ -w /dev/net/tun ] || skip "it needs /dev/net/tun and a network of its own"
+    python3 "$root/bench/scripts/delay_link.py" "near$1" far "$2" 100000000 >"delay$1" &
+    await 60 grep ready "delay$1"
+    ip link delete "to-$place"
+    ip link set far netns "$place"
+    printf '%s\n' "address add 10.0.0.$1/32 dev far" "link set far up" "route add default dev far" | ip -n "$place" -batch -
+    printf '%s\n' "link set near$1 up" "route add 10.0.0.$1/32 dev near$1" | ip -batch -
+    echo 1 | tee /proc/sys/net/ipv4/{ip_forward,conf/hub/proxy_arp} >/dev/null
+    echo 0 >/proc/sys/net/ipv4/neigh/hub/proxy_delay
+}
+
 service() { kvctl service "$1" vault.yaml "${@:2}"; }
 deploy() { expect 0 service deploy --timeout 200s "$@"; [ "$failures" = 0 ] || done_; }
 service_is() { { service status -o json || true; } | strict_jq -en "input | $1"; }

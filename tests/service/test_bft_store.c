@@ -378,6 +378,124 @@ static void no_leader_is_blamed_for_a_packet_that_only_another_epoch_admits(void
     assert_false(waits_for((struct bft_packet){.key = {{5}}, .calls = calls}));
 }
 
+static void a_leader_that_is_full_still_takes_a_forwarded_packet(void **unused)
+{
+    static struct replica leader = {.list = {.epoch = 1, .count = 3, .faults = 1}};
+    uint32_t number = 0;
+    (void)unused;
+    leader.core = bft_new(&(struct bft_settings){leader.trust, 1, 1}, &leader.list,
+                          &(struct counter_view){.promised = bft_first_term(1)}, NULL, leader.now);
+    TAILQ_INIT(&leader.requests);
+    for (; leader.request_count == number; number++) {
+        replica_hold(&leader, BFT_BYTES(number), /* route */ 1, /* pass_after_us */ 0);
+    }
+    replica_hold(&leader, BFT_BYTES(number), /* route */ 0, /* pass_after_us */ 0);
+    assert_int_equal(leader.request_count, number);
+    while (leader.request_count > 0) {
+        replica_drop_request(&leader, TAILQ_FIRST(&leader.requests));
+    }
+    bft_destroy(&leader.core);
+}
+
+/* Execute settings as the operator signs them. */
+static void issue(struct replica_application store, uint64_t issued_us, uint32_t module_count)
+{
+    struct bft_shared *shared = store.ops->shared(store.state);
+    struct bft_policy policy = {
+        .serial = shared->policy.serial + 1, .issued_us = issued_us, .module_count = module_count};
+    const bft_secret secret = bft_secret_new();
+    struct kv_buffer body = {0};
+    bft_policy_sign(bft_sodium(), &secret, &policy);
+    kv_buffer_append(&body, &(uint8_t){BFT_ENTRY_POLICY}, 1);
+    bft_code_policy(CODER_TO(&body), &policy);
+    assert_true(bft_shared_configure(shared, &(struct bft_trust){bft_sodium(), secret.key},
+                                     kv_buffer_slice(&body)));
+    store.ops->configure(store.state);
+    kv_buffer_close(&body);
+}
+
+static void ticks_keep_their_pace_and_lifetimes_get_one_more(void **unused)
+{
+    const struct replica_application store = bft_store_new(NULL);
+    const struct bft_shared *shared = store.ops->shared(store.state);
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    assert_int_equal(bft_vote_due_us(shared, 1000000, 1200000), 1600000);
+    issue(store, BFT_BEGINS_VERSION_3, 0);
+    assert_int_equal(bft_vote_due_us(shared, 1000000, 1200000), 1400000);
+    assert_int_equal(bft_vote_due_us(shared, 1000000, 5000000), 5000000);
+    assert_int_equal(bft_vote_due_us(shared, 9000000, 1200000), 1600000); /* a catch-up */
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    begin_put(BFT_TICK_US / 1000, (kv_timestamp){0});
+    (void)submit(store, session, 1);
+    tick(store, 2);
+    assert_true(has_key(store));
+    tick(store, 1);
+    assert_false(has_key(store));
+    bft_store_destroy(store);
+}
+
+static void only_replicas_set_the_clock_and_the_first_calls_wait_for_it(void **unused)
+{
+    const struct replica_application store = bft_store_new(NULL);
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    issue(store, 1000, 0);
+    issue(store, BFT_BEGINS_VERSION_3, 0);
+    issue(store, 2000, 1);
+    assert_int_equal(store.ops->shared(store.state)->clock.unix_us, 1000);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    wire_command_begin_call(&command, kv_slice_of_text("{t}"),
+                            (struct wire_call){.procedure = kv_slice_of_text("p")}, 0);
+    struct bft_answer said = submit(store, session, 1);
+    assert_int_equal(said.outcome, BFT_NO_ROOM);
+    assert_false(store.ops->collect(store.state, ann, &said));
+    tick(store, 1);
+    said = submit(store, session, 1);
+    assert_true(store.ops->collect(store.state, ann, &said));
+    bft_store_destroy(store);
+}
+
+enum { READ_BYTES = 1000000, READERS = 40 };
+
+/* Return the size of the state beside its rows, after many sessions have read a large value. */
+static size_t bytes_after_reads(uint64_t issued_us, bool closes)
+{
+    static uint8_t value[READ_BYTES];
+    const struct replica_application store = bft_store_new(NULL);
+    struct kv_buffer head = {0};
+    store.ops->begin(store.state, 1, 1, 1);
+    issue(store, issued_us, 0);
+    const kv_timestamp writer =
+        call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, READERS + 1);
+    begin_put(0, (kv_timestamp){0});
+    command.values[0] = kv_slice_of(value, sizeof value);
+    (void)submit(store, writer, 1);
+    for (uint64_t i = 1; i <= READERS; i++) {
+        const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, i);
+        call(store, ann, WIRE_OP_GET, session, 1);
+        if (closes) {
+            wire_command_begin(&command, WIRE_OP_SESSION_CLOSE);
+            (void)submit(store, session, 2);
+        }
+        store.ops->begin(store.state, i + 1, 1, 1);
+    }
+    engine_save_head(((struct bft_store *)store.state)->engine, &head);
+    const size_t bytes = head.size;
+    kv_buffer_close(&head);
+    bft_store_destroy(store);
+    return bytes;
+}
+
+static void recorded_answers_are_freed_and_bounded_from_version_3_on(void **unused)
+{
+    (void)unused;
+    assert_true(bytes_after_reads(0, /* closes */ true) > READERS * READ_BYTES);
+    assert_true(bytes_after_reads(BFT_BEGINS_VERSION_3, /* closes */ true) < READ_BYTES);
+    assert_in_range(bytes_after_reads(BFT_BEGINS_VERSION_3, /* closes */ false), READ_BYTES,
+                    KV_GROUP_RECORD_BYTES_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -386,6 +504,10 @@ int main(void)
         cmocka_unit_test(a_key_expires_never_early_and_what_was_refused_stays_so),
         cmocka_unit_test(a_replayed_renewal_does_not_extend_a_lease),
         cmocka_unit_test(a_missing_procedure_file_decides_no_answer),
+        cmocka_unit_test(ticks_keep_their_pace_and_lifetimes_get_one_more),
+        cmocka_unit_test(only_replicas_set_the_clock_and_the_first_calls_wait_for_it),
+        cmocka_unit_test(recorded_answers_are_freed_and_bounded_from_version_3_on),
+        cmocka_unit_test(a_leader_that_is_full_still_takes_a_forwarded_packet),
         cmocka_unit_test(snapshots_and_ranges_are_refused),
         cmocka_unit_test(no_leader_is_blamed_for_a_packet_that_only_another_epoch_admits),
         cmocka_unit_test(an_image_counts_only_with_the_certified_rows)};

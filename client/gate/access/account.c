@@ -615,7 +615,7 @@ void gate_account_give(struct gate_account *account, kv_client **client)
 /* A question that only the oracle's leader answers. */
 kv_status gate_probe(const struct gate *gate, uint64_t timeout_us)
 {
-    const kv_op op = {.code = KV_OP_WHERE,
+    const kv_op op = {.code = gate->is_bft ? KV_OP_GET : KV_OP_WHERE, /* BFT has no oracle */
                       .key = kv_bytes_of("ready", strlen("ready")),
                       .deadline_us = kv_now_us() + timeout_us};
     kv_client *client = NULL;
@@ -627,7 +627,7 @@ kv_status gate_probe(const struct gate *gate, uint64_t timeout_us)
         kv_client_close(&client);
     }
     gate_account_give(gate->own, &client);
-    return status;
+    return gate->is_bft && status == KV_NOT_FOUND ? KV_OK : status;
 }
 
 /* ---- Logins ---- */

@@ -33,6 +33,7 @@ enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
 /* Set before the first listener opens; any thread reads it. */
 struct gate {
     const char *endpoints;
+    bool is_bft;         /* the endpoints name a BFT service */
     const char *cluster; /* the cluster's name; NULL: any */
     /* These locate the certificate, as in kv_client_options. */
     const char *cluster_path, *identity;

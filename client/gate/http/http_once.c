@@ -123,6 +123,11 @@ static void refuse_slot(struct http_request *request, struct request_outcome *ou
 {
     json_decref(outcome->answer);
     *outcome = (struct request_outcome){0};
+    if (request->gate->is_bft) {
+        http_send_bad(request, "the parameter \"once\" needs stored results, which a BFT service "
+                               "lacks; not executed, leave it out, or use kvctl or libkv");
+        return;
+    }
     http_send_bad(request, "the parameter \"once\" requires feature level 30; not executed, "
                            "upgrade all nodes or use an Idempotency-Key");
 }

@@ -196,14 +196,16 @@ static const struct kvctl_command commands[] = {
      KVCTL_TEXTS({KVCTL_OPTION_SINCE, "FILE", "only the changes since this earlier backup"},
                  KVCTL_TIMEOUT_TEXT("30s"))},
     {"salvage", "FILE DIR...", 2, KVCTL_ARGUMENTS_MAX,
-     KVCTL_SET(KVCTL_WITH(KVD), KVCTL_WITH(FILL_FROM), KVCTL_WITH(BACKUP_KEY)), 0,
-     kvctl_run_salvage, "build a backup from surviving disks after a majority is lost",
+     KVCTL_SET(KVCTL_WITH(KVD), KVCTL_WITH(FILL_FROM), KVCTL_WITH(BACKUP_KEY), KVCTL_WITH(CLUSTER)),
+     0, kvctl_run_salvage, "build a backup from surviving disks after a majority is lost",
      "Stop all nodes, then pass copies of all remaining data directories. It reports what is "
      "lost, asks for confirmation on stdin (exit code 4 without it), and writes a file for "
-     "'kvctl restore'. See docs/operations/recovery.md.\n"
+     "'kvctl restore'. See docs/operations/recovery.md. The directories of BFT replicas also need "
+     "--cluster, with NAME.service beside that file.\n"
      "\n"
      "  kvctl salvage saved.backup n1 n3\n"
-     "  kvctl salvage saved.backup n1 n3 --fill-from monday.kvb\n"},
+     "  kvctl salvage saved.backup n1 n3 --fill-from monday.kvb\n"
+     "  kvctl salvage saved.kvb rome-data --cluster vault.kvs\n"},
     {"restore", "FILE|DIR|-", 1, 1,
      KVCTL_SET(KVCTL_WITH_NEW_CLUSTER, KVCTL_WITH(AT), KVCTL_WITH(BACKUP_KEY)), 0,
      kvctl_run_restore, "start a new local cluster from a backup",

@@ -6,6 +6,7 @@
 
 #include "client/kvctl/backup/backup_commands.h"
 #include "client/kvctl/local/cluster.h"
+#include "client/kvctl/service/service_backup.h"
 
 /* The program, the arguments, two options with their values, and NULL. */
 #define WORDS_MAX (KVCTL_ARGUMENTS_MAX + 6)
@@ -21,6 +22,12 @@ enum kvctl_exit kvctl_run_salvage(const struct kvctl_command *command,
     char error[1024];
     if (!kvctl_find_kvd(&local, options->kvd, error, sizeof error)) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "salvage: %s", error);
+    }
+    if (service_is_salvage(options)) {
+        return service_salvage(options, local.kvd);
+    }
+    if (kvctl_given(options, KVCTL_OPTION_CLUSTER)) {
+        kvctl_warn(options, "--cluster is ignored, because it names no BFT service");
     }
     words.given[0] = local.kvd;
     words.given[1] = command->name;

@@ -36,6 +36,10 @@
     "service "                                                                                     \
     "skip', or renew it if the other replicas serve"
 
+#define SERVICE_LAST_RESORT                                                                        \
+    "'renew' needs a quorum, so if too many disks are lost for good, run 'kvctl salvage' on the "  \
+    "remaining ones (docs/operations/services.md)"
+
 /* [D6] Node ids are never reused, so scheduled renewals leave a third of them for failures. */
 #define SERVICE_RENEWED_ID_MAX (KV_NODES_MAX * 2 / 3)
 
@@ -197,6 +201,8 @@ bool service_check_certificates(struct service *service);
 /* service_settings.c, for the Byzantine kinds, on a confirmed view. */
 /* Look until the view has the settings in force, or shows that there are none. */
 bool service_await_policy(struct service *service);
+/* [rule 41] Return true if all replicas support a version that the settings do not name. */
+bool service_may_upgrade(const struct service *service);
 /* Put the file's settings in force, if all replicas support settings. */
 bool service_configure(struct service *service);
 /* Give these the next serial number, and order them. The view is then a later one. */

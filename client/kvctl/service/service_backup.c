@@ -294,9 +294,31 @@ bool service_backup_write(struct service *service, const char *path)
     return good;
 }
 
+bool service_backup_sign(struct service *service, const char *image, uint64_t index,
+                         const char *path)
+{
+    int fd = open(image, O_RDONLY | O_CLOEXEC);
+    struct service_backup backup = {
+        .mapped = map(fd), .key = service->secret.key, .created_us = kv_unix_us(), .index = index};
+    struct file_writer *writer = NULL;
+    struct file_error error;
+    bool good;
+    file_close(NULL, &fd);
+    memcpy(backup.name, service->name, sizeof backup.name);
+    if (!bft_image_open(backup.mapped, NULL, &backup.image)) {
+        good = service_fail(service, KVCTL_EXIT_FAILURE, "%s is not a readable snapshot", image);
+    } else if (file_writer_new(path, FILE_WRITER_SECRET, &writer, &error) != STATUS_OK) {
+        good = service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    } else {
+        good = write_signed(service, &backup, &writer);
+    }
+    service_backup_close(&backup);
+    return good;
+}
+
 /* ---- By the client file ---- */
 
-static bool open_by_client_file(struct service *service)
+bool service_open_by_client_file(struct service *service)
 {
     struct service_client_file client_file;
     if (!service_find_client_file(service, &client_file, &service->client_file)) {
@@ -341,7 +363,8 @@ enum kvctl_exit service_backup_by_client_file(const struct kvctl_options *option
     service->lock = -1;
     kvctl_catch_signals();
     const enum kvctl_exit code =
-        open_by_client_file(service) && service_lock(service) && service_backup_write(service, path)
+        service_open_by_client_file(service) && service_lock(service) &&
+                service_backup_write(service, path)
             ? KVCTL_EXIT_OK
             : kvctl_fail(options, service->code, "backup: %s", service->error);
     service_unlock(service);

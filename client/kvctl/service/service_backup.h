@@ -30,6 +30,17 @@ void service_backup_close(struct service_backup *backup);
 /* Write one, of a service that is open and locked. The lock is released on the way. */
 bool service_backup_write(struct service *service, const char *path);
 
+/* Write one from the file `image`, a snapshot that the caller has verified. */
+bool service_backup_sign(struct service *service, const char *image, uint64_t index,
+                         const char *path);
+
+/* Find a BFT service and its key by the client file that the options name. */
+bool service_open_by_client_file(struct service *service);
+
+/* service_salvage.c: test whether a salvage is about a BFT service; run it with this kvd. */
+bool service_is_salvage(const struct kvctl_options *options);
+enum kvctl_exit service_salvage(const struct kvctl_options *options, const char *kvd);
+
 /* Test whether the options name the client file of a BFT service; run `kvctl backup` for such a
  * service. */
 bool service_is_named(const struct kvctl_options *options);

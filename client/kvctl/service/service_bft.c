@@ -92,7 +92,7 @@ static void take_report(struct service *service, const struct bft_report *report
         bft_is_attested(&trust, &service->list, &report->attestation, ATTESTATION_REPORT)) {
         replica->term = (uint32_t)report->term;
         replica->lag = index > report->executed ? index - report->executed : 0;
-        replica->serves = service->view.confirmed && replica->lag <= LAG_MAX &&
+        replica->serves = service->view.confirmed && report->ready && replica->lag <= LAG_MAX &&
                           replica->standing.hold <= BFT_HOLD_RUNNING;
         accused[i] = report->accused;
         if (report->list.ends_s < service->list_ends_s) {
@@ -213,7 +213,7 @@ static bool look(struct service *service)
     if (!view->confirmed) {
         return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
                             "%s gives no verified answer; 'kvctl service deploy' starts stopped "
-                            "replicas",
+                            "replicas; " SERVICE_LAST_RESORT,
                             service->name);
     }
     if (view->epoch != known && service->lock >= 0) {
@@ -294,9 +294,14 @@ static bool found(struct service *service)
     return good;
 }
 
-/* *ret_version: as it states it; 0 for release 0.2. */
+/* A new replica's last statement. */
+struct learner {
+    uint32_t version; /* 0 for release 0.2 */
+    bool is_stuck;    /* the replica has a state, but needs another snapshot */
+};
+
 static bool has_learnt(struct service *service, struct service_probe *probe, bft_public_key key,
-                       uint32_t *ret_version)
+                       struct learner *ret)
 {
     const struct bft_report *report = &probe->heard.report;
     if (!service_probe_confirm(service, probe)) {
@@ -315,7 +320,7 @@ static bool has_learnt(struct service *service, struct service_probe *probe, bft
         }
         if (probe->heard.kind == BFT_REPORT && BFT_SAME(report->key, key) &&
             BFT_SAME(report->nonce, nonce)) {
-            *ret_version = version;
+            *ret = (struct learner){version, !report->ready && report->executed > 0};
             return report->ready && report->executed > 0 && report->executed + LAG_MAX >= index;
         }
     }
@@ -347,15 +352,20 @@ static bool order(struct service *service, struct service_probe *probe, struct b
     return true;
 }
 
-/* [rule 22] */
-static bool check_version(struct service *service, uint32_t version)
+/* [rules 22, 41] */
+static bool check_version(struct service *service, const struct service_replica *next,
+                          uint32_t version)
 {
-    if (version == 0 && service->view.policy.serial != 0) {
+    const struct bft_policy *policy = &service->view.policy;
+    if ((version == 0 && policy->serial != 0) ||
+        (version == BFT_VERSION_SETTINGS && policy->issued_us == BFT_BEGINS_VERSION_3)) {
+        /* Otherwise that replica would fetch snapshots for ever. */
+        (void)service_do(service, next->place, "member %u\nstop\nrm kvd.sh kvcounter.sh", next->id);
         return service_fail(
             service, KVCTL_EXIT_CONDITION,
-            "the new replica is of version 0.2, which cannot read the data of %s any more; "
+            "the new replica is of version %s, which cannot read the data of %s any more; "
             "use a newer kvd",
-            service->name);
+            version == 0 ? "0.2" : "0.10 or older", service->name);
     }
     return true;
 }
@@ -372,14 +382,22 @@ static bool change(struct service *service, uint32_t slot, struct service_replic
         return false;
     }
     bool good = true;
-    uint32_t version = BFT_VERSION;
-    while (good && !has_learnt(service, &probe, list.replicas[slot].key, &version)) {
+    bool has_warned = false;
+    struct learner learner = {.version = BFT_VERSION};
+    while (good && !has_learnt(service, &probe, list.replicas[slot].key, &learner)) {
+        if (learner.is_stuck && !has_warned) {
+            kvctl_warn(service->options,
+                       "the new replica at %s gets no entries, and asks for another "
+                       "snapshot; if it does not catch up, reduce the writes",
+                       next->name);
+            has_warned = true;
+        }
         good = (!service_probe_misses(&probe, next->address) ||
                 service_do(service, next->place, "check %u", next->id)) &&
                service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT) &&
-               check_version(service, version);
+               check_version(service, next, learner.version);
     }
-    good = good && check_version(service, version) && order(service, &probe, &list);
+    good = good && check_version(service, next, learner.version) && order(service, &probe, &list);
     service_probe_close(&probe);
     return good;
 }

@@ -279,6 +279,15 @@ static bool check_places(struct service *service)
     return true;
 }
 
+static uint32_t count_answering(const struct service *service)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        count += service->view.replicas[i].answers;
+    }
+    return count;
+}
+
 static bool resume(struct service *service)
 {
     if (!service_open(service) || !service_refresh_admin(service) ||
@@ -306,7 +315,10 @@ static bool resume(struct service *service)
         if (service->view.confirmed && !service->way->keep(service)) {
             kvctl_note(service->options, "warning: %s", service->error);
         }
-        return service_fail(service, code, "%s", first);
+        const bool lacks_quorum = service->kind != SERVICE_CRASH && !kvctl_interrupted() &&
+                                  count_answering(service) < service->count - service->faults;
+        return service_fail(service, code, "%s%s", first,
+                            lacks_quorum ? "; " SERVICE_LAST_RESORT : "");
     }
     if (!check_places(service)) {
         return false;

@@ -117,6 +117,16 @@ static bool send_modules(struct service *service, const struct wanted *wanted)
     return true;
 }
 
+/* [rules 29, 41] This machine's clock may be wrong. Before version 3 it must still start the
+ * procedures' clock, which the replicas keep current from then on. */
+static uint64_t issued_us_of(const struct bft_policy *current, const struct bft_policy *next)
+{
+    if (current->issued_us == BFT_BEGINS_VERSION_3 || next->issued_us == BFT_BEGINS_VERSION_3) {
+        return BFT_BEGINS_VERSION_3;
+    }
+    return current->module_count == 0 && next->module_count > 0 ? kv_unix_us() : 0;
+}
+
 bool service_order_policy(struct service *service, struct bft_policy policy)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
@@ -124,7 +134,7 @@ bool service_order_policy(struct service *service, struct bft_policy policy)
     struct service_probe probe;
     bool ordered = false;
     policy.serial = view->policy.serial + 1;
-    policy.issued_us = kv_unix_us();
+    policy.issued_us = issued_us_of(&view->policy, &policy);
     bft_policy_sign(bft_sodium(), &service->secret, &policy);
     if (!service_probe_as_operator(service, &probe)) {
         return false;
@@ -145,11 +155,11 @@ bool service_order_policy(struct service *service, struct bft_policy policy)
     return ordered;
 }
 
-/* The first replica that may not understand settings, or NULL. */
-static const struct service_replica *find_outdated(const struct service_view *view)
+/* The first replica that has not stated at least this version, or NULL. */
+static const struct service_replica *find_below(const struct service_view *view, uint32_t version)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->replicas[i].standing.version < BFT_VERSION) {
+        if (view->replicas[i].standing.version < version) {
             return &view->replicas[i];
         }
     }
@@ -171,8 +181,8 @@ bool service_await_policy(struct service *service)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
     const struct service_view *view = &service->view;
-    while (!view->confirmed ||
-           (!view->agreed && (find_outdated(view) == NULL || may_have_settings(service)))) {
+    while (!view->confirmed || (!view->agreed && (find_below(view, BFT_VERSION_SETTINGS) == NULL ||
+                                                  may_have_settings(service)))) {
         if (!service_wait(service, until_us, service->name,
                           "has too few replicas that state their settings")) {
             return false;
@@ -186,7 +196,8 @@ bool service_await_policy(struct service *service)
 static bool has_old_replica(const struct service_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->replicas[i].answers && view->replicas[i].standing.version < BFT_VERSION) {
+        if (view->replicas[i].answers &&
+            view->replicas[i].standing.version < BFT_VERSION_SETTINGS) {
             return true;
         }
     }
@@ -202,7 +213,7 @@ static bool await_versions(struct service *service)
     const struct service_view *view = &service->view;
     bool was_old = false;
     while (service_await_policy(service)) {
-        const struct service_replica *unknown = find_outdated(view);
+        const struct service_replica *unknown = find_below(view, BFT_VERSION_SETTINGS);
         const bool is_old = has_old_replica(view);
         if (view->policy.serial > 0 || unknown == NULL || (is_old && was_old)) {
             return true;
@@ -249,6 +260,13 @@ static bool await_answers(struct service *service)
     return true;
 }
 
+bool service_may_upgrade(const struct service *service)
+{
+    const struct service_view *view = &service->view;
+    return view->agreed && view->policy.issued_us != BFT_BEGINS_VERSION_3 &&
+           find_below(view, BFT_VERSION) == NULL;
+}
+
 bool service_configure(struct service *service)
 {
     static const struct bft_policy plain = {.delay_ms = BFT_DELAY_MS_DEFAULT,
@@ -258,7 +276,7 @@ bool service_configure(struct service *service)
     if (!read_wanted(service, &wanted) || !await_versions(service)) {
         return false;
     }
-    const struct service_replica *outdated = find_outdated(view);
+    const struct service_replica *outdated = find_below(view, BFT_VERSION_SETTINGS);
     if (view->policy.serial == 0 && outdated != NULL) {
         if (!bft_policy_is_like(&wanted.policy, &plain)) {
             return service_fail(
@@ -269,7 +287,11 @@ bool service_configure(struct service *service)
         }
         return true;
     }
-    if (view->policy.serial > 0 && !view->suspended &&
+    const bool upgrades = service_may_upgrade(service);
+    if (upgrades) {
+        wanted.policy.issued_us = BFT_BEGINS_VERSION_3;
+    }
+    if (view->policy.serial > 0 && !view->suspended && !upgrades &&
         bft_policy_is_like(&wanted.policy, &view->policy)) {
         return true;
     }

@@ -125,6 +125,23 @@ static const char *state_of(const struct service_replica *replica)
     return replica->answers ? "waits" : "away";
 }
 
+/* The place that leads the term which f+1 serving BFT replicas report, or NULL. */
+static const char *leader_of(const struct service *service)
+{
+    const struct service_view *view = &service->view;
+    for (uint32_t i = 0; service->kind != SERVICE_CRASH && i < view->count; i++) {
+        const uint64_t term = view->replicas[i].term;
+        uint32_t alike = 0;
+        for (uint32_t k = 0; k < view->count; k++) {
+            alike += view->replicas[k].serves && view->replicas[k].term == term;
+        }
+        if (alike > service->faults) {
+            return view->replicas[bft_leader_of(&service->list, term)].name;
+        }
+    }
+    return NULL;
+}
+
 static void print_json(const struct service *service, uint64_t tended_s)
 {
     json_t *replicas = json_array();
@@ -138,12 +155,13 @@ static void print_json(const struct service *service, uint64_t tended_s)
     }
     const uint64_t backup_us = service_backup_us(service);
     kvctl_print_json(
-        stdout, json_pack("{ss ss si sb so so so}", "service", service->name, "kind",
+        stdout, json_pack("{ss ss si sb so so so ss?}", "service", service->name, "kind",
                           service_kind_names[service->kind], "era", service->view.epoch, "answers",
                           service->view.confirmed, "tended_s_ago",
                           tended_s == 0 ? json_null() : json_integer((json_int_t)since(tended_s)),
                           "members", replicas, "last_backup_us",
-                          backup_us == 0 ? json_null() : json_integer((json_int_t)backup_us)));
+                          backup_us == 0 ? json_null() : json_integer((json_int_t)backup_us),
+                          "leader", leader_of(service)));
 }
 
 static void print_table(const struct service *service, uint64_t tended_s)
@@ -152,8 +170,12 @@ static void print_table(const struct service *service, uint64_t tended_s)
     struct kvctl_table table = {.columns = sizeof heads / sizeof *heads};
     printf("%s, kind %s, era %u; ", service->name, service_kind_names[service->kind],
            service->view.epoch);
-    printf(tended_s == 0 ? "never tended from here\n" : "last tended %s ago\n",
+    printf(tended_s == 0 ? "never tended from here" : "last tended %s ago",
            span_of(since(tended_s)).text);
+    if (leader_of(service) != NULL) {
+        printf("; the leader is %s", leader_of(service));
+    }
+    putchar('\n');
     for (uint32_t i = 0; i < table.columns; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
     }
@@ -197,6 +219,10 @@ bool service_status(struct service *service)
     if (confirmed && service->kind != SERVICE_CRASH && !service_has_clients(service)) {
         kvctl_warn(service->options,
                    "'clients:' in the file is not in force; run 'kvctl service deploy'");
+    }
+    if (service_may_upgrade(service)) {
+        kvctl_warn(service->options,
+                   "the settings are those of an earlier release; run 'kvctl service deploy'");
     }
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_replica *replica = &service->view.replicas[i];

@@ -217,8 +217,9 @@ static kv_status make(kv_client *client, kv_bytes prefix, const kv_watch_positio
                     "the watch has a count of positions, but they are NULL")) {
         return KV_INVALID;
     }
-    if (!kv_require(client, client->sealed == NULL,
-                    KV_SEALED_UNSUPPORTED "; see 'kvctl service status'")) {
+    if (!kv_require(
+            client, client->sealed == NULL,
+            "a BFT service supports no watches; poll the keys, or use a service of kind crash")) {
         return KV_REFUSED;
     }
     kv_watch *watch =

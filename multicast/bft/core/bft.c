@@ -230,6 +230,9 @@ kv_instant bft_deadline(const struct bft *bft)
 struct bft_status bft_status(const struct bft *bft)
 {
     const uint64_t last = bft->counter.last.mark.index;
+    const struct bft_certificate *newest = bft->epoch.certified.at.index > 0
+                                               ? &bft->epoch.certified
+                                               : bft_link_of(bft, bft->epoch.list.epoch - 1);
     return (struct bft_status){.list = &bft->epoch.list,
                                .self = bft->epoch.self,
                                .term = bft->counter.promised,
@@ -237,6 +240,8 @@ struct bft_status bft_status(const struct bft *bft)
                                .certified = bft->epoch.certified.at.index,
                                .ahead = last > bft->commit.index ? last - bft->commit.index : 0,
                                .log_bytes = bft->log_bytes,
+                               .log_entries = bft->log.count,
+                               .certified_bytes = newest != NULL ? newest->state.bytes : 0,
                                .accused = bft->epoch.accused,
                                .blank = bft->epoch.blank,
                                .serves = bft_serves(bft),

@@ -108,6 +108,19 @@ KV_MUST_CHECK enum status bft_replay(struct bft *bft, kv_slice record, uint64_t 
  * kind NONE. The driver sends it to the counter, discards this core, and replays into a new one. */
 struct counter_request bft_unfinished(const struct bft *bft);
 
+/* [rule 43] The findings in the log of a replica that may be Byzantine. */
+struct bft_findings {
+    uint64_t highest;     /* the index of its last entry, proven or not */
+    uint64_t false_index; /* the first forged or contradicting certificate; 0: none */
+};
+
+/* Take a record of any replica's log, and commit only what a certificate proves. Records may be
+ * missing or repeated. A core that is used for this is never stepped. */
+void bft_salvage_record(struct bft *bft, kv_slice record, struct bft_findings *findings);
+
+/* Return whether f+1 members of its epoch have attested a checkpoint, judged by the list in it. */
+bool bft_proves_itself(const struct bft_trust *trust, const struct bft_certificate *certificate);
+
 const struct bft_effects *bft_step(struct bft *bft, const struct bft_event *event);
 
 /* When the next FLUSH is due. */
@@ -117,12 +130,14 @@ struct bft_status {
     const struct bft_list *list;
     uint32_t self; /* or BFT_NOBODY: it only learns */
     uint64_t term, commit, certified;
-    uint64_t ahead;     /* entries that it has attested beyond the commit */
-    uint64_t log_bytes; /* size of the committed entries in memory */
-    uint32_t accused;   /* a bit for each replica that has signed a false statement */
-    bool blank;         /* the replica has no state of this epoch */
-    bool serves;        /* the replica is a member, and its counter is in this epoch */
-    bool started;       /* a leader has started the current term */
+    uint64_t ahead;           /* entries that it has attested beyond the commit */
+    uint64_t log_bytes;       /* size of the committed entries in memory */
+    uint64_t log_entries;     /* the number of those entries */
+    uint64_t certified_bytes; /* size of the newest certified state; 0: none is known */
+    uint32_t accused;         /* a bit for each replica that has signed a false statement */
+    bool blank;               /* the replica has no state of this epoch */
+    bool serves;              /* the replica is a member, and its counter is in this epoch */
+    bool started;             /* a leader has started the current term */
     bool wants_image;
 };
 struct bft_status bft_status(const struct bft *bft);

@@ -147,6 +147,21 @@ static bool is_certified(const struct bft *bft, const struct bft_certificate *ce
            bft_list_is_signed(trust, &certificate->list);
 }
 
+bool bft_proves_itself(const struct bft_trust *trust, const struct bft_certificate *certificate)
+{
+    struct bft_list signers = certificate->list;
+    if (is_link(certificate)) { /* the next list names the replica that left */
+        for (uint32_t i = 0; i < signers.count; i++) {
+            if (signers.replicas[i].epoch == signers.epoch) {
+                signers.replicas[i] = signers.replicas[signers.count];
+            }
+        }
+        signers.epoch--;
+    }
+    return bft_list_is_signed(trust, &certificate->list) &&
+           bft_certifies(trust, &signers, certificate, /* after */ 0);
+}
+
 void bft_on_certified(struct bft *bft, const struct bft_message *message)
 {
     const struct bft_certificate *shown = &message->certificate;

@@ -160,7 +160,7 @@ struct bft_report {
     bft_public_key key;
     uint64_t term, executed, certified;
     uint32_t accused; /* a bit for each replica whose lie it has seen */
-    bool ready;       /* the replica has a state of its epoch */
+    bool ready;       /* the replica needs no snapshot */
     struct bft_list list;
     struct attestation attestation; /* none if it is no member, or the nonce is zero */
 };
@@ -178,7 +178,7 @@ enum bft_hold {
 struct bft_standing {
     bft_digest nonce; /* copied from the QUERY */
     bft_public_key key;
-    uint32_t version; /* BFT_VERSION; one less if its certificate does not name it [rule 24] */
+    uint32_t version; /* BFT_VERSION, or BFT_VERSION_UNNAMED */
     uint32_t hold;    /* enum bft_hold */
     uint64_t executed;
     bool suspended;

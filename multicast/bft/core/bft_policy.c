@@ -83,12 +83,25 @@ bool bft_shared_configure(struct bft_shared *shared, const struct bft_trust *tru
     if (!bft_policy_of(trust, body, &policy) || policy.serial <= shared->policy.serial) {
         return false;
     }
+    if (policy.issued_us == BFT_BEGINS_VERSION_3) {
+        shared->has_version_3 = true;
+    }
+    const bool is_clock_idle = shared->policy.module_count == 0 || shared->awaits_tick;
+    shared->awaits_tick = shared->has_version_3 && is_clock_idle && policy.module_count > 0;
     shared->policy = policy;
     shared->suspended = false;
-    if (policy.issued_us > shared->clock.unix_us) {
+    if (!shared->has_version_3 && policy.issued_us > shared->clock.unix_us) {
         shared->clock.unix_us = policy.issued_us;
     }
     return true;
+}
+
+uint64_t bft_vote_due_us(const struct bft_shared *shared, uint64_t previous_us, uint64_t now_us)
+{
+    if (!shared->has_version_3 || previous_us > now_us) {
+        return now_us + BFT_TICK_US;
+    }
+    return previous_us + BFT_TICK_US > now_us ? previous_us + BFT_TICK_US : now_us;
 }
 
 bft_digest bft_vote_pack(struct bft_vote vote)

@@ -6,8 +6,14 @@
 
 #include "multicast/bft/core/bft_list.h"
 
-/* A replica that supports settings reports this version. Those of release 0.2 report none. */
-#define BFT_VERSION 2
+/* The versions that replicas report. Those of release 0.2 report none. */
+#define BFT_VERSION_UNNAMED  1 /* [rule 24] the certificate does not name the replica */
+#define BFT_VERSION_SETTINGS 2 /* releases 0.3 to 0.10 */
+#define BFT_VERSION          3
+
+/* [rule 41] Settings with this `issued_us` begin version 3. They cannot have a new field, because
+ * released programs parse them strictly. */
+#define BFT_BEGINS_VERSION_3 3
 
 /* The first byte of an entry. CONFIG is followed by a list and POLICY by settings. PACKETS has the
  * leader's clock and packets; PLANNED has the leader's plan for procedure calls between the two. */
@@ -21,7 +27,7 @@ enum { BFT_ENTRY_PACKETS = 1, BFT_ENTRY_CONFIG = 2, BFT_ENTRY_POLICY = 3, BFT_EN
 #define BFT_DELAY_MS_DEFAULT 100
 #define BFT_DELAY_MS_MAX     1000
 
-/* [rule 28] The least time between two ticks. The state machine adds this much to every lifetime,
+/* [rule 28] The time between two ticks. The state machine adds this much to every lifetime,
  * because the first tick may come at once. */
 #define BFT_TICK_US 400000
 
@@ -29,7 +35,7 @@ enum bft_mode { BFT_MODE_ORDER, BFT_MODE_DECLARED, BFT_MODE_TURNS, BFT_MODE_AUTO
 
 struct bft_policy {
     uint64_t serial;    /* rises; 0: the service has no settings yet */
-    uint64_t issued_us; /* since 1970 */
+    uint64_t issued_us; /* since 1970; or 0, or BFT_BEGINS_VERSION_3 */
     uint32_t delay_ms;
     uint32_t mode;    /* enum bft_mode */
     uint32_t threads; /* 0: the leader chooses */
@@ -50,7 +56,9 @@ struct bft_clock {
 struct bft_shared {
     struct bft_policy policy;
     struct bft_clock clock;
-    bool suspended; /* [rule 34] procedure calls fail until the next settings */
+    bool suspended;     /* [rule 34] procedure calls fail until the next settings */
+    bool has_version_3; /* [rule 41] */
+    bool awaits_tick;   /* [rule 29] procedures have come, and the clock has not been read since */
 };
 
 /* "A tick's time has passed since I executed tick number `ticks`." */
@@ -73,6 +81,10 @@ bool bft_policy_of(const struct bft_trust *trust, kv_slice body, struct bft_poli
 
 /* Execute such an entry; false: it has no effect. */
 bool bft_shared_configure(struct bft_shared *shared, const struct bft_trust *trust, kv_slice body);
+
+/* [rule 28] When a replica may vote, if it sees the current tick for the first time at `now`.
+ * `previous_us` is the result for the tick just before, or UINT64_MAX if it has none. */
+uint64_t bft_vote_due_us(const struct bft_shared *shared, uint64_t previous_us, uint64_t now_us);
 
 /* A vote travels as the instance of a packet without calls. The packet's key is the voter's, and
  * its signature is that of a REPORT with this mark. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_records: the records that a replica logs, and how it recovers from them. They are trusted,
- * because the driver has verified their checksums. */
+ * because the driver has verified their checksums. A salvage trusts none of them. */
 #include "multicast/bft/core/bft_internal.h"
 
 enum record_kind { RECORD_BLOCK, RECORD_PROOF, RECORD_EVIDENCE, RECORD_LINK, RECORD_REQUEST };
@@ -172,4 +172,52 @@ enum status bft_replay(struct bft *bft, kv_slice record, uint64_t *ret_tag)
     }
     kv_buffer_clear(&bft->effects.records); /* the log has these records already */
     return coder_is_done(&coder) ? STATUS_OK : STATUS_CORRUPT;
+}
+
+/* False: the certificate is forged, or contradicts a committed entry. */
+static bool salvage_proof(struct bft *bft, const struct bft_quorum *proof)
+{
+    const struct bft_position mark = proof->attestations[0].mark;
+    const struct bft_entry *known = bft_entry_at(bft, mark.index);
+    struct bft_list list = bft->epoch.list;
+    if (known != NULL || mark.index == bft->commit.index) {
+        const bft_digest head = known != NULL ? known->head : bft->commit.head;
+        return BFT_SAME(head, mark.head);
+    }
+    if (!bft_in_window(bft, mark.index) || bft_epoch_of(mark.term) != list.epoch) {
+        return true; /* the certificate cannot be judged yet */
+    }
+    if (!bft_is_quorum(&bft->settings.trust, &list, proof, ATTESTATION_ACCEPT, mark,
+                       bft_quorum_of(&list))) {
+        return false;
+    }
+    bft->epoch.proof = *proof;
+    bft_maybe_commit(bft);
+    /* [rule 18] A committed CONFIG proves the next list, also without the epoch certificate. */
+    if (bft->epoch.ended && bft_config_of(bft_entry_at(bft, mark.index)->block.body, &list)) {
+        bft_enter(bft, &list,
+                  (struct bft_position){bft_first_term(list.epoch), mark.index, mark.head});
+    }
+    return true;
+}
+
+void bft_salvage_record(struct bft *bft, kv_slice record, struct bft_findings *findings)
+{
+    struct coder coder = {.rest = record};
+    struct bft_quorum proof = {0};
+    uint32_t kind;
+    uint64_t index;
+    coder_u32(&coder, &kind, RECORD_REQUEST);
+    coder_u64(&coder, &index);
+    if (kind == RECORD_BLOCK) {
+        replay_block(bft, &coder);
+        findings->highest = index > findings->highest ? index : findings->highest;
+    } else if (kind == RECORD_PROOF) {
+        bft_code_quorum(&coder, &proof);
+        const bool is_true = coder_is_done(&coder) && salvage_proof(bft, &proof);
+        if (!is_true && findings->false_index == 0) {
+            findings->false_index = index;
+        }
+    }
+    kv_buffer_clear(&bft->effects.records);
 }

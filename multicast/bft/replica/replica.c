@@ -181,6 +181,9 @@ static void serve(struct replica *replica)
             replica->rest_us += now().us - at.us;
         }
     }
+    if (replica->failure == STATUS_OK) { /* [rule 43] for the last commit certificate */
+        replica_note(replica, log_sync(replica->log, replica->error));
+    }
 }
 
 /* [rule 15] */
@@ -256,5 +259,36 @@ enum status replica_run(const struct replica_settings *settings,
     }
     const enum status status = replica->failure;
     destroy(replica);
+    return status;
+}
+
+enum status replica_replay(const char *directory, struct replica_application application,
+                           struct bft *core, const struct bft_trust *trust,
+                           const struct bft_certificate *from, uint64_t *ret_index,
+                           struct file_error *error)
+{
+    const struct replica_settings settings = {.directory = directory};
+    struct replica *replica = kv_alloc_zero(1, sizeof *replica);
+    KV_ASSERT(!bft_status(core).serves);
+    replica->settings = &settings;
+    replica->application = application;
+    replica->error = error;
+    replica->core = core;
+    replica->trust = *trust;
+    replica->executed = from->at.index;
+    replica->executed_list = from->list;
+    while (replica->failure == STATUS_OK && replica->open.hold <= BFT_HOLD_RUNNING &&
+           replica->executed < bft_status(core).commit) {
+        if (replica->open.hold == BFT_HOLD_RUNNING) {
+            (void)poll(NULL, 0, LOOK_US / 1000);
+            replica_finish(replica);
+        } else {
+            replica_execute(replica, bft_entry_at(core, replica->executed + 1));
+        }
+    }
+    const enum status status = replica->failure;
+    *ret_index = replica->executed;
+    replica_drop_open(replica);
+    kv_free(replica);
     return status;
 }

@@ -144,4 +144,13 @@ KV_MUST_CHECK enum status replica_run(const struct replica_settings *settings,
                                       struct replica_application application,
                                       struct file_error *error);
 
+/* [rule 43] Execute the entries that `core` has committed after the application's state, which is
+ * that of `from`, and sign nothing. *ret_index is the last entry that was executed whole: a missing
+ * or crashing procedure stops it early. */
+KV_MUST_CHECK enum status replica_replay(const char *directory,
+                                         struct replica_application application, struct bft *core,
+                                         const struct bft_trust *trust,
+                                         const struct bft_certificate *from, uint64_t *ret_index,
+                                         struct file_error *error);
+
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_answers: executes an entry, attests its answers, and sends them with the attestations of
  * f other replicas [rules 1, C1, C2]. */
+#include "multicast/base/clock.h"
 #include "multicast/bft/replica/replica_internal.h"
 
 /* After this many bytes of answers to a packet, or to an entry, further calls are not executed.
@@ -10,6 +11,16 @@
 
 /* Answers wait this long for attestations. By then their clients have resent the requests. */
 #define KEEP_US 2000000
+
+/* [C2] Meanwhile this many bytes of the newest answers are kept for copies of their packets. */
+#define KEPT_BYTES_MAX (16 * 1024 * 1024)
+
+/* A copy that cannot be answered at once is ordered again if its entry is older than this. So the
+ * leader orders a forwarded one before its sender would suspect it. */
+#define FRESH_US (BFT_PATIENCE_US / 2)
+
+/* Copies wait for an entry's attestations only while it has fewer waiters than this. */
+#define WAITERS_MAX (2 * BFT_PACKETS_MAX)
 
 static void release(struct replica_batch *batch)
 {
@@ -34,15 +45,21 @@ static void settle(struct replica *replica, struct replica_batch *batch)
     for (size_t i = 0; i < batch->waiters.size / sizeof *waiters; i++) {
         replica_note_answered(replica, waiters[i].forwarded);
     }
-    release(batch);
+    kv_buffer_clear(&batch->waiters);
 }
 
 void replica_expire_answers(struct replica *replica, kv_instant now)
 {
-    for (uint32_t i = 0; i < REPLICA_BATCHES; i++) {
-        struct replica_batch *batch = &replica->batches[i];
-        if (batch->tree.size > 0 && kv_instant_reached(kv_instant_add(batch->made, KEEP_US), now)) {
+    size_t bytes = 0;
+    for (uint32_t age = 0; age < REPLICA_BATCHES; age++) {
+        struct replica_batch *batch =
+            &replica->batches[(replica->executed + REPLICA_BATCHES - age) % REPLICA_BATCHES];
+        bytes += batch->answers.size;
+        const bool is_surplus = bytes > KEPT_BYTES_MAX && batch->waiters.size == 0;
+        if (batch->tree.size > 0 &&
+            (is_surplus || kv_instant_reached(kv_instant_add(batch->made, KEEP_US), now))) {
             settle(replica, batch);
+            release(batch);
         }
     }
 }
@@ -84,13 +101,11 @@ static void send_replies(struct replica *replica, struct replica_batch *batch,
     kv_buffer_close(&list);
 }
 
-static void maybe_reply(struct replica *replica, struct replica_batch *batch)
+/* Pick attestations of the batch's answers, and accuse those who differ. False: too few match. */
+static bool gather(struct replica *replica, struct replica_batch *batch, uint32_t needed,
+                   struct bft_quorum *ret)
 {
-    const uint32_t needed = batch->waiters.size > 0 ? bft_witnesses_of(&replica->list) : 0;
     struct bft_quorum quorum = {0};
-    if (bft_epoch_of(batch->mark.term) != replica->list.epoch) {
-        return;
-    }
     for (uint32_t i = 0; i < replica->list.count; i++) {
         const struct bft_position *mark = &batch->attestations[i].mark;
         if (mark->term != batch->mark.term || mark->index != batch->mark.index) {
@@ -104,20 +119,92 @@ static void maybe_reply(struct replica *replica, struct replica_batch *batch)
             quorum.attestations[quorum.count++] = batch->attestations[i];
         }
     }
-    if (needed > 0 && quorum.count == needed) {
+    *ret = quorum;
+    return quorum.count == needed;
+}
+
+static void maybe_reply(struct replica *replica, struct replica_batch *batch)
+{
+    const uint32_t needed = batch->waiters.size > 0 ? bft_witnesses_of(&replica->list) : 0;
+    struct bft_quorum quorum;
+    if (bft_epoch_of(batch->mark.term) == replica->list.epoch &&
+        gather(replica, batch, needed, &quorum) && needed > 0) {
         send_replies(replica, batch, &quorum);
-    }
-    if (quorum.count == needed) {
         settle(replica, batch);
     }
+}
+
+/* A well-formed packet ends with its signature. */
+static struct replica_recent *recent_of(struct replica *replica, kv_slice packet)
+{
+    uint16_t number;
+    KV_ASSERT(packet.size >= sizeof(bft_signature));
+    memcpy(&number, packet.data + packet.size - sizeof(bft_signature), sizeof number);
+    return &replica->recent[number];
+}
+
+/* [rule 32] A packet with a call that has no result must be ordered again. */
+static bool has_all_results(const struct replica *replica, struct replica_recent recent,
+                            kv_slice packet)
+{
+    const struct replica_batch *batch = &replica->batches[recent.batch];
+    const struct replica_slot *slots = (const void *)batch->slots.data;
+    if (recent.position >= batch->slots.size / sizeof *slots ||
+        bft_epoch_of(batch->mark.term) != replica->list.epoch ||
+        bft_entry_at(replica->core, batch->mark.index) == NULL ||
+        !kv_slice_equal(slots[recent.position].packet, packet)) {
+        return false;
+    }
+    const struct replica_slot *slot = &slots[recent.position];
+    for (struct coder coder = {.rest = {batch->answers.data + slot->at, slot->size}};
+         coder_has_more(&coder);) {
+        struct bft_answer answer;
+        bft_code_answer(&coder, &answer);
+        if (answer.outcome == BFT_NO_ROOM) {
+            return false;
+        }
+    }
+    return slot->size > 0;
+}
+
+bool replica_answer_again(struct replica *replica, kv_slice packet, uint64_t route)
+{
+    const struct replica_recent recent = *recent_of(replica, packet);
+    struct replica_batch *batch = &replica->batches[recent.batch];
+    struct replica_waiter waiter = {.route = route, .position = recent.position};
+    struct bft_quorum quorum;
+    if (!has_all_results(replica, recent, packet)) {
+        return false;
+    }
+    /* Attestations for an entry before the window are no longer taken. */
+    const bool is_fresh = replica->now.us - batch->made.us < FRESH_US &&
+                          replica->executed - batch->mark.index < BFT_WINDOW_MAX;
+    if (route == 0) {
+        /* A replica of an earlier release also forwards what it has executed, and times that. */
+        return is_fresh && replica_shared(replica)->has_version_3;
+    }
+    if (!gather(replica, batch, bft_witnesses_of(&replica->list), &quorum)) {
+        if (!is_fresh || batch->waiters.size >= WAITERS_MAX * sizeof waiter) {
+            return false;
+        }
+        if (!replica_leads(replica)) { /* [rule 26] the leader may be serving only this replica */
+            waiter.forwarded = (struct replica_stopwatch){{kv_monotonic_us()}, replica->rest_us};
+        }
+    }
+    kv_buffer_append(&batch->waiters, &waiter, sizeof waiter);
+    maybe_reply(replica, batch);
+    return true;
 }
 
 void replica_on_answers(struct replica *replica, const struct bft_message *message)
 {
     const struct attestation *attestation = &message->attestation;
     struct replica_batch *batch = &replica->batches[attestation->mark.index % REPLICA_BATCHES];
-    if (attestation->replica >= replica->list.count ||
-        attestation->mark.index + BFT_WINDOW_MAX - replica->executed >= REPLICA_BATCHES ||
+    if (attestation->replica >= replica->list.count) {
+        return;
+    }
+    replica->peer_routes[attestation->replica] = replica->sender;
+    if (attestation->mark.index + BFT_WINDOW_MAX - replica->executed >= REPLICA_BATCHES ||
         (batch->attestations[attestation->replica].mark.index == attestation->mark.index &&
          is_verified(replica, batch, attestation->replica))) {
         return;
@@ -186,13 +273,16 @@ static void execute_packet(struct replica *replica, uint32_t position, kv_slice 
     struct bft_packet packet;
     bft_code_packet(&coder, &packet);
     struct replica_slot slot = {.client = bft_packet_client(&replica->trust, &packet),
-                                .at = open->answers.size};
+                                .at = open->answers.size,
+                                .packet = bytes};
     if (coder_is_done(&coder) && packet.calls.size == 0) {
         execute_vote(replica, &packet);
     } else if (coder_is_done(&coder) &&
                bft_list_admits(&replica->trust, &replica->executed_list, &packet.key) &&
                (request != NULL || replica_is_signed(replica, &packet))) {
         execute_calls(replica, &slot, packet.calls);
+        *recent_of(replica, bytes) = (struct replica_recent){
+            (uint8_t)((replica->executed + 1) % REPLICA_BATCHES), (uint8_t)position};
     }
     slot.size = open->answers.size - slot.at;
     kv_buffer_append(&open->slots, &slot, sizeof slot);
@@ -296,6 +386,7 @@ void replica_finish(struct replica *replica)
     batch->waiters = open->waiters;
     *open = (struct replica_open){0};
     attest_answers(replica, batch);
+    replica_expire_answers(replica, replica->now); /* one turn may execute many large entries */
 }
 
 bool replica_read_entry(const struct replica *replica, kv_slice body, struct coder *ret,

@@ -279,6 +279,7 @@ static void install_snapshot(struct replica *replica, const char *sender)
     replica->executed = replica->saved.at.index;
     replica->executed_list = replica->saved.list;
     replica->cut = BFT_CUT_NONE;
+    replica->follows_snapshot = true;
     replica_drop_open(replica);
     replica_journal_say(replica->application.journal,
                         "installed the snapshot at index %" PRIu64 " from %s", replica->executed,
@@ -351,6 +352,19 @@ static void maybe_write(struct replica *replica)
     replica_start_job(replica, REPLICA_JOB_WRITE);
 }
 
+/* [rule 12] The time of a transfer grows with the state, so the entries beyond REPLICA_LOG_BYTES
+ * may take as much memory as the state has bytes. */
+bool replica_keeps_too_much(const struct replica *replica)
+{
+    const struct bft_status status = bft_status(replica->core);
+    if (status.log_bytes <= REPLICA_LOG_BYTES) {
+        return false;
+    }
+    const uint64_t bytes = status.log_bytes - REPLICA_LOG_BYTES;
+    const uint64_t entries = status.log_entries * bytes / status.log_bytes;
+    return bytes + entries * sizeof(struct bft_entry) > replica->saved.state.bytes;
+}
+
 void replica_disk_turn(struct replica *replica)
 {
     struct node_work done;
@@ -360,11 +374,10 @@ void replica_disk_turn(struct replica *replica)
     if (replica->job != REPLICA_JOB_NONE || replica->failure != STATUS_OK) {
         return;
     }
-    /* A replica that is receiving our snapshot will need the entries after it. */
+    /* A replica that is catching up will need the entries after its snapshot. */
     const bool due = kv_instant_reached(replica->retire_at, replica->now) &&
                      kv_instant_reached(replica->given.busy_until, replica->now);
-    if (replica->saved.at.index > replica->retired &&
-        bft_status(replica->core).log_bytes > REPLICA_LOG_BYTES) {
+    if (replica->saved.at.index > replica->retired && replica_keeps_too_much(replica)) {
         retire(replica, &replica->saved);
     } else if (replica->retiring.at.index > replica->retired && due) {
         retire(replica, &replica->retiring);

@@ -5,12 +5,23 @@
  * The receiver asks for one piece after the other. The certificate limits how much a Byzantine
  * sender can make it write. Pieces must be full and each has a timeout, which limits how long such
  * a sender can delay it. */
+#include <sys/param.h>
+
 #include "multicast/bft/replica/replica_internal.h"
 
 /* The time allowed for sending a piece (1 MiB at 2 Mbit/s), and the wait for the first piece before
  * the next replica is asked. */
 #define PIECE_US       5000000
 #define FIRST_PIECE_US 100000
+
+/* A replica has to write its snapshot first. It gets time for that at 10 MB/s, or a second while
+ * the size is unknown, and is asked about this many times meanwhile. */
+#define DUMP_BYTES_PER_US 10
+#define DUMP_UNKNOWN_US   1000000
+#define DUMP_ASKS         16
+
+/* No snapshot has this index, so a request for it only makes the replicas keep their entries. */
+#define NO_SNAPSHOT UINT64_MAX
 
 /* A backup's snapshot is freed after the backup has been silent for this long. */
 #define LEASE_US 300000000
@@ -161,8 +172,17 @@ static bool begins_image(struct replica *replica, const struct bft_piece *piece)
         piece->total > certificate.state.bytes || !bft_may_adopt(replica->core, &certificate)) {
         return false;
     }
+    if (replica->follows_snapshot) {
+        replica_journal_say(
+            replica->application.journal,
+            "fetching another snapshot, because no replica has sent the entries after index "
+            "%" PRIu64
+            "; they keep 256 MiB plus the size of the state, so reduce the writes if this repeats",
+            bft_status(replica->core).commit);
+    }
     replica->taken.certificate = certificate;
     replica->taken.total = piece->total;
+    replica->giver_since.us = 0; /* if this transfer fails, the next replica is asked */
     return true;
 }
 
@@ -196,11 +216,67 @@ void replica_on_piece(struct replica *replica, const struct bft_message *message
     }
 }
 
+void replica_ask_to_keep_entries(struct replica *replica)
+{
+    const struct bft_status status = bft_status(replica->core);
+    if (status.blank || status.certified > status.commit) {
+        replica_send(replica, BFT_TO_ALL,
+                     &(struct bft_message){.kind = BFT_IMAGE, .piece.index = NO_SNAPSHOT});
+    } else {
+        replica->follows_snapshot = false;
+    }
+}
+
+static bool is_giver_connected(const struct replica *replica)
+{
+    const struct link *giver = replica->peers[replica->giver];
+    return giver != NULL && link_why(giver)[0] == '\0';
+}
+
+/* Each replica that is asked writes a snapshot, so the next one is asked only after that time. */
+static void ask_for_first_piece(struct replica *replica)
+{
+    struct replica_image *image = &replica->taken;
+    const uint64_t bytes = bft_status(replica->core).certified_bytes;
+    const uint64_t dump_us = bytes > 0 ? bytes / DUMP_BYTES_PER_US : DUMP_UNKNOWN_US;
+    /* The timeout grows with each round, because the other replicas may be far away. */
+    const uint64_t rounds = 1 + replica->image_asks / (replica->list.count + 1);
+    const uint64_t patience_us = MIN(FIRST_PIECE_US * rounds + dump_us / DUMP_ASKS, PIECE_US);
+    if (image->offset > 0) {
+        replica_journal_say(replica->application.journal,
+                            "%s has stopped sending its snapshot after %" PRIu64 " of %" PRIu64
+                            " bytes; asking another replica",
+                            replica->list.replicas[replica->giver].place, image->offset,
+                            image->total);
+    }
+    replica_drop_image(image);
+    /* The first request only makes it write, so it is asked at least twice. */
+    const bool has_had_time = replica->giver_asks >= 2 &&
+                              replica->now.us - replica->giver_since.us > dump_us + patience_us;
+    if (replica->giver_since.us == 0 || !is_giver_connected(replica) || has_had_time) {
+        replica->giver_asks = 0;
+        replica->image_asks++;
+        replica->giver = (replica->giver + 1) % (replica->list.count + 1);
+        replica->giver_since = replica->now;
+    }
+    if (is_giver_connected(replica)) {
+        replica->giver_asks++;
+        ask(replica, patience_us);
+    } else {
+        image->busy_until = kv_instant_add(replica->now, FIRST_PIECE_US);
+    }
+}
+
 void replica_image_turn(struct replica *replica)
 {
     struct replica_image *image = &replica->taken;
     const struct link *giver = replica->peers[replica->giver];
+    const struct bft_status status = bft_status(replica->core);
     replica_expire_leases(replica, replica->now);
+    if (image->total > 0 && image->certificate.at.index <= status.commit &&
+        replica->job != REPLICA_JOB_PREPARE) {
+        replica_drop_image(image); /* the entries have come after all */
+    }
     if (image->total > 0 && image->offset == image->total) {
         if (replica->job == REPLICA_JOB_NONE && replica->failure == STATUS_OK) {
             replica_start_job(replica, REPLICA_JOB_PREPARE);
@@ -208,15 +284,10 @@ void replica_image_turn(struct replica *replica)
         return;
     }
     const bool arrives = giver != NULL && link_is_arriving(giver);
-    if (!bft_status(replica->core).wants_image) {
+    if (!status.wants_image) {
         replica->image_asks = 0;
     } else if (kv_instant_reached(kv_instant_add(image->busy_until, arrives ? PIECE_US : 0),
                                   replica->now)) {
-        /* The timeout grows with each round, because the other replicas may be far away. */
-        const uint32_t round = replica->image_asks++ / (replica->list.count + 1);
-        const uint64_t patience_us = (uint64_t)FIRST_PIECE_US * (1 + round);
-        replica_drop_image(image);
-        replica->giver = (replica->giver + 1) % (replica->list.count + 1);
-        ask(replica, patience_us < PIECE_US ? patience_us : PIECE_US);
+        ask_for_first_piece(replica);
     }
 }

@@ -20,7 +20,7 @@
 #define REPLICA_BATCHES (2 * BFT_WINDOW_MAX)
 
 /* With more bytes of entries in memory, none are kept for slow replicas. With twice as many, no
- * request is accepted. */
+ * request is accepted. Both limits grow by the size of the state. */
 #define REPLICA_LOG_BYTES (UINT64_C(256) * 1024 * 1024)
 
 /* [rule 26] When a packet was first forwarded (0: never), and replica->rest_us at that moment. */
@@ -53,8 +53,17 @@ struct replica_waiter {
 struct replica_slot {
     bft_digest client;
     size_t at, size;
-    bool pending; /* some call had no result at its turn */
+    bool pending;    /* some call had no result at its turn */
+    kv_slice packet; /* valid while the core has the entry */
 };
+
+/* [C2] The location of a recent packet's answers, by two bytes of its signature. After a
+ * collision, a copy is merely ordered again. */
+#define REPLICA_RECENT (UINT16_MAX + 1)
+struct replica_recent {
+    uint8_t batch, position;
+};
+_Static_assert(REPLICA_BATCHES <= UINT8_MAX + 1 && BFT_PACKETS_MAX <= UINT8_MAX + 1, "they fit");
 
 /* The entry that is being executed. */
 struct replica_open {
@@ -117,7 +126,9 @@ struct replica {
 
     struct link_set *links;
     struct link *peers[BFT_REPLICAS_MAX + 1];
-    uint64_t sender; /* the link of the message that is being handled */
+    uint64_t peer_routes[BFT_REPLICAS_MAX]; /* the links on which each seems to send */
+    uint32_t client_frames;                 /* received on all other links */
+    uint64_t sender;                        /* the link of the message that is being handled */
     struct kv_buffer frame;
 
     TAILQ_HEAD(replica_requests, replica_request) requests, parked;
@@ -135,12 +146,14 @@ struct replica {
     uint64_t executed;
     struct bft_list executed_list; /* in force after that entry */
     struct replica_batch batches[REPLICA_BATCHES];
+    struct replica_recent recent[REPLICA_RECENT];
 
     struct bft_pace pace;
     kv_instant term_began;
     uint64_t rest_us; /* spent idle or syncing, in all */
     uint64_t ticks;   /* the last reading of the replicated clock */
     kv_instant vote_at;
+    uint64_t vote_due_us; /* for that reading; `vote_at` moves on when the vote is repeated */
 
     struct replica_figures figures; /* the counters in it are always current */
     kv_instant watch_at, ping_at, heard[BFT_REPLICAS_MAX + 1];
@@ -164,6 +177,9 @@ struct replica {
     struct replica_image given, taken;
     struct replica_lease leases[REPLICA_LEASES_MAX];
     uint32_t giver, image_asks;
+    uint32_t giver_asks;    /* for the first piece, since `giver_since` */
+    kv_instant giver_since; /* 0: the next request goes to another replica */
+    bool follows_snapshot;  /* the replica has installed one, and not caught up since */
 };
 
 /* replica.c */
@@ -175,6 +191,11 @@ static inline struct bft_shared *replica_shared(const struct replica *replica)
 static inline bool replica_has_settings(const struct replica *replica)
 {
     return replica_shared(replica)->policy.serial > 0;
+}
+static inline bool replica_leads(const struct replica *replica)
+{
+    const struct bft_status status = bft_status(replica->core);
+    return status.serves && bft_leader_of(&replica->list, status.term) == status.self;
 }
 /* Keep the first failure, whose text is in replica->error. */
 void replica_note(struct replica *replica, enum status status);
@@ -224,6 +245,8 @@ void replica_drop_open(struct replica *replica);
 /* A reader at the first packet of an entry; false: it is not an entry of packets. */
 bool replica_read_entry(const struct replica *replica, kv_slice body, struct coder *ret,
                         uint64_t *ret_clock, kv_slice *ret_plan);
+/* [C2] Handle a copy of a packet that was executed a moment ago. False: it has to be ordered. */
+bool replica_answer_again(struct replica *replica, kv_slice packet, uint64_t route);
 void replica_expire_answers(struct replica *replica, kv_instant now);
 
 /* replica_disk.c */
@@ -232,6 +255,8 @@ void replica_append(struct replica *replica, kv_slice records);
 /* replica_check for a status of the application. A CORRUPT state is set aside [rule 13]. */
 bool replica_check_state(struct replica *replica, enum status status);
 void replica_start_job(struct replica *replica, enum replica_job job);
+/* Return whether entries must be compacted, whoever still needs them. */
+bool replica_keeps_too_much(const struct replica *replica);
 void replica_disk_turn(struct replica *replica);
 /* Execute committed entries. False: none could be executed. */
 bool replica_deliver(struct replica *replica);
@@ -242,6 +267,7 @@ void replica_maybe_vote(struct replica *replica);
 void replica_note_answered(struct replica *replica, struct replica_stopwatch forwarded);
 
 /* replica_image.c */
+void replica_ask_to_keep_entries(struct replica *replica);
 void replica_image_turn(struct replica *replica);
 void replica_expire_leases(struct replica *replica, kv_instant now);
 void replica_drop_image(struct replica_image *image);

@@ -39,7 +39,7 @@ void replica_on_query(struct replica *replica, const struct bft_message *message
         .kind = BFT_STANDING,
         .standing = {.nonce = message->nonce,
                      .key = replica->key,
-                     .version = replica->named ? BFT_VERSION : BFT_VERSION - 1,
+                     .version = replica->named ? BFT_VERSION : BFT_VERSION_UNNAMED,
                      .hold = replica->open.hold,
                      .executed = replica->executed,
                      .suspended = shared->suspended,

@@ -10,6 +10,9 @@
 #define REQUESTS_MAX      1024
 #define REQUEST_BYTES_MAX (16 * 1024 * 1024)
 
+/* The leader has further places for forwarded packets, because their senders are timing it. */
+#define FORWARDED_MAX 1024
+
 /* A packet is forwarded again after this time. Once it has waited twice as long, it goes to all
  * replicas. */
 #define PASS_US (BFT_PATIENCE_US / 4)
@@ -77,16 +80,18 @@ static struct replica_request *new_request(const struct replica *replica, kv_sli
 /* False: the packet is queued already, or the queue is full. */
 static bool may_hold(struct replica *replica, kv_slice packet, uint64_t route)
 {
-    return !is_held(replica, packet, route) && replica->request_count < REQUESTS_MAX &&
+    const uint32_t reserved = route == 0 && replica_leads(replica) ? FORWARDED_MAX : 0;
+    return !is_held(replica, packet, route) && replica->request_count < REQUESTS_MAX + reserved &&
            replica->request_bytes <= REQUEST_BYTES_MAX &&
-           bft_status(replica->core).log_bytes <= 2 * REPLICA_LOG_BYTES;
+           bft_status(replica->core).log_bytes <=
+               2 * REPLICA_LOG_BYTES + replica->saved.state.bytes;
 }
 
 static void hold(struct replica *replica, kv_slice packet, uint64_t route, uint64_t pass_after_us)
 {
     struct replica_request *request = new_request(replica, packet, route);
     request->pass_at = kv_instant_add(replica->now, pass_after_us);
-    KV_ASSERT(replica->request_count < REQUESTS_MAX);
+    KV_ASSERT(replica->request_count < REQUESTS_MAX + FORWARDED_MAX);
     TAILQ_INSERT_TAIL(&replica->requests, request, link);
     replica->request_count++;
     replica->request_bytes += packet.size;
@@ -107,7 +112,8 @@ void replica_on_request(struct replica *replica, const struct bft_message *messa
     struct coder coder = {.rest = bytes};
     struct bft_packet packet;
     bft_code_packet(&coder, &packet);
-    if (!coder_is_done(&coder) || !may_hold(replica, bytes, route)) {
+    if (!coder_is_done(&coder) || (serves && replica_answer_again(replica, bytes, route)) ||
+        !may_hold(replica, bytes, route)) {
         return;
     }
     if (packet.calls.size == 0) {

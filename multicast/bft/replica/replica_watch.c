@@ -67,8 +67,12 @@ void replica_maybe_vote(struct replica *replica)
         return;
     }
     if (ticks != replica->ticks || replica->vote_at.us == KV_INSTANT_NEVER.us) {
+        const bool is_next =
+            ticks == replica->ticks + 1 && replica->vote_at.us != KV_INSTANT_NEVER.us;
+        replica->vote_due_us = bft_vote_due_us(replica_shared(replica),
+                                               is_next ? replica->vote_due_us : UINT64_MAX, now.us);
+        replica->vote_at.us = replica->vote_due_us;
         replica->ticks = ticks;
-        replica->vote_at = kv_instant_add(now, BFT_TICK_US);
     } else if (kv_instant_reached(replica->vote_at, now)) {
         replica->vote_at = kv_instant_add(now, BFT_TICK_US); /* in case this vote is lost */
         vote(replica);
@@ -78,6 +82,9 @@ void replica_maybe_vote(struct replica *replica)
 static const char *why_unready(const struct replica *replica, const struct bft_status *status)
 {
     const struct replica_figures *figures = &replica->figures;
+    if (status->wants_image) {
+        return "it needs a snapshot from another replica";
+    }
     if (!status->serves) {
         return "not a member of the current epoch";
     }
@@ -99,7 +106,7 @@ static void publish(struct replica *replica)
     struct replica_figures *figures = &replica->figures;
     figures->epoch = replica->list.epoch;
     figures->voter = status.serves;
-    figures->leader = status.serves && bft_leader_of(&replica->list, status.term) == status.self;
+    figures->leader = replica_leads(replica);
     figures->peers_unreachable = 0;
     for (uint32_t i = 0; i < replica->list.count; i++) {
         const bool is_silent =
@@ -142,5 +149,11 @@ void replica_watch_turn(struct replica *replica)
     if (kv_instant_reached(replica->ping_at, replica->now)) {
         replica->ping_at = kv_instant_add(replica->now, PING_US);
         replica_send(replica, BFT_TO_ALL, &(struct bft_message){.kind = BFT_ASK});
+        replica_ask_to_keep_entries(replica);
+        /* [rule 43] No attestation syncs the last commit certificate of an idle service. */
+        if (replica->failure == STATUS_OK && bft_status(replica->core).serves &&
+            replica->request_count == 0) {
+            replica_note(replica, log_sync(replica->log, replica->error));
+        }
     }
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "oracle/kvd/bft/bft_store_internal.h"
+#include "partition/engine/engine_release.h"
 #include "partition/kv/kv_direct.h"
 #include "partition/command/borrowing.h"
 
@@ -41,6 +42,16 @@ void bft_deliver_own(struct bft_store *store)
     kv_buffer_close(&body);
 }
 
+/* [rule 42] No leader orders a RELEASE here. Every replica delivers it at the same point. */
+static void deliver_release(struct bft_store *store, kv_slice body)
+{
+    const kv_message_id id = {.sequence = ENGINE_RELEASE_BIT | store->mark.clock,
+                              .attempt = KV_ATTEMPT_OWN};
+    if (body.size > 0) {
+        bft_deliver(store, &(struct bft_call){.id = id, .body = body});
+    }
+}
+
 void bft_store_configure(void *state)
 {
     struct bft_store *store = bft_store_at_rest(state);
@@ -63,6 +74,9 @@ void bft_store_begin(void *state, uint64_t index, uint64_t clock, uint64_t earli
         bft_deliver(store, &(struct bft_call){.id = wire_level_id((kv_clock){store->mark.clock}),
                                               .body = kv_buffer_slice(&body)});
         kv_buffer_close(&body);
+    }
+    if (store->mark.shared.has_version_3) {
+        deliver_release(store, engine_release_trim_body(store->engine));
     }
 }
 
@@ -212,13 +226,14 @@ static void execute_procedure_call(struct bft_store *store, struct bft_call call
     struct wire_command *command = &store->command;
     struct kv_buffer body = {0};
     KV_ASSERT(store->mark.configured != 0); /* [rule 22] */
-    if (engine_admit(store->engine, call.id, call.floor, &(struct engine_reply){0}) ==
-        ENGINE_BUSY) {
+    if (store->mark.shared.awaits_tick || engine_admit(store->engine, call.id, call.floor,
+                                                       &(struct engine_reply){0}) == ENGINE_BUSY) {
         ret->outcome = BFT_NO_ROOM;
         return;
     }
     if (command->number > 0) {
-        const int64_t wait_ms = command->number + (BFT_TICK_US - ENGINE_TIME_US) / 1000;
+        const uint64_t rest_us = BFT_TICK_US + bft_gain_us(&store->mark) - ENGINE_TIME_US;
+        const int64_t wait_ms = command->number + (int64_t)(rest_us / 1000);
         command->number = wait_ms < WIRE_CALL_WAIT_MS_MAX ? wait_ms : WIRE_CALL_WAIT_MS_MAX;
         wire_command_encode(command, &body);
         call.body = kv_buffer_slice(&body);
@@ -246,6 +261,9 @@ static void execute_in_session(struct bft_store *store, struct bft_owner *owner,
         ret->body = verdict(store, WIRE_VERDICT_SESSION_UNKNOWN);
     } else if (store->command.op == WIRE_OP_SESSION_CLOSE) {
         close_session(store, owner);
+        if (store->mark.shared.has_version_3) {
+            deliver_release(store, engine_release_close_body(store->engine, call->id.session));
+        }
         ret->body = verdict(store, WIRE_VERDICT_OK);
     } else if (!is_well_formed(store, call)) {
         ret->body = verdict(store, WIRE_VERDICT_UNSUPPORTED);

@@ -34,6 +34,18 @@ static struct bft_state state_of(struct bft_store *store, struct kv_buffer *ret_
     return state;
 }
 
+/* [rule 41] A replica of an earlier release would execute differently. This byte before the
+ * certificate makes it refuse the checkpoint. The digest omits it, so that release's kvctl still
+ * verifies a backup. */
+static void code_fence(struct coder *coder, const struct bft_mark *mark)
+{
+    uint8_t version = BFT_VERSION;
+    if (mark->shared.has_version_3) {
+        coder_raw(coder, &version, sizeof version);
+        coder_require(coder, version == BFT_VERSION);
+    }
+}
+
 /* Decode the mark of a checkpoint whose loading has ended with `status`, and free the buffer. */
 static enum status take_mark(struct bft_store *store, enum status status, struct kv_buffer *mark,
                              struct kv_buffer *ret_certificate)
@@ -41,6 +53,7 @@ static enum status take_mark(struct bft_store *store, enum status status, struct
     struct coder coder = {.rest = kv_buffer_slice(mark)};
     if (status == STATUS_OK && mark->size > 0) {
         bft_code_mark(&coder, &store->mark);
+        code_fence(&coder, &store->mark);
     }
     if (ret_certificate != NULL) {
         kv_buffer_append(ret_certificate, coder.rest.data, coder.rest.size);
@@ -71,6 +84,7 @@ static struct bft_state on_freeze(void *state)
     struct bft_store *store = bft_store_at_rest(state);
     struct kv_buffer mark = {0};
     const struct bft_state frozen = state_of(store, &mark);
+    code_fence(CODER_TO(&mark), &store->mark);
     state_freeze(store->checkpoints, kv_buffer_slice(&mark));
     kv_buffer_close(&mark);
     return frozen;

@@ -68,7 +68,7 @@ static void end_lease(struct bft_store *store, struct bft_lease *lease)
 void bft_store_tick(void *state)
 {
     struct bft_store *store = bft_store_at_rest(state);
-    const uint64_t now_us = bft_time_us(&store->mark);
+    const uint64_t now_us = bft_expiry_us(&store->mark);
     const struct kv_bonds bonds = bonds_of(store);
     struct bft_lease *leases = (void *)store->mark.leases.data;
     struct kv_bond_place place = {0};
@@ -93,6 +93,7 @@ void bft_store_tick(void *state)
         remove_key(store, due.key);
     }
     store->batches.ticked = true;
+    store->mark.shared.awaits_tick = false;
 }
 
 /* Procedures can ask for the time at any moment. */

@@ -26,6 +26,11 @@ void shared_issue(struct world *world)
 {
     struct bft_policy policy = {.serial = COUNT(struct bft_policy, world->policies) + 1,
                                 .issued_us = world->now.us};
+    if (chance(world, 500)) {
+        policy.issued_us = BFT_BEGINS_VERSION_3;
+    } else if (last_shared(world)->has_version_3) {
+        policy.issued_us = UINT64_MAX / 2; /* an earlier kvctl, whose clock is wrong */
+    }
     bft_policy_sign(world->settings.trust.crypto, &world->secret, &policy);
     kv_buffer_append(&world->policies, &policy, sizeof policy);
 }
@@ -75,11 +80,14 @@ void shared_vote(struct world *world, struct actor *actor)
         actor->executed >= COUNT(struct bft_shared, world->shared)) {
         return;
     }
-    const uint64_t ticks = AT(struct bft_shared, world->shared, actor->executed).clock.ticks;
-    if (ticks != actor->ticks) {
+    const struct bft_shared *shared = &AT(struct bft_shared, world->shared, actor->executed);
+    const uint64_t ticks = shared->clock.ticks;
+    if (ticks != actor->ticks || actor->due_us == 0) {
+        const bool is_next = ticks == actor->ticks + 1 && actor->due_us != 0;
+        actor->due_us =
+            bft_vote_due_us(shared, is_next ? actor->due_us : UINT64_MAX, world->now.us);
         actor->ticks = ticks;
-        actor->ticked = world->now;
-    } else if (world->now.us - actor->ticked.us >= BFT_TICK_US) {
+    } else if (world->now.us >= actor->due_us) {
         cast(world, actor, actor->counter.view.key,
              (struct bft_vote){bft_epoch_of(actor->counter.view.promised), ticks, world->now.us});
     }
@@ -106,9 +114,11 @@ static void count_votes(struct world *world, struct bft_clock *clock, kv_slice b
         const uint32_t voter =
             bft_voter(&world->settings.trust, list, &ballot.key, ballot.packed, &ballot.signature);
         if (voter != BFT_NOBODY && bft_clock_count(clock, list, voter, ballot.packed)) {
-            require(world, world->now.us - world->ticked.us >= BFT_TICK_US,
+            const uint64_t gain_us = last_shared(world)->has_version_3 ? BFT_TICK_US : 0;
+            world->ticked.us += BFT_TICK_US;
+            require(world, world->now.us + gain_us >= world->ticked.us,
                     "a tick outruns every correct clock");
-            world->ticked = world->now;
+            world->ticked = world->now.us > world->ticked.us ? world->now : world->ticked;
         }
     }
 }

@@ -45,8 +45,8 @@ struct actor {
     struct bft_state state;
     uint64_t waiting;
     kv_instant waiting_since;
-    uint64_t ticks; /* that it has seen, and since when */
-    kv_instant ticked;
+    uint64_t ticks; /* that it has seen, and when it may vote; 0: not known */
+    uint64_t due_us;
 };
 
 /* An entry that somebody has made; the first one stands for the empty log. */
@@ -79,9 +79,9 @@ struct world {
     struct kv_buffer votes, policies;                    /* that a leader may order */
     struct kv_buffer shared; /* after each executed entry, from index 0 */
     uint32_t executed_epoch; /* after the last of those */
-    kv_instant ticked;
-    size_t delivered; /* letters delivered so far */
-    size_t chosen;    /* the highest of `made` that a quorum has attested */
+    kv_instant ticked; /* the last tick, had each come at least a whole tick after the one before */
+    size_t delivered;  /* letters delivered so far */
+    size_t chosen;     /* the highest of `made` that a quorum has attested */
 };
 
 static inline uint32_t draw(struct world *world, size_t bound)

@@ -8,12 +8,14 @@
  *      [rules 4, 8];
  *   3. its counter is not behind any attestation that it has released [rules 15, 16];
  *   4. it has the certificate that led it into its epoch [rule 19];
- *   5. no replica raises an alarm, and no program exits without a reason.
+ *   5. no replica raises an alarm, and no program exits without a reason;
+ *   6. without faults, a new replica needs one snapshot, however long it verifies that [rule 12].
  *
  * There are 3 to 5 hosts, with a cheap stand-in for Ed25519. Clients also use TTLs, leases and
  * procedures. Besides the usual faults, the counter is killed, and its file is rolled back by
  * one or two changes. The operator (bft_operator.c) changes the settings, begins epochs,
- * replaces replicas, and lets one rebuild a damaged checkpoint.
+ * replaces replicas, and lets one rebuild a damaged checkpoint. Some snapshots are slow to verify,
+ * and some packets arrive again seconds later.
  *
  * `make soak` removes rules 4, 12, 15 and 19 from the real driver, and the sync from the
  * counter, and requires a violation for each. */
@@ -38,6 +40,10 @@ void bft_host_enable(struct host *host, struct bft_list list);
 
 /* For the service manager: start the replica. Its counter follows by itself. */
 void bft_host_start(struct host *host);
+
+/* Make a host slow to verify each snapshot; count those that it has installed. */
+void bft_host_slow_down(const struct host *host);
+uint32_t bft_host_snapshots(const struct host *host);
 
 /* The hash by which the settings name the file of procedures.h. */
 bft_digest bft_module_digest(void);

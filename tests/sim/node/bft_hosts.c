@@ -25,6 +25,13 @@
 /* A rollback by one change is repaired, and one by two is refused [rules 15, 16]. */
 #define COPIES 2
 
+/* A slow transfer outlasts the time for which one request makes the peers keep their entries. */
+#define SLOW_US_MIN (12 * OS_SECOND)
+#define SLOW_US_MAX (18 * OS_SECOND)
+
+/* A late copy may outlast the answers that a replica keeps. */
+#define LATE_US_MAX (3 * OS_SECOND)
+
 static struct bft_host {
     uint32_t first_epoch;            /* the epoch of the host's initial list */
     struct os_process *counter;      /* NULL: it does not run */
@@ -36,6 +43,11 @@ static struct bft_host {
     struct counter_view released;    /* with the last attestation that has left the counter */
     struct kv_buffer copies[COPIES]; /* the counter's file before its last changes */
     struct kv_buffer current;        /* the file that a rollback has replaced; empty: none has */
+    bool is_slow;
+    uint32_t snapshots;
+    uint64_t verified_at;  /* when the current snapshot counts as verified; 0: there is none */
+    struct kv_buffer late; /* a packet that will arrive again; empty: none will */
+    uint64_t late_at, late_route;
 } bft_hosts[WORLD_HOSTS];
 
 static uint32_t window, cut_entries;
@@ -135,9 +147,70 @@ OS_WRAP(store_lmdb_open, enum status,
     return STATUS_CORRUPT;
 }
 
+void bft_host_slow_down(const struct host *host)
+{
+    bft_host_of(host)->is_slow = true;
+}
+
+uint32_t bft_host_snapshots(const struct host *host)
+{
+    return bft_host_of(host)->snapshots;
+}
+
+static bool is_still_verifying(struct bft_host *bft, const struct replica *replica)
+{
+    if (replica->job != REPLICA_JOB_PREPARE) {
+        bft->verified_at = 0;
+    } else if (bft->verified_at == 0 && (bft->is_slow || os_one_in(8))) {
+        bft->verified_at = os.now + os_between(SLOW_US_MIN, SLOW_US_MAX);
+        os_count(COUNT_BFT_SLOW_TRANSFERS);
+    } else if (bft->verified_at == 0) {
+        bft->verified_at = os.now;
+    }
+    return os.now < bft->verified_at;
+}
+
+OS_WRAP(replica_on_request, void, (struct replica * replica, const struct bft_message *message),
+        (replica, message))
+{
+    struct bft_host *bft = bft_host_of(hosts_own());
+    if (bft->late.size == 0) {
+        kv_buffer_append(&bft->late, message->request.packet.data, message->request.packet.size);
+        bft->late_at = os.now + os_spread(10 * OS_MS, LATE_US_MAX);
+        bft->late_route = message->request.passed || os_one_in(4) ? 0 : replica->sender;
+    }
+    __real_replica_on_request(replica, message);
+}
+
+OS_WRAP(replica_receive, bool, (struct replica * replica), (replica))
+{
+    struct bft_host *bft = bft_host_of(hosts_own());
+    if (bft->late.size > 0 && os.now >= bft->late_at) {
+        const struct bft_request request = {
+            .to_all = true, .passed = bft->late_route == 0, .packet = kv_buffer_slice(&bft->late)};
+        replica->sender = bft->late_route;
+        __real_replica_on_request(replica,
+                                  &(struct bft_message){.kind = BFT_REQUEST, .request = request});
+        kv_buffer_clear(&bft->late);
+    }
+    return __real_replica_receive(replica);
+}
+
+OS_WRAP(replica_answer_again, bool, (struct replica * replica, kv_slice packet, uint64_t route),
+        (replica, packet, route))
+{
+    const bool is_handled = __real_replica_answer_again(replica, packet, route);
+    if (is_handled) {
+        os_count(COUNT_BFT_COPIES);
+    }
+    return is_handled;
+}
+
 OS_WRAP(replica_disk_turn, void, (struct replica * replica), (replica))
 {
-    __real_replica_disk_turn(replica);
+    if (!is_still_verifying(bft_host_of(hosts_own()), replica)) {
+        __real_replica_disk_turn(replica);
+    }
     bft_host_of(hosts_own())->saved_index = replica->saved.at.index;
 }
 
@@ -257,6 +330,7 @@ static void on_replica_line(struct os_process *process, const char *line)
     }
     if (strstr(line, "installed the snapshot") != NULL) {
         os_count(COUNT_BFT_SNAPSHOTS);
+        bft_host_of(host)->snapshots++;
     }
     if (strstr(line, "repeated that request") != NULL) {
         os_count(COUNT_BFT_REPEATED);
@@ -314,6 +388,7 @@ void bft_host_start(struct host *host)
     host->kvd->on_line = on_replica_line;
     host->kvd->on_exit = on_replica_exit;
     bft_host_of(host)->lost_counter = false;
+    bft_host_of(host)->late_route = 0; /* the new process has other links */
     os_wake(bft_hosts, os.now);
 }
 

@@ -18,6 +18,9 @@
 #define RAGE_US_MAX (15 * OS_SECOND)
 #define CALM_US_MAX (120 * OS_SECOND)
 
+/* After the last fault, connections are back within this time. */
+#define SETTLE_US (5 * OS_SECOND)
+
 static bft_secret secret;
 static struct service_probe probe;
 static struct bft_list list;     /* the newest that the operator has submitted */
@@ -125,7 +128,7 @@ static bool try_list(void)
 static void change_settings(void)
 {
     policy = (struct bft_policy){.serial = policy.serial + 1,
-                                 .issued_us = kv_unix_us(),
+                                 .issued_us = os_one_in(3) ? kv_unix_us() : BFT_BEGINS_VERSION_3,
                                  .delay_ms = BFT_DELAY_MS_DEFAULT,
                                  .mode = (uint32_t)os_between(BFT_MODE_ORDER, BFT_MODE_AUTO),
                                  .threads = (uint32_t)os_between(0, 2)};
@@ -151,6 +154,25 @@ static void keep_replicas(void)
     begin_epoch((struct bft_replica){0});
 }
 
+/* [rule 12] The clients go on writing while the new replica verifies its snapshot. */
+static void learn_slowly(struct host *host)
+{
+    faults_set(FAULTS_CALM);
+    insist(do_all_serve, "all replicas serve");
+    os_sleep(SETTLE_US);
+    bft_host_slow_down(host);
+    bft_host_enable(host, list);
+    for (uint32_t round = 0; round < 2; round++) {
+        look();
+        awaited_index = highest_index;
+        insist(has_learner_caught_up, "the slow replica has caught up");
+    }
+    if (bft_host_snapshots(host) > 1) {
+        os_fail("transfer", "without faults, a new replica has needed %u snapshots",
+                bft_host_snapshots(host));
+    }
+}
+
 static void replace_replica(void)
 {
     struct bft_replica *replaced = &list.replicas[os_between(0, list.count - 1)];
@@ -158,7 +180,11 @@ static void replace_replica(void)
     struct host *host = &world.hosts[hosts_used++];
     const struct bft_replica incoming = bft_host_prepare(host, secret.key, list.epoch + 1);
     os_say("replaces %s by %s", outgoing.place, incoming.place);
-    bft_host_enable(host, list);
+    if (os_one_in(4)) {
+        learn_slowly(host);
+    } else {
+        bft_host_enable(host, list);
+    }
     awaited_index = highest_index;
     insist(has_learner_caught_up, "the new replica has caught up");
     *replaced = incoming;

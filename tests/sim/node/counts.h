@@ -73,6 +73,8 @@ enum count_scope {
     X(SNAPSHOT_UNRECORDED, CATCH_UP, "starts from a snapshot that the log had not recorded")       \
     X(BFT_EPOCHS, BFT, "new configuration epochs")                                                 \
     X(BFT_SNAPSHOTS, BFT, "snapshots that a replica has installed")                                \
+    X(BFT_SLOW_TRANSFERS, BFT, "snapshots that took long to verify")                               \
+    X(BFT_COPIES, BFT, "copies of packets that were not ordered again")                            \
     X(BFT_REBUILT, BFT, "damaged checkpoints that a replica has set aside")                        \
     X(BFT_REPEATED, BFT, "requests to a counter that were repeated after a restart")               \
     X(BFT_ROLLBACK_REPAIRED, BFT, "rollbacks of a counter that its replica has repaired")          \

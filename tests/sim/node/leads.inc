@@ -12,8 +12,9 @@
 {"bft_attest_before_sync", 1}, /* 4 of 4 */
 {"bft_checkpoint_before_sync", 1}, /* 4 of 4 */
 {"bft_counter_sync", 1}, /* 4 of 4 */
+{"bft_entries_not_kept", 2}, /* 4 of 4 */
 {"bft_piece_truncates", 2}, /* 4 of 4 */
-{"bft_prune_ahead", 7}, /* 4 of 4 */
+{"bft_prune_ahead", 13}, /* 3 of 4 */
 {"bft_request_not_repeated", 4}, /* 4 of 4 */
 {"bootstrap_again", 14}, /* 4 of 4 */
 {"bundle_overtaken", 2}, /* 4 of 4 */

@@ -328,6 +328,9 @@ mutate(multicast/node/storage/node_catch_up.c
   "@OLD@ if (PLANTED(REPLAY_SKIPS_BATCH) && reading->is_full) { place = batch.next; }")
 
 mutate(multicast/bft/replica/replica_image.c
+  "if (status.blank || status.certified > status.commit)"
+  "if (PLANTED(BFT_ENTRIES_NOT_KEPT)) { return; } @OLD@")
+mutate(multicast/bft/replica/replica_image.c
   "image->offset == 0 ? FILE_CREATE"
   "PLANTED(BFT_PIECE_TRUNCATES) || @OLD@")
 

@@ -118,6 +118,7 @@
     X(BFT_CHECKPOINT_BEFORE_SYNC, "bft_checkpoint_before_sync", 100)                               \
     X(BFT_PRUNE_AHEAD, "bft_prune_ahead", 100)                                                     \
     X(BFT_PIECE_TRUNCATES, "bft_piece_truncates", 100)                                             \
+    X(BFT_ENTRIES_NOT_KEPT, "bft_entries_not_kept", 100)                                           \
     X(BFT_COUNTER_SYNC, "bft_counter_sync", 100)
 
 /* The planted bugs for the profile of ../gate/run.h. Names begin with the rule that they break. */

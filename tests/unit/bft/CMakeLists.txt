@@ -1,4 +1,4 @@
 set(faked bft_status bft_may_adopt link_find link_id link_is_arriving replica_may_copy replica_send
-  replica_start_job)
+  link_why replica_start_job)
 list(TRANSFORM faked PREPEND -Wl,--wrap=)
 kv_test(unit bft_image test_bft_image.c LIBS kv_bft_replica ${faked})

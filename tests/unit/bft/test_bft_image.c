@@ -26,12 +26,19 @@ static struct pair {
     struct bft_message request, answer;  /* the last ones */
     struct kv_buffer certificate, bytes; /* storage for the answer's fields */
     uint32_t sent;
+    uint64_t certified_bytes, log_bytes, log_entries;
+    uint32_t warnings;
+    bool is_down;
+    struct replica_journal journal;
 } * pair;
 
 WRAP(struct bft_status, bft_status, (const struct bft *bft))
 {
     (void)bft;
-    return (struct bft_status){.wants_image = pair->wants};
+    return (struct bft_status){.wants_image = pair->wants,
+                               .certified_bytes = pair->certified_bytes,
+                               .log_bytes = pair->log_bytes,
+                               .log_entries = pair->log_entries};
 }
 
 WRAP(bool, bft_may_adopt, (const struct bft *bft, const struct bft_certificate *certificate))
@@ -54,6 +61,12 @@ WRAP(uint64_t, link_id, (const struct link *link))
 WRAP(bool, link_is_arriving, (const struct link *link))
 {
     return link != NULL && pair->arrives;
+}
+
+WRAP(const char *, link_why, (const struct link *link))
+{
+    (void)link;
+    return pair->is_down ? "refused" : "";
 }
 
 WRAP(bool, replica_may_copy, (const struct replica *replica, const struct link *link))
@@ -115,6 +128,8 @@ static int set_up(void **state)
     pair->giver.sender = pair->taker.sender = LINK;
     pair->taker.list.count = 3;
     pair->taker.peers[0] = (struct link *)pair;
+    pair->taker.peers[1] = (struct link *)pair;
+    pair->taker.application.journal = &pair->journal;
     for (size_t i = 0; i < sizeof snapshot; i++) {
         snapshot[i] = (uint8_t)(i % UINT8_MAX); /* differs between pieces */
     }
@@ -214,6 +229,60 @@ CASE(a_slow_sender_is_left_for_the_next_one)
     assert_int_equal(pair->taker.giver, 1);
     assert_int_equal(pair->request.piece.index, 0);
     assert_int_equal(pair->request.piece.offset, 0);
+}
+
+static uint32_t giver_at(uint64_t seconds)
+{
+    pair->taker.now.us = seconds * 1000000;
+    replica_image_turn(&pair->taker);
+    return pair->taker.giver;
+}
+
+CASE(one_replica_gets_the_time_to_write_a_large_snapshot_unless_it_is_down)
+{
+    pair->certified_bytes = 100000000;
+    pair->taker.peers[2] = (struct link *)pair;
+    for (uint32_t seconds = 1; seconds <= 11; seconds++) {
+        assert_int_equal(giver_at(seconds), 1);
+        assert_int_equal(pair->sent, seconds);
+    }
+    assert_int_equal(giver_at(12), 2);
+    pair->is_down = true;
+    assert_int_equal(giver_at(13), 3);
+}
+
+CASE(a_replica_that_has_written_a_small_snapshot_is_asked_for_it)
+{
+    pair->certified_bytes = 1;
+    assert_int_equal(giver_at(1), 1);
+    assert_int_equal(giver_at(2), 1);
+    assert_int_equal(giver_at(3), 2);
+}
+
+CASE(kept_entries_take_at_most_one_more_state)
+{
+    pair->log_bytes = REPLICA_LOG_BYTES + TOTAL_MAX;
+    assert_false(replica_keeps_too_much(&pair->giver));
+    pair->log_entries = BFT_CUT_ENTRIES; /* the headers count too */
+    assert_true(replica_keeps_too_much(&pair->giver));
+}
+
+static void count_warning(const char *line, void *unused)
+{
+    (void)unused;
+    pair->warnings += strstr(line, "fetching another snapshot, because") != NULL;
+}
+
+CASE(a_second_snapshot_in_a_row_is_logged)
+{
+    pair->journal.report = count_warning;
+    assert_true(gives(pair->request.piece));
+    for (uint32_t installed = 0; installed <= 1; installed++) {
+        pair->taker.follows_snapshot = installed > 0;
+        assert_true(takes(pair->answer.piece));
+        assert_int_equal(pair->warnings, installed);
+        replica_drop_image(&pair->taker.taken);
+    }
 }
 
 CASE(only_the_requested_snapshot_is_given_and_only_with_permission)

@@ -237,7 +237,7 @@ static void on_page(void *context, kv_status status, kv_result *page)
     if (batch->queue->client != NULL && kv_client_level(batch->queue->client) < WIRE_LEVEL_NAMES) {
         fail(batch, status,
              "ERR KEYS and SCAN in a script require feature level 28; upgrade all nodes, and "
-             "release the level with 'kvctl upgrade'");
+             "release the level with 'kvctl upgrade'; a BFT service lacks them");
     } else if (count_covered(batch) > WIRE_RANGE_ROWS_MAX) {
         fail(batch, status, TOO_MANY_KEYS);
     } else {
