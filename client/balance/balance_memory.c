@@ -8,8 +8,9 @@
 #include "multicast/base/assert.h"
 
 /* A round with the usual work replaces one such part of the average. A lighter round replaces less,
- * so that a quiet hour does not erase the day. */
-#define PARTS 10
+ * so that a quiet hour does not erase the day. With fewer parts, a job of a few rounds would weigh
+ * enough to move data. */
+#define PARTS 20
 
 /* A lighter round also lowers what is usual, at most by this factor. Otherwise the load after an
  * import would never count. */

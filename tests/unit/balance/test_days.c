@@ -15,6 +15,8 @@
 #define NIGHT_UNTIL  48
 #define SHIFT_AT     30
 #define IMPORT_UNTIL 3
+#define JOB_ROUNDS   3
+#define JOB_TENANTS  10
 
 /* The balancer's first plans make up for the hashes, so what they move is counted apart. */
 #define SETTLED_AT 12
@@ -44,6 +46,7 @@ enum event {
     GROWTH = 1 << 4,   /* Three tenants grow all day. */
     SHIFT = 1 << 5,    /* Other tenants become the busy ones, for good. */
     IMPORT = 1 << 6,   /* The first rounds have twenty times the load, evenly spread. */
+    JOBS = 1 << 7,     /* A few tenants take turns at adding half of the load, for JOB_ROUNDS. */
 };
 
 struct day {
@@ -57,6 +60,7 @@ struct day {
 static const struct day days[] = {
     {"steady", SIZES_ZIPF, LOAD_UNLIKE_SIZES, 0, 0.1},
     {"bursts", SIZES_EQUAL, LOAD_EQUAL, BURSTS, 0.1},
+    {"jobs", SIZES_EQUAL, LOAD_EQUAL, JOBS, 0.4},
     {"an idle giant, restarts", SIZES_GIANT, LOAD_EQUAL, RESTARTS, 0.1},
     {"an idle giant, an idle night", SIZES_GIANT, LOAD_EQUAL, IDLE | RESTARTS, 0.1},
     {"an idle giant, a probed night", SIZES_GIANT, LOAD_EQUAL, PROBED | RESTARTS, 0.1},
@@ -119,6 +123,11 @@ static double draw_demand(const struct day *day, uint32_t round)
     if ((day->events & BURSTS) != 0 && kv_prng_below(&prng, 4) == 0) {
         const double burst = kv_prng_below(&prng, 2) == 0 ? 0.5 : 5;
         demand[tenant_buckets[kv_prng_below(&prng, TENANTS)]] += burst;
+    }
+    if ((day->events & JOBS) != 0) {
+        static uint64_t tenant;
+        tenant = round % JOB_ROUNDS == 0 ? kv_prng_below(&prng, JOB_TENANTS) : tenant;
+        demand[tenant_buckets[tenant]] += 0.5;
     }
     return 1;
 }
