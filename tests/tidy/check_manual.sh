@@ -31,10 +31,13 @@ done)"
 [ "$(grep -c . <<<"$mentions")" -le 10 ] ||
     complain "more than ten mentions of levels and releases stand outside reference/compatibility.md:"$'\n'"$mentions"
 
+declare -A anchors
 while IFS=':#' read -r page target heading; do
     target="${target#](}"
-    [ -z "$target" ] && file="$page" || file="$(dirname "$page")/$target"
-    sed -n 's/^#\+ //p; s/^<a id="\(.*\)"><\/a>$/\1/p' "$file" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-' | grep -x "$heading" >/dev/null || complain "$page: $file has no #$heading"
+    [ -z "$target" ] && file="$page" || file="${page%/*}/$target"
+    [ -n "${anchors[$file]:-}" ] ||
+        anchors[$file]="$(sed -nE 's/^<a id="(.*)"><\/a>$/# \1/; /^#+ / { s///; y/ /-/; s/[^A-Za-z0-9_-]//g; s/.*/<\L&>/p }' "$file" || true)"
+    [[ "${anchors[$file]}" = *"<$heading>"* ]] || complain "$page: $file has no #$heading"
 done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../{README,CONTRIBUTING,CHANGELOG}.md ./*.md ./*/*.md ./*/*/*.md)
 
 while read -r version; do
