@@ -158,7 +158,7 @@ static uint32_t add_readings(const struct node *node,
     } voters[1 + KV_NODES_MAX];
     uint32_t count = 1;
     voters[0] = (struct voter){machine_of(node, node->self.value), KV_INSTANT_NEVER};
-    for (uint16_t id = 1; id <= node->membership->links.last; id++) {
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         struct node_reading reading;
         if (!node_mesh_reading(mesh, (kv_node_id){id}, &reading)) {
             continue;

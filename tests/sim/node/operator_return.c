@@ -180,7 +180,7 @@ bool operator_await_return(void)
     const uint64_t until = os.now + HEAL_US;
     const uint32_t overruns = world.overruns;
     while (!status_vouches_for(host)) {
-        /* Follow the advice of the log and of status, which only a small --log-mib-max justifies. */
+        /* Follow the advice of log and status, which only a small --log-mib-max justifies. */
         if (world.log_bytes_max != 0 && world.overruns > overruns + 1 && status_notes_repeat()) {
             network.slow_us[machine] = 0;
         }
