@@ -554,6 +554,9 @@ void node_bootstrap_tick(struct node *node)
     }
     decide(node);
     maybe_leave(node);
+    if (!node_bootstrap_awaits_id_after_restore(node) && node_bootstrap_knows_level(node)) {
+        node_pings_maybe_forget_first_clocks(node);
+    }
     if (kv_instant_reached(node->membership->bootstrap.restore_at, node->now)) {
         /* The data directory is about to be emptied, so the node must not have joined anything
          * meanwhile. */

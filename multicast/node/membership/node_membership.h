@@ -221,6 +221,7 @@ void node_pings_tell_clock(struct node *node, kv_node_id peer);
 /* [CK7] Send and receive a clock while neither node has a cluster id. */
 void node_pings_tell_first_clock(struct node *node, kv_node_id peer);
 void node_pings_on_first_clock(struct node *node, const struct wire_message *message);
+void node_pings_maybe_forget_first_clocks(struct node *node); /* once the cluster has begun */
 void node_balance_tick(struct node *node);
 
 /* Rebuild each suspended replica whose group has a leader. The node then fails with STATUS_END, to

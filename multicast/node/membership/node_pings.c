@@ -260,10 +260,9 @@ void node_pings_on_first_clock(struct node *node, const struct wire_message *mes
 }
 
 /* [CK7] Without PINGs nothing renews those readings, so they would outvote corrected clocks. */
-static void maybe_forget_first_clocks(struct node *node)
+void node_pings_maybe_forget_first_clocks(struct node *node)
 {
-    if (node->median.count < 2 || !node_bootstrap_knows_level(node) ||
-        node_bootstrap_awaits_id_after_restore(node)) {
+    if (node->median.count < 2 || node_level(node) >= WIRE_LEVEL_ZONES) {
         return;
     }
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
@@ -287,8 +286,6 @@ void node_pings_tick(struct node *node)
     }
     if (node_level(node) >= WIRE_LEVEL_ZONES) {
         send_pings(node, &peers);
-    } else {
-        maybe_forget_first_clocks(node);
     }
 }
 

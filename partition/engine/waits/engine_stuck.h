@@ -13,7 +13,7 @@
 
 struct engine_run;
 
-/* [borrowing.md, BC9] What the borrowing calls that have ended say about the next ones. */
+/* [borrowing.md, BC9] The borrowing calls that have ended tell how long the next may take. */
 struct engine_loans {
     uint64_t allowed_us; /* A call may take this long, if `until` has not passed. */
     kv_instant until;
