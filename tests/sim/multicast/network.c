@@ -55,6 +55,8 @@ struct world_packet *world_packet_new(struct world *world, const struct wire_mes
         keep_entries(packet, &packet->message.as.append);
     } else if (message->kind == WIRE_MESSAGE_SOFT) {
         put_bytes(packet, &packet->message.as.soft.body);
+    } else if (message->kind == WIRE_MESSAGE_FORGET) {
+        put_bytes(packet, &packet->message.as.forget.more);
     } else if (message->kind == WIRE_MESSAGE_SNAPSHOT_CHUNK) {
         put_bytes(packet, &packet->message.as.snapshot_chunk.bytes);
     }
