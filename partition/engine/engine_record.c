@@ -196,6 +196,18 @@ void engine_record_trim(struct engine_sessions *sessions, struct engine_session 
     }
 }
 
+void engine_record_trim_finished(struct engine_sessions *sessions, struct engine_session *session,
+                                 enum engine_answer_size size)
+{
+    for (uint32_t i = 0; i < session->records.capacity; i++) {
+        struct engine_record *record = &session->records.slots[i];
+        if (record->sequence != 0 && engine_record_is_far(record) &&
+            engine_answer_size_of(record->size) == size) {
+            engine_record_lose_body(sessions, session, record);
+        }
+    }
+}
+
 /* A large answer competes with those that were delivered before it: the oldest lose. */
 static void engine_record_compete(struct engine_sessions *sessions, struct engine_session *session,
                                   const struct engine_reply *reply)

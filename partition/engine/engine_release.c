@@ -204,43 +204,51 @@ static const struct trim *choose_trim(const struct engine *engine)
     return largest_excess(engine);
 }
 
-/* The result is empty if the size class is within its share. */
-static kv_slice encode_trim(struct engine *engine, const struct trim *trim)
+void engine_release_trim(struct engine *engine)
 {
     const struct engine_session *session = NULL;
+    const struct trim *trim = may_order(engine) ? choose_trim(engine) : NULL;
     int64_t kept = 0;
+    if (trim == NULL || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
+        return;
+    }
     TAILQ_FOREACH_REVERSE(session, &engine->sessions.by_age, engine_session_list, by_age)
     {
         kept += session->records.bytes_of[trim->size];
         if (kept > trim->share_bytes) {
-            return encode(trim->kind, session->last, &engine->releases.trim);
+            order(engine, encode(trim->kind, session->last, &engine->releases.trim));
+            engine->releases.quiet_until = kv_instant_add(engine->now, AGAIN_US);
+            return;
         }
     }
-    return (kv_slice){0};
 }
 
-void engine_release_trim(struct engine *engine)
+void engine_release_close_now(struct engine *engine, kv_session_id id)
 {
-    const struct trim *trim = may_order(engine) ? choose_trim(engine) : NULL;
-    if (trim == NULL || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
-        return;
-    }
-    const kv_slice body = encode_trim(engine, trim);
-    if (body.size > 0) {
-        order(engine, body);
-        engine->releases.quiet_until = kv_instant_add(engine->now, AGAIN_US);
+    if (engine_session_find(&engine->sessions, id) != NULL) {
+        engine_session_end(&engine->sessions, id, engine->serial);
     }
 }
 
-kv_slice engine_release_close_body(struct engine *engine, kv_session_id session)
+void engine_release_trim_now(struct engine *engine)
 {
-    return encode(RELEASE_CLOSE, session.registered, &engine->releases.close);
+    struct engine_sessions *sessions = &engine->sessions;
+    while (sessions->bytes > KV_GROUP_RECORD_BYTES_MAX) {
+        const struct trim *trim = largest_excess(engine);
+        for (struct engine_session *session = TAILQ_FIRST(&sessions->by_age);
+             (int64_t)sessions->bytes_of[trim->size] > trim->share_bytes;
+             session = TAILQ_NEXT(session, by_age)) {
+            engine_record_trim_finished(sessions, session, trim->size);
+        }
+    }
 }
 
-kv_slice engine_release_trim_body(struct engine *engine)
+void engine_release_postpone(struct engine *engine, kv_session_id id)
 {
-    const bool is_over = engine->sessions.bytes > KV_GROUP_RECORD_BYTES_MAX;
-    return is_over ? encode_trim(engine, largest_excess(engine)) : (kv_slice){0};
+    struct engine_session *session = engine_session_find(&engine->sessions, id);
+    if (session != NULL) {
+        engine_session_touch(&engine->sessions, session, session->floor, engine->serial);
+    }
 }
 
 void engine_release_deliver(struct engine *engine, kv_slice body)
@@ -249,8 +257,8 @@ void engine_release_deliver(struct engine *engine, kv_slice body)
     struct engine_session *session = NULL;
     kv_timestamp named;
     const uint8_t kind = decode(body, &named);
-    if (kind == RELEASE_CLOSE && engine_session_find(sessions, (kv_session_id){named}) != NULL) {
-        engine_session_end(sessions, (kv_session_id){named}, engine->serial);
+    if (kind == RELEASE_CLOSE) {
+        engine_release_close_now(engine, (kv_session_id){named});
     } else if (kind == RELEASE_WAITERS) {
         engine_lock_defer_waiters(engine);
     } else if (is_withdrawal(body)) {

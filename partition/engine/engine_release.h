@@ -54,10 +54,12 @@ void engine_release_hear(struct engine *engine, kv_slice body);
 /* After a step in which answers exceed KV_GROUP_RECORD_BYTES_MAX: the leader orders a trim. */
 void engine_release_trim(struct engine *engine);
 
-/* A driver whose replicas all decide alike delivers these bodies itself: the end of a session, and
- * a trim, which is empty while the answers are within their budget. The engine owns them. */
-kv_slice engine_release_close_body(struct engine *engine, kv_session_id session);
-kv_slice engine_release_trim_body(struct engine *engine);
+/* A driver whose replicas all take the same steps needs no RELEASE, and calls these between two
+ * steps. The first ends a session. The second drops the answers of the oldest sessions if the budget
+ * is exceeded, and spares running messages. The third makes a session the newest. */
+void engine_release_close_now(struct engine *engine, kv_session_id id);
+void engine_release_trim_now(struct engine *engine);
+void engine_release_postpone(struct engine *engine, kv_session_id id);
 
 /* A RELEASE is delivered. One that cannot be decoded does nothing. */
 void engine_release_deliver(struct engine *engine, kv_slice body);

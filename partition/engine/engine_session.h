@@ -173,6 +173,10 @@ void engine_record_give_up(struct engine_sessions *sessions, struct engine_sessi
 void engine_record_trim(struct engine_sessions *sessions, struct engine_session *session,
                         kv_timestamp until, enum engine_answer_size size);
 
+/* The messages that have finished lose their answers of this size. */
+void engine_record_trim_finished(struct engine_sessions *sessions, struct engine_session *session,
+                                 enum engine_answer_size size);
+
 /* Drop all records up to `floor`, which becomes the session's. */
 void engine_record_prune(struct engine_sessions *sessions, struct engine_session *session,
                          uint64_t floor);

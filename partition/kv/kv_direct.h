@@ -11,6 +11,9 @@
 /* Enable hash tags, as the command TAGS does. */
 void kv_direct_enable_tags(const struct machine *machine);
 
+/* Calls that are opened from now on may wait this much longer. The value is not saved. */
+void kv_direct_lengthen_waits(const struct machine *machine, uint64_t extra_us);
+
 /* The open and waiting calls. Borrowed; they change with each step. */
 const struct calls_table *kv_direct_calls(const struct machine *machine);
 

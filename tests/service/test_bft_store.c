@@ -11,6 +11,7 @@
 #include "multicast/bft/replica/replica_internal.h"
 #include "oracle/kvd/bft/bft_store_internal.h"
 #include "partition/bft/bft_image.h"
+#include "partition/kv/kv_direct.h"
 
 static const bft_digest ann = {{1}}, bob = {{2}};
 static struct wire_command command;
@@ -496,6 +497,96 @@ static void recorded_answers_are_freed_and_bounded_from_version_3_on(void **unus
                     KV_GROUP_RECORD_BYTES_MAX);
 }
 
+/* Submit a call in a new session, and park it as its procedure would. */
+static struct bft_answer park_call(struct replica_application store, uint32_t wait_ms)
+{
+    struct calls_table *table =
+        (void *)kv_direct_calls(&((struct bft_store *)store.state)->machine);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, wait_ms);
+    wire_command_begin_call(&command, kv_slice_of_text("{t}"),
+                            (struct wire_call){.procedure = kv_slice_of_text("p")}, wait_ms);
+    const struct bft_answer said = submit(store, session, 1);
+    calls_table_apply(table, table->tags, TAILQ_FIRST(&table->tags->entries),
+                      &(struct calls_end){.verdict = CALLS_PARKED, .text = kv_slice_of_text("w")});
+    return said;
+}
+
+static uint32_t ticks_of_wait(uint64_t issued_us, uint32_t wait_ms)
+{
+    const struct replica_application store = bft_store_new(NULL);
+    uint32_t ticks = 0;
+    store.ops->begin(store.state, 1, 1, 1);
+    issue(store, issued_us, 0);
+    for (struct bft_answer said = park_call(store, wait_ms);
+         store.ops->collect(store.state, ann, &said); ticks++) {
+        tick(store, 1);
+    }
+    bft_store_destroy(store);
+    return ticks;
+}
+
+static void even_the_longest_wait_gets_two_more_ticks(void **unused)
+{
+    const uint32_t tick_ms = BFT_TICK_US / 1000;
+    const uint32_t ticks = WIRE_CALL_WAIT_MS_MAX / tick_ms;
+    (void)unused;
+    assert_int_equal(ticks_of_wait(0, tick_ms), 2); /* these three are as in 0.10 */
+    assert_int_equal(ticks_of_wait(0, tick_ms + 1), 3);
+    assert_int_equal(ticks_of_wait(0, WIRE_CALL_WAIT_MS_MAX), ticks + 1);
+    assert_int_equal(ticks_of_wait(BFT_BEGINS_VERSION_3, tick_ms), 3);
+    assert_int_equal(ticks_of_wait(BFT_BEGINS_VERSION_3, tick_ms + 1), 4);
+    assert_int_equal(ticks_of_wait(BFT_BEGINS_VERSION_3, WIRE_CALL_WAIT_MS_MAX), ticks + 2);
+}
+
+/* New sessions read a value of medium size, until their answers exceed the budget. */
+static void exceed_budget(struct replica_application store, uint64_t index)
+{
+    static uint8_t value[8000];
+    kv_timestamp session = {0};
+    store.ops->begin(store.state, index, 1, 1);
+    for (uint64_t i = 0; i * sizeof value <= KV_GROUP_RECORD_BYTES_MAX; i++) {
+        if (i % READERS == 0) {
+            session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, index + i);
+            begin_put(0, (kv_timestamp){0});
+            command.values[0] = kv_slice_of(value, sizeof value);
+            (void)submit(store, session, 1);
+        }
+        call(store, ann, WIRE_OP_GET, session, 2 + i % READERS);
+    }
+    store.ops->begin(store.state, index + 1, 1, 1);
+}
+
+static void a_trim_beside_a_waiting_call_is_the_same_after_a_restart(void **unused)
+{
+    char directory[] = "/tmp/kv-bft-XXXXXX";
+    const struct replica_application store = bft_store_new(NULL), restarted = bft_store_new(NULL);
+    (void)unused;
+    assert_true(mkdtemp(directory) != NULL && chdir(directory) == 0);
+    assert_int_equal(store.ops->open(store.state, "first", NULL), STATUS_OK);
+    assert_int_equal(restarted.ops->open(restarted.state, "second", NULL), STATUS_OK);
+    store.ops->begin(store.state, 1, 1, 1);
+    issue(store, BFT_BEGINS_VERSION_3, 0);
+    (void)park_call(store, 1);
+    exceed_budget(store, 2);
+    struct bft_state state = store.ops->freeze(store.state);
+    assert_true(state.bytes < KV_GROUP_RECORD_BYTES_MAX / 2);
+    assert_int_equal(store.ops->write(store.state, (kv_slice){0}), STATUS_OK);
+    assert_int_equal(store.ops->thaw(store.checkpoints, true), STATUS_OK);
+    store.ops->sweep(store.checkpoints);
+    assert_int_equal(store.ops->dump(store.state, "image", &(uint64_t){0}), STATUS_OK);
+    assert_int_equal(restarted.ops->prepare(restarted.state, "image", (kv_slice){0}, state),
+                     STATUS_OK);
+    assert_int_equal(restarted.ops->adopt(restarted.state), STATUS_OK);
+    exceed_budget(store, 4);
+    exceed_budget(restarted, 4);
+    state = store.ops->freeze(store.state);
+    const struct bft_state other = restarted.ops->freeze(restarted.state);
+    assert_true(BFT_SAME(state, other));
+    bft_store_destroy(store);
+    bft_store_destroy(restarted);
+    file_remove_tree(directory);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -507,6 +598,8 @@ int main(void)
         cmocka_unit_test(ticks_keep_their_pace_and_lifetimes_get_one_more),
         cmocka_unit_test(only_replicas_set_the_clock_and_the_first_calls_wait_for_it),
         cmocka_unit_test(recorded_answers_are_freed_and_bounded_from_version_3_on),
+        cmocka_unit_test(even_the_longest_wait_gets_two_more_ticks),
+        cmocka_unit_test(a_trim_beside_a_waiting_call_is_the_same_after_a_restart),
         cmocka_unit_test(a_leader_that_is_full_still_takes_a_forwarded_packet),
         cmocka_unit_test(snapshots_and_ranges_are_refused),
         cmocka_unit_test(no_leader_is_blamed_for_a_packet_that_only_another_epoch_admits),

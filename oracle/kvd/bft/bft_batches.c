@@ -15,6 +15,7 @@
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_host.h"
 #include "partition/calls/calls_modules.h"
+#include "partition/engine/engine_release.h"
 #include "partition/kv/kv_direct.h"
 
 /* The replica's thread waits so long for the calls, which saves most entries a turn of its loop. */
@@ -136,6 +137,10 @@ static bool run_batch(struct bft_store *store, kv_slice tag, kv_slice plan)
     }
     engine_step(store->engine, &(struct engine_event){.kind = ENGINE_EVENT_BATCH, .job = batch},
                 &store->effects);
+    /* [rule 42] A call that has waited gets its result only in a later entry. */
+    for (uint32_t i = 0; store->mark.shared.has_version_3 && i < store->effects.reply_count; i++) {
+        engine_release_postpone(store->engine, store->effects.replies[i].id.session);
+    }
     return engine_status(store->engine) == STATUS_OK;
 }
 

@@ -5,6 +5,7 @@
  * the engine is refused before it gets there. */
 #include <endian.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "oracle/kvd/bft/bft_store_internal.h"
 #include "partition/engine/engine_release.h"
@@ -42,16 +43,6 @@ void bft_deliver_own(struct bft_store *store)
     kv_buffer_close(&body);
 }
 
-/* [rule 42] No leader orders a RELEASE here. Every replica delivers it at the same point. */
-static void deliver_release(struct bft_store *store, kv_slice body)
-{
-    const kv_message_id id = {.sequence = ENGINE_RELEASE_BIT | store->mark.clock,
-                              .attempt = KV_ATTEMPT_OWN};
-    if (body.size > 0) {
-        bft_deliver(store, &(struct bft_call){.id = id, .body = body});
-    }
-}
-
 void bft_store_configure(void *state)
 {
     struct bft_store *store = bft_store_at_rest(state);
@@ -76,7 +67,7 @@ void bft_store_begin(void *state, uint64_t index, uint64_t clock, uint64_t earli
         kv_buffer_close(&body);
     }
     if (store->mark.shared.has_version_3) {
-        deliver_release(store, engine_release_trim_body(store->engine));
+        engine_release_trim_now(store->engine); /* [rule 42] */
     }
 }
 
@@ -220,26 +211,21 @@ static void execute_lease(struct bft_store *store, const struct bft_call *call,
 }
 
 /* The engine allows for 100 ms between two ticks, so a wait is lengthened by the rest. */
-static void execute_procedure_call(struct bft_store *store, struct bft_call call,
+static void execute_procedure_call(struct bft_store *store, const struct bft_call *call,
                                    struct bft_answer *ret)
 {
-    struct wire_command *command = &store->command;
-    struct kv_buffer body = {0};
     KV_ASSERT(store->mark.configured != 0); /* [rule 22] */
-    if (store->mark.shared.awaits_tick || engine_admit(store->engine, call.id, call.floor,
+    if (store->mark.shared.awaits_tick || engine_admit(store->engine, call->id, call->floor,
                                                        &(struct engine_reply){0}) == ENGINE_BUSY) {
         ret->outcome = BFT_NO_ROOM;
         return;
     }
-    if (command->number > 0) {
-        const uint64_t rest_us = BFT_TICK_US + bft_gain_us(&store->mark) - ENGINE_TIME_US;
-        const int64_t wait_ms = command->number + (int64_t)(rest_us / 1000);
-        command->number = wait_ms < WIRE_CALL_WAIT_MS_MAX ? wait_ms : WIRE_CALL_WAIT_MS_MAX;
-        wire_command_encode(command, &body);
-        call.body = kv_buffer_slice(&body);
+    uint64_t rest_us = BFT_TICK_US + bft_gain_us(&store->mark) - ENGINE_TIME_US;
+    if (!store->mark.shared.has_version_3) { /* [rule 41] */
+        rest_us = MIN(rest_us, (uint64_t)(WIRE_CALL_WAIT_MS_MAX - store->command.number) * 1000);
     }
-    deliver_call(store, &call, ret);
-    kv_buffer_close(&body);
+    kv_direct_lengthen_waits(&store->machine, rest_us);
+    deliver_call(store, call, ret);
 }
 
 static bool is_well_formed(struct bft_store *store, const struct bft_call *call)
@@ -262,7 +248,7 @@ static void execute_in_session(struct bft_store *store, struct bft_owner *owner,
     } else if (store->command.op == WIRE_OP_SESSION_CLOSE) {
         close_session(store, owner);
         if (store->mark.shared.has_version_3) {
-            deliver_release(store, engine_release_close_body(store->engine, call->id.session));
+            engine_release_close_now(store->engine, call->id.session); /* [rule 42] */
         }
         ret->body = verdict(store, WIRE_VERDICT_OK);
     } else if (!is_well_formed(store, call)) {
@@ -270,7 +256,7 @@ static void execute_in_session(struct bft_store *store, struct bft_owner *owner,
     } else if (lease) {
         execute_lease(store, call, ret);
     } else if (store->command.op == WIRE_OP_CALL) {
-        execute_procedure_call(store, *call, ret);
+        execute_procedure_call(store, call, ret);
     } else {
         deliver_call(store, call, ret);
     }

@@ -139,9 +139,8 @@ static void open_call(struct kv_machine *machine)
     const struct machine_context *context = &machine->context;
     struct calls_table *table = &machine->calls.table;
     /* The next TICK may tell of time from before. */
-    const uint64_t until_us =
-        command->number == 0 ? 0
-                             : context->time_us + ENGINE_TIME_US + (uint64_t)command->number * 1000;
+    const uint64_t from_us = context->time_us + ENGINE_TIME_US + machine->calls.extra_wait_us;
+    const uint64_t until_us = command->number == 0 ? 0 : from_us + (uint64_t)command->number * 1000;
     (void)calls_table_add(
         table, calls_table_tag(table, command->keys[0]), context->id,
         (struct calls_call){.timestamp = context->timestamp, .asked = wire_command_call(command)},

@@ -14,6 +14,7 @@ struct kv_calls {
     struct calls_table table;
     struct calls_closer closer;
     struct store_sampler sampler; /* for the reads of batches; not part of the state */
+    uint64_t extra_wait_us;       /* see kv_direct.h */
     /* These fields describe the open command. */
     struct machine_calls footprint;
     struct wire_plan plan;
