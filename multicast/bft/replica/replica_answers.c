@@ -167,6 +167,20 @@ static bool has_all_results(const struct replica *replica, struct replica_recent
     return slot->size > 0;
 }
 
+static bool may_wait(const struct replica *replica, const struct replica_batch *batch,
+                     struct replica_waiter waiter)
+{
+    const struct replica_waiter *waiters = (const void *)batch->waiters.data;
+    const size_t count = batch->waiters.size / sizeof *waiters;
+    const struct link *link = link_find(replica->links, waiter.route);
+    for (size_t i = 0; i < count; i++) {
+        if (waiters[i].route == waiter.route && waiters[i].position == waiter.position) {
+            return false;
+        }
+    }
+    return count < WAITERS_MAX && link != NULL && !link_is_backed_up(link);
+}
+
 bool replica_answer_again(struct replica *replica, kv_slice packet, uint64_t route)
 {
     const struct replica_recent recent = *recent_of(replica, packet);
@@ -184,15 +198,18 @@ bool replica_answer_again(struct replica *replica, kv_slice packet, uint64_t rou
         return is_fresh && replica_shared(replica)->has_version_3;
     }
     if (!gather(replica, batch, bft_witnesses_of(&replica->list), &quorum)) {
-        if (!is_fresh || batch->waiters.size >= WAITERS_MAX * sizeof waiter) {
+        if (!is_fresh) {
             return false;
         }
         if (!replica_leads(replica)) { /* [rule 26] the leader may be serving only this replica */
             waiter.forwarded = (struct replica_stopwatch){{kv_monotonic_us()}, replica->rest_us};
         }
     }
-    kv_buffer_append(&batch->waiters, &waiter, sizeof waiter);
-    maybe_reply(replica, batch);
+    /* [rule 26] Any other copy is dropped. The leader would ignore it, and so seem slow. */
+    if (may_wait(replica, batch, waiter)) {
+        kv_buffer_append(&batch->waiters, &waiter, sizeof waiter);
+        maybe_reply(replica, batch);
+    }
     return true;
 }
 
