@@ -47,7 +47,19 @@ has "kvd" "belongs to a BFT replica" "$err"
 expect 2 ls -d saved.kvb*
 expect 0 salvage saved.kvb "$survivor"
 has "the report" "a survivor can lag" "$out"
+expect 1 grep "former replicas" <<<"$out"
 same "the survivor" "$before" "$(find "$survivor" -type f -exec cksum {} +)"
+
+say "a log alone needs the signed first list, and a survivor's own skips do not count"
+cp -a other bare
+rm -r bare/state
+touch bare/skip-{1..2000}
+expect 0 salvage bare.kvb bare
+has "the report" "keys of former replicas" "$out"
+expect 0 holds bare.kvb '{api}eve'
+truncate -s -32 bare/list # half of its signature
+truncate -s +32 bare/list
+expect 1 salvage unsigned.kvb bare
 
 say "damage is never believed, and directories fill each other's gaps"
 cp -a "$survivor" damaged

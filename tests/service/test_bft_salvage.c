@@ -11,6 +11,8 @@ static struct bft_trust trust;
 static struct bft_list first, second; /* the spare replaces replica 0 */
 static struct bft *salvaged;
 static struct bft_findings findings;
+static enum attestation_kind commit_kind;
+static uint32_t signatures; /* in each certificate */
 
 static struct bft *new_core(void)
 {
@@ -36,6 +38,8 @@ static int set_up(void **unused)
     bft_list_sign(trust.crypto, &service, &first);
     bft_list_sign(trust.crypto, &service, &second);
     salvaged = new_core();
+    commit_kind = ATTESTATION_ACCEPT;
+    signatures = 2;
     findings = (struct bft_findings){0};
     return 0;
 }
@@ -58,6 +62,7 @@ static struct bft_quorum attest(enum attestation_kind kind, struct bft_position 
         one->signature = trust.crypto->sign(&keys[i == 0 ? signer : 1],
                                             attestation_digest_of(trust.crypto, &service.key, one));
     }
+    quorum.count = signatures;
     return quorum;
 }
 
@@ -69,7 +74,7 @@ static uint64_t show(struct bft_position parent, uint32_t epoch, kv_slice body, 
     const struct bft_position mark = {bft_first_term(epoch), block.index,
                                       bft_head_of(survivor, &block)};
     (void)bft_plant(survivor, &block, mark.head);
-    survivor->epoch.proof = attest(ATTESTATION_ACCEPT, mark, signer);
+    survivor->epoch.proof = attest(commit_kind, mark, signer);
     bft_write_chain(survivor, mark);
     bft_write_proof(survivor);
     kv_slice records = kv_buffer_slice(&survivor->effects.records);
@@ -129,6 +134,55 @@ CASE(a_checkpoint_needs_the_members_of_its_epoch_and_the_operators_list)
     assert_false(is_proven(&second, SPARE));
     first.replicas[0].key = keys[SPARE].key;
     assert_false(is_proven(&first, SPARE));
+}
+
+CASE(too_few_signatures_prove_nothing)
+{
+    signatures = 1;
+    assert_false(is_proven(&first, 0));
+    assert_int_equal(show(salvaged->commit, 1, kv_slice_of_text("alone"), 0), 0);
+    signatures = 2;
+    salvaged->epoch.list.count = 4; /* a quorum is now more than f+1 */
+    assert_int_equal(show(salvaged->commit, 1, kv_slice_of_text("two of four"), 0), 0);
+}
+
+CASE(a_certificate_after_a_gap_accuses_nobody)
+{
+    const struct bft_position far = {.index = 2 * BFT_WINDOW_MAX};
+    assert_int_equal(show(far, 1, kv_slice_of_text("later"), 0), 0);
+    assert_int_equal(show(salvaged->commit, 2, kv_slice_of_text("next epoch"), SPARE), 0);
+    assert_int_equal(findings.false_index, 0);
+}
+
+CASE(notes_commit_nothing)
+{
+    commit_kind = ATTESTATION_OPEN;
+    assert_int_equal(show(salvaged->commit, 1, kv_slice_of_text("noted"), 0), 0);
+}
+
+CASE(a_committed_list_that_the_operator_has_not_signed_changes_no_key)
+{
+    struct kv_buffer config = {0};
+    bft_list_sign(trust.crypto, &keys[0], &second);
+    kv_buffer_append(&config, &(uint8_t){BFT_ENTRY_CONFIG}, 1);
+    bft_code_list(CODER_TO(&config), &second);
+    assert_int_equal(show(salvaged->commit, 1, kv_buffer_slice(&config), 0), 1);
+    assert_int_equal(show(salvaged->commit, 2, kv_slice_of_text("next"), SPARE), 1);
+    kv_buffer_close(&config);
+}
+
+CASE(former_replicas_cannot_outbid_a_checkpoint_of_a_later_epoch)
+{
+    const struct bft_certificate forged = {.at = {.term = bft_first_term(1), .index = 99},
+                                           .list = second};
+    const struct bft_certificate older = {.at = {.term = bft_first_term(2), .index = 8},
+                                          .list = second};
+    const struct bft_certificate newer = {.at = {.term = bft_first_term(2), .index = 9},
+                                          .list = second};
+    assert_false(bft_supersedes(&forged, &older));
+    assert_true(bft_supersedes(&older, &forged));
+    assert_false(bft_supersedes(&older, &newer));
+    assert_true(bft_supersedes(&newer, &older));
 }
 
 CASES_MAIN(set_up, tear_down)

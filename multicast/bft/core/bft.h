@@ -121,6 +121,10 @@ void bft_salvage_record(struct bft *bft, kv_slice record, struct bft_findings *f
 /* Return whether f+1 members of its epoch have attested a checkpoint, judged by the list in it. */
 bool bft_proves_itself(const struct bft_trust *trust, const struct bft_certificate *certificate);
 
+/* Return whether a checkpoint is newer than `other`. The epoch of its signers counts before its
+ * index, because the keys of former replicas may have been stolen since. */
+bool bft_supersedes(const struct bft_certificate *certificate, const struct bft_certificate *other);
+
 const struct bft_effects *bft_step(struct bft *bft, const struct bft_event *event);
 
 /* When the next FLUSH is due. */

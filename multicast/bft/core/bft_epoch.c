@@ -162,6 +162,13 @@ bool bft_proves_itself(const struct bft_trust *trust, const struct bft_certifica
            bft_certifies(trust, &signers, certificate, /* after */ 0);
 }
 
+bool bft_supersedes(const struct bft_certificate *certificate, const struct bft_certificate *other)
+{
+    const uint32_t epoch = bft_epoch_of(certificate->at.term);
+    const uint32_t other_epoch = bft_epoch_of(other->at.term);
+    return epoch != other_epoch ? epoch > other_epoch : certificate->at.index > other->at.index;
+}
+
 void bft_on_certified(struct bft *bft, const struct bft_message *message)
 {
     const struct bft_certificate *shown = &message->certificate;

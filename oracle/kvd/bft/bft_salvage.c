@@ -101,7 +101,7 @@ static enum status install(struct salvage *salvage, const char *copy, struct bft
         status = coder_is_done(&coder) && bft_proves_itself(&salvage->trust, ret) ? STATUS_OK
                                                                                   : STATUS_FOREIGN;
     }
-    const bool is_newer = ret->at.index > salvage->from.at.index;
+    const bool is_newer = bft_supersedes(ret, &salvage->from);
     if (status == STATUS_OK && is_newer) {
         status = source.ops->dump(source.state, image.text, &(uint64_t){0});
     }
@@ -138,7 +138,8 @@ static enum status try_checkpoint(struct salvage *salvage, const char *directory
         status = install(salvage, copy.text, &certificate);
     }
     if (status == STATUS_OK) {
-        printf("%s: a checkpoint at entry %" PRIu64 "\n", directory, certificate.at.index);
+        printf("%s: a checkpoint at entry %" PRIu64 ", of configuration epoch %u\n", directory,
+               certificate.at.index, bft_epoch_of(certificate.at.term));
     } else if (status == STATUS_CORRUPT || status == STATUS_VERSION || status == STATUS_FOREIGN) {
         printf("%s: not used: %s\n", directory,
                status == STATUS_FOREIGN ? "this service has not certified it" : why.text);
@@ -282,10 +283,12 @@ static void report_logs(const struct salvage *salvage, const struct survivor *su
                    survivor->directory, status.commit + 1, found->highest);
         }
     }
-    if (read_list(salvage, salvage->home, &newest) && newest.epoch > salvage->from.list.epoch) {
+    /* An epoch certificate has the next list, but the signatures of the epoch that it ends. */
+    const uint32_t epoch = salvage->from.at.index > 0 ? bft_epoch_of(salvage->from.at.term) : 1;
+    if (read_list(salvage, salvage->home, &newest) && newest.epoch > epoch) {
         printf("the service has reached configuration epoch %u, but the checkpoint is of epoch %u, "
                "so it rests on the keys of former replicas\n",
-               newest.epoch, salvage->from.list.epoch);
+               newest.epoch, epoch);
     }
 }
 
