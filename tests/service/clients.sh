@@ -69,7 +69,7 @@ if [ -x "$KV_BIN/kvgate" ]; then
     await 60 http readyz -f
     has "its log" "must trust it" "$(cat gate.log)"
     await 60 http v1/keys/c -f -X PUT -d 3
-    expect_soon 0 "a BFT service supports no" http v1/keys/c -X PUT -d 3 -H "Idempotency-Key: 1"
+    expect_soon 0 "no expiry dates, which Redis expiry, Idempotency-Key" http v1/keys/c -X PUT -d 3 -H "Idempotency-Key: 1"
     kill -KILL $gateway
     wait $gateway 2>/dev/null
 fi

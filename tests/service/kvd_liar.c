@@ -8,6 +8,8 @@
  *   lie-silence   nothing leaves
  *   lie-state     writes are stored with another value
  *   lie-images    its first snapshot is given under each new certificate
+ *   lie-entries   it gives no entries to a replica that is behind
+ *   lie-pieces    it gives no snapshot
  *   lie-slow      as leader it delays each packet by 300 ms
  *   lie-shares    its parts of threshold signatures are wrong
  *   lie-time      it votes for ticks at once, a year ahead
@@ -116,7 +118,8 @@ bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
     uint32_t slot = 0;
     (void)link_is_made(link, &slot);
     if (lies("lie-silence") || !bft_decode(frame, &message) ||
-        (message.kind == BFT_GIVE && lies("lie-logs"))) {
+        (message.kind == BFT_GIVE && (lies("lie-logs") || lies("lie-entries"))) ||
+        (message.kind == BFT_PIECE && lies("lie-pieces"))) {
         return true;
     }
     if (message.kind == BFT_REPLY && lies("lie-replies")) {

@@ -222,7 +222,7 @@ void replica_ask_to_keep_entries(struct replica *replica)
     if (status.blank || status.certified > status.commit) {
         replica_send(replica, BFT_TO_ALL,
                      &(struct bft_message){.kind = BFT_IMAGE, .piece.index = NO_SNAPSHOT});
-    } else {
+    } else if (status.commit > replica->saved.at.index) {
         replica->follows_snapshot = false;
     }
 }
