@@ -79,9 +79,6 @@ int link_socket(const struct link *link);
 /* Mark an accepted link as a node's. Such a link is read however many frames clients have begun. */
 void link_trust(struct link *link, bool trusted);
 
-/* A link with input gets the next read. Unlike link_trust, this lifts no limit. Takes NULL. */
-void link_prefer(struct link *link);
-
 struct net_quality link_quality(const struct link *link);
 
 /* A link that was made keeps its connection, and has this slot and endpoint from now on. */

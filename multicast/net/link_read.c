@@ -51,14 +51,6 @@ void link_note_input(struct link *link, enum link_input input)
     }
 }
 
-void link_prefer(struct link *link)
-{
-    if (link != NULL && link->input == LINK_INPUT_READY) {
-        TAILQ_REMOVE(&link->set->ready, link, by_input);
-        TAILQ_INSERT_HEAD(&link->set->ready, link, by_input);
-    }
-}
-
 static bool reserve(struct link *link)
 {
     struct link_set *set = link->set;

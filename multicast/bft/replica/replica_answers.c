@@ -217,11 +217,8 @@ void replica_on_answers(struct replica *replica, const struct bft_message *messa
 {
     const struct attestation *attestation = &message->attestation;
     struct replica_batch *batch = &replica->batches[attestation->mark.index % REPLICA_BATCHES];
-    if (attestation->replica >= replica->list.count) {
-        return;
-    }
-    replica->peer_routes[attestation->replica] = replica->sender;
-    if (attestation->mark.index + BFT_WINDOW_MAX - replica->executed >= REPLICA_BATCHES ||
+    if (attestation->replica >= replica->list.count ||
+        attestation->mark.index + BFT_WINDOW_MAX - replica->executed >= REPLICA_BATCHES ||
         (batch->attestations[attestation->replica].mark.index == attestation->mark.index &&
          is_verified(replica, batch, attestation->replica))) {
         return;

@@ -126,9 +126,7 @@ struct replica {
 
     struct link_set *links;
     struct link *peers[BFT_REPLICAS_MAX + 1];
-    uint64_t peer_routes[BFT_REPLICAS_MAX]; /* the links on which each seems to send */
-    uint32_t client_frames;                 /* received on all other links */
-    uint64_t sender;                        /* the link of the message that is being handled */
+    uint64_t sender; /* the link of the message that is being handled */
     struct kv_buffer frame;
 
     TAILQ_HEAD(replica_requests, replica_request) requests, parked;

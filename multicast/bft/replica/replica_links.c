@@ -9,9 +9,6 @@
 /* Frames handled in one turn. Verifying their signatures takes at most 20 ms. */
 #define TURN_FRAMES_MAX 256
 
-/* [rule 7] After this many frames of clients, each peer's link gets one read out of turn. */
-#define CLIENT_FRAMES 32
-
 /* [C3] The epoch's membership list, with the latest expiry that the operator has signed. */
 #define RENEWED_FILE "list.renewed"
 
@@ -293,25 +290,6 @@ static void leave_if_misdirected(struct replica *replica, uint32_t slot,
     }
 }
 
-/* A peer may be Byzantine, so only the frames of others earn the peers their next read. A false
- * route therefore costs no more than the preference. */
-static void maybe_prefer_peers(struct replica *replica, const struct link *link)
-{
-    bool is_peer = link_is_made(link, &(uint32_t){0});
-    for (uint32_t i = 0; i < replica->list.count; i++) {
-        is_peer = is_peer || replica->peer_routes[i] == link_id(link);
-    }
-    if (is_peer) {
-        return;
-    }
-    replica->client_frames++;
-    for (uint32_t i = 0; replica->client_frames % CLIENT_FRAMES == 0 && i < replica->list.count;
-         i++) {
-        link_prefer(replica->peers[i]);
-        link_prefer(link_find(replica->links, replica->peer_routes[i]));
-    }
-}
-
 bool replica_receive(struct replica *replica)
 {
     struct bft_message message;
@@ -323,7 +301,6 @@ bool replica_receive(struct replica *replica)
          count++) {
         uint32_t slot;
         replica->sender = link_id(link);
-        maybe_prefer_peers(replica, link);
         if (link_is_made(link, &slot)) {
             replica->heard[slot] = replica->now;
         }
