@@ -55,8 +55,8 @@ void engine_release_hear(struct engine *engine, kv_slice body);
 void engine_release_trim(struct engine *engine);
 
 /* A driver whose replicas all take the same steps needs no RELEASE, and calls these between two
- * steps. The first ends a session. The second drops the answers of the oldest sessions if the budget
- * is exceeded, and spares running messages. The third makes a session the newest. */
+ * steps. The first ends a session. The second drops the answers of the oldest sessions if the
+ * budget is exceeded, and spares running messages. The third makes a session the newest. */
 void engine_release_close_now(struct engine *engine, kv_session_id id);
 void engine_release_trim_now(struct engine *engine);
 void engine_release_postpone(struct engine *engine, kv_session_id id);
