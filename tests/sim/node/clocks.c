@@ -82,6 +82,14 @@ static void expect_timestamps_within(uint64_t limit_us, const char *when)
     }
 }
 
+/* [CK1] A founding's first PINGs wait behind its syncs, so their readings have wider bounds. */
+static void expect_no_lead_after_start(const char *when)
+{
+    expect_timestamps_within(AHEAD_US_MAX, when);
+    os_sleep(HEARD_US);
+    expect_timestamps_within(OUTVOTED_US_MAX, when);
+}
+
 static void put_dated(const char *name, int64_t ttl_ms)
 {
     const kv_bytes key = kv_bytes_of(name, strlen(name));
@@ -320,7 +328,7 @@ static void boot_with_wrong_clock(struct slip slip)
     }
     operator_settle();
     client = clients_open(HEAL_US / OS_MS);
-    expect_timestamps_within(OUTVOTED_US_MAX, "after a boot with one wrong machine");
+    expect_no_lead_after_start("after a boot with one wrong machine");
     expect_key("before the boot", KV_OK);
 }
 
@@ -351,7 +359,7 @@ void clocks_run(void)
     for (uint32_t i = 0; i < 2; i++) {
         provoked_expect_ok(client, kv_create(client, pair[i], pair[i], i + 1));
     }
-    expect_timestamps_within(OUTVOTED_US_MAX, "after the founding");
+    expect_no_lead_after_start("after the founding");
     shift_clocks(at_founding, -at_founding.by_us);
     os_sleep(2 * HEARD_US);
     provoked_expect_ok(client, kv_history_keep(client, (kv_bytes){0}, HISTORY_MS, 0, 0));
