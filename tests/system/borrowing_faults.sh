@@ -88,8 +88,21 @@ expect 0 call '{d}' peek '{b}free' --borrow '{b}free'
 expect 5 kvctl get '{b}slow' --timeout 500ms # The slow call is still running.
 expect 0 wait $slow
 
-say "calls that take seconds and overlap starve no scan, snapshot or move"
+say "slow loans that take turns starve no call on their tag, and no command on both keys"
 expect 0 kvctl move --tag '{e}' --to 3 --timeout 60s
+for command in 'call {b} count' 'mput {b}a 1 {b}e 1' 'mget {b}a {b}e'; do
+    touch "$work/busy"
+    for tag in a e; do
+        while [ -e "$work/busy" ]; do call "{$tag}" idle 3000 --borrow "{b}$tag"; done >/dev/null &
+        sleep 1.5 # One key is then always stuck.
+    done
+    read -ra words <<<"$command"
+    expect 0 kvctl "${words[@]}" --timeout 30s
+    rm "$work/busy"
+    wait
+done
+
+say "calls that take seconds and overlap starve no scan, snapshot or move"
 for caller in a:1500 e:2300; do
     line="\"op\":\"call\",\"tag\":\"{${caller%:*}}\",\"procedure\":\"idle\",\"argument\":\"${caller#*:}\""
     kvctl pipe >>"$work/called" \

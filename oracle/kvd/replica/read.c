@@ -70,6 +70,7 @@ uint64_t application_read(void *state, const struct node_port *port, uint64_t to
         answer_position(application, port, token);
         return 0;
     } else if (application->in_outage && engine_stuck_meets_read(application->engine, body, &key)) {
+        engine_stuck_note_refusal(application->engine, key);
         node_port_refuse_stuck_read(
             port, token, obstacle_why_stuck(application->engine, key, &application->remote));
     } else if (application->command.op != WIRE_OP_VIEW ||

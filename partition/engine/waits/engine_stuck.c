@@ -19,6 +19,9 @@
 #define LOAN_TIMES  3
 #define LOAN_US_MAX 120000000
 
+/* A client repeats a refused command within this time. */
+#define WITHHOLD_US 1500000
+
 /* The pause between two reviews of all waiting commands. It grows with the number of items that the
  * last review examined, so that reviews use only a small share of a core. */
 #define REVIEW_US          25000
@@ -105,6 +108,12 @@ static bool is_stuck(const struct engine *engine, const struct engine_run *run)
     return is_overdue(engine, run);
 }
 
+static uint64_t tag_bit_of(kv_slice key)
+{
+    const kv_slice tag = wire_tag_of(key);
+    return tag.size == 0 ? 0 : UINT64_C(1) << engine_hash(tag.data, tag.size) % 64;
+}
+
 void engine_stuck_judge(struct engine *engine, struct engine_run *run)
 {
     struct engine_stuck *stuck = &engine->stuck;
@@ -121,6 +130,9 @@ void engine_stuck_judge(struct engine *engine, struct engine_run *run)
     }
     for (uint32_t i = 0; i < run->place_count; i++) {
         struct engine_queue *queue = run->places[i].queue;
+        if (queue != NULL && run->lends && !engine_stuck_for_long(engine, run)) {
+            stuck->slow_tags |= tag_bit_of(kv_slice_of(queue->key, queue->key_size));
+        }
         if (queue != NULL && queue->stuck != ENGINE_STUCK_ALL) {
             stuck->keys += queue->stuck == ENGINE_STUCK_NONE && queue->key_size <= KV_KEY_BYTES_MAX;
             queue->stuck = run->places[i].write ? ENGINE_STUCK_ALL : ENGINE_STUCK_WRITERS;
@@ -277,6 +289,34 @@ bool engine_stuck_meets(const struct engine *engine, kv_slice *ret)
         }
     }
     return false;
+}
+
+/* A command on one key needs no help, because each loan of that key begins with a free second. */
+void engine_stuck_note_refusal(struct engine *engine, kv_slice key)
+{
+    struct engine_loans *loans = &engine->stuck.loans;
+    const uint64_t bit = tag_bit_of(key) & engine->stuck.slow_tags;
+    if (bit == 0 || (engine->footprint.count < 2 && !wire_is_tag(key))) {
+        return;
+    }
+    if (kv_instant_reached(loans->withheld_until, engine->now)) {
+        loans->withheld_tags = 0;
+    }
+    loans->withheld_tags |= bit;
+    loans->withheld_until = kv_instant_add(engine->now, WITHHOLD_US);
+}
+
+bool engine_stuck_withholds_loan(const struct engine *engine)
+{
+    const struct engine_stuck *stuck = &engine->stuck;
+    uint64_t tags = 0;
+    if (kv_instant_reached(stuck->loans.withheld_until, engine->now)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < engine->footprint.count; i++) {
+        tags |= tag_bit_of(engine->footprint.variables[i].key);
+    }
+    return (tags & stuck->loans.withheld_tags) != 0;
 }
 
 bool engine_stuck_would_queue(const struct engine *engine)

@@ -17,6 +17,9 @@ struct engine_run;
 struct engine_loans {
     uint64_t allowed_us; /* A call may take this long, if `until` has not passed. */
     kv_instant until;
+    /* [BC10] These tags lend no further keys until then. Each is one bit, by its hash. */
+    uint64_t withheld_tags;
+    kv_instant withheld_until;
 };
 
 /* As of the last review. */
@@ -25,7 +28,8 @@ struct engine_stuck {
     /* The failed groups, and those whose calls keep lent keys for long. If there is none, nothing
      * is stuck, whatever runs and queues say. */
     kv_group_set blamed;
-    bool batch_held; /* as in engine_event */
+    bool batch_held;    /* as in engine_event */
+    uint64_t slow_tags; /* with a key that is lent to a call which is as slow as usual */
     uint32_t keys;
     uint64_t longest_us;  /* that a stuck command has waited here */
     kv_instant review_at; /* NEVER, unless a group has failed or a key is lent */
@@ -50,6 +54,12 @@ bool engine_stuck_meets_late(const struct engine *engine, kv_instant now);
 
 /* As engine_stuck_meets, for the body of a linearizable read. */
 bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret);
+
+/* [borrowing.md, BC10] The command that engine_fits has just seen is refused for this key or tag. */
+void engine_stuck_note_refusal(struct engine *engine, kv_slice key);
+
+/* [BC10] Return whether the loan that engine_fits has just seen must yield to such a command. */
+bool engine_stuck_withholds_loan(const struct engine *engine);
 
 /* The rest is for the files of the engine. */
 
