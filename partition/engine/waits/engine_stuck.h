@@ -55,7 +55,7 @@ bool engine_stuck_meets_late(const struct engine *engine, kv_instant now);
 /* As engine_stuck_meets, for the body of a linearizable read. */
 bool engine_stuck_meets_read(struct engine *engine, kv_slice body, kv_slice *ret);
 
-/* [borrowing.md, BC10] The command that engine_fits has just seen is refused for this key or tag. */
+/* [BC10] The command that engine_fits has just seen is refused for this key or tag. */
 void engine_stuck_note_refusal(struct engine *engine, kv_slice key);
 
 /* [BC10] Return whether the loan that engine_fits has just seen must yield to such a command. */
