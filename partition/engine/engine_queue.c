@@ -156,7 +156,9 @@ static bool engine_queue_may_advance(const struct engine_queue *queue,
     return left->write || !TAILQ_FIRST(&queue->places)->granted;
 }
 
-static inline void engine_place_leave(struct engine *engine, struct engine_place *place)
+/* This runs for each key of a command, and gcc would not inline it by itself. */
+__attribute__((always_inline)) static inline void engine_place_leave(struct engine *engine,
+                                                                     struct engine_place *place)
 {
     struct engine_queue *queue = place->queue;
     TAILQ_REMOVE(&queue->places, place, link);
