@@ -195,6 +195,10 @@ upgrade() {
         agree
     done
     crash 3
+    for node in 1 2; do # They forget what node 3 has told them.
+        crash "$node"
+        serve "$node"
+    done
     send_many 200 1,2
     for node in 1 2; do checkpoint "$node"; done
     send_many 200 1,2

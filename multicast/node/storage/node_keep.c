@@ -49,10 +49,10 @@ void node_keep_on_report(struct node_member *member, const struct wire_message *
     const struct wire_config *config = raft_config(order_raft(member->order));
     for (uint32_t i = 0; i < config->count && reply->success; i++) {
         if (kv_node_equal(config->members[i].node, message->from)) {
-            member->storage->keep.reports[i] = (struct node_keep_report){
-                .node = message->from,
-                .index = reply->match,
-                .needs_log = node_has_whole_checkpoints(member) && reply->round != REPORT_WHOLE};
+            member->storage->keep.reports[i] =
+                (struct node_keep_report){.node = message->from,
+                                          .index = reply->match,
+                                          .loads_whole = reply->round == REPORT_WHOLE};
         }
     }
 }
@@ -136,9 +136,12 @@ static struct need need_of(const struct node_member *member, uint32_t position)
     if (report->is_overrun && !follower.answers) {
         return no_need; /* the replica will get a snapshot */
     }
+    /* A restart forgets the reports, so a silent replica may be one that cannot load a snapshot. */
+    const bool may_not_load =
+        node_has_whole_checkpoints(member) && !report->loads_whole && !report->is_overrun;
     return (struct need){follower.match.value > report->index.value ? follower.match
                                                                     : report->index,
-                         at_any_cost || report->needs_log};
+                         at_any_cost || may_not_load};
 }
 
 /* ---- The cost of the kept log ---- */

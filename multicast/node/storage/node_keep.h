@@ -5,7 +5,7 @@
  *    Followers do so too, because they may be elected. So each replica reports to the others how
  *    far it has the log. The report is an APPEND_REPLY of term 0, which every release ignores.
  * 2. It gives up what would cost more to replay than a snapshot, unless a replica is catching up
- *    from a snapshot right now, or has reported that it cannot load one.
+ *    from a snapshot right now, or is a service's replica that has not said that it can load one.
  * 3. The kept log yields to --log-mib-max and to the disk's reserve.
  * 4. The node itself needs nothing in the kept segments, so damage there does not stop it.
  *
@@ -24,10 +24,10 @@ struct node_member;
 struct node_keep {
     struct node_kept entries;
     struct node_keep_report {
-        kv_node_id node; /* none: this element is free */
-        kv_index index;  /* index that is committed, and synced on that node */
-        bool needs_log;  /* the replica cannot load the checkpoints of this one */
-        bool is_overrun; /* entries that the replica lacks have been given up since its report */
+        kv_node_id node;  /* none: this element is free */
+        kv_index index;   /* index that is committed, and synced on that node */
+        bool loads_whole; /* the replica can load a checkpoint of a whole state */
+        bool is_overrun;  /* entries that the replica lacks have been given up since its report */
     } reports[KV_MEMBERS_MAX];
     kv_node_id restarts; /* This replica's transfer has started over, and it is still behind. */
     kv_index recovered;  /* the checkpoint's index when the node started */
