@@ -192,6 +192,15 @@ static void check_origins(const struct gate *gate)
     }
 }
 
+/* The last line names the word, because kvctl and service managers show no other. */
+static _Noreturn void fail_usage(char **argv, int option)
+{
+    const char letter[] = {'-', (char)optopt, '\0'};
+    const char *word = option < 0 ? argv[optind] : optopt > OPTIONS ? letter : argv[optind - 1];
+    fprintf(stderr, "kvgate: invalid usage: cannot use '%s'; see kvgate --help\n", word);
+    exit(EXIT_USAGE);
+}
+
 static void read_options(struct program *program, int argc, char **argv)
 {
     const char **options = program->options;
@@ -217,7 +226,7 @@ static void read_options(struct program *program, int argc, char **argv)
         exit(EXIT_SUCCESS);
     }
     if (option >= 0 || optind < argc) {
-        fail(EXIT_USAGE, "invalid usage", "see kvgate --help");
+        fail_usage(argv, option);
     }
     if (options[OPTION_REDIS] == NULL && options[OPTION_HTTP] == NULL &&
         options[OPTION_ZEROMQ] == NULL) {

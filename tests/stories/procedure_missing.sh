@@ -43,4 +43,7 @@ expect 0 kvctl checkpoint 1
 expect 0 kvctl checkpoint 3
 await 90 kvctl status
 expect 0 grep 'group 1: installed a snapshot' "$KV_CLUSTER/node-2/log"
+
+say "a new node's command names the directory of procedures"
+expect 0 kvctl node add 127.0.0.1:1; has "the command" "--procedures DIR" "$out"
 done_

@@ -50,7 +50,9 @@ say "3 nodes become 5, 3 and 5, with an old directory and an empty one"
 expect 2 kvctl node resize 5
 expect 0 kvctl node resize 5 "$pattern" --timeout 60s
 expect 0 nodes_are '"\(.zone)\(.members)"' "a2 b2 c4 a2 b2"
-expect 4 kvctl node shrink 2
+for count in 1 2; do
+    expect 4 kvctl node shrink "$count"; has "the count" "only $count would remain" "$err"
+done
 expect 0 kvctl node shrink 3 --timeout 60s
 stop 4 5
 await 30 kvctl status

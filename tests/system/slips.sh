@@ -57,6 +57,15 @@ for options in --unknown "--redis ${node#tcp://}" "--endpoints $node"; do
     has "warning" "without KVGATE_OPTIONS" "$err"
     has "it keeps its address" "$chosen" "$out"
 done
+for word in --unknown -x stray; do
+    KVGATE_OPTIONS="--console $word" expect 0 kvctl cluster restart gate
+    has "the warning names the word" "'$word'" "$err"
+done
+
+say "advice names the cluster that the command was for"
+has "after a refused option" "restart gate --dir $KV_CLUSTER" "$err"
+expect 2 kvctl cluster start --nodes 7; has "after another size" "destroy --dir $KV_CLUSTER" "$err"
+expect 2 kvctl cluster kill 7; has "after a wrong node" "status --dir $KV_CLUSTER" "$err"
 
 say "a gateway with TLS"
 expect 5 kvctl ready "https://$chosen" --timeout 1s

@@ -90,6 +90,15 @@ bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *w
     return true;
 }
 
+uint32_t kvctl_nodes_in(const struct wire_wanted *wanted)
+{
+    uint32_t count = 0;
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        count += wanted->nodes[id].state == WIRE_NODE_IN;
+    }
+    return count;
+}
+
 enum kvctl_exit kvctl_size_groups(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
                                   kv_node_id without)
 {
@@ -111,7 +120,7 @@ enum kvctl_exit kvctl_size_groups(const struct kvctl_elastic *elastic, struct wi
             return kvctl_fail(options, KVCTL_EXIT_CONDITION,
                               "%s: group %u needs %u nodes, but only %u would remain; add a node "
                               "first, or lower --replicas",
-                              elastic->command->name, g, size, voters->count);
+                              elastic->command->name, g, size, kvctl_nodes_in(wanted));
         }
     }
     return KVCTL_EXIT_OK;
@@ -286,7 +295,8 @@ static enum node_security security_of(const struct kvctl_elastic *elastic)
     return most;
 }
 
-static void tell_added(const struct kvctl_elastic *elastic)
+/* A repeated command finds the node that its first run has added. */
+static void tell_added(const struct kvctl_elastic *elastic, bool is_repeated)
 {
     const struct wire_wanted *wanted = &elastic->directory.wanted;
     const unsigned id = elastic->added.value;
@@ -297,8 +307,10 @@ static void tell_added(const struct kvctl_elastic *elastic)
         }
     }
     kvctl_elastic_result(elastic, json_pack("{si ss ss}", "node", id, "state", "in", "join", join),
-                         "node %u added. Start it:  kvd --node %u --join %s --dir DIR%s", id, id,
-                         join, security_of(elastic) > NODE_SECURITY_NONE ? " --identity FILE" : "");
+                         "node %u added%s. Start it:  kvd --node %u --join %s --dir DIR%s%s", id,
+                         is_repeated ? " earlier" : "", id, join,
+                         security_of(elastic) > NODE_SECURITY_NONE ? " --identity FILE" : "",
+                         wanted->procedures.module_count > 0 ? " --procedures DIR" : "");
     if (wanted->founders[0].count == 1) {
         kvctl_note(elastic->options,
                    "note: from now on, start node %u with --join too; with an empty disk and "
@@ -313,7 +325,7 @@ enum kvctl_exit kvctl_node_add(struct kvctl_elastic *elastic)
     enum kvctl_exit code = kvctl_read_endpoint(elastic, elastic->arguments.words[0]);
     code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_add) : code;
     if (code == KVCTL_EXIT_OK) {
-        tell_added(elastic);
+        tell_added(elastic, /* is_repeated */ false);
     }
     return code;
 }
@@ -439,6 +451,9 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
                ? kvctl_read_endpoint(elastic, arguments.words[1])
                : code;
     warn_of_the_dead(elastic);
+    const struct wire_wanted *wanted = &elastic->directory.wanted;
+    const bool is_repeated =
+        wanted->nodes[node_at(wanted, elastic->endpoint).value].state == WIRE_NODE_IN;
     code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_remove) : code;
     if (code == KVCTL_EXIT_OK && elastic->stays.value != 0) {
         kvctl_note(elastic->options,
@@ -448,7 +463,7 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
     }
     if (code == KVCTL_EXIT_OK && elastic->added.value != 0 &&
         !kvctl_elastic_is_up(elastic, elastic->added)) {
-        tell_added(elastic);
+        tell_added(elastic, is_repeated);
     }
     code = code == KVCTL_EXIT_OK
                ? kvctl_watch_members(elastic, (kv_node_id){(uint16_t)elastic->subject})

@@ -303,9 +303,9 @@ static enum kvctl_exit compare(const struct kvctl_cluster *cluster)
                : kvctl_fail(options, KVCTL_EXIT_USAGE,
                             "cluster start: %s holds cluster '%s' with %u nodes, %u partitions and "
                             "%u replicas; omit the options to start it, or run 'kvctl cluster "
-                            "destroy' first",
+                            "destroy --dir %s' first",
                             cluster->local.directory, file->name, file->node_count,
-                            file->partitions, file->groups[0].count);
+                            file->partitions, file->groups[0].count, cluster->local.directory);
 }
 
 /* End and remove what a failed attempt to make a cluster has left. */
@@ -560,8 +560,10 @@ enum kvctl_exit kvctl_run_cluster_destroy(const struct kvctl_command *command,
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_remove(cluster) : code;
     if (code == KVCTL_EXIT_OK) {
         if (rmdir(cluster->local.directory) != 0) {
-            kvctl_note(options, "note: %s contains other files and was kept: %s",
-                       cluster->local.directory, strerror(errno));
+            kvctl_note(options,
+                       "note: the cluster's data are deleted, but the directory %s stays: %s",
+                       cluster->local.directory,
+                       errno == ENOTEMPTY ? "it contains other files" : strerror(errno));
         }
         if (options->output == KVCTL_OUTPUT_JSON) {
             json_t *json = json_object();
@@ -670,8 +672,9 @@ static enum kvctl_exit place_of(const struct kvctl_cluster *cluster, const char 
         }
     }
     return kvctl_fail(cluster->options, KVCTL_EXIT_USAGE,
-                      "%s: '%s' is not a node of %s; 'kvctl cluster status' lists them",
-                      cluster->command->name, word, cluster->local.directory);
+                      "%s: '%s' is not a node of %s; 'kvctl cluster status --dir %s' lists them",
+                      cluster->command->name, word, cluster->local.directory,
+                      cluster->local.directory);
 }
 
 static enum kvctl_exit signal_node(const struct kvctl_cluster *cluster, uint32_t node)
@@ -679,9 +682,10 @@ static enum kvctl_exit signal_node(const struct kvctl_cluster *cluster, uint32_t
     const int signal_number = cluster->command->detail;
     const pid_t pid = kvctl_process_of(&cluster->local, node);
     if (pid == 0) {
-        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
-                          "%s: node %u is not running; 'kvctl cluster restart %u' starts it",
-                          cluster->command->name, node, node);
+        return kvctl_fail(
+            cluster->options, KVCTL_EXIT_FAILURE,
+            "%s: node %u is not running; 'kvctl cluster restart %u --dir %s' starts it",
+            cluster->command->name, node, node, cluster->local.directory);
     }
     bool killed = false;
     if (signal_number == SIGKILL ? !kvctl_process_stop(&cluster->local, node, 0, &killed)
