@@ -23,7 +23,7 @@ kv_compat(0.6 backups_0.6 data_0.6 rolling_0.6 waiting_0.6 splits_0.6)
 kv_compat(0.7 backups_0.7 data_0.7 rolling_0.7 waiting_0.7 splits_0.7 tenants_0.7)
 kv_compat(0.8 backups_0.8 data_0.8 rolling_0.8 waiting_0.8 splits_0.8)
 kv_compat(0.9 backups_0.9 clocks_0.9 data_0.9 rolling_0.9 waiting_0.9 splits_0.9)
-kv_compat(0.10 backups_0.10 data_0.10 service_0.10 rolling_0.10 waiting_0.10 splits_0.10)
+kv_compat(0.10 backups_0.10 data_0.10 service_0.10 rolling_0.10 upgrade_calls_0.10 waiting_0.10 splits_0.10)
 
 # The released packages run their own scenarios against today's gateways.
 foreach(version 0.7 0.8 0.9 0.10)
