@@ -43,6 +43,7 @@ restarts() {
     send_many 2 1
     local before
     before="$(shown 1 1,2)"
+    same "warnings in a healthy service" "" "$(grep -h "another snapshot" "$KV_CLUSTER"/node-*/log)"
 
     say "a restart executes only the messages after the checkpoint"
     for node in 1 2 3; do crash "$node"; done

@@ -91,9 +91,10 @@ static void send_report(struct node *node, struct node_member *member)
 struct need {
     kv_index index;
     bool at_any_cost;
+    bool may_not_load; /* A snapshot may be of no use to it. */
 };
 
-static const struct need no_need = {{UINT64_MAX}, false};
+static const struct need no_need = {.index = {UINT64_MAX}};
 
 static const struct node_keep_report *report_of(const struct node_member *member, uint32_t position)
 {
@@ -130,8 +131,9 @@ static struct need need_of(const struct node_member *member, uint32_t position)
     (void)raft_follower(raft, other->node, &follower);
     const bool at_any_cost = follower.answers && !follower.stalled && follower.snapshot.value != 0;
     if (follower.receives_snapshot) {
-        return follower.snapshot.value == 0 ? no_need
-                                            : (struct need){follower.snapshot, at_any_cost};
+        return follower.snapshot.value == 0
+                   ? no_need
+                   : (struct need){.index = follower.snapshot, .at_any_cost = at_any_cost};
     }
     if (report->is_overrun && !follower.answers) {
         return no_need; /* the replica will get a snapshot */
@@ -139,9 +141,11 @@ static struct need need_of(const struct node_member *member, uint32_t position)
     /* A restart forgets the reports, so a silent replica may be one that cannot load a snapshot. */
     const bool may_not_load =
         node_has_whole_checkpoints(member) && !report->loads_whole && !report->is_overrun;
-    return (struct need){follower.match.value > report->index.value ? follower.match
-                                                                    : report->index,
-                         at_any_cost || may_not_load};
+    const bool cannot_load = may_not_load && report->index.value != 0;
+    return (struct need){.index = follower.match.value > report->index.value ? follower.match
+                                                                             : report->index,
+                         .at_any_cost = at_any_cost || cannot_load,
+                         .may_not_load = may_not_load};
 }
 
 /* ---- The cost of the kept log ---- */
@@ -272,8 +276,8 @@ static kv_index floor_for(const struct node *node, const struct node_member *mem
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     const kv_index from = need.index.value > kept->floor.value ? need.index : kept->floor;
     const uint64_t uncertain = need.index.value == 0 ? uncertain_bytes(node, member) : 0;
-    if (from.value >= base.value ||
-        (!need.at_any_cost && !is_worthwhile(node, member, from, room->needed, uncertain))) {
+    if (from.value >= base.value || (!need.at_any_cost && !need.may_not_load &&
+                                     !is_worthwhile(node, member, from, room->needed, uncertain))) {
         return base;
     }
     const kv_index fits =
