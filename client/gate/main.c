@@ -192,20 +192,13 @@ static void check_origins(const struct gate *gate)
     }
 }
 
-/* The last line names the word, because kvctl and service managers show no other. */
-static _Noreturn void fail_usage(char **argv, int option)
-{
-    const char letter[] = {'-', (char)optopt, '\0'};
-    const char *word = option < 0 ? argv[optind] : optopt > OPTIONS ? letter : argv[optind - 1];
-    fprintf(stderr, "kvgate: invalid usage: cannot use '%s'; see kvgate --help\n", word);
-    exit(EXIT_USAGE);
-}
-
 static void read_options(struct program *program, int argc, char **argv)
 {
     const char **options = program->options;
     int option;
+    int next = optind;
     while ((option = getopt_long(argc, argv, "h", names, NULL)) >= 0 && option < OPTIONS) {
+        next = optind;
         if (option == OPTION_HOST) {
             add_hosts(program, optarg);
         } else if (option == OPTION_ORIGIN) {
@@ -226,7 +219,10 @@ static void read_options(struct program *program, int argc, char **argv)
         exit(EXIT_SUCCESS);
     }
     if (option >= 0 || optind < argc) {
-        fail_usage(argv, option);
+        /* This line names the word too, because kvctl shows only the last one. */
+        fprintf(stderr, "kvgate: invalid usage: cannot use '%s'; see kvgate --help\n",
+                argv[option < 0 ? optind : next]);
+        exit(EXIT_USAGE);
     }
     if (options[OPTION_REDIS] == NULL && options[OPTION_HTTP] == NULL &&
         options[OPTION_ZEROMQ] == NULL) {

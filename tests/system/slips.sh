@@ -3,7 +3,7 @@
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
 cd "$work" || exit
-trap 'kvctl cluster destroy -q --dir renamed; kvctl cluster destroy -q --dir restored; finish' EXIT
+trap 'kvctl cluster destroy -q --dir renamed; kvctl cluster destroy -q --dir restored; kvctl cluster destroy -q --dir open; finish' EXIT
 start --nodes 1 --partitions 1
 node="$(status_of '.nodes[0].endpoint')"
 
@@ -57,15 +57,21 @@ for options in --unknown "--redis ${node#tcp://}" "--endpoints $node"; do
     has "warning" "without KVGATE_OPTIONS" "$err"
     has "it keeps its address" "$chosen" "$out"
 done
-for word in --unknown -x stray; do
-    KVGATE_OPTIONS="--console $word" expect 0 kvctl cluster restart gate
+for word in --unknown -x -é --help=1 stray; do
+    KVGATE_OPTIONS="--console $word" expect 0 kvctl cluster restart gate --dir cluster
     has "the warning names the word" "'$word'" "$err"
 done
 
 say "advice names the cluster that the command was for"
-has "after a refused option" "restart gate --dir $KV_CLUSTER" "$err"
-expect 2 kvctl cluster start --nodes 7; has "after another size" "destroy --dir $KV_CLUSTER" "$err"
-expect 2 kvctl cluster kill 7; has "after a wrong node" "status --dir $KV_CLUSTER" "$err"
+has "after a refused option" "restart gate --dir cluster'" "$err"
+ln -s cluster "my cluster"
+expect 2 kvctl cluster start --nodes 7 --dir "my cluster"; has "after another size" "destroy --dir my\\ cluster'" "$err"
+expect 2 kvctl cluster kill 7 --dir cluster; has "after a wrong node" "status --dir cluster'" "$err"
+expect 2 kvctl cluster kill 7; has "without the option" "'kvctl cluster status'" "$err"
+expect 0 kvctl user add ann --role reader --cluster cluster; has "after a new user" "secure --dir cluster'" "$err"
+expect 0 kvctl restore b.gz --nodes 1 --dir open; has "after a restore" "secure --dir open'" "$err"
+expect 0 kvctl cluster stop --dir open
+expect 9 kvctl status --cluster open --timeout 100ms; has "after silence" "start --dir open'" "$err"
 
 say "a gateway with TLS"
 expect 5 kvctl ready "https://$chosen" --timeout 1s

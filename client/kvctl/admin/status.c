@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/admin/admin_commands.h"
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/standby.h"
 #include "client/kvctl/health/health.h"
@@ -23,9 +24,10 @@ static enum kvctl_exit report_silence(const struct kvctl_options *options,
     const char *reasons = strchr(kv_client_error(client), ';');
     return kvctl_fail(options, KVCTL_EXIT_UNHEALTHY,
                       "status: no node answered; asked %s%s; are they running, and reachable "
-                      "from here? ('kvctl cluster start' starts a local cluster); if their data "
+                      "from here? ('kvctl cluster start%s' starts a local cluster); if their data "
                       "are lost, restore a backup",
-                      target->endpoints.list, reasons == NULL ? "" : reasons);
+                      target->endpoints.list, reasons == NULL ? "" : reasons,
+                      kvctl_advise_dir(options).text);
 }
 
 static enum kvctl_exit print_status(const struct kvctl_options *options,

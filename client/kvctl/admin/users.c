@@ -7,6 +7,7 @@
 
 #include "client/format/input.h"
 #include "client/kvctl/admin/admin_commands.h"
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 #include "client/survey/survey.h"
@@ -144,8 +145,10 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
             kvctl_note(options, "note: create its certificate with 'kvctl keygen user %s'", name);
         }
         if (kv_client_key_ends(client) == 0) {
-            kvctl_note(options, "note: the cluster does not require TLS, so permissions are not "
-                                "enforced; run 'kvctl cluster secure'");
+            kvctl_note(options,
+                       "note: the cluster does not require TLS, so permissions are not "
+                       "enforced; run 'kvctl cluster secure%s'",
+                       kvctl_advise_dir(options).text);
         }
     }
     kv_client_close(&client);

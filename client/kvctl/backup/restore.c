@@ -12,6 +12,7 @@
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/admin/elastic.h"
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/service/service_backup.h"
@@ -127,12 +128,14 @@ static void tell_access(const struct kvctl_cluster *cluster)
     if (users > 1) {
         kvctl_warn(options,
                    "the backup has %u users, but the restored cluster does not require TLS, so "
-                   "anyone who can connect has full access; run 'kvctl cluster secure', or use "
+                   "anyone who can connect has full access; run 'kvctl cluster secure%s', or use "
                    "'restore --secure'",
-                   users);
+                   users, kvctl_advise_dir(options).text);
     } else {
-        kvctl_note(options, "note: the restored cluster does not require TLS, even if the original "
-                            "did; enable it with 'kvctl cluster secure'");
+        kvctl_note(options,
+                   "note: the restored cluster does not require TLS, even if the original "
+                   "did; enable it with 'kvctl cluster secure%s'",
+                   kvctl_advise_dir(options).text);
     }
 }
 

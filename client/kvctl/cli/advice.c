@@ -2,6 +2,7 @@
 /* advice: quotes words and options for a command that the user can paste. */
 #include "client/kvctl/cli/advice.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -48,4 +49,21 @@ void kvctl_advise_given(const struct kvctl_options *options, const bool replaced
 {
     advise_kind(options, replaced, /* switches */ true);
     advise_kind(options, replaced, /* switches */ false);
+}
+
+/* Messages put a command in single quotes, so the path gets backslashes instead. */
+struct kvctl_dir_advice kvctl_advise_dir(const struct kvctl_options *options)
+{
+    const char *path = options->directory != NULL ? options->directory : options->cluster;
+    if (path == NULL) {
+        return (struct kvctl_dir_advice){""};
+    }
+    struct kvctl_dir_advice advice = {" --dir "};
+    for (size_t size = strlen(advice.text); *path != '\0' && size + 2 < PATH_MAX; path++) {
+        if (isascii(*path) && !isalnum(*path) && strchr("/._-", *path) == NULL) {
+            advice.text[size++] = '\\';
+        }
+        advice.text[size++] = *path;
+    }
+    return advice;
 }

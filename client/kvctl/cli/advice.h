@@ -3,6 +3,8 @@
 #ifndef KVCTL_ADVICE_H
 #define KVCTL_ADVICE_H
 
+#include <limits.h>
+
 #include "client/kvctl/cli/options.h"
 
 /* Print `front`, a space and the word. */
@@ -11,5 +13,12 @@ void kvctl_advise_option(enum kvctl_option option, const char *argument);
 
 /* Repeat the options that were given, except the replaced ones. */
 void kvctl_advise_given(const struct kvctl_options *options, const bool replaced[KVCTL_OPTIONS]);
+
+/* " --dir PATH" if an option has named the cluster, so that advice about it cannot reach the
+ * default cluster instead. Otherwise the text is empty. */
+struct kvctl_dir_advice {
+    char text[PATH_MAX];
+};
+struct kvctl_dir_advice kvctl_advise_dir(const struct kvctl_options *options);
 
 #endif

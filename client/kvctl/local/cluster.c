@@ -17,6 +17,7 @@
 #include "client/kvctl/local/cluster_gate.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/health/inspect.h"
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
@@ -303,9 +304,10 @@ static enum kvctl_exit compare(const struct kvctl_cluster *cluster)
                : kvctl_fail(options, KVCTL_EXIT_USAGE,
                             "cluster start: %s holds cluster '%s' with %u nodes, %u partitions and "
                             "%u replicas; omit the options to start it, or run 'kvctl cluster "
-                            "destroy --dir %s' first",
+                            "destroy%s' first",
                             cluster->local.directory, file->name, file->node_count,
-                            file->partitions, file->groups[0].count, cluster->local.directory);
+                            file->partitions, file->groups[0].count,
+                            kvctl_advise_dir(options).text);
 }
 
 /* End and remove what a failed attempt to make a cluster has left. */
@@ -672,9 +674,9 @@ static enum kvctl_exit place_of(const struct kvctl_cluster *cluster, const char 
         }
     }
     return kvctl_fail(cluster->options, KVCTL_EXIT_USAGE,
-                      "%s: '%s' is not a node of %s; 'kvctl cluster status --dir %s' lists them",
+                      "%s: '%s' is not a node of %s; 'kvctl cluster status%s' lists them",
                       cluster->command->name, word, cluster->local.directory,
-                      cluster->local.directory);
+                      kvctl_advise_dir(cluster->options).text);
 }
 
 static enum kvctl_exit signal_node(const struct kvctl_cluster *cluster, uint32_t node)
@@ -682,10 +684,10 @@ static enum kvctl_exit signal_node(const struct kvctl_cluster *cluster, uint32_t
     const int signal_number = cluster->command->detail;
     const pid_t pid = kvctl_process_of(&cluster->local, node);
     if (pid == 0) {
-        return kvctl_fail(
-            cluster->options, KVCTL_EXIT_FAILURE,
-            "%s: node %u is not running; 'kvctl cluster restart %u --dir %s' starts it",
-            cluster->command->name, node, node, cluster->local.directory);
+        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
+                          "%s: node %u is not running; 'kvctl cluster restart %u%s' starts it",
+                          cluster->command->name, node, node,
+                          kvctl_advise_dir(cluster->options).text);
     }
     bool killed = false;
     if (signal_number == SIGKILL ? !kvctl_process_stop(&cluster->local, node, 0, &killed)

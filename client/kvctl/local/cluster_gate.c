@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/target.h"
 #include "multicast/file/file.h"
 
@@ -182,8 +183,8 @@ static bool start(struct kvctl_cluster *cluster, struct file_path *program, char
     if (result == START_EXITED && options.size > 0) {
         kvctl_warn(cluster->options,
                    "the gateway starts without " KVCTL_GATE_OPTIONS " (%s); correct that, and run "
-                   "'kvctl cluster restart gate --dir %s'",
-                   error, cluster->local.directory);
+                   "'kvctl cluster restart gate%s'",
+                   error, kvctl_advise_dir(cluster->options).text);
         result = start_with(cluster, program, &(struct kv_buffer){0}, error);
     }
     kv_buffer_close(&options);
@@ -204,8 +205,8 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
     if (given_options()[0] != '\0' && kvctl_process_is_current(&cluster->local, KVCTL_GATE)) {
         kvctl_note(cluster->options,
                    "note: the gateway is running already; if " KVCTL_GATE_OPTIONS
-                   " has changed, run 'kvctl cluster restart gate --dir %s'",
-                   cluster->local.directory);
+                   " has changed, run 'kvctl cluster restart gate%s'",
+                   kvctl_advise_dir(cluster->options).text);
     }
     const bool has_program = kvctl_gate_find(&program);
     if (!has_program && !kvctl_process_is_current(&cluster->local, KVCTL_GATE)) {
@@ -297,8 +298,8 @@ enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
     if (signal != 0 && (pid == 0 || kill(pid, signal) != 0)) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,
                           "%s: the gateway is not running; start it with 'kvctl cluster restart "
-                          "gate --dir %s'",
-                          cluster->command->name, cluster->local.directory);
+                          "gate%s'",
+                          cluster->command->name, kvctl_advise_dir(cluster->options).text);
     }
     if (signal == SIGKILL) {
         kvctl_gate_stop(cluster); /* waits for it */
