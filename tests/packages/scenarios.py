@@ -629,6 +629,23 @@ def a_lease_outlasts_the_refusals_of_a_proxy_and_its_loss_is_logged(stage):
     same(client.held(lock=lease), False)
 
 
+def the_cause_of_a_lost_lease_outlasts_a_last_renewal_without_an_answer(stage):
+    relay, over = stage.relay(), threading.Event()
+    stage.callback(over.set)
+    client = stage.client(relay)
+    lease = client.lease(ttl=TTL_S)
+    silent_from = time.monotonic() + 0.72 * TTL_S  # Less than one attempt's time is left then.
+
+    def answer(forward):
+        if time.monotonic() >= silent_from:
+            over.wait()
+        return reply("no such page", 404)(forward)
+
+    relay.on("PUT", *[answer] * 1000)
+    client.await_log(f"leases/{lease} is lost")
+    assert not TIMED or re.search("is lost.*404", "".join(client.log)), client.log
+
+
 def an_election_has_one_leader_and_fences_the_deposed(stage):
     gates, key, work = [stage.gateway(), stage.gateway(), stage.gate], stage.prefix + "leader", stage.prefix + "work"
     ann, bob, eve = (stage.client(*gates, attempt_timeout=ATTEMPT_S) for _ in range(3))
@@ -816,6 +833,7 @@ SLOW = [
     a_waiter_keeps_its_place_and_leaves_only_a_gateway_that_has_failed,
     those_who_wait_for_a_holder_never_block_it,
     a_lease_outlasts_the_refusals_of_a_proxy_and_its_loss_is_logged,
+    the_cause_of_a_lost_lease_outlasts_a_last_renewal_without_an_answer,
     a_change_has_its_version_and_the_previous_value,
     a_history_gives_earlier_values_and_begins_a_watch,
     a_grant_that_is_lost_or_has_expired_is_asked_for_again,

@@ -107,7 +107,9 @@ class Hold:
         while not self.wait_lost(next(waits) if cause else self._left(RENEW_AFTER)):
             try:
                 left = self._left(TRUST_FOR)
-                sent = block(self._send("PUT", left, Call(left, self._ended)))
+                call = Call(left, self._ended)
+                call.cause = cause  # The last renewal may get too little time to learn it again.
+                sent = block(self._send("PUT", left, call))
                 if self.held:
                     self._sent, cause = sent, ""
             except Error as error:
