@@ -5,3 +5,8 @@ here="$(dirname "$0")"
 install -D -m 644 -t "$1" "$here/apps/package.json"
 npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel=error
 "$here/fetch_sidekiq.sh" "$1/gems"
+
+# The test with Valkey has a network of its own, and so cannot fetch it.
+cd "$here/../.."
+. tests/operate/kubernetes/tools.sh
+if command -v micromamba >/dev/null; then use_valkey; fi

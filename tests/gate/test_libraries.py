@@ -141,7 +141,7 @@ class Valkey(test_tracking.ReadKeys, Clients):
 
     @classmethod
     def setUpClass(cls):
-        found = subprocess.run(["bash", "-ec", ". tests/operate/kubernetes/tools.sh; use_tools valkey valkey-server=9.1 >&2; command -v valkey-server"],
+        found = subprocess.run(["bash", "-ec", ". tests/operate/kubernetes/tools.sh; use_valkey >&2; command -v valkey-server"],
                                cwd=HERE.parents[1], stdout=subprocess.PIPE, text=True)
         if found.returncode == 77:
             raise unittest.SkipTest("micromamba is not installed")

@@ -344,7 +344,13 @@ class Costs(Tracked):
         return sum(map(int, pathlib.Path(f"/proc/{self.tracking.process.pid}/stat").read_text().split()[13:15]))
 
     def test_tracking_does_not_multiply_the_cost_of_a_script_with_many_keys(self):
-        script = "for i = 1, 24000 do redis.call('get', 'k' .. math.min(i, 6000)) end return 1"
+        # A run on guessed keys is repeated after half a second. The wait makes that happen in both
+        # modes, before any work is lost; it takes the time of Lua's process, and not of the gateway.
+        script = """local function now() local time = redis.call('time') return time[1] + time[2] / 1e6 end
+            redis.call('get', 'k1')
+            local ends = now() + 0.6
+            repeat for _ = 1, 1e6 do end until now() > ends
+            for i = 1, 24000 do redis.call('get', 'k' .. math.min(i, 6000)) end return 1"""
         wire, ticks = Wire(self.address), {}
         wire("hello", 3)
         for mode in ("off", "on"):
@@ -352,6 +358,7 @@ class Costs(Tracked):
             before = self.cpu_ticks()
             self.assertEqual(wire("eval", script, 0), b":1")
             ticks[mode] = self.cpu_ticks() - before
+        print(ticks)
         self.assertLess(ticks["on"], 2 * ticks["off"] + 5)
 
 

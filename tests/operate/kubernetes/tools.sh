@@ -16,4 +16,6 @@ use_tools() {
     PATH="$prefix/bin:$PATH"
 }
 
+use_valkey() { use_tools valkey valkey-server=9.1; }
+
 oldest_kubernetes() { sed -n 's/^kubeVersion: ">=\([0-9]*\.[0-9]*\).*/\1/p' cmake/packaging/helm/Chart.yaml; }
