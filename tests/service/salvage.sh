@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # After two disks of three are lost, the commands name the way out, and the survivor gives back every write.
+# With the argument 'main', it only salvages one write.
 source "$(dirname "$0")/lib.sh"
 install -D -t code "$KV_BIN/procedures/"{examples,unruly}.so
 describe process 3 "security: none" "procedures: code"
@@ -8,6 +9,17 @@ salvage() { kvctl salvage "$@" <<<"lose data of group 1"; }
 # spoil TEXT FILE...
 spoil() { LC_ALL=C sed -i "s/$1/${1^^}/g" "${@:2}"; }
 holds() { grep -qa "$2" "$1"; }
+
+if [ "${1:-}" = main ]; then
+    expect 0 ask put only in-the-log
+    await 60 service_is '[.members[].lag] == [0, 0, 0]'
+    survivor=$(home_of c)/data
+    expect 0 service stop
+    expect 0 salvage saved.kvb "$survivor"
+    has "the report" "$survivor: a log up to entry" "$out"
+    expect 0 holds saved.kvb in-the-log
+    done_
+fi
 
 expect 0 ask put early in-the-checkpoint
 await 200 service renew c

@@ -70,5 +70,15 @@ for _ in $(seq 20); do call '{a}' idle 0 -q >/dev/null; done
 expect 0 kvctl pipe --strict --timeout 60s < <(yes '{"op":"call","tag":"{a}","procedure":"idle","argument":"300"}' | head -n 40)
 kvctl call '{a}' endless --timeout 60s 2>/dev/null &
 expect 70 wait $dev; has "the log" "'endless' first, exceeded its time limit" "$(cat "$work/dev.log")"
+
+say "time also finds a loop behind other calls of its batch"
+kvd --dev --listen "$listen" --dir "$work/dev-2" --procedures "$work/late" --procedures-seconds 1 2>"$work/dev.log" &
+dev=$!
+await 60 kvctl procedures use unruly
+calls_of() { yes "{\"op\":\"call\",\"tag\":\"{a}\",\"procedure\":\"nest\",\"argument\":\"$1\"}" | head -n "$2"; }
+expect 0 kvctl pipe --strict --timeout 60s < <(calls_of count 100)
+kvctl pipe --timeout 60s < <(calls_of count 30; calls_of endless 1) >/dev/null 2>&1 &
+await 30 grep "exceeded its time limit" "$work/dev.log"
+expect 70 wait $dev
 unset KV_ENDPOINTS
 done_

@@ -111,4 +111,9 @@ expect 0 kvctl delete --prefix '{tpcc.'
 expect 0 kvbench tpcc --warehouses 1 --customers 31 --items 101 --seconds 0
 has "the verdict" "check: passed" "$out"
 same "the other key" 2 "$(kvctl get '{tpcc}other')"
+expect 0 grep -E '^[0-9]+ [a-z]{80}$' <(kvctl get "${w}warehouse")
+
+say "a run ends by itself, and knows its length"
+expect 0 timeout 120 kvbench tpcc --seconds 1 --only stock-level --timeout 60s -o json
+same "the rate is that of at least a second" true "$(jq '.throughput <= .by_kind.all.count' <<<"$out")"
 done_

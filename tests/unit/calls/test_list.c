@@ -143,12 +143,15 @@ CASE(a_listing_sees_the_inserts_and_removals_of_earlier_calls_and_its_own_in_eve
     assert_int_equal(wrong, 0);
 }
 
+/* An empty key stands for a lock on the whole tag. */
 static enum wire_verdict list_beside_lock(const char *locked, const char *argument)
 {
     struct calls_batch *batch = new_batch("all", 1, 0);
     struct calls_outcome outcome;
     kv_slice key = kv_slice_of_text(locked);
-    batch->spared = wire_spared_copy(&(struct wire_spared){.count = 1, .keys = &key});
+    const bool all = key.size == 0;
+    batch->spared =
+        wire_spared_copy(&(struct wire_spared){.all = all, .count = !all, .keys = &key});
     batch->calls[0].asked.argument = kv_slice_of_text(argument);
     run(batch, 1);
     assert_true(calls_outcome_open(kv_buffer_slice(&batch->outcome), batch->tag, 1, &outcome));
@@ -165,6 +168,12 @@ CASE(a_listing_is_locked_if_it_reaches_a_locked_key_whether_that_exists_or_not)
     assert_int_equal(list_beside_lock(TAG "296", "1 3"), WIRE_VERDICT_LOCKED);
     assert_int_equal(list_beside_lock(TAG "297", "1 3"), WIRE_VERDICT_LOCKED);
     assert_int_equal(list_beside_lock(TAG "297", "1 1001"), WIRE_VERDICT_TOO_LARGE);
+}
+
+CASE(a_listing_of_no_rows_meets_no_lock)
+{
+    assert_int_equal(list_beside_lock("", "0 0"), WIRE_VERDICT_OK);
+    assert_int_equal(list_beside_lock("", "0 1"), WIRE_VERDICT_LOCKED);
 }
 
 CASES_MAIN(NULL, NULL)

@@ -7,6 +7,7 @@
 #include "partition/calls/calls_batch.h"
 #include "partition/command/borrowing.h"
 #include "partition/command/footprint.h"
+#include "partition/engine/waits/engine_stuck.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
@@ -174,6 +175,20 @@ CASE(the_outcome_of_a_slow_call_is_logged_although_its_procedure_has_been_cheap)
     run_at_leader(3, CHEAP_US, true);
     run_at_leader(1, SLOW_US, false);
     assert_int_equal(engine_unfinished(follower->engine), 0);
+}
+
+CASE(a_leader_learns_that_threads_do_not_help_a_tag)
+{
+    bool has_rested = false;
+    refill(slow_tag);
+    for (uint32_t i = 0; i < 8; i++) {
+        struct calls_batch *batch = together_batch(leader, 0);
+        batch->ran_ahead = batch->plan.width > 1;
+        has_rested = has_rested || !batch->ran_ahead;
+        call(slow_tag);
+        end_batch(leader, slow_tag, SLOW_US, false);
+    }
+    assert_true(has_rested);
 }
 
 CASE(batches_that_the_leader_has_finished_are_a_backlog_and_one_long_call_is_none)
@@ -401,14 +416,10 @@ CASE(a_replica_that_takes_a_logged_outcome_reports_it_to_the_lender_after_a_rest
     assert_members_agree(lender);
 }
 
-/* The plan is made before the lock is delivered. A later call does not wait for the lock either. */
-static void meet_unseen_lock(kv_group_id lender, kv_slice locked)
+static void skip_call(kv_timestamp timestamp)
 {
-    call(slow_tag);
-    (void)order_lock(together, command_id(++sequence, 1), locked, leader->group.value);
-    const kv_message_id id = borrow(key_at(lender), lender);
     struct wire_command *skip = command_begin(together, WIRE_OP_SETTLE);
-    skip->token = last(together);
+    skip->token = timestamp;
     skip->keys[skip->key_count++] = slow_tag;
     skip->values[skip->value_count++] = (kv_slice){0};
     struct kv_buffer body = {0};
@@ -416,6 +427,28 @@ static void meet_unseen_lock(kv_group_id lender, kv_slice locked)
     together_order_body(together, command_id(++sequence, 1), kv_group_set_of(leader->group), 0,
                         kv_buffer_slice(&body));
     kv_buffer_close(&body);
+}
+
+CASE(a_verified_batch_runs_at_every_replica_however_slow_it_is)
+{
+    static struct wire_directory verified;
+    verified = *together->directory;
+    verified.wanted.procedures.modes[0] = (struct wire_mode){"{t}", TURNS_VERIFY};
+    verified.wanted.procedures.mode_count = 1;
+    together->directory = &verified;
+    run_at_leader(1, SLOW_US, true);
+    assert_int_not_equal(engine_unfinished(follower->engine), 0);
+    skip_call(last(together)); /* These members cannot compare their outcomes. */
+    run_for(together, SLOW_US);
+}
+
+/* The plan is made before the lock is delivered. A later call does not wait for the lock either. */
+static void meet_unseen_lock(kv_group_id lender, kv_slice locked)
+{
+    call(slow_tag);
+    (void)order_lock(together, command_id(++sequence, 1), locked, leader->group.value);
+    const kv_message_id id = borrow(key_at(lender), lender);
+    skip_call(last(together));
     apply_all(together, follower); /* The SETTLE arrives before the call's turn. */
     run_for(together, 10000);
     end_all(leader);
@@ -447,6 +480,75 @@ CASE(borrowing_calls_within_a_leaders_limit_are_no_backlog)
         deliver();
     }
     assert_int_not_equal(engine_backlog_since(follower->engine).us, 0);
+}
+
+CASE(scans_wait_longer_after_a_slow_loan_but_not_after_one_that_was_skipped)
+{
+    const kv_group_id lender = other_partition();
+    const struct engine *engine = together_leader(together, lender.value)->engine;
+    const uint64_t usual_us = engine_stuck_loan_us(engine);
+    (void)borrow(key_at(lender), lender);
+    const kv_timestamp skipped = last(together);
+    run_for(together, 2 * usual_us);
+    skip_call(skipped);
+    run_for(together, SLOW_US);
+    assert_members_agree(lender);
+    assert_int_equal(engine_stuck_loan_us(engine), usual_us);
+
+    end_all(leader);
+    end_all(follower);
+    (void)borrow(key_at(lender), lender);
+    run_for(together, 2 * usual_us);
+    end_all(leader);
+    end_all(follower);
+    run_for(together, SLOW_US);
+    assert_true(engine_stuck_loan_us(engine) >= 2 * usual_us);
+}
+
+static struct kv_buffer presented; /* The engine borrows from it. */
+
+/* Let the lender look at a write of two keys, as it does before it admits a command. */
+static void present_write(struct engine *engine, kv_group_id lender, kv_slice first,
+                          kv_slice second)
+{
+    struct wire_command *command = command_begin(together, WIRE_OP_MPUT);
+    command_add_key(command, first, lender.value);
+    command_add_key(command, second, lender.value);
+    command->values[command->value_count++] = first;
+    command->values[command->value_count++] = second;
+    command->owner_count = 0;
+    kv_buffer_clear(&presented);
+    wire_command_encode(command, &presented);
+    assert_true(engine_fits(engine, kv_buffer_slice(&presented), command_id(++sequence, 1),
+                            kv_group_set_of(lender)));
+}
+
+CASE(a_tag_lends_nothing_for_a_moment_after_a_slow_loan_has_refused_its_command)
+{
+    const kv_group_id lender = other_partition();
+    struct engine *engine = together_leader(together, lender.value)->engine;
+    const kv_slice lent = key_at(lender), tag = wire_tag_of(lent);
+    const kv_slice untagged[] = {together_key(lender.value, 0), together_key(lender.value, 1)};
+    for (uint32_t i = 0; i < 2; i++) { /* The first loan teaches how slow they usually are. */
+        end_all(leader);
+        end_all(follower);
+        (void)borrow(lent, lender);
+        run_for(together, 15 * SLOW_US);
+    }
+    present_write(engine, lender, lent, tag);
+    assert_false(engine_stuck_withholds_loan(engine));
+    engine_stuck_note_refusal(engine, lent);
+    assert_true(engine_stuck_withholds_loan(engine));
+    present_write(engine, lender, untagged[0], untagged[1]);
+    assert_false(engine_stuck_withholds_loan(engine));
+
+    run_for(together, 20 * SLOW_US);
+    present_write(engine, lender, lent, tag);
+    assert_false(engine_stuck_withholds_loan(engine));
+    kv_buffer_close(&presented);
+    end_all(leader);
+    end_all(follower);
+    run_for(together, SLOW_US);
 }
 
 CASES_MAIN(setup, teardown)
