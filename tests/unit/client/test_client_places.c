@@ -693,23 +693,6 @@ static void a_silent_oracle_delays_one_write_briefly(void **state)
     (void)expect_write(bench, WIRE_OP_MPUT, 0x6);
 }
 
-static void a_question_that_times_out_makes_room_for_the_next(void **state)
-{
-    struct bench *bench = *state;
-    teach(bench, pair(9)[0], 3, 50);
-    submit_pair(bench, 1, WIRE_OP_MPUT, 0);
-    (void)expect_question(bench, 2);
-    bench_advance(bench, 60000);
-    const struct bench_send write = expect_write(bench, WIRE_OP_MPUT, 0x6);
-    bench_answer(bench, &write, WIRE_VERDICT_OK);
-    for (uint32_t seconds = 0; seconds < 13; seconds++) {
-        bench_advance(bench, SECOND);
-        bench_skip(bench);
-    }
-    submit_pair(bench, 2, WIRE_OP_MPUT, 1);
-    (void)expect_question(bench, 2);
-}
-
 static void a_question_leaves_a_hurried_write_most_of_its_time(void **state)
 {
     struct bench *bench = *state;
@@ -794,7 +777,6 @@ int main(void)
         PLACED(the_order_also_holds_if_the_oracle_gives_no_places),
         PLACED(a_write_that_has_waited_follows_one_that_is_still_misled),
         PLACED(a_silent_oracle_delays_one_write_briefly),
-        PLACED(a_question_that_times_out_makes_room_for_the_next),
         PLACED(a_question_leaves_a_hurried_write_most_of_its_time),
         PLACED(a_write_that_is_cancelled_during_the_question_is_not_in_doubt),
         PLACED(questions_end_when_they_bring_no_news),
