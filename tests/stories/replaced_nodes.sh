@@ -19,7 +19,8 @@ has "who it is" "is already node 1" "$err"
 say "removing the new node cancels a replacement with a wrong address"
 is_begun() { exits 6 kvctl node replace 3 127.0.0.1:1 --timeout 300ms && nodes_are 'length == 4'; }
 await 60 is_begun
-expect 6 kvctl node replace 3 127.0.0.1:1 --timeout 300ms; has "a repetition" "node 4 added earlier" "$out"
+expect 6 kvctl node replace 3 127.0.0.1:1 --timeout 300ms; has "a repetition" "node 4 was added earlier" "$err"
+has "a repetition prints what the first run did" "node 4 added. Start it:" "$out"
 expect 4 kvctl node replace 3 127.0.0.1:2; has "the way out" "remove or replace that node" "$err"
 expect 0 kvctl node remove 4 --timeout 60s; has "who stays" "node 3, which stays" "$err"
 await 30 nodes_are 'map([.state, .members]) == [["in", 2], ["in", 2], ["in", 2], ["out", 0]]'

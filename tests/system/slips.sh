@@ -72,6 +72,9 @@ expect 0 kvctl user add ann --role reader --cluster cluster; has "after a new us
 expect 0 kvctl restore b.gz --nodes 1 --dir open; has "after a restore" "secure --dir open'" "$err"
 expect 0 kvctl cluster stop --dir open
 expect 9 kvctl status --cluster open --timeout 100ms; has "after silence" "start --dir open'" "$err"
+mkdir etc && grep -v '^#' open/cluster.yaml >etc/cluster.yaml
+expect 9 kvctl status --cluster etc/cluster.yaml --timeout 100ms; has "no advice to start an operator's file here" "start --dir DIR'" "$err"
+expect 0 kvctl user add bob --role reader --endpoints "$node"; has "nor to secure the default cluster" "secure --dir DIR'" "$err"
 
 say "a gateway with TLS"
 expect 5 kvctl ready "https://$chosen" --timeout 1s

@@ -307,10 +307,13 @@ static void tell_added(const struct kvctl_elastic *elastic, bool is_repeated)
         }
     }
     kvctl_elastic_result(elastic, json_pack("{si ss ss}", "node", id, "state", "in", "join", join),
-                         "node %u added%s. Start it:  kvd --node %u --join %s --dir DIR%s%s", id,
-                         is_repeated ? " earlier" : "", id, join,
-                         security_of(elastic) > NODE_SECURITY_NONE ? " --identity FILE" : "",
+                         "node %u added. Start it:  kvd --node %u --join %s --dir DIR%s%s", id, id,
+                         join, security_of(elastic) > NODE_SECURITY_NONE ? " --identity FILE" : "",
                          wanted->procedures.module_count > 0 ? " --procedures DIR" : "");
+    if (is_repeated) {
+        kvctl_note(elastic->options, "note: node %u was added earlier; this command adds no other",
+                   id);
+    }
     if (wanted->founders[0].count == 1) {
         kvctl_note(elastic->options,
                    "note: from now on, start node %u with --join too; with an empty disk and "

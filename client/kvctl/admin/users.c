@@ -147,7 +147,8 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
         if (kv_client_key_ends(client) == 0) {
             kvctl_note(options,
                        "note: the cluster does not require TLS, so permissions are not "
-                       "enforced; run 'kvctl cluster secure%s'",
+                       "enforced; run 'kvctl cluster secure%s' if it is a local one, or else see "
+                       "docs/operations/security.md",
                        kvctl_advise_dir(options).text);
         }
     }

@@ -6,6 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/kvctl/cli/target.h"
+#include "multicast/file/file.h"
+
 void kvctl_advise_word(const char *front, enum kvctl_encoding encoding, kv_bytes bytes)
 {
     struct kv_buffer text = {0};
@@ -51,12 +54,24 @@ void kvctl_advise_given(const struct kvctl_options *options, const bool replaced
     advise_kind(options, replaced, /* switches */ false);
 }
 
+/* Return whether `path` is the directory or the cluster file of a local cluster. */
+static bool is_local(const char *path)
+{
+    struct file_path file;
+    return kvctl_cluster_file_is_made(path) ||
+           (file_path_join(&file, path, KVCTL_FILE_NAME, NULL) == STATUS_OK &&
+            kvctl_cluster_file_is_made(file.text));
+}
+
 /* Messages put a command in single quotes, so the path gets backslashes instead. */
 struct kvctl_dir_advice kvctl_advise_dir(const struct kvctl_options *options)
 {
     const char *path = options->directory != NULL ? options->directory : options->cluster;
-    if (path == NULL) {
+    if (path == NULL && options->endpoints == NULL) {
         return (struct kvctl_dir_advice){""};
+    }
+    if (options->directory == NULL && (path == NULL || !is_local(path))) {
+        return (struct kvctl_dir_advice){" --dir DIR"};
     }
     struct kvctl_dir_advice advice = {" --dir "};
     for (size_t size = strlen(advice.text); *path != '\0' && size + 2 < PATH_MAX; path++) {

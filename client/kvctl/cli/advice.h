@@ -15,7 +15,8 @@ void kvctl_advise_option(enum kvctl_option option, const char *argument);
 void kvctl_advise_given(const struct kvctl_options *options, const bool replaced[KVCTL_OPTIONS]);
 
 /* " --dir PATH" if an option has named the cluster, so that advice about it cannot reach the
- * default cluster instead. Otherwise the text is empty. */
+ * default cluster instead. PATH is the placeholder DIR unless that cluster is known to be local.
+ * Without such an option, the text is empty. */
 struct kvctl_dir_advice {
     char text[PATH_MAX];
 };

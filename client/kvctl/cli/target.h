@@ -12,6 +12,10 @@
 #include "client/request/request_lock.h"
 
 #define KVCTL_FILE_NAME "cluster.yaml"
+#define KVCTL_FILE_MARK "# Made by kvctl cluster start."
+
+/* Return whether the file begins with that mark. Otherwise a person has written it. */
+bool kvctl_cluster_file_is_made(const char *path);
 
 /* Default deadline of an operation. */
 #define KVCTL_TIMEOUT_MS_DEFAULT 5000
