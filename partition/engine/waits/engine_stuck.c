@@ -108,10 +108,15 @@ static bool is_stuck(const struct engine *engine, const struct engine_run *run)
     return is_overdue(engine, run);
 }
 
+static uint32_t slot_of(kv_slice tag)
+{
+    return engine_hash(tag.data, tag.size) % ENGINE_TAG_SLOTS;
+}
+
 static uint64_t tag_bit_of(kv_slice key)
 {
     const kv_slice tag = wire_tag_of(key);
-    return tag.size == 0 ? 0 : UINT64_C(1) << engine_hash(tag.data, tag.size) % 64;
+    return tag.size == 0 ? 0 : UINT64_C(1) << slot_of(tag);
 }
 
 void engine_stuck_judge(struct engine *engine, struct engine_run *run)
@@ -294,29 +299,23 @@ bool engine_stuck_meets(const struct engine *engine, kv_slice *ret)
 /* A command on one key needs no help, because each loan of that key begins with a free second. */
 void engine_stuck_note_refusal(struct engine *engine, kv_slice key)
 {
-    struct engine_loans *loans = &engine->stuck.loans;
-    const uint64_t bit = tag_bit_of(key) & engine->stuck.slow_tags;
-    if (bit == 0 || (engine->footprint.count < 2 && !wire_is_tag(key))) {
-        return;
+    const bool is_slow = (tag_bit_of(key) & engine->stuck.slow_tags) != 0;
+    if (is_slow && (engine->footprint.count >= 2 || wire_is_tag(key))) {
+        engine->stuck.loans.withheld_until[slot_of(wire_tag_of(key))] =
+            kv_instant_add(engine->now, WITHHOLD_US);
     }
-    if (kv_instant_reached(loans->withheld_until, engine->now)) {
-        loans->withheld_tags = 0;
-    }
-    loans->withheld_tags |= bit;
-    loans->withheld_until = kv_instant_add(engine->now, WITHHOLD_US);
 }
 
 bool engine_stuck_withholds_loan(const struct engine *engine)
 {
-    const struct engine_stuck *stuck = &engine->stuck;
-    uint64_t tags = 0;
-    if (kv_instant_reached(stuck->loans.withheld_until, engine->now)) {
-        return false;
-    }
+    const kv_instant *until = engine->stuck.loans.withheld_until;
     for (uint32_t i = 0; i < engine->footprint.count; i++) {
-        tags |= tag_bit_of(engine->footprint.variables[i].key);
+        const kv_slice tag = wire_tag_of(engine->footprint.variables[i].key);
+        if (tag.size > 0 && !kv_instant_reached(until[slot_of(tag)], engine->now)) {
+            return true;
+        }
     }
-    return (tags & stuck->loans.withheld_tags) != 0;
+    return false;
 }
 
 bool engine_stuck_would_queue(const struct engine *engine)

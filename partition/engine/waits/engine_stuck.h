@@ -13,13 +13,14 @@
 
 struct engine_run;
 
+/* [borrowing.md, BC10] Tags share this many slots by their hash, one for each bit of a word. */
+#define ENGINE_TAG_SLOTS 64
+
 /* [borrowing.md, BC9] The borrowing calls that have ended tell how long the next may take. */
 struct engine_loans {
     uint64_t allowed_us; /* A call may take this long, if `until` has not passed. */
     kv_instant until;
-    /* [BC10] These tags lend no further keys until then. Each is one bit, by its hash. */
-    uint64_t withheld_tags;
-    kv_instant withheld_until;
+    kv_instant withheld_until[ENGINE_TAG_SLOTS]; /* [BC10] A tag lends no further key until then. */
 };
 
 /* As of the last review. */

@@ -551,4 +551,42 @@ CASE(a_tag_lends_nothing_for_a_moment_after_a_slow_loan_has_refused_its_command)
     run_for(together, SLOW_US);
 }
 
+CASE(refusals_on_one_tag_do_not_keep_another_from_lending)
+{
+    const kv_group_id lender = other_partition();
+    struct engine *engine = together_leader(together, lender.value)->engine;
+    const kv_slice busy = key_at(lender);
+    char name[16];
+    unsigned number = 0;
+    do {
+        (void)snprintf(name, sizeof name, "{w%u}k", number++);
+    } while (!kv_group_equal(wire_home_of(wire_tag_of(kv_slice_of_text(name)), TOGETHER_PARTITIONS),
+                             lender));
+    const kv_slice calm = kv_slice_of_text(name);
+    (void)borrow(busy, lender); /* This loan teaches how slow they usually are. */
+    run_for(together, 30 * SLOW_US);
+    end_all(leader);
+    end_all(follower);
+    (void)borrow(busy, lender);
+    (void)borrow(calm, lender);
+    run_for(together, 15 * SLOW_US);
+    present_write(engine, lender, calm, wire_tag_of(calm));
+    engine_stuck_note_refusal(engine, calm);
+    assert_true(engine_stuck_withholds_loan(engine));
+
+    for (uint32_t i = 0; i < 4; i++) {
+        present_write(engine, lender, busy, wire_tag_of(busy));
+        engine_stuck_note_refusal(engine, busy);
+        run_for(together, 5 * SLOW_US);
+    }
+    present_write(engine, lender, busy, wire_tag_of(busy));
+    assert_true(engine_stuck_withholds_loan(engine));
+    present_write(engine, lender, calm, wire_tag_of(calm));
+    assert_false(engine_stuck_withholds_loan(engine));
+    kv_buffer_close(&presented);
+    end_all(leader);
+    end_all(follower);
+    run_for(together, SLOW_US);
+}
+
 CASES_MAIN(setup, teardown)
