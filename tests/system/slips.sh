@@ -72,7 +72,13 @@ expect 0 kvctl user add ann --role reader --cluster cluster; has "after a new us
 expect 0 kvctl restore b.gz --nodes 1 --dir open; has "after a restore" "secure --dir open'" "$err"
 expect 0 kvctl cluster stop --dir open
 expect 9 kvctl status --cluster open --timeout 100ms; has "after silence" "start --dir open'" "$err"
-mkdir etc && grep -v '^#' open/cluster.yaml >etc/cluster.yaml
+ln -s open "my open"
+expect 9 kvctl status --cluster "my open/cluster.yaml" --timeout 100ms; has "with its file" "start --dir my\\ open/cluster.yaml'" "$err"
+mv open "not open"; expect 9 kvctl cluster status --dir "not open" --timeout 100ms; mv "not open" open
+has "on stdout" "/not\\ open'" "$out"
+expect 0 kvctl status --cluster cluster --timeout 60s; has "in the status" "secure --dir cluster'" "$out"
+KV_ENDPOINTS="$node" expect 0 kvctl status --timeout 60s; has "with a variable" "secure --dir DIR'" "$out"
+mkdir etc && cp open/cluster.yaml etc
 expect 9 kvctl status --cluster etc/cluster.yaml --timeout 100ms; has "no advice to start an operator's file here" "start --dir DIR'" "$err"
 expect 0 kvctl user add bob --role reader --endpoints "$node"; has "nor to secure the default cluster" "secure --dir DIR'" "$err"
 

@@ -27,7 +27,7 @@ static enum kvctl_exit report_silence(const struct kvctl_options *options,
                       "from here? ('kvctl cluster start%s' starts a local cluster); if their data "
                       "are lost, restore a backup",
                       target->endpoints.list, reasons == NULL ? "" : reasons,
-                      kvctl_advise_dir(options).text);
+                      kvctl_advise_target(options).text);
 }
 
 static enum kvctl_exit print_status(const struct kvctl_options *options,
@@ -48,7 +48,7 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, kvctl_health_json(status, &health));
     } else {
-        kvctl_health_print(status, &health, stdout);
+        kvctl_health_print(status, &health, kvctl_advise_target(options).text, stdout);
         for (size_t i = 0; i < json_array_size(mirrors); i++) {
             puts(json_string_value(json_array_get(mirrors, i)));
         }

@@ -149,7 +149,7 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
                        "note: the cluster does not require TLS, so permissions are not "
                        "enforced; run 'kvctl cluster secure%s' if it is a local one, or else see "
                        "docs/operations/security.md",
-                       kvctl_advise_dir(options).text);
+                       kvctl_advise_target(options).text);
         }
     }
     kv_client_close(&client);

@@ -130,12 +130,12 @@ static void tell_access(const struct kvctl_cluster *cluster)
                    "the backup has %u users, but the restored cluster does not require TLS, so "
                    "anyone who can connect has full access; run 'kvctl cluster secure%s', or use "
                    "'restore --secure'",
-                   users, kvctl_advise_dir(options).text);
+                   users, kvctl_advise_dir(options->directory).text);
     } else {
         kvctl_note(options,
                    "note: the restored cluster does not require TLS, even if the original "
                    "did; enable it with 'kvctl cluster secure%s'",
-                   kvctl_advise_dir(options).text);
+                   kvctl_advise_dir(options->directory).text);
     }
 }
 

@@ -4,10 +4,11 @@
 
 #include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/kvctl/cli/target.h"
-#include "multicast/file/file.h"
 
 void kvctl_advise_word(const char *front, enum kvctl_encoding encoding, kv_bytes bytes)
 {
@@ -54,24 +55,11 @@ void kvctl_advise_given(const struct kvctl_options *options, const bool replaced
     advise_kind(options, replaced, /* switches */ false);
 }
 
-/* Return whether `path` is the directory or the cluster file of a local cluster. */
-static bool is_local(const char *path)
-{
-    struct file_path file;
-    return kvctl_cluster_file_is_made(path) ||
-           (file_path_join(&file, path, KVCTL_FILE_NAME, NULL) == STATUS_OK &&
-            kvctl_cluster_file_is_made(file.text));
-}
-
 /* Messages put a command in single quotes, so the path gets backslashes instead. */
-struct kvctl_dir_advice kvctl_advise_dir(const struct kvctl_options *options)
+struct kvctl_dir_advice kvctl_advise_dir(const char *path)
 {
-    const char *path = options->directory != NULL ? options->directory : options->cluster;
-    if (path == NULL && options->endpoints == NULL) {
+    if (path == NULL) {
         return (struct kvctl_dir_advice){""};
-    }
-    if (options->directory == NULL && (path == NULL || !is_local(path))) {
-        return (struct kvctl_dir_advice){" --dir DIR"};
     }
     struct kvctl_dir_advice advice = {" --dir "};
     for (size_t size = strlen(advice.text); *path != '\0' && size + 2 < PATH_MAX; path++) {
@@ -81,4 +69,21 @@ struct kvctl_dir_advice kvctl_advise_dir(const struct kvctl_options *options)
         advice.text[size++] = *path;
     }
     return advice;
+}
+
+/* Only a local cluster has the directories of its nodes beside its cluster file. */
+static bool is_local(const char *path)
+{
+    struct file_path node;
+    return file_path_join(&node, kvctl_directory_of(path).text, "node-1", NULL) == STATUS_OK &&
+           access(node.text, F_OK) == 0;
+}
+
+struct kvctl_dir_advice kvctl_advise_target(const struct kvctl_options *options)
+{
+    if (options->cluster != NULL) {
+        return kvctl_advise_dir(is_local(options->cluster) ? options->cluster : "DIR");
+    }
+    const char *list = options->endpoints != NULL ? options->endpoints : getenv("KV_ENDPOINTS");
+    return kvctl_advise_dir(list != NULL && list[0] != '\0' ? "DIR" : NULL);
 }

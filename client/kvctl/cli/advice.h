@@ -14,12 +14,16 @@ void kvctl_advise_option(enum kvctl_option option, const char *argument);
 /* Repeat the options that were given, except the replaced ones. */
 void kvctl_advise_given(const struct kvctl_options *options, const bool replaced[KVCTL_OPTIONS]);
 
-/* " --dir PATH" if an option has named the cluster, so that advice about it cannot reach the
- * default cluster instead. PATH is the placeholder DIR unless that cluster is known to be local.
- * Without such an option, the text is empty. */
+/* The option that keeps an advised `kvctl cluster` command from acting on the default cluster. */
 struct kvctl_dir_advice {
     char text[PATH_MAX];
 };
-struct kvctl_dir_advice kvctl_advise_dir(const struct kvctl_options *options);
+
+/* Return " --dir PATH", or an empty text if `path` is NULL. */
+struct kvctl_dir_advice kvctl_advise_dir(const char *path);
+
+/* Return that option for the cluster that a client command has used. It has the placeholder DIR
+ * unless that cluster is the default one, or is known to be local. */
+struct kvctl_dir_advice kvctl_advise_target(const struct kvctl_options *options);
 
 #endif

@@ -12,7 +12,6 @@
 #include "client/lib/kv_read.h"
 #include "client/lib/service_client_file.h"
 #include "multicast/file/file_facts.h"
-#include "multicast/file/file_reader.h"
 #include "multicast/net/keys.h"
 #include "multicast/net/net.h"
 
@@ -61,15 +60,17 @@ enum kvctl_exit kvctl_target_find(const struct kvctl_options *options, struct kv
     return complete(options, kv_endpoints_find(&given, &target->endpoints, &error), &error, target);
 }
 
-bool kvctl_cluster_file_is_made(const char *path)
+struct file_path kvctl_directory_of(const char *path)
 {
-    struct file_reader *reader = NULL;
-    char first[sizeof(KVCTL_FILE_MARK) - 1];
-    const bool made = file_reader_new(path, 0, UINT64_MAX, &reader, NULL) == STATUS_OK &&
-                      file_reader_get(reader, first, sizeof(first)) &&
-                      memcmp(first, KVCTL_FILE_MARK, sizeof(first)) == 0;
-    file_reader_destroy(&reader);
-    return made;
+    static const char file_name[] = "/" KVCTL_FILE_NAME;
+    struct file_path directory;
+    size_t length = strlen(path);
+    if (length > sizeof(file_name) - 1 &&
+        strcmp(path + length - (sizeof(file_name) - 1), file_name) == 0) {
+        length -= sizeof(file_name) - 1;
+    }
+    snprintf(directory.text, sizeof directory.text, "%.*s", (int)length, path);
+    return directory;
 }
 
 enum kvctl_exit kvctl_target_of_path(const struct kvctl_options *options, const char *path,

@@ -10,12 +10,12 @@
 #include "client/kvctl/cli/report.h"
 #include "multicast/config/node_config.h"
 #include "client/request/request_lock.h"
+#include "multicast/file/file.h"
 
 #define KVCTL_FILE_NAME "cluster.yaml"
-#define KVCTL_FILE_MARK "# Made by kvctl cluster start."
 
-/* Return whether the file begins with that mark. Otherwise a person has written it. */
-bool kvctl_cluster_file_is_made(const char *path);
+/* Return the directory that `path` stands for: a cluster file stands for the one that holds it. */
+struct file_path kvctl_directory_of(const char *path);
 
 /* Default deadline of an operation. */
 #define KVCTL_TIMEOUT_MS_DEFAULT 5000

@@ -288,7 +288,8 @@ static void print_sentences(json_t *sentences, FILE *file)
     json_decref(sentences);
 }
 
-void kvctl_health_print(const kv_cluster_status *status, const struct health *health, FILE *file)
+void kvctl_health_print(const kv_cluster_status *status, const struct health *health,
+                        const char *dir_option, FILE *file)
 {
     const char *name = kv_cluster_status_name(status);
     fprintf(file, "cluster %s: %u nodes, %u partitions, %s\n\n", name == NULL ? "?" : name,
@@ -310,7 +311,7 @@ void kvctl_health_print(const kv_cluster_status *status, const struct health *he
         fprintf(file, ", cluster id %016llx", (unsigned long long)kv_cluster_status_id(status));
     }
     fputc('\n', file);
-    kvctl_health_print_keys(status, file);
+    kvctl_health_print_keys(status, dir_option, file);
     if (health_backup_us(status) != 0) {
         fprintf(file, "%s\n", health_backup_text(health_backup_us(status)).text);
     }

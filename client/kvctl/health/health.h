@@ -26,11 +26,13 @@ struct kvctl_call_threads kvctl_health_call_threads(const kv_cluster_status *sta
 /* What a node says of its workers, as fields of an object. */
 void kvctl_health_workers_json(json_t *json, kv_node_status node);
 
-void kvctl_health_print(const kv_cluster_status *status, const struct health *health, FILE *file);
+/* `dir_option` ends an advised `kvctl cluster` command (cli/advice.h). */
+void kvctl_health_print(const kv_cluster_status *status, const struct health *health,
+                        const char *dir_option, FILE *file);
 
 /* health_keys.c: fields of node i; one line on all. */
 void kvctl_health_keys_json(const kv_cluster_status *status, uint32_t i, json_t *node);
-void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file);
+void kvctl_health_print_keys(const kv_cluster_status *status, const char *dir_option, FILE *file);
 
 /* health_calls.c */
 void kvctl_health_calls_json(const kv_cluster_status *status, uint32_t i, json_t *node);

@@ -22,7 +22,7 @@ void kvctl_health_keys_json(const kv_cluster_status *status, uint32_t i, json_t 
     }
 }
 
-void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file)
+void kvctl_health_print_keys(const kv_cluster_status *status, const char *dir_option, FILE *file)
 {
     unsigned long long refused = 0;
     bool told = false;
@@ -34,10 +34,11 @@ void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file)
                  (!kv_cluster_status_node(status, i).reachable || strcmp(security, "keys") == 0);
         refused += (unsigned long long)number_of(status, i, NOTE_REFUSED);
     }
-    if (told) {
-        fprintf(file, "%s; %llu refusals\n",
-                closed ? "mutual TLS is required"
-                       : "TLS is not required (enable it with 'kvctl cluster secure')",
-                refused);
+    if (told && closed) {
+        fprintf(file, "mutual TLS is required; %llu refusals\n", refused);
+    } else if (told) {
+        fprintf(file,
+                "TLS is not required (enable it with 'kvctl cluster secure%s'); %llu refusals\n",
+                dir_option, refused);
     }
 }

@@ -307,7 +307,7 @@ static enum kvctl_exit compare(const struct kvctl_cluster *cluster)
                             "destroy%s' first",
                             cluster->local.directory, file->name, file->node_count,
                             file->partitions, file->groups[0].count,
-                            kvctl_advise_dir(options).text);
+                            kvctl_advise_dir(options->directory).text);
 }
 
 /* End and remove what a failed attempt to make a cluster has left. */
@@ -614,14 +614,14 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
         kvctl_cluster_print_nodes(cluster);
         fputc('\n', stdout);
         if (answered) {
-            kvctl_health_print(status, &health, stdout);
+            kvctl_health_print(status, &health, kvctl_advise_dir(cluster->options->directory).text,
+                               stdout);
             kvctl_print_monitors(status);
         } else if (taken) {
             printf("! %s\n", other.text);
         } else {
-            printf(
-                "! no node answered; 'kvctl cluster start --dir %s' starts those that are down\n",
-                cluster->local.directory);
+            printf("! no node answered; 'kvctl cluster start%s' starts those that are down\n",
+                   kvctl_advise_dir(cluster->local.directory).text);
         }
     }
     const enum kvctl_exit verdict = kvctl_health_exit(&health);
@@ -676,7 +676,7 @@ static enum kvctl_exit place_of(const struct kvctl_cluster *cluster, const char 
     return kvctl_fail(cluster->options, KVCTL_EXIT_USAGE,
                       "%s: '%s' is not a node of %s; 'kvctl cluster status%s' lists them",
                       cluster->command->name, word, cluster->local.directory,
-                      kvctl_advise_dir(cluster->options).text);
+                      kvctl_advise_dir(cluster->options->directory).text);
 }
 
 static enum kvctl_exit signal_node(const struct kvctl_cluster *cluster, uint32_t node)
@@ -687,7 +687,7 @@ static enum kvctl_exit signal_node(const struct kvctl_cluster *cluster, uint32_t
         return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
                           "%s: node %u is not running; 'kvctl cluster restart %u%s' starts it",
                           cluster->command->name, node, node,
-                          kvctl_advise_dir(cluster->options).text);
+                          kvctl_advise_dir(cluster->options->directory).text);
     }
     bool killed = false;
     if (signal_number == SIGKILL ? !kvctl_process_stop(&cluster->local, node, 0, &killed)

@@ -6,8 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/kvctl/cli/target.h"
-#include "multicast/file/file.h"
+#include "multicast/file/file_reader.h"
+
+static const char made_line[] = "# Made by kvctl cluster start.";
 
 static void write_group(const struct wire_config *group, uint32_t id, FILE *stream)
 {
@@ -54,7 +55,7 @@ bool kvctl_cluster_file_write(const struct node_config *config, bool write_group
     FILE *stream = open_memstream(&text, &size);
     bool written = stream != NULL;
     if (written) {
-        fputs(KVCTL_FILE_MARK " kvd and kvctl read it.\n", stream);
+        fprintf(stream, "%s kvd and kvctl read it.\n", made_line);
         kvctl_cluster_file_print(config, write_groups, stream);
         written = fclose(stream) == 0 &&
                   file_publish(path, kv_slice_of(text, size), &failure) == STATUS_OK;
@@ -64,6 +65,17 @@ bool kvctl_cluster_file_write(const struct node_config *config, bool write_group
         snprintf(error, error_size, "%s", failure.text);
     }
     return written;
+}
+
+bool kvctl_cluster_file_is_made(const char *path)
+{
+    struct file_reader *reader = NULL;
+    char first[sizeof(made_line) - 1];
+    const bool made = file_reader_new(path, 0, UINT64_MAX, &reader, NULL) == STATUS_OK &&
+                      file_reader_get(reader, first, sizeof(first)) &&
+                      memcmp(first, made_line, sizeof(first)) == 0;
+    file_reader_destroy(&reader);
+    return made;
 }
 
 void kvctl_cluster_file_place(struct node_config *config, uint32_t replicas)

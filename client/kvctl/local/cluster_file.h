@@ -17,6 +17,9 @@ bool kvctl_cluster_file_write(const struct node_config *config, bool write_group
 /* The same without the line that says who has made it. */
 void kvctl_cluster_file_print(const struct node_config *config, bool write_groups, FILE *stream);
 
+/* Whether that is where a file comes from; else a person has written it. */
+bool kvctl_cluster_file_is_made(const char *path);
+
 /* Place every group on `replicas` nodes, spread over them; at most as many as there are nodes. */
 void kvctl_cluster_file_place(struct node_config *config, uint32_t replicas);
 

@@ -184,7 +184,7 @@ static bool start(struct kvctl_cluster *cluster, struct file_path *program, char
         kvctl_warn(cluster->options,
                    "the gateway starts without " KVCTL_GATE_OPTIONS " (%s); correct that, and run "
                    "'kvctl cluster restart gate%s'",
-                   error, kvctl_advise_dir(cluster->options).text);
+                   error, kvctl_advise_dir(cluster->options->directory).text);
         result = start_with(cluster, program, &(struct kv_buffer){0}, error);
     }
     kv_buffer_close(&options);
@@ -206,7 +206,7 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
         kvctl_note(cluster->options,
                    "note: the gateway is running already; if " KVCTL_GATE_OPTIONS
                    " has changed, run 'kvctl cluster restart gate%s'",
-                   kvctl_advise_dir(cluster->options).text);
+                   kvctl_advise_dir(cluster->options->directory).text);
     }
     const bool has_program = kvctl_gate_find(&program);
     if (!has_program && !kvctl_process_is_current(&cluster->local, KVCTL_GATE)) {
@@ -299,7 +299,8 @@ enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,
                           "%s: the gateway is not running; start it with 'kvctl cluster restart "
                           "gate%s'",
-                          cluster->command->name, kvctl_advise_dir(cluster->options).text);
+                          cluster->command->name,
+                          kvctl_advise_dir(cluster->options->directory).text);
     }
     if (signal == SIGKILL) {
         kvctl_gate_stop(cluster); /* waits for it */

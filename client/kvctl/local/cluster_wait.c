@@ -13,6 +13,7 @@
 
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/health/health.h"
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "multicast/base/note.h"
@@ -55,26 +56,13 @@ const char *kvctl_cluster_path(const struct kvctl_options *options)
                                                      : KV_ENDPOINTS_DEFAULT_PATH;
 }
 
-/* A path to the cluster file stands for its directory. */
-static void directory_of(const struct kvctl_options *options, char *directory, size_t size)
-{
-    static const char file_name[] = "/" KVCTL_FILE_NAME;
-    const char *path = kvctl_cluster_path(options);
-    size_t length = strlen(path);
-    if (length > sizeof(file_name) - 1 &&
-        strcmp(path + length - (sizeof(file_name) - 1), file_name) == 0) {
-        length -= sizeof(file_name) - 1;
-    }
-    snprintf(directory, size, "%.*s", (int)length, path);
-}
-
 enum kvctl_exit kvctl_cluster_open(struct kvctl_cluster *cluster, bool required)
 {
     const struct kvctl_options *options = cluster->options;
-    char directory[PATH_MAX];
+    const struct file_path given = kvctl_directory_of(kvctl_cluster_path(options));
+    const char *directory = given.text;
     char path[PATH_MAX];
     struct node_config_error error;
-    directory_of(options, directory, sizeof(directory));
     struct file_error failure;
     if (!required && file_create_directory(directory, 0755, &failure) != STATUS_OK) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name,
@@ -331,14 +319,13 @@ enum kvctl_exit kvctl_cluster_fail_wait(const struct kvctl_cluster *cluster, enu
     case KVCTL_WAIT_TIMEOUT:
         return kvctl_fail(cluster->options, KVCTL_EXIT_UNHEALTHY,
                           "%s: the nodes are running, but the cluster is not ready; see 'kvctl "
-                          "cluster status --dir %s' and the logs there, or raise --timeout",
-                          name, cluster->local.directory);
+                          "cluster status%s' and the logs there, or raise --timeout",
+                          name, kvctl_advise_dir(cluster->local.directory).text);
     case KVCTL_WAIT_INTERRUPTED:
         return kvctl_fail(
             cluster->options, KVCTL_EXIT_INTERRUPTED,
-            "%s: interrupted; the nodes keep running; stop them with 'kvctl cluster stop --dir "
-            "%s'",
-            name, cluster->local.directory);
+            "%s: interrupted; the nodes keep running; stop them with 'kvctl cluster stop%s'", name,
+            kvctl_advise_dir(cluster->local.directory).text);
     case KVCTL_WAIT_READY:
         return KVCTL_EXIT_OK;
     }

@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/local/cluster_gate.h"
 #include "client/kvctl/local/local_commands.h"
@@ -161,8 +162,8 @@ static enum kvctl_exit ask_nodes(struct kvctl_cluster *cluster)
     return wait == KVCTL_WAIT_READY
                ? print_ready(options)
                : kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
-                            "ready: not all groups answer; see 'kvctl cluster status --dir %s'",
-                            cluster->local.directory);
+                            "ready: not all groups answer; see 'kvctl cluster status%s'",
+                            kvctl_advise_dir(cluster->local.directory).text);
 }
 
 enum kvctl_exit kvctl_run_ready(const struct kvctl_command *command,
