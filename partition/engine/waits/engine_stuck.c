@@ -296,22 +296,44 @@ bool engine_stuck_meets(const struct engine *engine, kv_slice *ret)
     return false;
 }
 
-/* A command on one key needs no help, because each loan of that key begins with a free second. */
+static bool is_lent_slowly(const struct engine *engine, kv_slice key)
+{
+    return (tag_bit_of(key) & engine->stuck.slow_tags) != 0;
+}
+
+static bool is_withheld(const struct engine *engine, kv_slice key)
+{
+    const kv_slice tag = wire_tag_of(key);
+    return tag.size > 0 &&
+           !kv_instant_reached(engine->stuck.loans.withheld_until[slot_of(tag)], engine->now);
+}
+
+static void withhold(struct engine *engine, kv_slice key)
+{
+    engine->stuck.loans.withheld_until[slot_of(wire_tag_of(key))] =
+        kv_instant_add(engine->now, WITHHOLD_US);
+}
+
+/* A command on one key needs no help, because each loan of that key begins with a free second. A
+ * tag that has become free stays withheld while the command waits for its other tags. */
 void engine_stuck_note_refusal(struct engine *engine, kv_slice key)
 {
-    const bool is_slow = (tag_bit_of(key) & engine->stuck.slow_tags) != 0;
-    if (is_slow && (engine->footprint.count >= 2 || wire_is_tag(key))) {
-        engine->stuck.loans.withheld_until[slot_of(wire_tag_of(key))] =
-            kv_instant_add(engine->now, WITHHOLD_US);
+    if (!is_lent_slowly(engine, key) || (engine->footprint.count < 2 && !wire_is_tag(key))) {
+        return;
+    }
+    withhold(engine, key);
+    for (uint32_t i = 0; i < engine->footprint.count; i++) {
+        const kv_slice other = engine->footprint.variables[i].key;
+        if (is_lent_slowly(engine, other) || is_withheld(engine, other)) {
+            withhold(engine, other);
+        }
     }
 }
 
 bool engine_stuck_withholds_loan(const struct engine *engine)
 {
-    const kv_instant *until = engine->stuck.loans.withheld_until;
     for (uint32_t i = 0; i < engine->footprint.count; i++) {
-        const kv_slice tag = wire_tag_of(engine->footprint.variables[i].key);
-        if (tag.size > 0 && !kv_instant_reached(until[slot_of(tag)], engine->now)) {
+        if (is_withheld(engine, engine->footprint.variables[i].key)) {
             return true;
         }
     }

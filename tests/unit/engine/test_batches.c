@@ -551,7 +551,9 @@ CASE(a_tag_lends_nothing_for_a_moment_after_a_slow_loan_has_refused_its_command)
     run_for(together, SLOW_US);
 }
 
-CASE(refusals_on_one_tag_do_not_keep_another_from_lending)
+/* Refuse a write to a calm tag once, and then one to a busy tag for a while. The latter may name
+ * the calm tag too. Return whether the calm tag is then withheld. */
+static bool stays_withheld(bool names_both)
 {
     const kv_group_id lender = other_partition();
     struct engine *engine = together_leader(together, lender.value)->engine;
@@ -567,26 +569,40 @@ CASE(refusals_on_one_tag_do_not_keep_another_from_lending)
     run_for(together, 30 * SLOW_US);
     end_all(leader);
     end_all(follower);
-    (void)borrow(busy, lender);
     (void)borrow(calm, lender);
+    (void)borrow(busy, lender);
     run_for(together, 15 * SLOW_US);
     present_write(engine, lender, calm, wire_tag_of(calm));
     engine_stuck_note_refusal(engine, calm);
     assert_true(engine_stuck_withholds_loan(engine));
+    end_batch(leader, slow_tag, CHEAP_US, false); /* The calm tag's loan ends. */
+    end_batch(follower, slow_tag, CHEAP_US, false);
+    run_for(together, SLOW_US);
 
     for (uint32_t i = 0; i < 4; i++) {
-        present_write(engine, lender, busy, wire_tag_of(busy));
+        present_write(engine, lender, busy, names_both ? calm : wire_tag_of(busy));
         engine_stuck_note_refusal(engine, busy);
         run_for(together, 5 * SLOW_US);
     }
     present_write(engine, lender, busy, wire_tag_of(busy));
     assert_true(engine_stuck_withholds_loan(engine));
     present_write(engine, lender, calm, wire_tag_of(calm));
-    assert_false(engine_stuck_withholds_loan(engine));
+    const bool is_withheld = engine_stuck_withholds_loan(engine);
     kv_buffer_close(&presented);
     end_all(leader);
     end_all(follower);
     run_for(together, SLOW_US);
+    return is_withheld;
+}
+
+CASE(refusals_on_one_tag_do_not_keep_another_from_lending)
+{
+    assert_false(stays_withheld(/* names_both */ false));
+}
+
+CASE(a_free_tag_lends_nothing_while_a_command_on_it_waits_for_another)
+{
+    assert_true(stays_withheld(/* names_both */ true));
 }
 
 CASES_MAIN(setup, teardown)
