@@ -52,7 +52,7 @@ void engine_queue_unblock(struct engine *engine, struct engine_run *run)
     }
 }
 
-static void engine_queue_grant(struct engine *engine, struct engine_place *place)
+static inline void engine_queue_grant(struct engine *engine, struct engine_place *place)
 {
     struct engine_run *run = place->run;
     if (place->granted) {

@@ -154,6 +154,9 @@ static void grow_slots(struct kv_changes *changes, uint64_t positions)
 /* Have a slot for this position, and for all others that are still known. False: it is too old for that. */
 static bool reach_position(struct kv_changes *changes, uint64_t position)
 {
+    if (position == changes->newest) {
+        return position >= changes->floor; /* An earlier key of the command has made the slot. */
+    }
     const uint64_t newest = position > changes->newest ? position : changes->newest;
     const bool below = changes->lowest == 0 || position < changes->lowest;
     uint64_t lowest = below ? position : changes->lowest;
