@@ -27,6 +27,14 @@ bool order_awaits_done(const struct order *order, kv_timestamp final)
     return false; /* rule 35 */
 }
 
+static void confirm_request(struct order *order, const struct wire_message *message)
+{
+    order_confirm(order, &(struct order_doubt){.kind = WIRE_MESSAGE_DONE_REQUEST,
+                                               .id = message->as.done_request.id,
+                                               .group = message->as.done_request.speaker.group,
+                                               .from = message->from});
+}
+
 void order_on_done_request(struct order *order, const struct wire_message *message)
 {
     const struct wire_done_request *request = &message->as.done_request;
@@ -35,15 +43,17 @@ void order_on_done_request(struct order *order, const struct wire_message *messa
     if (known == NULL) {
         switch (order_sessions_look(order_sessions_of(order, request->id), request->id)) {
         case ORDER_ID_NEW:
-            break; /* we are behind: whoever asks has resolved it */
+            /* We are behind, because whoever asks has resolved it. But no snapshot has the ids of
+             * own messages, so such a message may also be forgotten. */
+            if (kv_message_id_is_own(request->id)) {
+                confirm_request(order, message);
+            }
+            break;
         case ORDER_ID_FORGOTTEN:
             done = true;
             break;
         case ORDER_ID_BELOW_FLOOR:
-            order_confirm(order, &(struct order_doubt){.kind = WIRE_MESSAGE_DONE_REQUEST,
-                                                       .id = request->id,
-                                                       .group = request->speaker.group,
-                                                       .from = message->from});
+            confirm_request(order, message);
             break;
         }
     }

@@ -141,7 +141,7 @@ void node_level_maybe_raise(struct node *node)
     if (!wire_level_equal(wanted, level->wanted) || level->partitions != node->config->partitions) {
         level->partitions = node->config->partitions;
         level->wanted = wanted;
-        level->id = wire_level_id(node_clock_physical());
+        level->id = wire_level_id(node_wall_time(node));
     }
     const struct node_port port = node_port_of(node, oracle);
     struct kv_buffer body = {0};
@@ -164,7 +164,7 @@ static void catch_up(struct node *node, struct node_member *member)
         return;
     }
     wire_level_encode(node->level, &body);
-    node_port_submit(&port, &(struct order_submit){.id = wire_level_id(node_clock_physical()),
+    node_port_submit(&port, &(struct order_submit){.id = wire_level_id(node_wall_time(node)),
                                                    .destinations = kv_group_set_of(member->group),
                                                    .body = kv_buffer_slice(&body),
                                                    .by_application = true});

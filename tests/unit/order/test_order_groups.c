@@ -218,6 +218,25 @@ static void what_is_below_the_floor_is_done_only_if_a_confirmed_leader_says_so(v
     assert_int_equal(done->as.done.id.sequence, 3);
 }
 
+/* After a restart, a replica takes such a message for new if its id is later than the cursor. */
+static void an_unknown_own_message_is_done_if_a_confirmed_leader_says_so(void **state)
+{
+    struct fixture *f = *state;
+    const struct wire_message *done = NULL;
+    struct wire_message request = say(WIRE_MESSAGE_DONE_REQUEST, 3);
+    lead(f);
+    hear(f, request); /* A client's ids are saved, so this one has never been here. */
+    flush(f);
+    assert_int_equal(sent(f, WIRE_MESSAGE_DONE, &done), 0);
+
+    request.as.done_request.id.attempt = KV_ATTEMPT_OWN;
+    hear(f, request);
+    assert_int_equal(sent(f, WIRE_MESSAGE_DONE, &done), 0);
+    flush(f);
+    assert_int_equal(sent(f, WIRE_MESSAGE_DONE, &done), 1);
+    assert_int_equal(done->as.done.id.attempt, KV_ATTEMPT_OWN);
+}
+
 static void a_message_below_the_floor_is_proposed_only_if_its_group_still_waits_for_it(void **state)
 {
     struct fixture *f = *state;
@@ -724,6 +743,7 @@ int main(void)
         ORDER_TEST(a_term_that_never_comes_again_does_not_hide_later_leaders),
         ORDER_TEST(a_member_that_does_not_lead_says_nothing_about_unresolved_messages),
         ORDER_TEST(what_is_below_the_floor_is_done_only_if_a_confirmed_leader_says_so),
+        ORDER_TEST(an_unknown_own_message_is_done_if_a_confirmed_leader_says_so),
         ORDER_TEST(a_message_below_the_floor_is_proposed_only_if_its_group_still_waits_for_it),
         ORDER_TEST(more_messages_below_the_floor_than_questions_are_all_proposed),
         ORDER_TEST(absurd_clocks_of_other_groups_change_nothing),
