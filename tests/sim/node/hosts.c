@@ -228,11 +228,24 @@ OS_WRAP(node_peer_record_start, uint64_t, (struct node_peer_record * record, uin
     return start;
 }
 
+/* Do what the manual advises if only some replicas have quarantined a batch. */
+static int lift_quarantine(void *context)
+{
+    struct host *host = context;
+    host_kill(host);
+    disk_put(host->machine->disk, WORLD_DATA "/procedures/STRIKES", NULL);
+    return 0;
+}
+
 /* Crashes and full disks never damage data, so they are no reason for an alarm. */
 static void on_line(struct os_process *process, const char *line)
 {
-    const struct host *host = process->owner;
+    struct host *host = process->owner;
     if (strstr(line, "procedures skip") != NULL) {
+        if (world.transactions && host->starts > 2) { /* only a whole history can be checked */
+            (void)os_spawn(&world.machines[0], "operator", lift_quarantine, host);
+            return;
+        }
         world_finish_after_kills(host, line);
     }
     if (strstr(line, "is an old copy") != NULL && incarnations[host->node].went_back) {
