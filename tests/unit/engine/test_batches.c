@@ -551,14 +551,10 @@ CASE(a_tag_lends_nothing_for_a_moment_after_a_slow_loan_has_refused_its_command)
     run_for(together, SLOW_US);
 }
 
-/* Refuse a write to a calm tag once, and then one to a busy tag for a while. The latter may name
- * the calm tag too. Return whether the calm tag is then withheld. */
-static bool stays_withheld(bool names_both)
+/* Lend `busy` and a key of another tag to slow calls, and return the latter key. */
+static kv_slice lend_two_tags_slowly(kv_group_id lender, kv_slice busy)
 {
-    const kv_group_id lender = other_partition();
-    struct engine *engine = together_leader(together, lender.value)->engine;
-    const kv_slice busy = key_at(lender);
-    char name[16];
+    static char name[16];
     unsigned number = 0;
     do {
         (void)snprintf(name, sizeof name, "{w%u}k", number++);
@@ -572,6 +568,33 @@ static bool stays_withheld(bool names_both)
     (void)borrow(calm, lender);
     (void)borrow(busy, lender);
     run_for(together, 15 * SLOW_US);
+    return calm;
+}
+
+CASE(one_refusal_keeps_both_slowly_lent_tags_of_a_command_from_lending)
+{
+    const kv_group_id lender = other_partition();
+    struct engine *engine = together_leader(together, lender.value)->engine;
+    const kv_slice busy = key_at(lender);
+    const kv_slice other = lend_two_tags_slowly(lender, busy);
+    present_write(engine, lender, busy, other);
+    engine_stuck_note_refusal(engine, busy);
+    present_write(engine, lender, other, wire_tag_of(other));
+    assert_true(engine_stuck_withholds_loan(engine));
+    kv_buffer_close(&presented);
+    end_all(leader);
+    end_all(follower);
+    run_for(together, SLOW_US);
+}
+
+/* Refuse a write to a calm tag once, and then one to a busy tag for a while. The latter may name
+ * the calm tag too. Return whether the calm tag is then withheld. */
+static bool stays_withheld(bool names_both)
+{
+    const kv_group_id lender = other_partition();
+    struct engine *engine = together_leader(together, lender.value)->engine;
+    const kv_slice busy = key_at(lender);
+    const kv_slice calm = lend_two_tags_slowly(lender, busy);
     present_write(engine, lender, calm, wire_tag_of(calm));
     engine_stuck_note_refusal(engine, calm);
     assert_true(engine_stuck_withholds_loan(engine));
