@@ -212,7 +212,7 @@ enum status order_load(struct order *order, kv_slice bytes)
         return STATUS_CORRUPT;
     }
     order->settled = order->unresolved == 0 ? order->scanned : (kv_index){0};
-    order_sessions_start(&order->own, (kv_session_id){order->cursor});
+    order_sessions_start(&order->own, (kv_session_id){order->horizon});
     /* What the log holds behind the snapshot. */
     for (uint64_t i = order->scanned.value + 1; i <= raft_last(order->raft).value; i++) {
         order_follow_entry(order, raft_entry(order->raft, (kv_index){i}));

@@ -138,7 +138,9 @@ void node_level_maybe_raise(struct node *node)
     if (wanted.epoch.value == 0) {
         wanted.epoch = draw_id(node, has.number, wanted.number);
     }
-    if (!wire_level_equal(wanted, level->wanted) || level->partitions != node->config->partitions) {
+    /* [rule 36] An id must not be later than its timestamp, so a refused LEVEL gets a new one. */
+    if (!wire_level_equal(wanted, level->wanted) || level->partitions != node->config->partitions ||
+        !order_has_seen(oracle->order, level->id)) {
         level->partitions = node->config->partitions;
         level->wanted = wanted;
         level->id = wire_level_id(node_wall_time(node));

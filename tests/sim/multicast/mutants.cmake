@@ -262,9 +262,6 @@ mutate(multicast/order/order_on_ask.c
         order_confirm(order, &doubt);
     }")
 mutate(multicast/order/order_on_done.c
-  "            break; /* we are behind: whoever asks has resolved it */"
-  "            break;")
-mutate(multicast/order/order_on_done.c
   "        case ORDER_ID_BELOW_FLOOR:"
   "        case ORDER_ID_BELOW_FLOOR:
             done = PLANTED(DONE_UNCONFIRMED);")

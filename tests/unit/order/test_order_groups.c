@@ -625,6 +625,7 @@ static void ids_of_own_messages_from_before_a_snapshot_are_asked_about(void **st
     deliver_own(f, 1);
     deliver_own(f, 2);
     const kv_timestamp cursor = f->order->cursor;
+    f->order->horizon.clock.value += 10; /* as if a message had passed an offer */
     const struct raft_snapshot_point point =
         raft_snapshot_point_at(order_raft(f->order), order_delivered_index(f->order));
     order_save(f->order, &saved);
@@ -639,7 +640,8 @@ static void ids_of_own_messages_from_before_a_snapshot_are_asked_about(void **st
     lead(f);
     assert_false(own_is_proposed(f, 1));
     assert_false(own_is_proposed(f, cursor.clock.value));
-    assert_true(own_is_proposed(f, cursor.clock.value + 1));
+    assert_false(own_is_proposed(f, cursor.clock.value + 10));
+    assert_true(own_is_proposed(f, cursor.clock.value + 11));
 }
 
 #define ORDER_TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
