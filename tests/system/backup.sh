@@ -160,9 +160,9 @@ done
 
 say "a restore without room says so, and leaves nothing"
 mkdir "$work/small"
-on_small_disk() { unshare -rm sh -c 'mount -t tmpfs -o size=600k kv-test "$0" && cd "$0" && "$@"' "$work/small" "$@"; }
+on_small_disk() { unshare -rm sh -c 'mount -t tmpfs -o size=600k kv-test "$0" && "$@"' "$work/small" "$@"; }
 if on_small_disk true 2>/dev/null; then
-    expect 0 on_small_disk sh -c 'for try in 1 2; do kvctl restore "$0" --dir "$PWD/new" >/dev/null; echo "status $?, left: $(ls new 2>&1)"; done' "$work/backup.1"
+    expect 0 on_small_disk sh -c 'for try in 1 2; do kvctl restore "$0" --dir "$1" >/dev/null; echo "status $?, left: $(ls "$1" 2>&1)"; done' "$work/backup.1" "$work/small/new"
     same "both tries fail and leave nothing" "$(printf 'status 1, left: \nstatus 1, left: ')" "$out"
     same "both tries say why" 2 "$(grep -cF "node 1: kvd: $work/small/new/node-1/data.restoring" <<<"$err")"
 else

@@ -625,7 +625,7 @@ static void ids_of_own_messages_from_before_a_snapshot_are_asked_about(void **st
     deliver_own(f, 1);
     deliver_own(f, 2);
     const kv_timestamp cursor = f->order->cursor;
-    f->order->horizon.clock.value += 10; /* as if a message had passed an offer */
+    f->order->horizon.clock.value += 10; /* as if a message was resolved after a veto */
     const struct raft_snapshot_point point =
         raft_snapshot_point_at(order_raft(f->order), order_delivered_index(f->order));
     order_save(f->order, &saved);
