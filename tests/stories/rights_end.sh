@@ -127,6 +127,8 @@ for user in gone back; do expect 0 kvctl user remove $user; done
 expect 0 kvctl user add back --role writer --prefix '{jobs}'
 expect 0 kvctl user rotate rotated
 kvctl cluster kill 1 2 3 -q
+# A change has ended only when it is stored: the job below may arrive before the oracle is heard.
+for id in 2 3; do expect 0 cmp "$KV_CLUSTER"/node-{1,$id}/data/USERS; done
 expect 0 kvctl cluster restart 1 2 3
 expect 0 kvctl call '{jobs}' give second --timeout 60s
 await 20 grep -q second "$work/stays"

@@ -47,6 +47,14 @@ static void replace(struct node *node, const struct wire_users *newer)
     }
 }
 
+/* After a failure, each tick tries again. */
+static void store(struct node *node)
+{
+    struct node_auth *auth = node->auth;
+    auth->unsaved =
+        auth->unsaved && !node_auth_save(node, USERS_FILE, kv_buffer_slice(&auth->users.bytes));
+}
+
 /* `current` says that the oracle has no later version. Return NULL unless the table is newer. */
 static const struct node_users_change *learn(struct node *node, uint64_t version, kv_slice bytes,
                                              bool current)
@@ -66,7 +74,9 @@ static const struct node_users_change *learn(struct node *node, uint64_t version
     if (!newer) {
         return NULL;
     }
+    /* A change of users returns once the nodes report its version, so a crash must not undo it. */
     auth->unsaved = auth->known;
+    store(node);
     node_report(node, "the users have changed: version %" PRIu64, version);
     node_guard_sweep(node);
     return &auth->change;
@@ -104,8 +114,7 @@ const struct node_users_change *node_users_tick(struct node *node)
             tell(node, (kv_node_id){id}, kv_slice_of(NULL, 0));
         }
     }
-    auth->unsaved =
-        auth->unsaved && !node_auth_save(node, USERS_FILE, kv_buffer_slice(&auth->users.bytes));
+    store(node);
     return change;
 }
 
