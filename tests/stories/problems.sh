@@ -6,7 +6,8 @@ export KV_LINK_FAULTS="$work/faults"
 fetch() { curl -s "$(kvctl status -o json | jq -r ".nodes[$1 - 1].monitor")$2"; }
 has_metric() { fetch "$1" /metrics | grep "^kv_problem{kind=\"$2\".* 1$"; }
 is_ready() { [ "$(fetch "$1" /readyz)" = ok ]; }
-page_has() { fetch 1 /status.json | jq -e "any(.problems[]; contains(\"$1\"))"; }
+# A node reuses its page for half a second.
+page_has() { fetch 1 /status.json | jq -e "any(.${2:-problems}[]; contains(\"$1\"))"; }
 start --partitions 1
 
 say "a replica that answers clients, but is cut off from the others"
@@ -26,7 +27,7 @@ expect_soon 0 "node 2: it does not sync" kvctl status --timeout 30s
 expect 10 kvctl doctor --timeout 30s
 await 30 has_metric 2 'no_sync",severity="advice'
 await 30 status_is 'any(.findings[]; .kind == "no_sync" and .severity == "advice")'
-has "the page" "does not sync" "$(fetch 1 /status.json)"
+await 30 page_has "does not sync" advice
 await 30 is_ready 2
 expect 0 kvctl cluster restart 2
 
