@@ -133,6 +133,15 @@ expect 0 kvctl cluster restart 1 2 3
 expect 0 kvctl call '{jobs}' give second --timeout 60s
 await 20 grep -q second "$work/stays"
 
+say "a node that cannot store a change enforces it, says so, and stores it later"
+mkdir "$KV_CLUSTER/node-2/data/USERS.new"
+expect 0 kvctl user remove stays
+await 20 grep -q "cannot write .*/USERS" "$KV_CLUSTER/node-2/log"
+expect 7 as stays get '{jobs}' --endpoints "$(kvctl status -o json | jq -r '.nodes[1].endpoint')"
+rmdir "$KV_CLUSTER/node-2/data/USERS.new"
+await 20 cmp "$KV_CLUSTER"/node-{1,2}/data/USERS
+same "warnings" 1 "$(grep -c "cannot write" "$KV_CLUSTER/node-2/log")"
+
 say "a removed node's certificate is refused at once, and a node that missed its removal is told"
 expect 0 kvctl cluster add-node
 await 30 kvctl get admin --identity "$keys/node-4.pem"

@@ -47,12 +47,22 @@ static void replace(struct node *node, const struct wire_users *newer)
     }
 }
 
-/* After a failure, each tick tries again. */
+static bool save(const struct node *node)
+{
+    return node_auth_save(node, USERS_FILE, kv_buffer_slice(&node->auth->users.bytes));
+}
+
+/* A change of users returns once the nodes report its version, so a crash must not undo it. A full
+ * disk must not keep it from being enforced, though; each tick then tries again. */
 static void store(struct node *node)
 {
-    struct node_auth *auth = node->auth;
-    auth->unsaved =
-        auth->unsaved && !node_auth_save(node, USERS_FILE, kv_buffer_slice(&auth->users.bytes));
+    node->auth->unsaved = !save(node);
+    if (node->auth->unsaved) {
+        node_complain(node, NODE_WARN,
+                      "cannot write %s/" USERS_FILE ", so a restart would bring back earlier "
+                      "rights until the oracle is heard; check the disk",
+                      node->settings.directory);
+    }
 }
 
 /* `current` says that the oracle has no later version. Return NULL unless the table is newer. */
@@ -63,20 +73,20 @@ static const struct node_users_change *learn(struct node *node, uint64_t version
     struct wire_users other = {0};
     const bool newer =
         version > auth->users.version && bytes.size > 0 && wire_users_load(&other, bytes);
+    const bool was_known = auth->known;
     if (newer) {
         replace(node, &other);
     }
     if (current && version == auth->users.version) {
-        auth->unsaved = auth->unsaved || !auth->known;
         auth->known = true;
         auth->fresh_until = kv_instant_add(node->now, FRESH_US);
+    }
+    if (auth->known && (newer || !was_known)) {
+        store(node);
     }
     if (!newer) {
         return NULL;
     }
-    /* A change of users returns once the nodes report its version, so a crash must not undo it. */
-    auth->unsaved = auth->known;
-    store(node);
     node_report(node, "the users have changed: version %" PRIu64, version);
     node_guard_sweep(node);
     return &auth->change;
@@ -114,7 +124,7 @@ const struct node_users_change *node_users_tick(struct node *node)
             tell(node, (kv_node_id){id}, kv_slice_of(NULL, 0));
         }
     }
-    store(node);
+    auth->unsaved = auth->unsaved && !save(node);
     return change;
 }
 
