@@ -14,6 +14,7 @@
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/provoked.h"
 #include "tests/sim/node/record.h"
+#include "tests/sim/node/splits.h"
 #include "tests/sim/node/transactions.h"
 
 #define TASKS_MAX 4
@@ -54,14 +55,16 @@ static const char *tail_of(const struct os_process *process)
 
 static void repeat_until_done(const char *command, enum kvctl_exit done_before)
 {
-    const uint64_t until = os.now + HEAL_US;
+    const uint64_t began = os.now;
+    const bool is_move = strncmp(command, "move ", strlen("move ")) == 0;
     faults_set(FAULTS_CALM);
     for (;; os_sleep(500 * OS_MS)) {
         struct os_process *kvctl = operator_kvctl("%s", command);
         if (os_join(kvctl) == 0 || kvctl->exit_status == (int)done_before) {
             return;
         }
-        if (os.now > until) {
+        /* Beside steady locks, each part of a crowded bucket waits for a gap of its own. */
+        if (os.now > (is_move ? splits_progress_at(began) : began) + HEAL_US) {
             os_fail("liveness", "all is repaired, but 'kvctl %s' exits with %d: %s", command,
                     kvctl->exit_status, tail_of(kvctl));
         }

@@ -181,10 +181,14 @@ static bool is_on_its_way(uint32_t bucket)
     return hosts_map()->homes.of[bucket] != hosts_map()->wanted.homes.of[bucket];
 }
 
-/* A crowded bucket may have hundreds of parts, so with the option each of them gets the time. */
+uint64_t splits_progress_at(uint64_t since)
+{
+    return MAX(since, world.with_splits ? seen.part_at : 0);
+}
+
 static void check_progress(uint64_t since)
 {
-    if (os.now > MAX(since, world.with_splits ? seen.part_at : 0) + ARRIVES_US) {
+    if (os.now > splits_progress_at(since) + ARRIVES_US) {
         os_fail("health", "a split bucket does not arrive");
     }
 }

@@ -43,6 +43,10 @@ void splits_maybe_move(void);
 /* With the option, do that for some seconds, perhaps among faults. The cluster is healthy again. */
 void splits_move_for_a_while(void);
 
+/* Return the time from which a wait for a move counts, if it began at `since`. A crowded bucket may
+ * have hundreds of parts, so with the option that is the time of the latest part. */
+uint64_t splits_progress_at(uint64_t since);
+
 /* In a healthy cluster without clients, the bucket has to arrive. With the option, every kind of
  * command must then succeed, also while a lock halts a split, and scans must miss no key while
  * that split goes on. */
