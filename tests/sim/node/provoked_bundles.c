@@ -168,17 +168,19 @@ static void compare(kv_client *other, enum obstacle obstacle)
     }
 }
 
-/* Delivered commands that waited at the leader which admitted the latest request. */
-static uint32_t unfinished;
+/* What the leader which admitted the latest request knew of its delivered commands. */
+static enum { NOT_ASKED, NONE_IS_LATE, ONE_IS_LATE } leader_knew;
 
 OS_WRAP(engine_stuck_would_queue, bool, (const struct engine *engine), (engine))
 {
-    unfinished = engine_unfinished(engine);
+    const bool has_late = engine_stuck_has_late(engine, (kv_instant){os_monotonic_us()});
+    leader_knew = has_late ? ONE_IS_LATE : NONE_IS_LATE;
     return __real_engine_stuck_would_queue(engine);
 }
 
 /* Let partition 2 fail amid commands that share a key with pair 2, and send a bundle before the
- * failure is noticed. Return whether one of the commands was delivered, as BU12 requires. */
+ * failure is noticed. Return whether one of the commands was delivered and late, as BU12 requires.
+ * A change of the leader can delay its delivery. */
 static bool meet_stuck_key(kv_client *client, kv_client *other, uint64_t far,
                            struct operation operations[PAIRS])
 {
@@ -197,11 +199,11 @@ static bool meet_stuck_key(kv_client *client, kv_client *other, uint64_t far,
         operations[pair] = (struct operation){.pair = pair};
         submit(client, &operations[pair]);
     }
-    unfinished = UINT32_MAX;
-    while (unfinished == UINT32_MAX && kv_client_outstanding(client) > 0) {
+    leader_knew = NOT_ASKED;
+    while (leader_knew == NOT_ASKED && kv_client_outstanding(client) > 0) {
         (void)kv_client_run(client, 1);
     }
-    return unfinished > 0;
+    return leader_knew != NONE_IS_LATE;
 }
 
 /* [BU12] Only the member with the stuck key waits. */
@@ -212,7 +214,7 @@ static void pass_stuck_key(kv_client *other)
     kv_client *client = open_client(/* bundles */ true);
     for (uint32_t tries = 1; !meet_stuck_key(client, other, far, operations); tries++) {
         if (tries == TRIES_MAX) {
-            os_fail("bundles", "no command was delivered and unfinished when its partition failed");
+            os_fail("bundles", "no command was delivered and late when its partition failed");
         }
         outage_cut_routes(far, /* cut */ false);
         await_all_but(client, 0, "a reason");
