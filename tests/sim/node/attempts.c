@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "client/lib/kv_read.h"
+#include "partition/engine/engine_veto.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/provoked.h"
 
@@ -44,6 +45,15 @@ static uint64_t resends_of(kv_client *client)
 {
     return attempts_counter(client, "timeouts") + attempts_counter(client, "redirects") +
            attempts_counter(client, "busy") + attempts_counter(client, "restarted");
+}
+
+/* [isolation.md, I8] A group that vetoes names no wrong place, although another may say STALE. */
+static uint64_t vetoes;
+
+OS_WRAP(engine_veto_footprint, void, (struct engine * engine), (engine))
+{
+    vetoes++;
+    __real_engine_veto_footprint(engine);
 }
 
 static void on_done(void *client, kv_status status, kv_result *result)
@@ -102,6 +112,7 @@ static uint32_t rejections_allowed(enum use use, uint32_t wrong)
 static void check_use(kv_client *client, enum use use, uint32_t wrong)
 {
     const uint64_t resends = resends_of(client);
+    const uint64_t earlier_vetoes = vetoes;
     const uint64_t stale = attempts_counter(client, "stale");
     const uint64_t execs = attempts_counter(client, "execs");
     const uint64_t allowed = rejections_allowed(use, wrong);
@@ -109,7 +120,7 @@ static void check_use(kv_client *client, enum use use, uint32_t wrong)
     while (kv_client_outstanding(client) > 0) {
         (void)kv_client_run(client, -1);
     }
-    if (resends_of(client) > resends) {
+    if (resends_of(client) > resends || vetoes > earlier_vetoes) {
         return;
     }
     const uint64_t rejections = attempts_counter(client, "stale") - stale;
