@@ -168,7 +168,7 @@ static void compare(kv_client *other, enum obstacle obstacle)
     }
 }
 
-/* What the leader which admitted the latest request knew of its delivered commands. */
+/* The state of the delivered commands at the leader which admitted the latest request. */
 static enum { NOT_ASKED, NONE_IS_LATE, ONE_IS_LATE } leader_knew;
 
 OS_WRAP(engine_stuck_would_queue, bool, (const struct engine *engine), (engine))
