@@ -34,6 +34,16 @@ agree() {
 overdue() { status_is "[.findings[] | select(.kind == \"checkpoint_overdue\") | tostring | select(test(\"$1\"))] | length == $2"; }
 damage() { printf XXXX | dd of="$1" bs=1 seek=20 conv=notrunc status=none; }
 
+# A restarted replica keeps its whole log until it has heard from the others, so an empty one that
+# comes at once may get that log instead.
+refills_from_snapshots() {
+    crash 3
+    rm -r "$work/3"
+    serve 3
+    agree
+    logged 3 "group 1: installed a snapshot" && logged 3 "group 2: installed a snapshot"
+}
+
 restarts() {
     nodes 3
     for node in 1 2 3; do serve "$node"; done
@@ -53,10 +63,7 @@ restarts() {
 
     say "an empty replica gets the state and the sessions from a snapshot"
     agree
-    crash 3
-    rm -r "$work/3"
-    serve 3
-    await 60 logged 3 "group 1: installed a snapshot"
+    await 60 refills_from_snapshots
     send_many 2 1,2
     agree
 
