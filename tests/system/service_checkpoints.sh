@@ -34,8 +34,8 @@ agree() {
 overdue() { status_is "[.findings[] | select(.kind == \"checkpoint_overdue\") | tostring | select(test(\"$1\"))] | length == $2"; }
 damage() { printf XXXX | dd of="$1" bs=1 seek=20 conv=notrunc status=none; }
 
-# A restarted replica keeps its whole log until it has heard from the others, so an empty one that
-# comes at once may get that log instead.
+# A restarted replica keeps its whole log until a tick after it has heard from the others, so an
+# empty one that comes at once may get that log instead.
 refills_from_snapshots() {
     crash 3
     rm -r "$work/3"
@@ -158,12 +158,12 @@ settings() {
     expect 0 send 1 text
 }
 
-waiting() {
-    nodes 3
-    for node in 1 2 3; do serve "$node" threads; done
-    say "a snapshot replaces a state in which a call waits"
+# The others drop their log only at the tick after the checkpoint, and until then serve from it.
+gets_snapshot_while_call_waits() {
+    local before
+    before="$(shown 1 1)"
     send 1 wait >/dev/null &
-    await 60 counts 1
+    await 60 counts $((before + 1))
     agree
     kill -STOP "${pids[3]}"
     await 60 status_is '.groups[1].leader | . == 1 or . == 2'
@@ -172,7 +172,15 @@ waiting() {
     for node in 1 2; do checkpoint "$node"; done
     send_many 100 1
     kill -CONT "${pids[3]}"
-    await 60 logged 3 "group 1: installed a snapshot"
+    agree
+    logged 3 "group 1: installed a snapshot"
+}
+
+waiting() {
+    nodes 3
+    for node in 1 2 3; do serve "$node" threads; done
+    say "a snapshot replaces a state in which a call waits"
+    await 60 gets_snapshot_while_call_waits
     send_many 20 1
     agree
     kill "${pids[3]}"
