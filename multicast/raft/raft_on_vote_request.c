@@ -3,14 +3,16 @@
 #include "multicast/raft/raft_internal.h"
 
 /* [Raft thesis 4.2.3] A member that believes in a live leader does not help to depose it; a
- * leader judges by its own check-quorum. The old leader's own wish (transfer) overrides that. */
-static bool raft_protects_leader(const struct raft *raft)
+ * leader judges by its own check-quorum. The old leader's own wish (transfer) overrides that.
+ * A follower believes for as long as it would not stand itself, so also during a slow transfer.
+ * That transfer may be of another group: a leader that asks for votes has stepped down. */
+static bool raft_protects_leader(const struct raft *raft, kv_node_id candidate)
 {
     if (raft->role == RAFT_LEADER) {
         return true;
     }
-    kv_instant until = kv_instant_add(raft->heard_at, raft->settings.election_timeout_us);
-    return raft->leader.value != 0 && !kv_instant_reached(until, raft->now);
+    return raft->leader.value != 0 && !kv_node_equal(candidate, raft->leader) &&
+           !kv_instant_reached(raft->election_at, raft->now);
 }
 
 /* [Raft thesis 3.6.1] Its log has at least what ours has: later last term, or equal terms and no
@@ -45,7 +47,7 @@ static void raft_send_vote_reply(struct raft *raft, kv_node_id to, kv_term term,
 static void raft_on_pre_vote_request(struct raft *raft, kv_node_id from,
                                      const struct wire_vote_request *request)
 {
-    bool protects = raft_protects_leader(raft) && !request->transfer;
+    bool protects = raft_protects_leader(raft, from) && !request->transfer;
     bool newer = request->term.value > raft->term.value ||
                  (request->term.value == raft->term.value && raft->term_leader.value == 0 &&
                   (raft->vote.value == 0 || kv_node_equal(raft->vote, from)));
@@ -80,7 +82,7 @@ void raft_on_vote_request(struct raft *raft, const struct wire_message *message)
         return;
     }
     if (request->term.value > raft->term.value && !request->transfer &&
-        raft_protects_leader(raft)) {
+        raft_protects_leader(raft, from)) {
         RAFT_TRACE(raft, TRACE_DECISION, "%u asks for term %llu, leader %u is alive -> ignored",
                    from.value, (unsigned long long)request->term.value, raft->leader.value);
         return;

@@ -485,11 +485,56 @@ static void bytes_that_move_keep_a_leader_and_only_while_they_do(void **state)
     cluster_close(&cluster);
 }
 
+/* Member 3 is told of bytes from node 1 while so many election timeouts pass. */
+static void run_with_bytes_for_3(uint32_t timeouts)
+{
+    for (uint32_t i = 0; i < 4 * timeouts; i++) {
+        tell_link(1, 3, (struct raft_link){.behind = true});
+        tell_link(3, 1, (struct raft_link){.arriving = true});
+        cluster_run(&cluster, CLUSTER_ELECTION_US / 4);
+    }
+}
+
+static void a_follower_that_receives_from_its_leader_elects_no_other(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster_isolate(&cluster, 1, true);
+    run_with_bytes_for_3(5);
+    assert_int_equal(raft_role(cluster_raft(&cluster, 2)), RAFT_CANDIDATE);
+    assert_int_equal(raft_term(cluster_raft(&cluster, 2)).value, 1);
+
+    /* With five voters, a candidate can win its pre-vote elsewhere. */
+    struct wire_message *message = cluster_forge(WIRE_MESSAGE_VOTE_REQUEST, 2, 3);
+    message->as.vote_request =
+        (struct wire_vote_request){.term = {2}, .last_index = {1}, .last_term = {1}};
+    cluster_inject(&cluster, message);
+    assert_int_equal(raft_term(cluster_raft(&cluster, 3)).value, 1);
+
+    cluster_run(&cluster, 3 * CLUSTER_ELECTION_US);
+    assert_in_range(cluster_leader(&cluster), 2, 3);
+    cluster_close(&cluster);
+}
+
+static void bytes_of_other_groups_do_not_keep_a_former_leader_from_its_votes(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster_crash(&cluster, 2, 0);
+    cluster_crash(&cluster, 1, 0);
+    cluster_restart(&cluster, 1);
+    run_with_bytes_for_3(3);
+    assert_int_equal(cluster_leader(&cluster), 1);
+    cluster_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_full_link_carries_heartbeats_and_no_entries_until_it_is_free),
         cmocka_unit_test(bytes_that_move_keep_a_leader_and_only_while_they_do),
+        cmocka_unit_test(a_follower_that_receives_from_its_leader_elects_no_other),
+        cmocka_unit_test(bytes_of_other_groups_do_not_keep_a_former_leader_from_its_votes),
         cmocka_unit_test(an_entry_of_an_old_term_is_not_committed_by_counting),
         cmocka_unit_test(an_append_leaves_before_it_is_durable_and_the_leader_counts_itself_after),
         cmocka_unit_test(gathered_entries_wait_until_a_read_needs_a_round),
