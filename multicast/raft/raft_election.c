@@ -11,9 +11,9 @@
  *
  * 1. A pre-vote changes nothing anywhere, so a member that cannot win (cut off, removed, behind)
  *    does not raise terms.
- * 2. A voter that has heard from a leader within the election timeout refuses both kinds of vote,
- *    unless that leader asked for the election. A leader refuses likewise, and steps down itself
- *    when it has lost the majority.
+ * 2. A voter refuses both kinds of vote until its own timeout for the leader ends, unless that
+ *    leader asked for the election. A slow transfer extends the timeout. A leader refuses likewise,
+ *    and steps down itself when it has lost the majority.
  * 3. A group with one voter need not wait for anybody: it stands for election at its first tick. */
 #include <string.h>
 

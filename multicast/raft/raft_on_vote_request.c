@@ -4,15 +4,13 @@
 
 /* [Raft thesis 4.2.3] A member that believes in a live leader does not help to depose it; a
  * leader judges by its own check-quorum. The old leader's own wish (transfer) overrides that.
- * A follower believes for as long as it would not stand itself, so also during a slow transfer.
- * That transfer may be of another group: a leader that asks for votes has stepped down. */
-static bool raft_protects_leader(const struct raft *raft, kv_node_id candidate)
+ * A follower believes for as long as it would not stand itself, so also during a slow transfer. */
+static bool raft_protects_leader(const struct raft *raft)
 {
     if (raft->role == RAFT_LEADER) {
         return true;
     }
-    return raft->leader.value != 0 && !kv_node_equal(candidate, raft->leader) &&
-           !kv_instant_reached(raft->election_at, raft->now);
+    return raft->leader.value != 0 && !kv_instant_reached(raft->election_at, raft->now);
 }
 
 /* [Raft thesis 3.6.1] Its log has at least what ours has: later last term, or equal terms and no
@@ -47,7 +45,7 @@ static void raft_send_vote_reply(struct raft *raft, kv_node_id to, kv_term term,
 static void raft_on_pre_vote_request(struct raft *raft, kv_node_id from,
                                      const struct wire_vote_request *request)
 {
-    bool protects = raft_protects_leader(raft, from) && !request->transfer;
+    bool protects = raft_protects_leader(raft) && !request->transfer;
     bool newer = request->term.value > raft->term.value ||
                  (request->term.value == raft->term.value && raft->term_leader.value == 0 &&
                   (raft->vote.value == 0 || kv_node_equal(raft->vote, from)));
@@ -77,12 +75,16 @@ void raft_on_vote_request(struct raft *raft, const struct wire_message *message)
                    (unsigned long long)request->last_term.value);
         return;
     }
+    if (request->term.value > raft->term.value) {
+        /* A leader that asks for votes has stepped down, whatever else its node is sending. */
+        raft_on_gone(raft, from);
+    }
     if (request->pre) {
         raft_on_pre_vote_request(raft, from, request);
         return;
     }
     if (request->term.value > raft->term.value && !request->transfer &&
-        raft_protects_leader(raft, from)) {
+        raft_protects_leader(raft)) {
         RAFT_TRACE(raft, TRACE_DECISION, "%u asks for term %llu, leader %u is alive -> ignored",
                    from.value, (unsigned long long)request->term.value, raft->leader.value);
         return;

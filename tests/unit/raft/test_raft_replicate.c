@@ -528,6 +528,20 @@ static void bytes_of_other_groups_do_not_keep_a_former_leader_from_its_votes(voi
     cluster_close(&cluster);
 }
 
+static void a_former_leader_that_asks_for_votes_is_protected_no_longer(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster.cut[2][1] = true;
+    cluster.cut[3][1] = true;
+    for (int i = 0; i < 20; i++) {
+        tell_link(3, 1, (struct raft_link){.arriving = true});
+        cluster_run(&cluster, CLUSTER_ELECTION_US / 4);
+    }
+    assert_in_range(cluster_leader(&cluster), 2, 3);
+    cluster_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -535,6 +549,7 @@ int main(void)
         cmocka_unit_test(bytes_that_move_keep_a_leader_and_only_while_they_do),
         cmocka_unit_test(a_follower_that_receives_from_its_leader_elects_no_other),
         cmocka_unit_test(bytes_of_other_groups_do_not_keep_a_former_leader_from_its_votes),
+        cmocka_unit_test(a_former_leader_that_asks_for_votes_is_protected_no_longer),
         cmocka_unit_test(an_entry_of_an_old_term_is_not_committed_by_counting),
         cmocka_unit_test(an_append_leaves_before_it_is_durable_and_the_leader_counts_itself_after),
         cmocka_unit_test(gathered_entries_wait_until_a_read_needs_a_round),
