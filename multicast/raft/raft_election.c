@@ -9,11 +9,11 @@
  *   any       -> FOLLOWER        [raft_become_follower] a higher term, a leader, or no majority heard
  *   FOLLOWER <-> LEARNER         [raft_settle_role]     the configuration in force says so
  *
- * 1. A pre-vote changes nothing anywhere, so a member that cannot win (cut off, removed, behind)
+ * 1. A pre-vote changes no term and no vote, so a member that cannot win (cut off, removed, behind)
  *    does not raise terms.
  * 2. A voter refuses both kinds of vote until its own timeout for the leader ends, unless that
- *    leader asked for the election. A slow transfer extends the timeout. A leader refuses likewise,
- *    and steps down itself when it has lost the majority.
+ *    leader hands over or asks for votes. A slow transfer extends the timeout. A leader refuses
+ *    likewise, and steps down itself when it has lost the majority.
  * 3. A group with one voter need not wait for anybody: it stands for election at its first tick. */
 #include <string.h>
 
