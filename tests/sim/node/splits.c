@@ -7,12 +7,14 @@
 #include <sys/param.h>
 
 #include "client/lib/admin/kv_directory.h"
+#include "oracle/kvd/replica/application_internal.h"
 #include "partition/kv/kv_machine.h"
 #include "partition/placement/placement_splits.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/workload.h"
+#include "tests/support/node_layers.h"
 
 #define BUCKET     0
 #define ARRIVES_US (60 * OS_SECOND)
@@ -193,10 +195,30 @@ static void check_progress(uint64_t since)
     }
 }
 
+/* [SP5] A split goes on even if the bucket is wanted where it came from, and the bucket then moves
+ * back. The cluster map does not show such a split, so this also asks the oracle's leader. */
+static bool will_move(uint32_t bucket)
+{
+    bool moves = is_on_its_way(bucket);
+    EACH_HOST(host)
+    {
+        const struct node_member *member =
+            host->open == NULL ? NULL : node_member_of(host->open, KV_GROUP_ORACLE);
+        if (member == NULL || raft_role(order_raft(member->order)) != RAFT_LEADER) {
+            continue;
+        }
+        const struct application *application = member->application.state;
+        const struct wire_directory *map = oracle_machine_directory(&application->oracle);
+        moves = moves || oracle_machine_splits(&application->oracle)->of[bucket] != NULL ||
+                (map != NULL && map->homes.of[bucket] != map->wanted.homes.of[bucket]);
+    }
+    return moves;
+}
+
 static void await_arrival(void)
 {
     const uint64_t since = os.now;
-    while (is_on_its_way(BUCKET) || (world.with_splits && is_on_its_way(CROWDS - 1))) {
+    while (will_move(BUCKET) || (world.with_splits && will_move(CROWDS - 1))) {
         check_progress(since);
         os_sleep(100 * OS_MS);
     }
