@@ -117,4 +117,7 @@ void attempts_check(void);
 /* Returns a counter of kv_client_stats_json. */
 uint64_t attempts_counter(kv_client *client, const char *name);
 
+/* Returns how often any replica has delivered a vetoed command. */
+uint64_t attempts_vetoes(void);
+
 #endif

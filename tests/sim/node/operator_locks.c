@@ -37,6 +37,7 @@ static struct scene {
     uint32_t queued, granted;
     struct os_process *waiters[WAITERS_MAX];
     bool has_tag, is_over;
+    bool may_reorder; /* A listed request may have been vetoed (lock-waits-old.md). */
 } scene;
 
 static void begin_scene(void)
@@ -98,7 +99,7 @@ static int wait_in_line(void *slot)
     kv_client *client = clients_open(LONG_MS);
     const kv_token token =
         expect(client, "a waiting lock", lock_of(FIRST, place == 0 ? FREE : 1), KV_OK);
-    if (place != scene.granted) {
+    if (place != scene.granted && !scene.may_reorder) {
         os_fail("locks", "request %u is granted before request %u", place, scene.granted);
     }
     scene.granted++;
@@ -210,10 +211,12 @@ static void check_line(void)
     const kv_token first = expect(scene.client, "a lock", lock_of(FIRST, 1), KV_OK);
     const kv_token second = expect(scene.client, "a lock", lock_of(SECOND, 1), KV_OK);
     const bool rises = world.old_waits;
+    const uint64_t vetoes = attempts_vetoes();
     queue_waiters((uint32_t)os_between(1, WAITERS_MAX - 1));
     if (rises) {
         os_count(COUNT_RISES_WITH_WAITERS);
         operator_leave_old_waits();
+        scene.may_reorder = attempts_vetoes() > vetoes;
     } else {
         probe_beside_waiters();
         let_callers_go();
