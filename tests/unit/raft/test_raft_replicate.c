@@ -542,6 +542,17 @@ static void a_former_leader_that_asks_for_votes_is_protected_no_longer(void **st
     cluster_close(&cluster);
 }
 
+static void a_late_request_from_the_leaders_own_election_keeps_the_leader(void **state)
+{
+    (void)state;
+    open_led(0);
+    struct wire_message *message = cluster_forge(WIRE_MESSAGE_VOTE_REQUEST, 1, 3);
+    message->as.vote_request = (struct wire_vote_request){.term = {1}, .pre = true};
+    cluster_inject(&cluster, message);
+    assert_int_equal(raft_leader(cluster_raft(&cluster, 3)).value, 1);
+    cluster_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -550,6 +561,7 @@ int main(void)
         cmocka_unit_test(a_follower_that_receives_from_its_leader_elects_no_other),
         cmocka_unit_test(bytes_of_other_groups_do_not_keep_a_former_leader_from_its_votes),
         cmocka_unit_test(a_former_leader_that_asks_for_votes_is_protected_no_longer),
+        cmocka_unit_test(a_late_request_from_the_leaders_own_election_keeps_the_leader),
         cmocka_unit_test(an_entry_of_an_old_term_is_not_committed_by_counting),
         cmocka_unit_test(an_append_leaves_before_it_is_durable_and_the_leader_counts_itself_after),
         cmocka_unit_test(gathered_entries_wait_until_a_read_needs_a_round),
