@@ -226,12 +226,14 @@ class Runner(unittest.TestCase):
     def test_a_release_needs_the_final_pieces_again_after_a_change_of_the_product(self):
         for name in "ci.tsan", "system.live_long", "compat.data_0.10", "system.lives", "sim.node_fresh.catch-up", "sim.fresh.locks", "sim.node":
             self.script(name, "", tier="soak")
+        for name in "ci.clang", "sim.easy_planted", "sim.provoked_planted", "sim.node_planted":
+            self.script(name, "", tier="soak")
         self.says(0, "--soak", "--release")
         self.append("tests/source.c", "a test")
         self.says(0, program="check_tiers.py")
         self.append("oracle/source.c", "a fix")
-        self.assertIn("5 pieces", self.says(1, program="check_tiers.py"))
-        self.assertIn("5 passed", self.says(0, "--soak", "--release"))
+        self.assertIn("8 pieces", self.says(1, program="check_tiers.py"))
+        self.assertIn("8 passed", self.says(0, "--soak", "--release"))
         self.says(0, program="check_tiers.py")
 
     def test_ci_has_a_budget_and_no_seed_from_the_clock(self):

@@ -13,7 +13,8 @@ WAIT_S_MIN = 10  # A shorter wait hardly delays the end of a run.
 PRODUCT_FOLDERS = "bench", "client", "cmake", "multicast", "oracle", "partition"
 # A release needs these pieces after the last change to its product: the sanitizers, fresh seeds of
 # every simulator profile, the live application, the upgrades with their rollbacks, and the data of all releases.
-FINAL = re.compile(r"ci\.(asan|tsan)|sim\.(node_)?fresh[\w.-]*|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|data|backups)[\w.]*")
+FINAL = re.compile(r"ci\.(asan|tsan|clang)|sim\.(easy|provoked)_planted|sim\.(node_)?fresh[\w.-]*"
+                   r"|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|data|backups)[\w.]*")
 # Runs and editors write these files.
 NO_SOURCE = re.compile(r"(ledger|tiers)\.txt|.*\.pyc|\..*\.sw[a-p]|.*~|\.?#.*")
 EMPTY_LEDGER = """\
