@@ -89,8 +89,8 @@ struct client_submit {
     bool skips_count;          /* the caller of a SCAN of keys does not need the store's count */
     enum client_policy policy; /* of an ACCESS command (footprint.h) on several partitions */
     kv_group_id target;        /* for MOVE and BORROW; 0: a partition with the most keys */
-    bool
-        least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
+    uint32_t budget_ms_max;    /* the most time left that its requests state; 0: no limit [LG5] */
+    bool least_loaded;         /* CREATE with target 0: the partition with the fewest placed keys */
     bool map_is_old;   /* a target that the map lacks is judged by the next map, and REFUSED then */
     bool shared;       /* it ends as STUCK rather than wait for a stuck key [waiting.md, SK6] */
     bool leaves_early; /* it stops waiting in time to learn that it was not executed [LW8] */

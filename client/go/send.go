@@ -291,7 +291,7 @@ func (s *sending) form(ctx context.Context) request {
 	default:
 		s.slot, c.slots = c.slots[last], c.slots[:last]
 	}
-	if len(s.holders) == holdersMax || !r.waitsUntil.IsZero() {
+	if len(s.holders) == holdersMax || r.path == "/v1/locks" {
 		left := shorter(r.timeout-time.Since(s.began), r.patience)
 		if end, limited := ctx.Deadline(); limited {
 			left = shorter(left, time.Until(end))

@@ -409,6 +409,7 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
         .apart = true,
         .skips_count = true,
         .leaves_early = op->code == KV_OP_TXN && op->number == KV_TXN_LEAVES_EARLY,
+        .budget_ms_max = op->code == KV_OP_LOCK ? (uint32_t)op->number : 0,
         .checks_ends = op->code == KV_OP_MGET && op->number == KV_MGET_CHECKS_ENDS,
         .form = form_for(client, op)};
     return kv_submit_variant(client, op, variant, done, context);

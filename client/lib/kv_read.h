@@ -75,6 +75,10 @@ static inline bool kv_is_plain_read(const kv_op *op)
  * healthy cluster it then ends as KV_UNAVAILABLE, and not in doubt. [lock-waits.md, LW8] */
 #define KV_TXN_LEAVES_EARLY (-1)
 
+/* The `number` of a LOCK is 0, or the milliseconds within which its caller expects the answer. The
+ * nodes are told that it has no more time than that, but it is repeated until its deadline.
+ * [lock-waits.md, LG5] */
+
 /* As kv_submit, or with `shared` as kv_submit_shared, except for these operations:
  *
  * A plain read, as above. With stale_ok, any replicas may answer it, or an MGET; the parts of

@@ -469,6 +469,7 @@ kv_status request_grant(struct request_caller *caller, const struct kvctl_operat
     kv_op op = operation->op;
     kv_result *result = NULL;
     op.no_wait = op.code == KV_OP_LOCK && !waits;
+    op.number = waits ? 0 : op.number; /* The oracle keeps a waiter until its real deadline. */
     op.deadline_us = waits ? kv_now_us() + 1000 * (uint64_t)operation->timeout_ms : op.deadline_us;
     kv_status status = execute_once(caller, &op, &result);
     *ret = kv_result_token(result);

@@ -16,7 +16,7 @@
 #define REST_US_MAX  60000000
 #define FAILURES_MAX 3
 
-/* [LG2] A LOCK with `no_wait` is held only if it has this time left at the end of the gap. */
+/* [LG2] A LOCK can wait for the end of a gap if it then has this time left. */
 #define ANSWER_US 1000000
 
 static bool covers(const struct oracle_fence *fence, kv_slice key)
@@ -36,6 +36,11 @@ static bool covers(const struct oracle_fence *fence, kv_slice key)
 bool oracle_gap_covers(const struct oracle_gap *gap, kv_slice key)
 {
     return gap->is_open && covers(&gap->fence, key);
+}
+
+static bool is_open_for(const struct oracle_gap *gap, const struct oracle_fence *fence)
+{
+    return gap->is_open && memcmp(&gap->fence, fence, sizeof *fence) == 0;
 }
 
 bool oracle_machine_has_gap(const struct machine *machine)
@@ -69,17 +74,23 @@ static bool outlasts_gap(const struct oracle_machine *machine, uint32_t budget_m
                                  machine->line.gap.opened_at + GAP_US_MAX + ANSWER_US;
 }
 
-/* [LG2] Not every LOCK with `no_wait` can pass, because a gateway begins a waiting one with it. */
+/* [LG2, LG5] */
 bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command,
                               uint32_t budget_ms)
 {
     const struct oracle_machine *oracle = machine->state;
-    bool holds = false;
-    for (uint32_t i = 0; command->op == WIRE_OP_LOCK && i < command->key_count && !holds; i++) {
-        holds = oracle_gap_covers(&oracle->line.gap, command->keys[i]);
+    const struct oracle_gap *gap = &oracle->line.gap;
+    bool is_covered = false;
+    for (uint32_t i = 0; command->op == WIRE_OP_LOCK && i < command->key_count; i++) {
+        is_covered = is_covered || oracle_gap_covers(gap, command->keys[i]);
     }
-    return holds && (!command->no_wait ||
-                     (outlasts_gap(oracle, budget_ms) && !meets_lock(&oracle->line, command)));
+    if (!is_covered) {
+        return false;
+    }
+    if (!command->no_wait) {
+        return gap->is_strict || outlasts_gap(oracle, budget_ms);
+    }
+    return gap->is_strict && outlasts_gap(oracle, budget_ms) && !meets_lock(&oracle->line, command);
 }
 
 /* ---- Marks ---- */
@@ -135,6 +146,9 @@ static void on_refusal(struct oracle_machine *machine, const struct oracle_fence
         record->refusals = 0;
         return;
     }
+    if (is_open_for(gap, fence) && oldest->serial > gap->serial) {
+        gap->is_strict = true; /* [LG5] */
+    }
     unmark(gap, oldest);
     oldest->starved = kv_alloc(sizeof *fence);
     *oldest->starved = *fence;
@@ -157,7 +171,9 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
         gap->is_open = true;
         gap->fence = *lease->starved;
         gap->opened_at = now;
+        gap->serial = machine->leases.serials;
         gap->failures = now - gap->next_at < REST_US_MAX ? gap->failures : 0;
+        gap->is_strict = gap->is_strict && gap->failures > 0;
     }
     unmark(gap, lease);
 }
@@ -209,7 +225,7 @@ static void on_keys(struct oracle_machine *machine, const struct oracle_fence *f
         on_refusal(machine, fence);
     } else if (verdict == WIRE_VERDICT_OK) {
         gap->records[fence->record].refusals = 0;
-        if (gap->is_open && memcmp(&gap->fence, fence, sizeof *fence) == 0) {
+        if (is_open_for(gap, fence)) {
             close_gap(machine, /* has_passed */ true);
         }
     }

@@ -203,6 +203,9 @@ bool http_at(struct http_request *request, bool names_snapshot, uint64_t *ret_us
 /* A parameter that is a lock's token or a lease. False: the request has its response. */
 bool http_token(struct http_request *request, const char *name, kv_token *ret);
 
+/* Read the header Kv-Queue. False: there is none, or it is invalid and gets a warning. */
+bool http_queue_ms(struct http_request *request, uint64_t *ret);
+
 /* ---- http_watch.c ---- */
 
 void http_watch_close(struct http_request *request);

@@ -20,6 +20,10 @@
 /* This wait is too short to queue for. It only asks for the withdrawal that a waiter gets. */
 #define NOMINAL_WAIT_MS 1
 
+/* The nodes get at least this time for a lock, because they refuse a request that has less time
+ * than their backlog takes. A gap never holds a request with so little [lock-waits.md, LG5]. */
+#define ANSWER_MS_MIN 1000
+
 static bool parse_token(struct http_request *request, const struct kv_buffer *text, kv_token *ret)
 {
     if (strlen((const char *)text->data) != text->size ||
@@ -36,6 +40,16 @@ bool http_token(struct http_request *request, const char *name, kv_token *ret)
     const bool valid = !http_parameter(request, name, &text) || parse_token(request, &text, ret);
     kv_buffer_close(&text);
     return valid;
+}
+
+bool http_queue_ms(struct http_request *request, uint64_t *ret)
+{
+    const char *text = http_header(request, "Kv-Queue");
+    if (text != NULL && !format_number_parse(text, UINT32_MAX, ret)) {
+        request->warning = "Kv-Queue has no effect, because it is not a number of milliseconds";
+        return false;
+    }
+    return text != NULL;
 }
 
 /* ---- Taking ---- */
@@ -107,6 +121,17 @@ static void send_grant(struct http_request *request, const char *field,
     http_send(request, MHD_HTTP_CREATED, http_with(response, "Content-Type", "application/json"));
 }
 
+/* Return the time within which the caller expects an answer, or 0 if it has not said so. */
+static int64_t expected_ms(struct http_request *request, int64_t wait_ms)
+{
+    uint64_t ms = UINT32_MAX;
+    (void)http_queue_ms(request, &ms);
+    if (wait_ms > 0) {
+        ms = MIN(ms, (uint64_t)wait_ms);
+    }
+    return ms == UINT32_MAX ? 0 : (int64_t)MAX(ms, ANSWER_MS_MIN);
+}
+
 /* The first attempt does not wait, which tells a locked key from a cluster that does not answer. A
  * caller that knows of the lock saves that attempt with Kv-Queue. */
 static void lock(struct http_request *request, struct kvctl_operation *operation)
@@ -118,6 +143,7 @@ static void lock(struct http_request *request, struct kvctl_operation *operation
     if (operation->timeout_ms == NOMINAL_WAIT_MS) {
         operation->timeout_ms = 0;
     }
+    operation->op.number = expected_ms(request, operation->timeout_ms);
     const bool queues = operation->timeout_ms > 0 && http_header(request, "Kv-Queue") != NULL;
     kv_status status =
         queues ? KV_LOCKED : request_grant(&caller->base, operation, /* waits */ false, &token);

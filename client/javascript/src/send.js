@@ -207,7 +207,7 @@ class Sending {
         this.idempotencyKey = randomUUID();
       }
     }
-    if (this.holders.size === HOLDERS_MAX || request.waitsUntil) {
+    if (this.holders.size === HOLDERS_MAX || request.path === '/v1/locks') {
       const left = Math.min(this.call.end, this.began + this.timeout) - now();
       headers['Kv-Queue'] = (QUEUE_PART * Math.max(0, Math.min(left, this.patience))).toFixed();
     }

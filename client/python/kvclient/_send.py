@@ -201,7 +201,7 @@ class Sending:
                     self.slot = (secrets.token_hex(16), 1)
             else:
                 self.idempotency_key = secrets.token_hex(16)
-        if len(self.holders) == HOLDERS_MAX or request.waits_until > -math.inf:
+        if len(self.holders) == HOLDERS_MAX or request.path == "/v1/locks":
             left = min(self.call.end, self.began + self.timeout) - time.monotonic()
             queue_s = QUEUE_PART * max(0, min(left, self.patience))
             headers = {**headers, "Kv-Queue": str(int(1000 * queue_s))}

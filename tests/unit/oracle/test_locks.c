@@ -203,7 +203,7 @@ static void locks_on_other_keys_are_not_read(void **state)
                      40000);
 }
 
-/* ---- Gaps [lock-waits.md, LG1 to LG3] ---- */
+/* ---- Gaps [lock-waits.md, LG1 to LG3 and LG5] ---- */
 
 static void pass_us(uint64_t us)
 {
@@ -239,12 +239,17 @@ static bool opens_gap(struct oracle_lease *lease)
     return oracle_machine_has_gap(&machine);
 }
 
-static bool is_held(enum wire_op op, const char *key)
+static bool is_held_with(enum wire_op op, const char *key, uint32_t budget_ms)
 {
     static struct wire_command command;
     wire_command_begin(&command, op);
     command.keys[command.key_count++] = kv_slice_of_text(key);
-    return oracle_machine_gap_holds(&machine, &command, 0);
+    return oracle_machine_gap_holds(&machine, &command, budget_ms);
+}
+
+static bool is_held(enum wire_op op, const char *key)
+{
+    return is_held_with(op, key, 0);
 }
 
 static bool is_try_held(const char *key, bool shared, uint32_t budget_ms)
@@ -324,14 +329,55 @@ static void a_waiter_is_dispatched_only_after_the_gap(void **state)
     assert_int_equal(waiter->phase, ORACLE_WAITER_READY);
 }
 
-static void a_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout(void **state)
+static void a_gap_holds_only_locks_that_can_wait_for_its_end(void **state)
+{
+    (void)state;
+    struct oracle_lease *lease = lock(10000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    assert_true(opens_gap(lease));
+    (void)lock(10001);
+    (void)lock(30000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 1); /* The older lock still explains this one. */
+    delete_range("3", "4", WIRE_VERDICT_LOCKED, 3); /* The gap is not for this range. */
+    assert_false(is_try_held("10002", /* shared */ false, 0));
+    assert_false(is_held_with(WIRE_OP_LOCK, "10002", 2999));
+    assert_true(is_held_with(WIRE_OP_LOCK, "10002", 3000));
+}
+
+/* Open a gap, in which a new lock on key 10000 keeps the fence from passing. */
+static struct oracle_lease *open_strict_gap(void)
+{
+    struct oracle_lease *lease = lock(10000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    assert_true(opens_gap(lease));
+    lease->serial = ++oracle->leases.serials; /* The lease is now the next holder. */
+    assert_false(is_try_held("10002", /* shared */ false, 0));
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+    assert_true(is_try_held("10002", /* shared */ false, 0));
+    return lease;
+}
+
+static void gaps_stay_strict_until_the_fence_passes(void **state)
+{
+    (void)state;
+    struct oracle_lease *lease = open_strict_gap();
+    for (int has_passed = 0; has_passed < 2; has_passed++) {
+        delete_range("1", "2", WIRE_VERDICT_OK, has_passed);
+        pass_us(2000000);
+        pass_us(8000000);
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+        assert_true(opens_gap(lease));
+        assert_int_equal(is_try_held("10002", /* shared */ false, 0), !has_passed);
+    }
+}
+
+static void a_strict_gap_delays_no_refusal_of_no_wait_and_causes_it_no_timeout(void **state)
 {
     (void)state;
     const uint32_t awaited = 10001;
-    struct oracle_lease *lease = lock(10000);
     add_waiter(&awaited, 1);
-    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
-    assert_true(opens_gap(lease));
+    (void)open_strict_gap();
+    assert_true(is_held_with(WIRE_OP_LOCK, "10002", 2000));
     assert_false(is_try_held("10000", /* shared */ false, 0));
     assert_false(is_try_held("10001", /* shared */ false, 0));
     assert_true(is_held(WIRE_OP_LOCK, "10000"));
@@ -352,7 +398,9 @@ int main(void)
         TEST(a_fence_that_has_gone_or_a_new_leader_gets_no_gap),
         TEST(gaps_in_vain_end_and_get_rarer),
         TEST(a_waiter_is_dispatched_only_after_the_gap),
-        TEST(a_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout),
+        TEST(a_gap_holds_only_locks_that_can_wait_for_its_end),
+        TEST(gaps_stay_strict_until_the_fence_passes),
+        TEST(a_strict_gap_delays_no_refusal_of_no_wait_and_causes_it_no_timeout),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
