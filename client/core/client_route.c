@@ -50,25 +50,6 @@ static bool client_is_one_owner(const struct client *client, uint32_t count)
     return true;
 }
 
-/* The partition with most of the keys. A tie goes to the one with the least key, so keys that are
- * used together settle where the least of them is, and unrelated ones in different partitions. */
-static kv_group_id client_majority(const struct client *client, const struct wire_command *command)
-{
-    const uint8_t *owners = client->owners;
-    uint32_t keys[KV_GROUPS_MAX] = {0};
-    uint32_t best = 0;
-    for (uint32_t i = 0; i < command->key_count; i++) {
-        keys[owners[i]]++;
-    }
-    for (uint32_t i = 1; i < command->key_count; i++) {
-        const bool is_less = kv_slice_compare(command->keys[i], command->keys[best]) < 0;
-        if (keys[owners[i]] + is_less > keys[owners[best]]) {
-            best = i;
-        }
-    }
-    return (kv_group_id){owners[best]};
-}
-
 /* ---- Attempts ---- */
 
 void client_route_alone(struct client_operation *operation, kv_group_id group)
@@ -155,7 +136,7 @@ static void client_keep_pending(const struct client_operation *operation,
 }
 
 /* Who executes a command on keys of several partitions. */
-static void client_apply_policy(const struct client *client, struct client_operation *operation,
+static void client_apply_policy(struct client *client, struct client_operation *operation,
                                 struct wire_command *command)
 {
     if (operation->borrows) {
@@ -176,8 +157,9 @@ static void client_apply_policy(const struct client *client, struct client_opera
         return; /* they stay with their tag */
     }
     command->policy = operation->policy;
-    command->target =
-        operation->target.value != 0 ? operation->target : client_majority(client, command);
+    command->target = operation->target.value != 0
+                          ? operation->target
+                          : client_target_choose(&client->families, command, client->owners);
 }
 
 /* The attempt of client->command, whose owners are found. False: it waits for room; or it cannot

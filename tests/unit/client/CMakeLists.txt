@@ -2,6 +2,7 @@ foreach(name core verdicts legs places attempts keys policies locks gather dista
   kv_test(unit client_${name} test_client_${name}.c client_fixture.c LIBS kv_client_core)
 endforeach()
 kv_test(unit client_model test_client_model.c client_model.c client_fixture.c LIBS kv_client_core)
+kv_test(unit client_target test_client_target.c LIBS kv_client_core)
 kv_test(unit client_slips test_client_slips.c LIBS kv_client Threads::Threads)
 kv_test(unit client_lib test_client_lib.c fake_server.c LIBS kv_client Threads::Threads)
 kv_test(unit client_lease test_client_lease.c fake_server.c LIBS kv_client Threads::Threads)

@@ -91,7 +91,7 @@ static void without_a_target_the_partition_with_most_keys_is_chosen(void **state
         submit(bench, 1, WIRE_OP_MPUT, KEYS_ON(1, 3, 2, 3), CLIENT_POLICY_MOVE, 0).target, 3);
 }
 
-static void a_tie_goes_to_the_partition_of_the_least_key(void **state)
+static void ties_of_unrelated_tenants_go_to_all_partitions(void **state)
 {
     struct bench *bench = *state;
     uint32_t wins[PARTITIONS + 1] = {0};
@@ -103,7 +103,7 @@ static void a_tie_goes_to_the_partition_of_the_least_key(void **state)
         const struct bench_send send =
             submit(bench, 1 + i, WIRE_OP_MPUT, keys, CLIENT_POLICY_MOVE, 0);
         if (send.owner_count > 0) {
-            assert_int_equal(send.target, send.owners[1]);
+            assert_true(send.target == send.owners[0] || send.target == send.owners[1]);
             wins[send.target]++;
         }
     }
@@ -488,7 +488,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_policy_names_who_executes_and_who_is_concerned),
         TEST(without_a_target_the_partition_with_most_keys_is_chosen),
-        TEST(a_tie_goes_to_the_partition_of_the_least_key),
+        TEST(ties_of_unrelated_tenants_go_to_all_partitions),
         TEST(a_policy_concerns_only_access_to_several_partitions),
         TEST(a_txn_of_one_partition_needs_no_policy),
         TEST(the_client_has_a_policy_that_an_operation_may_override),
