@@ -59,8 +59,8 @@ static bool links_are_behind(const struct node *node, const struct node_member *
 
 /* ---- Requests ---- */
 
-static bool is_begun(const struct node *node, const struct node_member *member,
-                     const struct wire_request *request)
+bool node_admission_is_begun(const struct node *node, const struct node_member *member,
+                             const struct wire_request *request)
 {
     return order_has_seen(member->order, request->id) ||
            admit_is_proposed(node->serve->admit, member->group, request);
@@ -81,7 +81,8 @@ static bool is_exempt(const struct node *node, const struct node_member *member,
                       const struct wire_request *request)
 {
     return request->mode == WIRE_REQUEST_ORDERED &&
-           (!leads(member) || is_begun(node, member, request) || is_urgent(member, request));
+           (!leads(member) || node_admission_is_begun(node, member, request) ||
+            is_urgent(member, request));
 }
 
 static bool is_shared(const struct node_member *member, const struct wire_request *request)
@@ -178,7 +179,7 @@ bool node_admission_holds_large(struct node *node, const struct node_member *mem
         .held_for = offer->queued == NULL ? ADMIT_NO_REASON : admit_held_for(offer->queued)};
     struct admit_facts facts = facts_of(node, member, offer->request);
     facts.cost = &cost;
-    facts.is_exempt = is_begun(node, member, offer->request);
+    facts.is_exempt = node_admission_is_begun(node, member, offer->request);
     return !begins(node, &facts);
 }
 

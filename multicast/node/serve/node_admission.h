@@ -33,6 +33,12 @@ struct admit_group_facts node_admission_group(const struct node *node,
 /* Return the groups whose replicas here are behind with their checkpoints or their execution. */
 kv_group_set node_admission_stalled(const struct node *node);
 
+/* [AD3] Return whether a write is in this group's log, or another group has proposed it. No wait of
+ * any kind applies to such a write. This includes one that only this group gets from its client,
+ * because a former leader may have passed it on. */
+bool node_admission_is_begun(const struct node *node, const struct node_member *member,
+                             const struct wire_request *request);
+
 /* Return whether a request that has just arrived has to wait. */
 bool node_admission_holds(const struct node *node, const struct node_member *member,
                           const struct node_offer *offer);

@@ -13,6 +13,7 @@ static uint32_t room;
 static uint64_t sent, taken; /* sequences of the last writes */
 static uint32_t budget_ms;
 static uint8_t lost_below;       /* connections with lower numbers have closed */
+static kv_group_set others;      /* the groups that a write names besides group 1 */
 static struct node_verdict hold; /* for every write, unless it is NODE_ADMIT */
 
 bool __wrap_net_server_has_lost(const struct net_server *server, const struct net_route *route);
@@ -53,10 +54,11 @@ static struct node_application application_new(kv_group_id group, void *context)
 static int open_node(void **state)
 {
     (void)state;
-    node_rig_open_leader(&rig, 1, (struct node_settings){.application = application_new});
+    node_rig_open_leader(&rig, 2, (struct node_settings){.application = application_new});
     room = 0;
     sent = taken = 0;
     lost_below = 0;
+    others.bits = 0;
     hold.admission = NODE_ADMIT;
     budget_ms = BUDGET_MS;
     return 0;
@@ -69,6 +71,11 @@ static int close_node(void **state)
     return 0;
 }
 
+static kv_message_id id_of(uint64_t sequence, uint8_t connection)
+{
+    return (kv_message_id){.session.registered.clock = {1U + connection}, .sequence = sequence};
+}
+
 static void send_as(uint64_t sequence, uint8_t connection, uint64_t line)
 {
     const kv_group_id group = {1};
@@ -76,9 +83,9 @@ static void send_as(uint64_t sequence, uint8_t connection, uint64_t line)
         .kind = WIRE_MESSAGE_REQUEST,
         .group = group,
         .as.request = {.mode = WIRE_REQUEST_ORDERED,
-                       .id = {.session.registered.clock = {1U + connection}, .sequence = sequence},
+                       .id = id_of(sequence, connection),
                        .budget_ms = budget_ms,
-                       .destinations = kv_group_set_of(group),
+                       .destinations = {kv_group_set_of(group).bits | others.bits},
                        .body = kv_slice_of(&line, sizeof line)}};
     node_on_client(rig.node,
                    &(struct net_route){.size = 1, .bytes = {connection}, .version = WIRE_VERSION},
@@ -223,6 +230,71 @@ CASE_WITH(writes_whose_wait_has_ended_precede_the_next_proposal, open_node, clos
         node_port_resume(&port, holds[i].wait);
         node_admission_on_proposal(rig.node, member, next_lock);
         assert_int_equal(taken, sent);
+        assert_false(node_admission_has_backlog(rig.node));
+    }
+}
+
+static struct node_member *first_partition(void)
+{
+    return node_member_of(rig.node, (kv_group_id){1});
+}
+
+static bool is_ordered(uint64_t sequence)
+{
+    return order_has_seen(first_partition()->order, id_of(sequence, 0));
+}
+
+static void propose(uint64_t sequence)
+{
+    node_admission_on_proposal(rig.node, first_partition(), id_of(sequence, 0));
+}
+
+/* [AD3] A former leader passed the call on to a lender, and its own group lost it. */
+CASE_WITH(a_call_that_a_lender_has_begun_leaves_its_line, open_node, close_node)
+{
+    others = kv_group_set_of((kv_group_id){2});
+    send_writes(3, 0, 1);
+    propose(2);
+    assert_true(is_ordered(2));
+    assert_false(is_ordered(1) || is_ordered(3));
+    assert_int_equal(step(), 1);
+    assert_int_equal(step(), 3);
+    assert_false(node_admission_has_backlog(rig.node));
+}
+
+CASE_WITH(a_call_that_a_lender_has_begun_joins_no_line, open_node, close_node)
+{
+    others = kv_group_set_of((kv_group_id){2});
+    propose(1);
+    send_writes(1, 0, 1);
+    assert_true(is_ordered(1));
+    assert_false(node_admission_has_backlog(rig.node));
+}
+
+/* [A5] The lender holds its keys for the call, whether anyone waits for the answer or not. */
+CASE_WITH(a_lender_can_begin_a_call_that_its_line_has_given_up, open_node, close_node)
+{
+    others = kv_group_set_of((kv_group_id){2});
+    send_writes(1, 0, 1);
+    lost_below = 1;
+    node_admission_end_turn(rig.node);
+    assert_int_equal(rig.node->serve->admit->refusals, 1);
+    propose(1);
+    assert_true(is_ordered(1));
+    assert_false(node_admission_has_backlog(rig.node));
+}
+
+/* [AD3] */
+CASE_WITH(no_verdict_lets_a_resend_wait, open_node, close_node)
+{
+    static const struct node_verdict holds[] = {
+        {.admission = NODE_HELD, .wait = {ADMIT_LOCK, 1}},
+        {.admission = NODE_PAUSED, .wait = {.reason = ADMIT_SNAPSHOT}},
+        {.admission = NODE_QUEUED, .wait = {ADMIT_PROCEDURE, 1}}};
+    send_writes(1, 0, 0);
+    for (size_t i = 0; i < sizeof holds / sizeof holds[0]; i++) {
+        hold = holds[i];
+        send_as(1, 0, 0);
         assert_false(node_admission_has_backlog(rig.node));
     }
 }
