@@ -62,6 +62,7 @@ enum count_scope {
     X(READS_QUEUED, CLUSTER, "reads that have waited for their turn")                              \
     X(NAMED_BEGUN, CLUSTER, "commands that passed because another group had begun them")           \
     X(KEPT_BEGUN, CLUSTER, "such commands that this group had already refused")                    \
+    X(PROPOSED_IN_LINE, CLUSTER, "calls that a lender has proposed while they waited in a line")   \
     X(BUNDLES, CLUSTER, "bundles that were answered")                                              \
     X(BUNDLES_SPLIT, CLUSTER, "bundles whose members were submitted singly")                       \
     X(ONE_TRIP_READS, CLUSTER, "reads that confirmers have confirmed")                             \

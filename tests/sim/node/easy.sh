@@ -29,6 +29,7 @@ requests r55_condition_unguarded
 scan part_leaves_unnoted
 serial no_own_writes
 transfer prune_ahead
+versions bc5_local_keeps_version
 watchers hw1_floor_stays
 END
 exit "$status"

@@ -515,8 +515,16 @@ static const struct task *draw_task(void)
 /* A task that does not apply is replaced by a new draw. */
 struct plan {
     uint64_t count;
-    const struct task *tasks[TASKS_MAX + 1];
+    const struct task *tasks[TASKS_MAX + 2];
 };
+
+static void insert_task(struct plan *plan, uint64_t at, const struct task *task)
+{
+    for (uint64_t i = plan->count++; i > at; i--) {
+        plan->tasks[i] = plan->tasks[i - 1];
+    }
+    plan->tasks[at] = task;
+}
 
 /* This task has a draw of its own, because it stands for a dozen commands. They need the newest
  * feature level. */
@@ -524,11 +532,16 @@ static void maybe_add_actions(struct plan *plan)
 {
     static const struct task actions = {"acts on keys", operator_act_on_keys, 0};
     if (world.with_actions || (!world.catch_up && !world.old_waits && os_one_in(ACTS_ONE_IN))) {
-        const uint64_t at = os_between(0, plan->count);
-        for (uint64_t i = plan->count++; i > at; i--) {
-            plan->tasks[i] = plan->tasks[i - 1];
-        }
-        plan->tasks[at] = &actions;
+        insert_task(plan, os_between(0, plan->count), &actions);
+    }
+}
+
+/* Few worlds are fit for this task, so all of those have it. */
+static void maybe_add_loans(struct plan *plan)
+{
+    static const struct task loans = {"queues borrowing calls", operator_queue_loans, 0};
+    if (world.queues_loans) {
+        insert_task(plan, os_between(0, plan->count), &loans);
     }
 }
 
@@ -540,6 +553,7 @@ static struct plan draw_plan(void)
         plan.tasks[i] = draw_task();
     }
     maybe_add_actions(&plan);
+    maybe_add_loans(&plan);
     for (uint64_t i = 0; i < plan.count; i++) {
         meets_need = meets_need || strcmp(plan.tasks[i]->name, world.needed_task) == 0;
     }

@@ -83,6 +83,10 @@ bool operator_await_return(void);
 
 bool operator_stop_partition(void);
 
+/* ---- operator_loans.c ---- */
+
+bool operator_queue_loans(void);
+
 /* ---- operator_locks.c ---- */
 
 bool operator_queue_for_locks(void);
@@ -104,6 +108,9 @@ bool operator_lose_checkpoints(void);
 
 bool operator_prefer_leaders(void);
 bool operator_break_link(void);
+
+/* Return the host that leads a group, or NULL if it has no leader now. */
+struct host *operator_leader_of(kv_group_id group);
 
 /* ---- operator_planner.c ---- */
 

@@ -19,8 +19,7 @@
 #define COMMAND_STEPS 20
 #define PROBES        3
 
-/* NULL: the group has none now. */
-static struct host *leader_of(kv_group_id group)
+struct host *operator_leader_of(kv_group_id group)
 {
     EACH_HOST(host)
     {
@@ -57,7 +56,8 @@ static void await_leader_in_place(kv_group_id group, const struct host *chosen, 
     {
         possible = possible || (votes(host, group) && is_in_place(host, chosen));
     }
-    while (possible && (leader_of(group) == NULL || !is_in_place(leader_of(group), chosen))) {
+    while (possible &&
+           (operator_leader_of(group) == NULL || !is_in_place(operator_leader_of(group), chosen))) {
         if (os.now > until) {
             os_fail("leaders", "all is repaired, but group %u is not led from its preferred place",
                     (unsigned)group.value);
@@ -144,13 +144,13 @@ static uint64_t probe_us(const kv_group_id groups[2])
 bool operator_break_link(void)
 {
     const kv_group_id groups[] = {{1}, {(uint16_t)os_between(1, hosts_map()->partitions)}};
-    if (!can_break(leader_of(groups[0]), leader_of(groups[1]))) {
+    if (!can_break(operator_leader_of(groups[0]), operator_leader_of(groups[1]))) {
         return false;
     }
     operator_settle();
     operator_raise_level();
-    const struct host *a = leader_of(groups[0]);
-    const struct host *b = leader_of(groups[1]);
+    const struct host *a = operator_leader_of(groups[0]);
+    const struct host *b = operator_leader_of(groups[1]);
     if (!can_break(a, b) || wire_homes_count(&hosts_map()->homes, groups[0]) == 0 ||
         wire_homes_count(&hosts_map()->homes, groups[1]) == 0) {
         return false;

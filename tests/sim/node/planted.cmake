@@ -323,6 +323,11 @@ mutate(multicast/node/serve/node_requests.c
   "struct node_read_answer answer = {0}; if ("
   "@OLD@ (PLANTED(STALE_NEEDS_LEADER) && raft_leader(order_raft(member->order)).value == 0) || ")
 
+mutate(multicast/node/serve/node_requests.c
+  "if (node_admission_is_begun(node, member, request)) {"
+  "if (PLANTED(AD3_PROPOSED_CALL_WAITS) && admission == NODE_QUEUED ? order_has_seen(member->order, request->id)
+     : node_admission_is_begun(node, member, request)) {")
+
 mutate(multicast/node/storage/node_catch_up.c
   "place = is_complete(reading) ? place : batch.next;"
   "@OLD@ if (PLANTED(REPLAY_SKIPS_BATCH) && reading->is_full) { place = batch.next; }")
@@ -589,3 +594,31 @@ mutate(partition/kv/kv_execute.c
 mutate(partition/calls/calls_ahead.c
   "if (ahead->head == index) {"
   "if (ahead->head == index || PLANTED(RA7_LISTS_AHEAD)) {")
+
+# Versions, dates and snapshots beside calls.
+mutate(partition/kv/calls/kv_borrow.c
+  "kv_branch_apply(machine, i);"
+  "struct kv_map_row old;
+   if (PLANTED(BC5_LOCAL_KEEPS_VERSION) && store_get(machine->rows, machine->command.keys[i], &old)) {
+     machine->pending[i].state.version = old.version;
+   }
+   @OLD@")
+mutate(partition/kv/calls/kv_calls.c
+  "kv_put_row(machine, row.key, row.value, machine->context.timestamp, &KV_BOND_NONE);"
+  "struct kv_map_row old;
+   const bool keeps = PLANTED(Q3_ROW_KEEPS_VERSION) && store_get(machine->rows, row.key, &old);
+   const struct kv_bond bond = PLANTED(Q3_ROW_KEEPS_DATE) ? kv_bond_of(&machine->bonds, row.key) : KV_BOND_NONE;
+   kv_put_row(machine, row.key, row.value, keeps ? old.version : machine->context.timestamp, &bond);")
+mutate(partition/kv/calls/kv_calls.c
+  "if (kv_bond_hides(&bond, batch->timestamp) ||"
+  "if ((kv_bond_hides(&bond, batch->timestamp) && !PLANTED(Q3_READS_EXPIRED)) ||")
+mutate(partition/kv/calls/kv_calls.c
+  "!kv_bond_hides(&bond, batch->timestamp) &&"
+  "(!kv_bond_hides(&bond, batch->timestamp) || PLANTED(RA7_LISTS_EXPIRED)) &&")
+mutate(partition/engine/engine_scan.c
+  "if (run->batch != NULL && !run->batch->borrows) {"
+  "if (run->batch != NULL && (!run->batch->borrows || (PLANTED(SN5_LOAN_NOT_AWAITED) && view->keeps))) {")
+mutate(partition/engine/engine_scan.c
+  "if (run->batch != NULL && engine_view_shows_tag("
+  "if (run->batch != NULL && !(PLANTED(SN5_BATCH_NOT_AWAITED) && view->keeps && !run->batch->borrows) &&
+     engine_view_shows_tag(")

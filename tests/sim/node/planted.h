@@ -39,6 +39,7 @@
     X(REFUSED_IS_ORDERED, "refused_is_ordered", 100)                                               \
     X(EXPIRED_IS_BEGUN, "expired_is_begun", 100)                                                   \
     X(BACKLOG_GOES_FIRST, "backlog_goes_first", 300)                                               \
+    X(AD3_PROPOSED_CALL_WAITS, "ad3_proposed_call_waits", 300)                                     \
     X(LW1_ORDERED_WAITS, "lw1_ordered_waits", 100)                                                 \
     X(KO1_NOT_KEPT, "ko1_not_kept", 100)                                                           \
     X(KO1_RANGE_ESCAPES, "ko1_range_escapes", 100)                                                 \
@@ -109,6 +110,13 @@
     X(BC5_REMOVAL_NOT_REPORTED, "bc5_removal_not_reported", 100)                                   \
     X(BC3_LENT_VALUE_IGNORED, "bc3_lent_value_ignored", 100)                                       \
     X(RA7_LISTS_AHEAD, "ra7_lists_ahead", 100)                                                     \
+    X(BC5_LOCAL_KEEPS_VERSION, "bc5_local_keeps_version", 100)                                     \
+    X(Q3_ROW_KEEPS_VERSION, "q3_row_keeps_version", 100)                                           \
+    X(Q3_ROW_KEEPS_DATE, "q3_row_keeps_date", 100)                                                 \
+    X(Q3_READS_EXPIRED, "q3_reads_expired", 100)                                                   \
+    X(RA7_LISTS_EXPIRED, "ra7_lists_expired", 100)                                                 \
+    X(SN5_LOAN_NOT_AWAITED, "sn5_loan_not_awaited", 200)                                           \
+    X(SN5_BATCH_NOT_AWAITED, "sn5_batch_not_awaited", 100)                                         \
     X(READ_ONCE, "read_once", 2000)
 
 /* The planted bugs for the profile of bft.h. */

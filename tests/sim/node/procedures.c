@@ -13,6 +13,9 @@ struct calls_attempt;
 /* Calls take this many times longer on each machine; 0 counts as 1. */
 static uint64_t slowness[OS_MACHINES];
 
+/* A script has written this key last. */
+static char written_key[SCRIPT_KEY_BYTES];
+
 /* A call that only looks at its row at first does not warn the calls that run ahead of it. */
 static void count(kv_call *call)
 {
@@ -66,7 +69,8 @@ static void list_rows(kv_call *call, const struct script_step *step, struct scri
 static void run_script(kv_call *call)
 {
     struct script script;
-    struct script_reads reads[SCRIPT_STEPS_MAX] = {0};
+    struct script_answer answer = {.time_us = kv_call_time_us(call)};
+    struct script_reads *reads = answer.reads;
     const uint64_t times = slowness[os.self->machine->number];
     memcpy(&script, kv_call_argument(call).data, sizeof script);
     for (uint32_t i = 0; i < SCRIPT_STEPS_MAX && script.steps[i].kind != SCRIPT_END; i++) {
@@ -76,6 +80,8 @@ static void run_script(kv_call *call)
         } else if (step->kind == SCRIPT_PUT) {
             kv_call_put_key(call, step->key,
                             step->number == 0 ? (kv_text){0} : kv_call_decimal(call, step->number));
+            memcpy(written_key, step->key, sizeof written_key);
+            os_wake(written_key, os.now);
         } else if (step->kind == SCRIPT_LIST) {
             list_rows(call, step, &reads[i]);
         } else {
@@ -86,11 +92,34 @@ static void run_script(kv_call *call)
     if (script.pause_us > 0) {
         os_sleep(script.pause_us);
     }
-    kv_call_answer(call, (kv_text){(const char *)reads, sizeof reads});
+    kv_call_answer(call, (kv_text){(const char *)&answer, sizeof answer});
+}
+
+const char *procedures_await_write(uint64_t until)
+{
+    return os_wait(written_key, until) ? written_key : NULL;
+}
+
+static kv_text successor(kv_call *call, kv_text number)
+{
+    return kv_call_decimal(call, kv_text_number(number) + 1);
+}
+
+static void count_loan(kv_call *call)
+{
+    struct loan loan;
+    memcpy(&loan, kv_call_argument(call).data, sizeof loan);
+    kv_call_put(call, kv_call_decimal(call, loan.receipt).data, kv_text_of("done"));
+    kv_call_put(call, LOAN_ROW, successor(call, kv_call_get(call, LOAN_ROW)));
+    for (uint32_t i = 0; i < loan.key_count; i++) {
+        kv_call_put_key(call, loan.keys[i], successor(call, kv_call_get_key(call, loan.keys[i])));
+    }
+    os_sleep(loan.sleep_us);
 }
 
 KV_PROCEDURES({PROCEDURES_COUNT, count}, {PROCEDURES_BRIEF, count_briefly},
-              {PROCEDURES_ORDER, enter_order}, {PROCEDURES_SCRIPT, run_script});
+              {PROCEDURES_ORDER, enter_order}, {PROCEDURES_SCRIPT, run_script},
+              {PROCEDURES_LOAN, count_loan});
 
 /* The least that passes for a shared object. */
 void procedures_install(struct disk *disk)

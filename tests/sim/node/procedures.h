@@ -20,7 +20,7 @@
 /* This one does the same in under a millisecond, so no leader logs its outcome. */
 #define PROCEDURES_BRIEF "brief"
 
-/* This one takes a `struct script`, and answers with a `struct script_reads` for each step. */
+/* This one takes a `struct script`, and answers with a `struct script_answer`. */
 #define PROCEDURES_SCRIPT "script"
 #define SCRIPT_STEPS_MAX  4
 #define SCRIPT_ROWS_MAX   8
@@ -46,7 +46,26 @@ struct script_reads {
     } rows[SCRIPT_ROWS_MAX];
 };
 
+struct script_answer {
+    uint64_t time_us;
+    struct script_reads reads[SCRIPT_STEPS_MAX];
+};
+
+/* This one takes a `struct loan`. It adds 1 to the row LOAN_ROW and to each of the keys, and writes
+ * the row whose name is the number of its receipt. */
+#define PROCEDURES_LOAN "loan"
+#define LOAN_ROW        "count"
+#define LOAN_KEYS_MAX   2
+
+struct loan {
+    uint32_t receipt, sleep_us, key_count;
+    char keys[LOAN_KEYS_MAX][24];
+};
+
 void procedures_install(struct disk *disk);
+
+/* Wait until a script writes a key at any replica, and return that key; NULL at `until`. */
+const char *procedures_await_write(uint64_t until);
 
 /* Decide whether calls are slow in this run, and whether they are slower still on this machine. */
 void procedures_draw_speed(const struct os_machine *machine);

@@ -3,15 +3,21 @@
 #include "tests/sim/node/scripts.h"
 
 #include "partition/command/call.h"
+#include "tests/sim/node/contenders.h"
+#include "tests/sim/node/operator.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/record.h"
-#include "tests/sim/node/serial.h"
-#include "tests/sim/node/world.h"
+#include "tests/sim/node/values.h"
 
 #define CALLS_AT_ONCE_MAX 3
 
 /* One call in this many keeps its keys for longer than a lender's patience. */
 #define SLOW_ONE_IN 256
+
+/* One in this many lasts while a snapshot opens, or while a backup is taken. */
+#define LASTING_ONE_IN 8
+
+static kv_slice verified_tag; /* empty: no tag has the mode `verify` */
 
 struct call {
     struct script script;
@@ -30,25 +36,62 @@ struct tag {
     uint32_t from, to;
 };
 
-static struct tag tag_of(char names[][SPLITS_NAME_BYTES], uint32_t key)
+static struct tag tag_of(uint32_t key)
 {
-    struct tag tag = {wire_tag_of(kv_slice_of_text(names[key])), key, key};
-    while (tag.from > 0 && memcmp(names[tag.from - 1], tag.name.data, tag.name.size) == 0) {
+    struct tag tag = {wire_tag_of(kv_slice_of_text(contenders_names[key])), key, key};
+    while (tag.from > 0 &&
+           memcmp(contenders_names[tag.from - 1], tag.name.data, tag.name.size) == 0) {
         tag.from--;
     }
-    while (tag.to < SERIAL_KEYS && memcmp(names[tag.to], tag.name.data, tag.name.size) == 0) {
+    while (tag.to < SERIAL_KEYS &&
+           memcmp(contenders_names[tag.to], tag.name.data, tag.name.size) == 0) {
         tag.to++;
     }
     return tag;
 }
 
-static void draw_step(struct call *call, uint32_t i, char names[][SPLITS_NAME_BYTES],
-                      struct tag tag, uint32_t *written)
+static struct tag any_tag(void)
+{
+    return tag_of((uint32_t)os_between(0, SERIAL_KEYS - 1));
+}
+
+void scripts_begin(void)
+{
+    static const char *const modes[] = {"order", "turns", "verify"};
+    if (os_one_in(2)) {
+        return;
+    }
+    const kv_slice tag = any_tag().name;
+    const char *mode = modes[os_between(0, 2)];
+    operator_insist(
+        world_format("procedures mode %.*s %s", (int)tag.size, (const char *)tag.data, mode).of);
+    if (strcmp(mode, "verify") == 0) {
+        verified_tag = tag;
+    }
+}
+
+static uint64_t draw_pause_us(void)
+{
+    if (os_one_in(SLOW_ONE_IN)) {
+        return 1500 * OS_MS;
+    }
+    if (!os_one_in(LASTING_ONE_IN)) {
+        return 0;
+    }
+    return world.backups ? os_spread(20 * OS_MS, 3 * OS_SECOND) : os_spread(5 * OS_MS, 200 * OS_MS);
+}
+
+static uint32_t draw_borrowed_key(void)
+{
+    return os_one_in(3) ? contenders.dated : (uint32_t)os_between(0, SERIAL_KEYS - 1);
+}
+
+static void draw_step(struct call *call, uint32_t i, struct tag tag)
 {
     struct script_step *step = &call->script.steps[i];
     const bool lists = os_one_in(3);
-    const uint32_t key = (uint32_t)(lists || !call->borrows ? os_between(tag.from, tag.to - 1)
-                                                            : os_between(0, SERIAL_KEYS - 1));
+    const uint32_t key =
+        lists || !call->borrows ? (uint32_t)os_between(tag.from, tag.to - 1) : draw_borrowed_key();
     call->spans[i].key = key;
     if (lists) {
         call->spans[i].to = (uint32_t)os_between(key + 1, tag.to);
@@ -60,8 +103,8 @@ static void draw_step(struct call *call, uint32_t i, char names[][SPLITS_NAME_BY
         return;
     }
     step->kind = os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
-    step->number = step->kind == SCRIPT_GET || os_one_in(4) ? 0 : ++*written;
-    memcpy(step->key, names[key], sizeof step->key);
+    step->number = step->kind == SCRIPT_GET || os_one_in(4) ? 0 : values_new(/* end_ms */ 0);
+    memcpy(step->key, contenders_names[key], sizeof step->key);
     call->borrowed[call->borrowed_count++] =
         (kv_step){step->kind == SCRIPT_GET ? KV_STEP_BORROW_READ : KV_STEP_BORROW,
                   .key = kv_bytes_of(step->key, strlen(step->key))};
@@ -97,9 +140,12 @@ static void see_listing(struct call *call, uint32_t i, const struct script_reads
 static void on_answer(void *context, kv_status status, kv_result *result)
 {
     struct call *call = context;
-    struct script_reads reads[SCRIPT_STEPS_MAX];
+    struct script_answer answer = {0};
+    const struct script_reads *reads = answer.reads;
     if (status == KV_OK) {
-        memcpy(reads, kv_result_value(result, 0).data, sizeof reads);
+        memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
+        call->operation.time_ms = answer.time_us / OS_MS;
+        values_note_time(answer.time_us);
     }
     if (status == (call->refuses ? KV_OK : KV_DECLINED) || status == KV_INVALID ||
         status == KV_PROTOCOL || status == KV_TOO_LARGE || status == KV_UNSUPPORTED ||
@@ -126,20 +172,20 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     }
 }
 
-void scripts_run(kv_client *client, char names[][SPLITS_NAME_BYTES], uint32_t *written)
+void scripts_run(kv_client *client)
 {
     struct call calls[CALLS_AT_ONCE_MAX] = {0};
-    const struct tag tag = tag_of(names, (uint32_t)os_between(0, SERIAL_KEYS - 1));
-    const bool borrows = os_one_in(2);
+    const struct tag tag = any_tag();
+    const bool borrows = os_one_in(2) && !kv_slice_equal(tag.name, verified_tag);
     for (uint64_t c = os_between(0, CALLS_AT_ONCE_MAX - 1); c < CALLS_AT_ONCE_MAX; c++) {
         struct call *call = &calls[c];
         const uint32_t count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX);
         call->borrows = borrows;
         call->refuses = count < SCRIPT_STEPS_MAX && os_one_in(12);
         call->script.sleep_us = (uint32_t)os_spread(1, 1000);
-        call->script.pause_us = os_one_in(SLOW_ONE_IN) ? 1500 * OS_MS : 0;
+        call->script.pause_us = (uint32_t)draw_pause_us();
         for (uint32_t i = 0; i < count; i++) {
-            draw_step(call, i, names, tag, written);
+            draw_step(call, i, tag);
         }
         if (call->refuses) {
             call->script.steps[count].kind = SCRIPT_REFUSE;

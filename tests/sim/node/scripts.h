@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* scripts: the option --with-calls. Calls read, write and list the keys of transactions.h, and
- * borrow those of other tags. Each is one transaction of the history. */
+ * borrow those of other tags. Each is one transaction of the history, and knows its timestamp.
+ *
+ * The other clients then also give keys expiry dates, read their versions, and list and watch
+ * single keys. So the checks of serial.h, values.h and watched.h judge what any call does to those.
+ * Some calls are slow, and with backups some take seconds, so that they run across a cut. */
 #ifndef KV_SIM_NODE_SCRIPTS_H
 #define KV_SIM_NODE_SCRIPTS_H
 
 #include "client/lib/kv.h"
-#include "tests/sim/node/splits.h"
 
-/* Run a few calls on one tag at once, so that they can share a batch. *written is the last value
- * that any write has used. */
-void scripts_run(kv_client *client, char names[][SPLITS_NAME_BYTES], uint32_t *written);
+/* In half of the seeds, give one tag another mode than `auto`. */
+void scripts_begin(void);
+
+/* Run a few calls on one tag at once, so that they can share a batch. */
+void scripts_run(kv_client *client);
 
 #endif

@@ -40,6 +40,10 @@ void serial_add(const struct serial_operation *operation)
                                      operation->written[key]);
         }
     }
+    if (operation->end_ms != 0 || operation->time_ms != 0) {
+        size += (size_t)snprintf(text + size, sizeof text - size, " at %" PRIu64 " until %" PRIu64,
+                                 operation->time_ms, operation->end_ms);
+    }
     os_trace("%s from %" PRIu64 " to %" PRId64 ":%.*s", operation->what, operation->began,
              (int64_t)operation->ended, (int)size, text);
     if (history_size == SERIAL_OPERATIONS_MAX) {

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* serial: is a history of transactions on a few keys strictly serializable? Looks at nothing but
  * what clients saw: it searches for an order in which each transaction happens at one moment
- * between its beginning and its end, and reads what was written last. */
+ * between its beginning and its end, and reads what was written last.
+ *
+ * A value may have an expiry date. An operation that knows its timestamp sees that value exactly if
+ * the date lies after it. Any other may see the value or an absent key, because a read that is not
+ * ordered goes by its own partition's time. */
 #ifndef KV_SIM_NODE_SERIAL_H
 #define KV_SIM_NODE_SERIAL_H
 
@@ -20,6 +24,8 @@ struct serial_operation {
     uint64_t began, ended;
     unsigned reads, writes;
     uint32_t read[SERIAL_KEYS], written[SERIAL_KEYS];
+    uint64_t end_ms;  /* The written values expire at this Unix time; 0: never. */
+    uint64_t time_ms; /* The timestamp is this Unix time; 0: not known. */
     uint32_t count_count;
     struct serial_count {
         unsigned keys;

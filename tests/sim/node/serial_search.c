@@ -20,7 +20,37 @@
 struct transactions {
     const struct serial_operation *of;
     uint32_t count;
+    uint64_t *ends_ms; /* by value */
+    uint32_t value_count;
 };
+
+static uint64_t end_ms_of(const struct transactions *all, uint32_t value)
+{
+    return value < all->value_count ? all->ends_ms[value] : 0;
+}
+
+/* Return whether the operation can see this stored value, and whether it can see no key instead. */
+static bool may_show(const struct transactions *all, const struct serial_operation *operation,
+                     uint32_t value)
+{
+    const uint64_t end_ms = end_ms_of(all, value);
+    return value != 0 && (end_ms == 0 || operation->time_ms < end_ms);
+}
+
+static bool may_hide(const struct transactions *all, const struct serial_operation *operation,
+                     uint32_t value)
+{
+    const uint64_t end_ms = end_ms_of(all, value);
+    return value == 0 || (end_ms != 0 && (operation->time_ms == 0 || operation->time_ms >= end_ms));
+}
+
+static bool may_read(const struct transactions *all, const struct serial_operation *operation,
+                     uint32_t key, uint32_t value)
+{
+    return operation->read[key] == 0
+               ? may_hide(all, operation, value)
+               : operation->read[key] == value && may_show(all, operation, value);
+}
 
 static bool has_key(unsigned keys, uint32_t key)
 {
@@ -28,17 +58,18 @@ static bool has_key(unsigned keys, uint32_t key)
 }
 
 /* Return whether the operation could need this change of the key. */
-static bool observes(const struct serial_operation *operation, uint32_t key, uint32_t before,
-                     uint32_t after)
+static bool observes(const struct transactions *all, const struct serial_operation *operation,
+                     uint32_t key, uint32_t before, uint32_t after)
 {
     if (has_key(operation->reads, key)) {
-        return operation->read[key] == after;
+        return may_read(all, operation, key, after);
     }
     unsigned counted = 0;
     for (uint32_t i = 0; i < operation->count_count; i++) {
         counted |= operation->counts[i].keys;
     }
-    return has_key(counted, key) && (before == 0) != (after == 0);
+    const bool has_date = end_ms_of(all, before) != 0 || end_ms_of(all, after) != 0;
+    return has_key(counted, key) && (has_date || (before == 0) != (after == 0));
 }
 
 /* The first observer cannot follow another operation that reads or overwrites the new value. */
@@ -51,7 +82,7 @@ static bool is_observed(const struct transactions *all, uint32_t key, uint32_t b
         if (other->began > now && has_key(other->reads | other->writes, key)) {
             hidden_at = MIN(hidden_at, other->ended);
         }
-        if (other->ended >= now && observes(other, key, before, after)) {
+        if (other->ended >= now && observes(all, other, key, before, after)) {
             first_began = MIN(first_began, other->began);
         }
     }
@@ -100,31 +131,51 @@ static bool apply(void *context, uint32_t number, struct search_state *state)
 {
     const struct transactions *all = context;
     const struct serial_operation *operation = &all->of[number];
-    unsigned present = 0;
+    unsigned shown = 0;
+    unsigned hidden = 0;
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
-        if (has_key(operation->reads, key) && operation->read[key] != state->values[key]) {
+        if (has_key(operation->reads, key) && !may_read(all, operation, key, state->values[key])) {
             return false;
         }
-        present |= (unsigned)(state->values[key] != 0) << key;
+        shown |= (unsigned)may_show(all, operation, state->values[key]) << key;
+        hidden |= (unsigned)may_hide(all, operation, state->values[key]) << key;
         if (has_key(operation->writes, key)) {
             state->values[key] = operation->written[key];
         }
     }
     for (uint32_t i = 0; i < operation->count_count; i++) {
         const struct serial_count *count = &operation->counts[i];
-        if ((uint32_t)__builtin_popcount(present & count->keys) != count->present) {
+        if (count->present > (uint32_t)__builtin_popcount(count->keys & shown) ||
+            count->present < (uint32_t)__builtin_popcount(count->keys & ~hidden)) {
             return false;
         }
     }
     return true;
 }
 
-static uint32_t merge_unread(const struct serial_operation *history, uint32_t count, uint32_t key,
-                             uint32_t value)
+static void collect_dates(struct transactions *all)
 {
-    bool matters = value == 0;
-    for (uint32_t i = 0; i < count && !matters; i++) {
-        matters = has_key(history[i].reads, key) && history[i].read[key] == value;
+    const struct serial_operation *end = all->of + all->count;
+    for (const struct serial_operation *operation = all->of; operation < end; operation++) {
+        for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+            all->value_count = MAX(all->value_count, operation->written[key] + 1);
+        }
+    }
+    all->ends_ms = kv_alloc_zero(all->value_count + 1, sizeof *all->ends_ms);
+    for (const struct serial_operation *operation = all->of; operation < end; operation++) {
+        for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+            if (has_key(operation->writes, key) && operation->end_ms != 0) {
+                all->ends_ms[operation->written[key]] = operation->end_ms;
+            }
+        }
+    }
+}
+
+static uint32_t merge_unread(const struct transactions *all, uint32_t key, uint32_t value)
+{
+    bool matters = value == 0 || end_ms_of(all, value) != 0;
+    for (uint32_t i = 0; i < all->count && !matters; i++) {
+        matters = has_key(all->of[i].reads, key) && all->of[i].read[key] == value;
     }
     return matters ? value : UNREAD;
 }
@@ -142,10 +193,12 @@ struct search_result serial_search(const struct serial_operation *history, uint3
 {
     struct serial_operation *merged = kv_alloc_zero(count + 1, sizeof *merged);
     struct search_operation *operations = kv_alloc_zero(count + 1, sizeof *operations);
+    struct transactions all = {.of = history, .count = count};
+    collect_dates(&all);
     for (uint32_t i = 0; i < count; i++) {
         merged[i] = history[i];
         for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
-            merged[i].written[key] = merge_unread(history, count, key, history[i].written[key]);
+            merged[i].written[key] = merge_unread(&all, key, history[i].written[key]);
         }
         operations[i] = (struct search_operation){.began = history[i].began,
                                                   .ended = history[i].ended,
@@ -153,9 +206,10 @@ struct search_result serial_search(const struct serial_operation *history, uint3
                                                   .only_reads = history[i].writes == 0,
                                                   .effect = effect_of(&merged[i])};
     }
-    struct transactions all = {merged, count};
+    all.of = merged;
     const struct search_model model = {apply, &all, can_help, is_stranded};
     const struct search_result result = search_order(model, operations, count, STATES_MAX);
+    kv_free(all.ends_ms);
     kv_free(operations);
     kv_free(merged);
     return result;

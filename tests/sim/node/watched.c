@@ -3,6 +3,7 @@
 #include "tests/sim/node/watched.h"
 
 #include "tests/sim/node/os.h"
+#include "tests/sim/node/values.h"
 
 void watched_note(struct watched *watched, uint32_t key, uint16_t value, const kv_change *change)
 {
@@ -16,6 +17,27 @@ void watched_note(struct watched *watched, uint32_t key, uint16_t value, const k
         watched->values[key][at] = value;
         watched->places[key][at] = (kv_watch_position){change->group, change->index};
     }
+}
+
+void watched_end(struct watched *watched, const kv_watch *watch)
+{
+    kv_watch_position positions[KV_GROUPS_MAX];
+    const uint32_t count = kv_watch_positions(watch, positions, KV_GROUPS_MAX);
+    for (uint32_t i = 0; i < count && !watched->gap; i++) {
+        watched->next[positions[i].group] = positions[i].index;
+    }
+}
+
+/* A listing hides an expired value, before the change that removes it. */
+static bool is_same(const struct watched *one, uint32_t key, uint32_t i, uint16_t value)
+{
+    return one->values[key][i] == value ||
+           (i == 0 && one->values[key][0] == 0 && values_has_date(value));
+}
+
+static bool has_passed(const struct watched *watched, kv_watch_position place)
+{
+    return place.index < watched->next[place.group];
 }
 
 static bool has_lost(const struct watched *watched, kv_watch_position place)
@@ -37,14 +59,14 @@ static bool agrees_from(const struct watched *one, const struct watched *all, ui
             i++;
         } else if (i > 0 && has_lost(one, all->places[key][at])) {
             at++;
-        } else if (one->values[key][i] == all->values[key][at]) {
+        } else if (is_same(one, key, i, all->values[key][at])) {
             i++;
             at++;
         } else {
             return false;
         }
     }
-    return true;
+    return at == all->count[key] || !has_passed(one, all->places[key][at]);
 }
 
 /* Both watches are judged up to their first gaps. */
@@ -66,7 +88,7 @@ void watched_check(const struct watched *watches, uint32_t count)
     const struct watched *all = &watches[0];
     for (const struct watched *one = all + 1; one < all + count; one++) {
         for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
-            if (!is_part_of(one, all, key)) {
+            if (one->count[key] > 0 && !is_part_of(one, all, key)) {
                 os_fail("watch", "the changes of key %u do not continue its listed value %u", key,
                         one->values[key][0]);
             }

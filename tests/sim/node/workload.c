@@ -744,7 +744,11 @@ void workload_read_all(kv_client *client, const struct clients_span *span, bool 
 void workload_on_change(struct workload_watcher *watcher, const kv_change *change)
 {
     const char *key = change->key.data;
-    watcher->gaps += change->kind == KV_CHANGE_GAP;
+    if (change->kind == KV_CHANGE_GAP) {
+        os_trace("watch: a gap in group %u from %" PRIu64 " to %" PRIu64, change->group,
+                 change->index, change->first);
+        watcher->gaps++;
+    }
     /* Like a stale read, a watch may deliver only a value that its key has had. */
     if (change->kind == KV_CHANGE_PUT && isdigit((uint8_t)key[0]) && !world.mistaken) {
         record_read(change->key, &change->value, 0, record_moment());

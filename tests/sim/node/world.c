@@ -185,6 +185,8 @@ static bool meets_need(void)
         return world.replicas == 3 && world.procedures;
     case WORLD_NEEDS_OLD_WAITS:
         return world.old_waits;
+    case WORLD_NEEDS_LOANS:
+        return world.queues_loans;
     case WORLD_NEEDS_APART:
         return world.apart.bits != 0;
     }
@@ -245,6 +247,17 @@ static void draw_sizes(void)
     world.log_bytes_max = os_one_in(8) ? os_spread(1024 * KIB, 4096 * KIB) : 0;
 }
 
+/* A lender can keep a call that its tag's partition loses only if they have different nodes. */
+static void draw_loans(void)
+{
+    const bool is_main_profile =
+        !world.transactions && !world.gateways && !world.clocks && !world.provoked;
+    const bool has_partition_apart = kv_group_set_without(world.apart, KV_GROUP_ORACLE).bits != 0;
+    world.queues_loans = is_main_profile && has_partition_apart && !world.old_waits &&
+                         (world.replicas == 3 || os_one_in(4));
+    world.procedures = world.procedures || world.queues_loans;
+}
+
 void world_run(void)
 {
     static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5};
@@ -303,6 +316,7 @@ void world_run(void)
     world.old_waits = !world.bft && !world.splits && !world.with_splits && !world.ordered &&
                       !world.with_history && !world.with_actions && !world.with_tags &&
                       world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
+    draw_loans();
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     if (world.clocks) {
         clocks_draw_world();

@@ -65,6 +65,7 @@ enum world_need {
     WORLD_NEEDS_HISTORY,  /* every world then has one */
     WORLD_NEEDS_TAGS,     /* every world then has them */
     WORLD_NEEDS_CALLS,    /* every world then has the option */
+    WORLD_NEEDS_LOANS,    /* the operator queues borrowing calls */
     WORLD_NEEDS_SLOW_LINKS,
     WORLD_NEEDS_APART /* a group on nodes of its own */
 };
@@ -89,6 +90,7 @@ extern struct world {
     bool secure;       /* all connections have certificates */
     bool keeps_little; /* nodes keep no log for absent replicas, so that snapshots are common */
     bool procedures;   /* hosts have a file of them */
+    bool queues_loans; /* the plan has the task of operator_loans.c */
     struct os_machine machines[OS_MACHINES];
     struct host hosts[WORLD_HOSTS];
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but

@@ -12,6 +12,10 @@
 #define RANDOM_OPERATIONS 7
 #define RANDOM_KEYS       2
 
+/* In them, this value expires at this time. */
+#define DATED_VALUE 3
+#define DATE_MS     2
+
 static struct serial_operation history[SERIAL_OPERATIONS_MAX];
 
 static struct serial_operation put(uint64_t began, uint64_t ended, uint32_t key, uint32_t value)
@@ -78,6 +82,37 @@ CASE(a_long_read_is_placed_without_trying_all_writes_in_doubt)
     assert_true(result.states < 1000);
 }
 
+CASE(a_timestamp_decides_whether_a_value_has_expired)
+{
+    static const struct {
+        uint64_t time_ms;
+        uint32_t read;
+        enum search_verdict verdict;
+    } rows[] = {{9, 1, SEARCH_FOUND},  {9, 0, SEARCH_IMPOSSIBLE}, {10, 1, SEARCH_IMPOSSIBLE},
+                {10, 0, SEARCH_FOUND}, {0, 1, SEARCH_FOUND},      {0, 0, SEARCH_FOUND}};
+    history[0] = put(1, 2, 0, 1);
+    history[0].end_ms = 10;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        history[1] = (struct serial_operation){
+            .began = 3, .ended = 4, .reads = 1, .read = {rows[i].read}, .time_ms = rows[i].time_ms};
+        assert_int_equal(serial_search(history, 2).verdict, rows[i].verdict);
+    }
+}
+
+static bool can_see(const struct serial_operation *operation, uint32_t stored, bool is_present)
+{
+    if (stored != DATED_VALUE) {
+        return is_present == (stored != 0);
+    }
+    return operation->time_ms == 0 || is_present == (operation->time_ms < DATE_MS);
+}
+
+static bool can_read(const struct serial_operation *operation, uint32_t key, uint32_t stored)
+{
+    const uint32_t read = operation->read[key];
+    return can_see(operation, stored, read != 0) && (read == 0 || read == stored);
+}
+
 static bool has_any_order(unsigned left, struct search_state state)
 {
     uint64_t due = SERIAL_UNKNOWN;
@@ -89,9 +124,11 @@ static bool has_any_order(unsigned left, struct search_state state)
         const struct serial_operation *next = &history[i];
         struct search_state after = state;
         bool fits = (left >> i & 1) != 0 && next->began <= due &&
-                    (next->count_count == 0 || next->counts[0].present == (state.values[0] != 0));
+                    (next->count_count == 0 ||
+                     can_see(next, state.values[0], next->counts[0].present != 0));
         for (uint32_t key = 0; key < RANDOM_KEYS; key++) {
-            fits = fits && ((next->reads >> key & 1) == 0 || next->read[key] == state.values[key]);
+            fits =
+                fits && ((next->reads >> key & 1) == 0 || can_read(next, key, state.values[key]));
             if ((next->writes >> key & 1) != 0) {
                 after.values[key] = next->written[key];
             }
@@ -109,12 +146,20 @@ static struct serial_operation draw_operation(struct kv_prng *prng)
     for (uint32_t key = 0; key < RANDOM_KEYS; key++) {
         if (kv_prng_chance(prng, 1, 5)) {
             operation.reads |= 1u << key;
-            operation.read[key] = (uint32_t)kv_prng_below(prng, 2);
+            operation.read[key] =
+                kv_prng_chance(prng, 1, 5) ? DATED_VALUE : (uint32_t)kv_prng_below(prng, 2);
         }
         if (kv_prng_chance(prng, 1, 2)) {
             operation.writes |= 1u << key;
-            operation.written[key] = (uint32_t)kv_prng_below(prng, 4);
+            operation.written[key] = (uint32_t)kv_prng_below(prng, DATED_VALUE);
         }
+    }
+    if (operation.writes != 0 && kv_prng_chance(prng, 1, 4)) {
+        operation.written[0] = operation.written[1] = DATED_VALUE;
+        operation.end_ms = DATE_MS;
+    }
+    if (operation.ended != SERIAL_UNKNOWN) {
+        operation.time_ms = kv_prng_below(prng, DATE_MS + 1);
     }
     operation.count_count = kv_prng_chance(prng, 1, 5);
     operation.counts[0] = (struct serial_count){1, (uint32_t)kv_prng_below(prng, 2)};
