@@ -113,11 +113,13 @@ enum {
     WIRE_LEVEL_BORROWING = 38,
     /* A TXN may say that its keys are those of unrelated callers. */
     WIRE_LEVEL_UNRELATED = 39,
+    /* A borrowing call's plan may say that lent keys are absent after their expiry dates. */
+    WIRE_LEVEL_LENT_DATES = 40,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_UNRELATED
+#define WIRE_VERSION     WIRE_LEVEL_LENT_DATES
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -48,6 +48,9 @@ void wire_borrowing_plan_encode(const struct wire_borrowing_plan *plan, struct k
     for (uint32_t i = 0; i < plan->spared.count; i++) {
         wire_pack_bytes(ret, plan->spared.keys[i]);
     }
+    if (plan->hides_expired) {
+        wire_pack_bool(ret, true);
+    }
 }
 
 void wire_borrowing_plan_decode(kv_slice bytes, struct wire_borrowing_plan *ret)
@@ -62,6 +65,7 @@ void wire_borrowing_plan_decode(kv_slice bytes, struct wire_borrowing_plan *ret)
     }
     ret->spared.count = wire_read_array(&reader, KV_BATCH_KEYS_MAX);
     wire_read_slices(&reader, KV_KEY_BYTES_MAX, ret->spared.count, ret->spared.keys);
+    ret->hides_expired = wire_reader_rest(&reader) > 0 && wire_read_bool(&reader);
     if (wire_reader_finish(&reader) == STATUS_OK && wire_is_verdict(verdict)) {
         ret->verdict = (enum wire_verdict)verdict;
         return;

@@ -43,6 +43,7 @@ struct wire_borrowing_plan {
     enum wire_verdict verdict;
     struct wire_plan batch;    /* only its files count */
     struct wire_spared spared; /* `keys` has room for KV_BATCH_KEYS_MAX */
+    bool hides_expired;        /* A lent key is absent after its date. Older plans end before it. */
 };
 void wire_borrowing_plan_encode(const struct wire_borrowing_plan *plan, struct kv_buffer *ret);
 /* Bytes that are no plan give the verdict STALE. */

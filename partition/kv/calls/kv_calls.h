@@ -20,6 +20,7 @@ struct kv_calls {
     struct wire_plan plan;
     uint8_t variable[MACHINE_TAG_VARIABLE_BYTES];
     enum wire_verdict planned;          /* the verdict in a borrowing call's plan */
+    bool hides_expired;                 /* the flag in such a plan */
     kv_slice spared[KV_BATCH_KEYS_MAX]; /* room for the keys of such a plan */
 };
 

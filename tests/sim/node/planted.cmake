@@ -585,8 +585,9 @@ mutate(partition/kv/calls/kv_borrow.c
   "batch->calls[0].timestamp = machine->context.timestamp;
    if (PLANTED(BC3_TAG_NOT_HELD)) { batch->spared.all = false; }")
 mutate(partition/kv/calls/kv_borrow.c
-  "loan->row.present = lent->has_value;"
-  "loan->row.present = lent->has_value && !(PLANTED(BC3_LENT_VALUE_IGNORED) && !loan->is_writable);")
+  "lent->has_value && !has_expired(machine, lent);"
+  "lent->has_value && (!has_expired(machine, lent) || PLANTED(BC3_LENT_DATE_IGNORED)) &&
+     !(PLANTED(BC3_LENT_VALUE_IGNORED) && !loan->is_writable);")
 mutate(partition/kv/kv_execute.c
   "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present) {"
   "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present &&

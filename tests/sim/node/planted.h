@@ -109,6 +109,7 @@
     X(BC3_TAG_NOT_HELD, "bc3_tag_not_held", 100)                                                   \
     X(BC5_REMOVAL_NOT_REPORTED, "bc5_removal_not_reported", 100)                                   \
     X(BC3_LENT_VALUE_IGNORED, "bc3_lent_value_ignored", 100)                                       \
+    X(BC3_LENT_DATE_IGNORED, "bc3_lent_date_ignored", 200)                                         \
     X(RA7_LISTS_AHEAD, "ra7_lists_ahead", 100)                                                     \
     X(BC5_LOCAL_KEEPS_VERSION, "bc5_local_keeps_version", 100)                                     \
     X(Q3_ROW_KEEPS_VERSION, "q3_row_keeps_version", 100)                                           \

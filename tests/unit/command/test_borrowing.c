@@ -73,8 +73,9 @@ CASE(any_other_form_is_refused)
 CASE(a_plan_that_is_cut_short_is_stale)
 {
     kv_slice keys[KV_BATCH_KEYS_MAX] = {kv_slice_of_text("{a}locked")};
-    struct wire_borrowing_plan plan = {
-        WIRE_VERDICT_OK, {.module_count = 1, .modules = {7}}, {.count = 1, .keys = keys}};
+    struct wire_borrowing_plan plan = {.verdict = WIRE_VERDICT_OK,
+                                       .batch = {.module_count = 1, .modules = {7}},
+                                       .spared = {.count = 1, .keys = keys}};
     struct kv_buffer bytes = {0};
     wire_borrowing_plan_encode(&plan, &bytes);
     for (size_t size = 0; size < bytes.size; size++) {

@@ -416,6 +416,45 @@ CASE(a_replica_that_takes_a_logged_outcome_reports_it_to_the_lender_after_a_rest
     assert_members_agree(lender);
 }
 
+/* Return whether a call sees a key of another partition that has this expiry date. */
+static bool sees_lent_key(int64_t end_ms)
+{
+    const kv_group_id lender = other_partition();
+    const kv_slice key = key_at(lender);
+    struct wire_command *command = command_begin(together, WIRE_OP_TXN);
+    command_add_key(command, key, lender.value);
+    command->owner_count = 0;
+    command->steps[0] = (struct wire_step){.kind = WIRE_STEP_PUT, .value = key};
+    command->steps[1] = (struct wire_step){.kind = WIRE_STEP_END, .number = end_ms};
+    command->branch_count[WIRE_BRANCH_THEN] = 2;
+    wire_command_mark_uses(command);
+    submit(kv_group_set_of(lender), false);
+    together->clock += 2000000; /* The key stays stored until its leader orders an EXPIRE. */
+    (void)borrow(key, lender);
+    run_for(together, 10000);
+    const bool sees = together_batch(leader, 0)->loans[0].row.present;
+    end_all(leader);
+    end_all(follower);
+    run_for(together, SLOW_US);
+    return sees;
+}
+
+static int64_t in_seconds(int64_t seconds)
+{
+    return (int64_t)(together->clock / 1000) + 1000 * seconds;
+}
+
+/* [BC3] */
+CASE(a_lent_key_is_absent_after_its_date_once_all_replicas_know_that_rule)
+{
+    assert_true(sees_lent_key(in_seconds(1)));
+    order_level(together, WIRE_LEVEL_LENT_DATES);
+    run_for(together, SLOW_US);
+    assert_false(sees_lent_key(in_seconds(1)));
+    assert_true(sees_lent_key(in_seconds(60)));
+    assert_true(sees_lent_key(/* no date */ 0));
+}
+
 static void skip_call(kv_timestamp timestamp)
 {
     struct wire_command *skip = command_begin(together, WIRE_OP_SETTLE);
