@@ -9,14 +9,14 @@ static void pay(kv_call *call)
 {
     const char *from = kv_call_word(call, 0).data;
     const char *to = kv_call_word(call, 1).data;
-    const int64_t money = kv_text_number(kv_call_word(call, 2));
-    const int64_t has = kv_text_number(kv_call_get(call, from));
+    const int64_t money = kv_call_number(call, kv_call_word(call, 2));
+    const int64_t has = kv_call_number(call, kv_call_get(call, from));
     if (money <= 0 || has < money) {
         kv_call_refuse(call, "not enough");
     }
     kv_call_put(call, from, kv_call_decimal(call, has - money));
-    const int64_t old = kv_text_number(kv_call_get_key(call, to));
-    kv_call_put_key(call, to, kv_call_decimal(call, old + money));
+    const int64_t old = kv_call_number(call, kv_call_get_key(call, to));
+    kv_call_put_key(call, to, kv_call_decimal(call, kv_call_sum(call, old, money)));
     kv_call_answer(call, kv_call_get(call, from));
 }
 
@@ -30,7 +30,7 @@ static void total(kv_call *call)
     do {
         count = kv_call_list(call, NULL, below, KV_CALL_DESCENDING, rows, PAGE_ROWS);
         for (uint32_t i = 0; i < count; i++) {
-            sum += kv_text_number(rows[i].value);
+            sum = kv_call_sum(call, sum, kv_call_number(call, rows[i].value));
             below = rows[i].name.data;
         }
     } while (count == PAGE_ROWS && below[0] != '\0');

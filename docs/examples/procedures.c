@@ -8,21 +8,22 @@ static void transfer(kv_call *call)
 {
     const char *from = kv_call_word(call, 0).data;
     const char *to = kv_call_word(call, 1).data;
-    const int64_t money = kv_text_number(kv_call_word(call, 2));
-    const int64_t has = kv_text_number(kv_call_get(call, from));
+    const int64_t money = kv_call_number(call, kv_call_word(call, 2));
+    const int64_t has = kv_call_number(call, kv_call_get(call, from));
     if (money <= 0 || has < money) {
         kv_call_refuse(call, "not enough");
     }
     kv_call_put(call, from, kv_call_decimal(call, has - money));
-    kv_call_put(call, to, kv_call_decimal(call, kv_text_number(kv_call_get(call, to)) + money));
+    const int64_t old = kv_call_number(call, kv_call_get(call, to));
+    kv_call_put(call, to, kv_call_decimal(call, kv_call_sum(call, old, money)));
     kv_call_answer(call, kv_call_get(call, from));
 }
 
 /* Counts a row up, and returns what it was as the name of another row. */
 static const char *next(kv_call *call, const char *counter)
 {
-    const int64_t number = kv_text_number(kv_call_get(call, counter));
-    kv_call_put(call, counter, kv_call_decimal(call, number + 1));
+    const int64_t number = kv_call_number(call, kv_call_get(call, counter));
+    kv_call_put(call, counter, kv_call_decimal(call, kv_call_sum(call, number, 1)));
     return kv_call_decimal(call, number).data;
 }
 
@@ -49,8 +50,8 @@ static void limit(kv_call *call)
     const int64_t hour = INT64_C(3600000000);
     const int64_t now = (int64_t)kv_call_time_us(call);
     const char *who = kv_call_word(call, 0).data;
-    const int64_t times = kv_text_number(kv_call_word(call, 1));
-    const int64_t spent = kv_text_number(kv_call_get(call, who));
+    const int64_t times = kv_call_number(call, kv_call_word(call, 1));
+    const int64_t spent = kv_call_number(call, kv_call_get(call, who));
     if (times <= 0 || spent > now + hour - hour / times) {
         kv_call_refuse(call, "too often");
     }

@@ -5,7 +5,9 @@
  *     static void hello(kv_call *call) { kv_call_answer(call, kv_call_argument(call)); }
  *     KV_PROCEDURES({"hello", hello});
  *
- * Build it with `cc -shared -fPIC`; it needs no library, and does not go together with kv.h.
+ * Build it with `cc -shared -fPIC`; it needs no library, and does not go together with kv.h. In
+ * C++, let no exception escape, and expect no destructor to run when a function below ends the
+ * call. A node loads its own copy of the file, so $ORIGIN does not lead to libraries beside it.
  *
  * Every replica runs every call, perhaps more than once, on any thread. So a procedure MAY NOT
  *   - keep anything in static or thread-local variables, or in files;
@@ -13,7 +15,8 @@
  *     uninitialised memory decide anything;
  *   - use malloc, mutexes or threads: each function below may end the call instead of returning;
  *   - crash or run for ever: it is part of kvd, with all its rights.
- * `kvd --dev --procedures-check` finds most of that.
+ * `kvd --dev --procedures-check` finds most of that. The output of printf does not reach the
+ * node's log; fprintf(stderr, ...) does.
  *
  * A row has a name: "ann" in a call on {bank} is the key "{bank}ann". It is locked from its first
  * touch to the end of the call. What the functions return is valid until then; what they are given
@@ -25,6 +28,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* C++ would otherwise keep a constant private to its file. */
+#ifdef __cplusplus
+#define KV_PROCEDURES_LINKAGE extern "C"
+#else
+#define KV_PROCEDURES_LINKAGE
+#endif
 
 /* Bytes. Those that a call is given have a NUL behind them; data NULL: there is no such row. */
 typedef struct {
@@ -43,7 +53,7 @@ typedef struct {
 
 /* Once in each file: its procedures. */
 #define KV_PROCEDURES(...)                                                                         \
-    __attribute__((visibility("default")))                                                         \
+    KV_PROCEDURES_LINKAGE __attribute__((visibility("default")))                                   \
     const kv_procedure kv_procedures_1[] = {__VA_ARGS__, {NULL, NULL}}
 
 /* For the functions below. It only grows. */
@@ -84,7 +94,8 @@ static inline void kv_call_put(kv_call *call, const char *name, kv_text value)
 }
 static inline void kv_call_remove(kv_call *call, const char *name)
 {
-    call->does->put(call, name, (kv_text){NULL, 0});
+    const kv_text none = {NULL, 0};
+    call->does->put(call, name, none);
 }
 
 /* A row of a listing. */
@@ -116,7 +127,8 @@ static inline void kv_call_put_key(kv_call *call, const char *key, kv_text value
 }
 static inline void kv_call_remove_key(kv_call *call, const char *key)
 {
-    kv_needs_version_0_11.put_key(call, key, (kv_text){NULL, 0});
+    const kv_text none = {NULL, 0};
+    kv_needs_version_0_11.put_key(call, key, none);
 }
 
 /* Fill `rows` with at most `limit` rows of the call's tag, and return their number. Their names
@@ -181,20 +193,58 @@ static inline uint64_t kv_call_random(kv_call *call)
 
 static inline kv_text kv_text_of(const char *text)
 {
-    return (kv_text){text, strlen(text)};
+    const kv_text whole = {text, strlen(text)};
+    return whole;
 }
 
-/* The number that a row or an argument begins with, 0 without one; and a number as `kvctl incr`
- * knows it. */
+/* Return the decimal integer that is the whole text, such as "-12", or 0 for a row that does not
+ * exist. Any other text declines the call: "", "5.99", "1,000", or a number beyond int64_t. */
+static inline int64_t kv_call_number(kv_call *call, kv_text text)
+{
+    if (text.data == NULL) {
+        return 0;
+    }
+    const size_t first = text.size > 0 && text.data[0] == '-' ? 1 : 0;
+    int64_t number = 0;
+    size_t at = first;
+    for (; at < text.size && text.data[at] >= '0' && text.data[at] <= '9'; at++) {
+        const int digit = text.data[at] - '0';
+        if (__builtin_mul_overflow(number, 10, &number) ||
+            __builtin_add_overflow(number, first == 1 ? -digit : digit, &number)) {
+            break;
+        }
+    }
+    if (at == first || at < text.size) {
+        /* The text may be a row that the caller is not meant to see, so it is not quoted. */
+        kv_call_refuse(call, "an argument or a row is not a whole number of at most 64 bits");
+    }
+    return number;
+}
+
+/* Return a + b. A sum beyond int64_t declines the call. */
+static inline int64_t kv_call_sum(kv_call *call, int64_t a, int64_t b)
+{
+    int64_t sum = 0;
+    if (__builtin_add_overflow(a, b, &sum)) {
+        kv_call_refuse(call, "the sum would be out of range");
+    }
+    return sum;
+}
+
+/* Return the number that a text begins with, or 0. This ignores the rest, so "5.99" is 5; prefer
+ * kv_call_number. */
 static inline int64_t kv_text_number(kv_text text)
 {
     return text.data == NULL ? 0 : strtoll(text.data, NULL, 10);
 }
+
+/* Return a number's text, as `kvctl incr` knows it. */
 static inline kv_text kv_call_decimal(kv_call *call, int64_t number)
 {
     const size_t size = sizeof "-9223372036854775808";
-    char *text = kv_call_memory(call, size);
-    return (kv_text){text, (size_t)snprintf(text, size, "%" PRId64, number)};
+    char *text = (char *)kv_call_memory(call, size);
+    const kv_text decimal = {text, (size_t)snprintf(text, size, "%" PRId64, number)};
+    return decimal;
 }
 
 /* Word i of the argument, from 0; the call is refused if it has none. */
@@ -210,7 +260,8 @@ static inline kv_text kv_call_word(kv_call *call, unsigned i)
     if (size == 0) {
         kv_call_refuse(call, "the argument has too few words");
     }
-    return (kv_text){memcpy(kv_call_memory(call, size + 1), at, size), size};
+    const kv_text word = {(const char *)memcpy(kv_call_memory(call, size + 1), at, size), size};
+    return word;
 }
 
 #endif

@@ -14,17 +14,24 @@ static const char header[] = {
 #include "kv_procedure.inc"
     0};
 
+#define HEADER_NAME "kv_procedure.h"
+/* An existing header is never overwritten. If it lacks this function, which the example needs, the
+ * current one is written under another name. */
+#define NEWEST_FUNCTION   "kv_call_sum"
+#define HEADER_NAME_NEWER "kv_procedure-" KVCTL_VERSION ".h"
+#define HEADER_BYTES_MAX  ((size_t)1024 * 1024)
+
 #define EXAMPLE                                                                                    \
     "/* What a procedure can do, and what it may not: kv_procedure.h. */\n"                        \
-    "#include \"kv_procedure.h\"\n"                                                                \
+    "#include \"%s\"\n"                                                                            \
     "\n"                                                                                           \
     "/* Adds the argument to the row \"sum\", which never goes below 0. */\n"                      \
     "static void add(kv_call *call)\n"                                                             \
     "{\n"                                                                                          \
-    "    const int64_t before = kv_text_number(kv_call_get(call, \"sum\"));\n"                     \
-    "    int64_t sum;\n"                                                                           \
-    "    if (__builtin_add_overflow(before, kv_text_number(kv_call_argument(call)), &sum) || sum " \
-    "< 0) {\n"                                                                                     \
+    "    const int64_t before = kv_call_number(call, kv_call_get(call, \"sum\"));\n"               \
+    "    const int64_t amount = kv_call_number(call, kv_call_argument(call));\n"                   \
+    "    const int64_t sum = kv_call_sum(call, before, amount);\n"                                 \
+    "    if (sum < 0) {\n"                                                                         \
     "        kv_call_refuse(call, \"the sum would be out of range\");\n"                           \
     "    }\n"                                                                                      \
     "    kv_call_put(call, \"sum\", kv_call_decimal(call, sum));\n"                                \
@@ -51,6 +58,16 @@ static enum status write_new(const char *path, const char *text, struct file_err
     return status;
 }
 
+static bool has_older_header(void)
+{
+    struct kv_buffer text = {0};
+    const bool is_older =
+        file_load(NULL, HEADER_NAME, HEADER_BYTES_MAX, &text, NULL) == STATUS_OK && text.size > 0 &&
+        memmem(text.data, text.size, NEWEST_FUNCTION, strlen(NEWEST_FUNCTION)) == NULL;
+    kv_buffer_close(&text);
+    return is_older;
+}
+
 enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
                                          const struct kvctl_options *options)
 {
@@ -58,16 +75,17 @@ enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
     const size_t size =
         strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-");
     char source[WIRE_NAME_BYTES_MAX + sizeof ".c"];
-    char text[sizeof EXAMPLE + WIRE_NAME_BYTES_MAX];
+    char text[sizeof EXAMPLE + sizeof HEADER_NAME_NEWER + WIRE_NAME_BYTES_MAX];
     if (size == 0 || size > WIRE_NAME_BYTES_MAX || name[size] != '\0' || name[0] == '-') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "procedures new: a name must have 1 to %d letters, digits, '_' or '-'",
                           WIRE_NAME_BYTES_MAX);
     }
     snprintf(source, sizeof source, "%s.c", name);
-    snprintf(text, sizeof text, EXAMPLE, name);
+    const char *header_name = has_older_header() ? HEADER_NAME_NEWER : HEADER_NAME;
+    snprintf(text, sizeof text, EXAMPLE, header_name, name);
     struct file_error error;
-    enum status status = write_new("kv_procedure.h", header, &error);
+    enum status status = write_new(header_name, header, &error);
     if (status == STATUS_OK || status == STATUS_EXISTS) {
         status = write_new(source, text, &error);
     }
