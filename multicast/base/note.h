@@ -68,9 +68,22 @@
 
 /* A module's name follows this. The value is HASH PROCEDURE..., or 0 and why it cannot be used. */
 #define NOTE_MODULE "module."
+/* This is that reason until the module's test has ended. */
+#define NOTE_MODULE_UNTESTED "the node is still testing whether it loads"
+
+/* The value is the name of a module that cannot be used. They are numbered from 0. */
+#define NOTE_MODULE_UNUSABLE "module_unusable.%u"
+
+/* A module's name follows these. The values are its imports that kv_procedure.h forbids; and the
+ * hash of the version in use, if the node lacks that. */
+#define NOTE_MODULE_IMPORTS "module_imports."
+#define NOTE_MODULE_MISSING "module_missing."
 
 /* The value is the timestamp of a batch that is set aside: CLOCK GROUP. Older nodes leave out the
  * group, which is then their own. The name has the XXH3-64 of the batch's tag. */
 #define NOTE_ASIDE "aside.%016" PRIx64
+
+/* A batch that needs a module which the node lacks has this note instead: CLOCK GROUP HASH. */
+#define NOTE_LACKING "lacking.%016" PRIx64
 
 #endif

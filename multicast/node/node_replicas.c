@@ -234,6 +234,7 @@ static void maybe_close_replica(struct node *node, kv_group_id group)
 void node_replicas_follow(struct node *node)
 {
     const struct wire_wanted *wanted = &node->map->wanted;
+    node_members_ask_host(node); /* A restored map has procedures, but no version. */
     if (wanted->version == 0) {
         return; /* The cluster file still decides. */
     }

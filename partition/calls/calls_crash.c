@@ -60,7 +60,8 @@ static void report(const char *cause)
             text_of(calls_suspect.file),
             text_of(" crashed this node with "),
             text_of(cause),
-            text_of(". Remove it from the --procedures directory, and restart the node."),
+            text_of(". Restart the node. After a second crash it no longer loads that version: "
+                    "use another one, or drop the file."),
         };
         write_line(parts, sizeof parts / sizeof parts[0]);
         return;

@@ -15,6 +15,7 @@
 #include "multicast/wire/level.h"
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_modules.h"
+#include "partition/calls/calls_probe.h"
 #include "partition/calls/calls_run.h"
 #include "partition/calls/calls_strikes.h"
 #include "partition/command/borrowing.h"
@@ -30,6 +31,12 @@
 #define LINE_BYTES        1024
 /* A file that is missing is asked for several times a second. After this time nobody needs it. */
 #define MISSING_NS UINT64_C(3000000000)
+/* The test of a file may take as long as a call, but at least this long, because it also starts a
+ * process. */
+#define TEST_SECONDS_MIN 10
+/* A lost file holds a batch of every tag that is called. The notes name only this many of them, the
+ * oldest, so that the others fit. */
+#define LACKING_NOTES_MAX 64
 
 struct job {
     struct calls_batch *batch;
@@ -47,6 +54,8 @@ struct calls_host {
     struct calls_host_settings settings;
     uint32_t cores;
     struct calls_modules modules;
+    pthread_mutex_t loading;            /* for the thread that loads a file; taken before `mutex` */
+    atomic_uint held_of[KV_GROUPS_MAX]; /* each group's jobs that have a `why` */
     pthread_mutex_t mutex;
     /* A thread has left, or a batch is back while a queue closes; or the keeper is to leave. */
     pthread_cond_t changed;
@@ -60,10 +69,14 @@ struct calls_host {
 
     /* The node's thread alone has these. */
     uint32_t out, queues_out; /* batches that have not been taken back, and their queues */
-    struct missing_file {
+    struct {
+        uint64_t asked_ns;
+        uint32_t count;
+        struct wire_module of[WIRE_MODULES_MAX];
+    } used; /* the files in use */
+    struct {
         uint64_t hash, asked_ns;
-        char name[WIRE_NAME_BYTES_MAX + 1]; /* "": the log needs it, and it is no longer in use */
-    } missing;
+    } missing;                   /* a file that a learner's log needs */
     struct wire_command command; /* scratch */
 };
 
@@ -83,7 +96,9 @@ static void raise_alarm(const struct calls_host *host, const struct calls_batch 
 /* Under the mutex. */
 static void set_why(struct job *job, const struct file_error *why)
 {
-    job->queue->held += (unsigned)(why->text[0] != '\0') - (unsigned)(job->why.text[0] != '\0');
+    const unsigned change = (unsigned)(why->text[0] != '\0') - (unsigned)(job->why.text[0] != '\0');
+    job->queue->held += change;
+    job->queue->host->held_of[job->batch->group.value] += change;
     job->why = *why;
 }
 
@@ -105,20 +120,78 @@ static void run_again(const struct calls_host *host, const struct job *job,
     kv_buffer_close(&first);
 }
 
-static bool find_modules(struct calls_host *host, const struct wire_plan *plan,
+/* [Q8, Q10] A file that has passed its test may still end the node that loads it, so loading gets
+ * strikes as a batch does. The hash takes the place of the batch's clock. */
+static void load_module(struct calls_host *host, uint64_t hash, struct file_error *why)
+{
+    const kv_timestamp name = {{hash}, KV_GROUP_ORACLE};
+    pthread_mutex_lock(&host->mutex);
+    const bool is_open =
+        calls_strikes_open(&host->strikes, host->modules.own.text, why) == STATUS_OK;
+    const bool may_load = is_open && calls_strikes_of(&host->strikes, name) < CALLS_STRIKES_MAX;
+    const uint32_t slot = may_load ? calls_strikes_begin(&host->strikes, name) : 0;
+    pthread_mutex_unlock(&host->mutex);
+    if (may_load) {
+        (void)calls_modules_find(&host->modules, hash);
+        pthread_mutex_lock(&host->mutex);
+        calls_strikes_end(&host->strikes, slot);
+        pthread_mutex_unlock(&host->mutex);
+    } else if (is_open) {
+        calls_modules_reject(&host->modules, hash,
+                             "loading it has ended this node twice; check its constructors");
+    }
+}
+
+/* NULL: the file is lacking or untested, or `why` is set. */
+static const kv_procedure *find_module(struct calls_host *host, uint64_t hash,
+                                       const char **ret_name, struct file_error *why)
+{
+    const kv_procedure *procedures = calls_modules_loaded(&host->modules, hash, ret_name);
+    if (procedures != NULL || calls_modules_ask(&host->modules, hash, NULL) != CALLS_USABLE) {
+        return procedures;
+    }
+    pthread_mutex_lock(&host->loading);
+    if (calls_modules_loaded(&host->modules, hash, ret_name) == NULL) {
+        load_module(host, hash, why);
+    }
+    pthread_mutex_unlock(&host->loading);
+    return calls_modules_loaded(&host->modules, hash, ret_name);
+}
+
+static void explain_lack(const struct calls_batch *batch, uint64_t hash,
+                         const struct file_error *cause, struct file_error *ret)
+{
+    struct file_error remedy;
+    if (cause->text[0] == '\0') {
+        (void)file_fail(&remedy, STATUS_NOT_FOUND,
+                        "copy " CALLS_DIRECTORY "/%016" PRIx64 ".so from another node's data "
+                        "directory into this node's --procedures directory",
+                        hash);
+    } else {
+        (void)file_fail(&remedy, STATUS_INVALID, "version %016" PRIx64 " cannot be used: %.200s",
+                        hash, cause->text);
+    }
+    (void)file_fail(ret, STATUS_NOT_FOUND,
+                    "is waiting for a procedure file: %s; if no node can run it, use another "
+                    "version or drop the file, and run: kvctl procedures skip '%.*s'",
+                    remedy.text, (int)batch->tag.size, (const char *)batch->tag.data);
+}
+
+/* A batch waits for the test of a file without an alarm. */
+static bool find_modules(struct calls_host *host, const struct calls_batch *batch,
                          struct calls_setting *ret, struct file_error *why)
 {
-    for (uint32_t i = 0; i < plan->module_count; i++) {
-        ret->modules[i] =
-            calls_modules_find_named(&host->modules, plan->modules[i], &ret->files[i]);
-        if (ret->modules[i] == NULL) {
-            (void)file_fail(why, STATUS_NOT_FOUND,
-                            "is waiting for a procedure file: copy " CALLS_DIRECTORY "/%016" PRIx64
-                            ".so from another node's data directory into this node's "
-                            "--procedures directory",
-                            plan->modules[i]);
-            return false;
+    for (uint32_t i = 0; i < batch->plan.module_count; i++) {
+        const uint64_t hash = batch->plan.modules[i];
+        struct file_error cause;
+        ret->modules[i] = find_module(host, hash, &ret->files[i], why);
+        if (ret->modules[i] != NULL) {
+            continue;
         }
+        if (calls_modules_ask(&host->modules, hash, &cause) == CALLS_LACKING) {
+            explain_lack(batch, hash, &cause, why);
+        }
+        return false;
     }
     return true;
 }
@@ -178,7 +251,7 @@ static bool serve(struct calls_host *host, struct job *job)
     job->rounds = 0;
     pthread_mutex_unlock(&host->mutex);
     const bool cancelled = job->batch->cancelled;
-    const bool found = !cancelled && find_modules(host, &job->batch->plan, &setting, &why);
+    const bool found = !cancelled && find_modules(host, job->batch, &setting, &why);
     pthread_mutex_lock(&host->mutex);
     if (found && may_run(host, job, &why)) {
         setting.lanes = lanes_for(host, job);
@@ -247,28 +320,53 @@ static void look_at_batches(struct calls_host *host)
             _exit(CALLS_EXIT_ENDLESS);
         }
     }
+}
+
+static void retry_held(struct calls_host *host)
+{
     TAILQ_CONCAT(&host->queued, &host->held, link);
     if (wants_thread(host)) {
         turns_pool_run(work, host);
     }
 }
 
+/* Under the mutex. */
+static void sleep_until(struct calls_host *host, uint64_t at_ns)
+{
+    const struct timespec at = {(time_t)(at_ns / 1000000000), (long)(at_ns % 1000000000)};
+    while (!host->ending && pthread_cond_timedwait(&host->changed, &host->mutex, &at) ==
+                                0) { /* the signal was for another thread */
+    }
+}
+
 static void keep(void *context)
 {
     struct calls_host *host = context;
+    const struct calls_modules_settings settings = {
+        .directory = host->settings.directory,
+        .seconds = MAX(host->settings.seconds, TEST_SECONDS_MIN),
+        .logs_imports = host->settings.checks,
+        .report = host->settings.report};
+    uint64_t round_ns = 0;
     pthread_mutex_lock(&host->mutex);
     while (!host->ending) {
-        const uint64_t at_ns = kv_monotonic_ns() + 1000000000 / ROUNDS_PER_SECOND;
-        const struct timespec at = {(time_t)(at_ns / 1000000000), (long)(at_ns % 1000000000)};
-        while (!host->ending && pthread_cond_timedwait(&host->changed, &host->mutex, &at) ==
-                                    0) { /* the signal was for another thread */
-        }
         pthread_mutex_unlock(&host->mutex);
-        if (host->settings.directory != NULL) {
-            calls_modules_scan(&host->modules, host->settings.directory);
+        const bool is_round = kv_monotonic_ns() >= round_ns;
+        if (is_round) {
+            calls_modules_scan(&host->modules, &settings);
         }
+        const struct calls_tests tests = calls_modules_test(&host->modules, &settings);
+        const uint64_t now_ns = kv_monotonic_ns();
         pthread_mutex_lock(&host->mutex);
-        look_at_batches(host);
+        if (is_round) {
+            round_ns = now_ns + 1000000000 / ROUNDS_PER_SECOND;
+            look_at_batches(host);
+        }
+        if (is_round || tests.has_ended) {
+            retry_held(host);
+        }
+        sleep_until(host, tests.are_running ? now_ns + CALLS_PROBE_POLL_MS * UINT64_C(1000000)
+                                            : round_ns);
     }
     host->keeps = false;
     pthread_cond_broadcast(&host->changed);
@@ -276,15 +374,12 @@ static void keep(void *context)
 }
 
 /* A node without procedures has no keeper. */
-static void begin_keeping(struct calls_host *host, bool has_batch)
+static void begin_keeping(struct calls_host *host, bool needs_files)
 {
-    if (host->keeps || (!has_batch && host->settings.directory == NULL)) {
+    if (host->keeps || (!needs_files && host->settings.directory == NULL)) {
         return;
     }
     calls_crash_watch();
-    if (host->settings.directory != NULL) {
-        calls_modules_scan(&host->modules, host->settings.directory);
-    }
     host->keeps = true;
     turns_pool_run(keep, host);
 }
@@ -300,6 +395,7 @@ struct calls_host *calls_host_new(const struct calls_host_settings *settings)
     host->cores = resources_cores();
     calls_modules_open(&host->modules, settings->data_directory);
     pthread_mutex_init(&host->mutex, NULL);
+    pthread_mutex_init(&host->loading, NULL);
     pthread_condattr_init(&monotonic);
     pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
     pthread_cond_init(&host->changed, &monotonic);
@@ -323,30 +419,41 @@ void calls_host_destroy(struct calls_host **host)
     pthread_mutex_unlock(&ending->mutex);
     pthread_cond_destroy(&ending->changed);
     pthread_mutex_destroy(&ending->mutex);
+    pthread_mutex_destroy(&ending->loading);
     calls_strikes_close(&ending->strikes);
     calls_modules_close(&ending->modules);
     kv_free(ending);
     *host = NULL;
 }
 
-static bool has_file(struct calls_host *host, uint64_t hash, const char *name)
+/* Return the worst presence among the files in use. */
+static enum calls_presence ask_for_used(struct calls_host *host,
+                                        const struct wire_procedures *procedures)
 {
-    if (calls_modules_find(&host->modules, hash) != NULL) {
-        return true;
+    enum calls_presence worst = CALLS_USABLE;
+    host->used.count = procedures->module_count;
+    for (uint32_t i = 0; i < procedures->module_count; i++) {
+        const enum calls_presence presence =
+            calls_modules_ask(&host->modules, procedures->modules[i].hash, NULL);
+        worst = worst == CALLS_LACKING || presence == CALLS_USABLE ? worst : presence;
+        host->used.of[i] = procedures->modules[i];
     }
-    host->missing = (struct missing_file){.hash = hash, .asked_ns = kv_monotonic_ns()};
-    snprintf(host->missing.name, sizeof host->missing.name, "%s", name);
-    return false;
+    if (procedures->module_count > 0) {
+        host->used.asked_ns = kv_monotonic_ns();
+    }
+    begin_keeping(host, procedures->module_count > 0);
+    return worst;
 }
 
 bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures)
 {
-    bool has = true;
-    begin_keeping(host, false);
-    for (uint32_t i = 0; i < procedures->module_count; i++) {
-        has = has && has_file(host, procedures->modules[i].hash, procedures->modules[i].name);
-    }
-    return has;
+    return ask_for_used(host, procedures) == CALLS_USABLE;
+}
+
+bool calls_host_is_unfit(struct calls_host *host, kv_group_id group,
+                         const struct wire_procedures *procedures)
+{
+    return ask_for_used(host, procedures) == CALLS_LACKING || host->held_of[group.value] > 0;
 }
 
 /* Return whether the command is a batch, and if so its plan. */
@@ -371,36 +478,78 @@ bool calls_host_can_run(struct calls_host *host, kv_slice command)
         return true;
     }
     for (uint32_t i = 0; i < plan.module_count; i++) {
-        has = has && has_file(host, plan.modules[i], "");
+        const enum calls_presence presence =
+            calls_modules_ask(&host->modules, plan.modules[i], NULL);
+        has = has && presence == CALLS_USABLE;
+        if (presence == CALLS_LACKING) {
+            host->missing.hash = plan.modules[i];
+            host->missing.asked_ns = kv_monotonic_ns();
+        }
     }
+    begin_keeping(host, true);
     return has;
 }
 
-static void note_missing(struct calls_host *host,
-                         void (*note)(struct kv_buffer *notes, const char *format, ...),
-                         struct kv_buffer *ret)
+/* ---- Notes ---- */
+
+typedef void note_function(struct kv_buffer *notes, const char *format, ...);
+
+/* `name` is "" for a file that only the log needs. */
+static void note_problem(uint64_t hash, const char *name, const struct file_error *cause,
+                         note_function *note, struct kv_buffer *ret)
 {
-    const struct missing_file *missing = &host->missing;
-    if (missing->asked_ns == 0 || kv_monotonic_ns() - missing->asked_ns > MISSING_NS ||
-        calls_modules_find(&host->modules, missing->hash) != NULL) {
+    const bool used = name[0] != '\0';
+    const char *subject = used ? "the procedure file " : "a procedure file that its log needs";
+    if (cause->text[0] != '\0') {
+        note(ret,
+             "problem.procedure_missing=it cannot load %s%s (version %016" PRIx64
+             "), so it cannot run calls and its new replicas do not vote: %s",
+             subject, name, hash, cause->text);
         return;
     }
-    const bool used = missing->name[0] != '\0';
     note(ret,
          "problem.procedure_missing=it lacks %s%s, so it cannot run calls and its new replicas "
          "do not vote; copy " CALLS_DIRECTORY "/%016" PRIx64
          ".so from the data directory of another node into this node's --procedures directory%s",
-         used ? "the procedure file " : "a procedure file that its log needs", missing->name,
-         missing->hash, used ? "" : ", or run 'kvctl checkpoint' to shorten the log");
+         subject, name, hash,
+         used ? "; if that version is lost, run 'kvctl procedures use' with another one, or drop "
+                "the file"
+              : ", or run 'kvctl checkpoint' to shorten the log");
 }
 
-static void note_files(struct calls_host *host, uint16_t level,
-                       void (*note)(struct kv_buffer *notes, const char *format, ...),
+static bool is_recent(uint64_t asked_ns)
+{
+    return asked_ns != 0 && kv_monotonic_ns() - asked_ns <= MISSING_NS;
+}
+
+static void note_missing(struct calls_host *host, note_function *note, struct kv_buffer *ret)
+{
+    const uint32_t count = is_recent(host->used.asked_ns) ? host->used.count : 0;
+    bool has_problem = false;
+    struct file_error cause;
+    for (const struct wire_module *used = host->used.of; used < host->used.of + count; used++) {
+        if (calls_modules_ask(&host->modules, used->hash, &cause) != CALLS_LACKING) {
+            continue;
+        }
+        note(ret, NOTE_MODULE_MISSING "%s=%" PRIu64, used->name, used->hash);
+        if (!has_problem) {
+            note_problem(used->hash, used->name, &cause, note, ret);
+        }
+        has_problem = true;
+    }
+    if (!has_problem && is_recent(host->missing.asked_ns) &&
+        calls_modules_ask(&host->modules, host->missing.hash, &cause) == CALLS_LACKING) {
+        note_problem(host->missing.hash, "", &cause, note, ret);
+    }
+}
+
+static void note_files(struct calls_host *host, uint16_t level, note_function *note,
                        struct kv_buffer *ret)
 {
     struct calls_files files;
+    uint32_t unusable = 0;
     calls_modules_files(&host->modules, &files);
-    if (files.looks > 0) {
+    if (host->settings.directory != NULL) {
         note(ret, NOTE_MODULE_LOOKS "=%" PRIu64, files.looks);
     }
     if (files.skipped > 0) {
@@ -419,7 +568,89 @@ static void note_files(struct calls_host *host, uint16_t level,
                             "upgrade all nodes first",
                             (unsigned)file->level);
         }
-        note(ret, NOTE_MODULE "%s=%" PRIu64 " %s", file->name, file->hash, file->text.text);
+        note(ret, NOTE_MODULE "%s=%" PRIu64 " %s", file->name, file->hash,
+             file->is_untested ? NOTE_MODULE_UNTESTED : file->text.text);
+        if (file->hash == 0) {
+            note(ret, NOTE_MODULE_UNUSABLE "=%s", unusable++, file->name);
+        } else if (file->imports[0] != '\0') {
+            note(ret, NOTE_MODULE_IMPORTS "%s=%s", file->name, file->imports);
+        }
+    }
+}
+
+/* The oldest batches that lack a file, in order. All replicas agree on the first of a group. */
+struct lacking_batches {
+    uint32_t count;
+    struct lacking_batch {
+        const struct calls_batch *batch;
+        uint64_t hash;
+    } of[LACKING_NOTES_MAX + 1];
+};
+
+static bool is_older(const struct calls_batch *batch, const struct calls_batch *other)
+{
+    return kv_timestamp_compare(batch->timestamp, other->timestamp) < 0;
+}
+
+/* This does not rely on the job's `why`, so that `kvctl procedures skip` sees a tag's next batch as
+ * soon as it is queued. */
+static void add_if_lacking(struct calls_host *host, const struct calls_batch *batch,
+                           struct lacking_batches *lacking)
+{
+    const struct wire_plan *plan = &batch->plan;
+    uint32_t m = 0;
+    while (m < plan->module_count &&
+           calls_modules_ask(&host->modules, plan->modules[m], NULL) != CALLS_LACKING) {
+        m++;
+    }
+    if (m == plan->module_count) {
+        return;
+    }
+    uint32_t at = lacking->count;
+    for (; at > 0 && is_older(batch, lacking->of[at - 1].batch); at--) {
+        lacking->of[at] = lacking->of[at - 1];
+    }
+    lacking->of[at] = (struct lacking_batch){batch, plan->modules[m]};
+    lacking->count = MIN(lacking->count + 1, LACKING_NOTES_MAX);
+}
+
+static uint64_t hash_of_tag(const struct calls_batch *batch)
+{
+    return XXH3_64bits(batch->tag.data, batch->tag.size);
+}
+
+/* Under the mutex. */
+static void note_held(struct calls_host *host, note_function *note, struct kv_buffer *ret)
+{
+    const struct jobs *const lists[] = {&host->held, &host->queued, &host->running};
+    struct lacking_batches lacking = {0};
+    const struct job *oldest = NULL;
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        const struct job *job;
+        TAILQ_FOREACH(job, lists[i], link)
+        {
+            const struct calls_batch *batch = job->batch;
+            if (batch->cancelled) {
+                continue;
+            }
+            if (job->why.text[0] != '\0' && (oldest == NULL || is_older(batch, oldest->batch))) {
+                oldest = job;
+            }
+            if (job->strikes >= CALLS_STRIKES_MAX) {
+                note(ret, NOTE_ASIDE "=%" PRIu64 " %u", hash_of_tag(batch),
+                     batch->timestamp.clock.value, (unsigned)batch->timestamp.group.value);
+            }
+            add_if_lacking(host, batch, &lacking);
+        }
+    }
+    if (oldest != NULL) {
+        note(ret, NOTE_CALLS_ALARM "=a batch of calls (see the node's log) %s", oldest->why.text);
+    }
+    for (uint32_t i = 0; i < lacking.count; i++) {
+        const struct calls_batch *batch = lacking.of[i].batch;
+        note(ret, NOTE_LACKING "=%" PRIu64 " %u %" PRIu64, hash_of_tag(batch),
+             batch->timestamp.clock.value, (unsigned)batch->timestamp.group.value,
+             lacking.of[i].hash);
     }
 }
 
@@ -427,27 +658,10 @@ void calls_host_notes(struct calls_host *host, uint16_t level,
                       void (*note)(struct kv_buffer *notes, const char *format, ...),
                       struct kv_buffer *ret)
 {
-    const struct jobs *const lists[] = {&host->held, &host->queued, &host->running};
-    const char *alarm = "";
     begin_keeping(host, false);
     note_missing(host, note, ret);
     pthread_mutex_lock(&host->mutex);
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        const struct job *job;
-        TAILQ_FOREACH(job, lists[i], link)
-        {
-            const struct calls_batch *batch = job->batch;
-            alarm = job->why.text[0] != '\0' ? job->why.text : alarm;
-            if (job->strikes >= CALLS_STRIKES_MAX) {
-                note(ret, NOTE_ASIDE "=%" PRIu64 " %u",
-                     (uint64_t)XXH3_64bits(batch->tag.data, batch->tag.size),
-                     batch->timestamp.clock.value, (unsigned)batch->timestamp.group.value);
-            }
-        }
-    }
-    if (alarm[0] != '\0') {
-        note(ret, NOTE_CALLS_ALARM "=a batch of calls (see the node's log) %s", alarm);
-    }
+    note_held(host, note, ret);
     if (host->calls > 0) {
         note(ret,
              NOTE_CALLS "=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
@@ -462,6 +676,8 @@ void calls_host_notes(struct calls_host *host, uint16_t level,
     pthread_mutex_unlock(&host->mutex);
     note_files(host, level, note, ret);
 }
+
+/* ---- Queues ---- */
 
 void calls_queue_open(struct calls_queue *queue, struct calls_host *host)
 {
@@ -505,6 +721,7 @@ static struct calls_batch *take_from(struct jobs *jobs, struct calls_queue *queu
     }
     struct calls_batch *batch = job->batch;
     TAILQ_REMOVE(jobs, job, link);
+    set_why(job, &(struct file_error){""});
     kv_free(job);
     queue->host->queues_out -= --queue->out == 0;
     queue->host->out--;

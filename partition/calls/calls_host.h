@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_host: where the batches of a node run: never on its own thread, which a procedure could
- * keep. [docs/internals/protocol/calls.md, Q3, Q7, Q8]
+ * keep. [docs/internals/protocol/calls.md, Q3, Q7, Q8, Q10]
  *
  *     calls_queue_add -> queued -> running -> done -> calls_queue_take
- *                           \-> held: its file is missing, or it is set aside; looked at again now
- *                           and then
+ *                           \-> held: its file is missing or untested, or it is set aside; looked
+ *                           at again now and then
  *
- * Threads.  The node's. `report` is called on others. */
+ * Q11 A replica that lacks a file in use, or holds a batch for an operator, could not answer its
+ *     calls. It is *unfit*, and leads only if no other replica can (node_balance.h).
+ *
+ * Threads.  The node's. `report` is called on others.
+ *
+ * Tests. tests/stories/procedure_leader.sh */
 #ifndef PARTITION_CALLS_CALLS_HOST_H
 #define PARTITION_CALLS_CALLS_HOST_H
 
@@ -33,14 +38,19 @@ struct calls_host_settings {
 struct calls_host *calls_host_new(const struct calls_host_settings *settings);
 void calls_host_destroy(struct calls_host **host);
 
-/* Return whether the host has all these procedure files. */
+/* Return whether the host has all these procedure files, which are the ones in use, and has tested
+ * them. */
 bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures);
+
+/* [Q11] Return whether the host is known to lack one of them, or holds a batch of this group. */
+bool calls_host_is_unfit(struct calls_host *host, kv_group_id group,
+                         const struct wire_procedures *procedures);
 
 /* False: the command is a batch that needs a file which the node does not have. */
 bool calls_host_can_run(struct calls_host *host, kv_slice command);
 
 /* Append the notes on procedures (multicast/base/note.h), and problem.procedure_missing if one of
- * these two questions has just had the answer no. A file that needs more than the feature level
+ * these questions has just found a file lacking. A file that needs more than the feature level
  * `level` is shown as unusable. */
 void calls_host_notes(struct calls_host *host, uint16_t level,
                       void (*note)(struct kv_buffer *notes, const char *format, ...),

@@ -21,6 +21,7 @@
 #include "multicast/bft/replica/replica_internal.h"
 #include "multicast/net/link.h"
 #include "oracle/kvd/bft/bft_store_internal.h"
+#include "partition/calls/calls_probe.h"
 
 bool __real_link_send(struct link *link, enum net_lane lane, kv_slice frame);
 bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame);
@@ -153,6 +154,9 @@ static void report(const char *line, void *unused)
 int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
+    if (argc == 4 && strcmp(argv[2], CALLS_PROBE_OPTION) == 0) {
+        calls_probe_main(argv[3]);
+    }
     if (argc == 4) { /* replica --load FILE */
         const char *why = bft_store_try_module(argv[3]);
         puts(why != NULL ? why : "ok");

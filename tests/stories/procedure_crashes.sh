@@ -30,9 +30,10 @@ for way in null:SIGSEGV stack:SIGSEGV abort:SIGABRT exit:'a call of exit'; do
     use_procedures unruly
 done
 
-say "so does a file that fails as it is loaded"
+say "a file that fails as it is loaded is named too, and the node goes on"
 touch "$KV_UNRULY_LOAD"
 { cat "$KV_BIN/procedures/unruly.so" && echo "another file"; } >"$work/early.so"
 mv "$work/early.so" "$KV_CLUSTER/procedures/"
-await 60 grep "loading the procedure file early crashed this node with SIGABRT" "$log"
+await 60 grep "the procedure file early.so .* loading it ends the process (signal 6)" "$log"
+await 60 kvctl put plain 1
 done_

@@ -260,6 +260,32 @@ done_() {
     exit 0
 }
 
+# make_procedures FILE CONSTRUCTOR [FLAG...]: builds a procedure that counts, and has the name of the
+# file. CONSTRUCTOR is C code that runs when the file is loaded; in_node says where.
+make_procedures() {
+    mkdir -p "${1%/*}"
+    cc -shared -fPIC -w -I"${keep_logs%/tests/*}/partition/calls" -o "$work/made.so" -x c - "${@:3}" <<END &&
+#define _GNU_SOURCE
+#include <signal.h>
+#include <time.h>
+#include <unistd.h>
+#include "kv_procedure.h"
+__attribute__((constructor)) static void on_load(int count, char **words)
+{
+    const int in_node = strcmp(words[1], "member") != 0;
+    $2;
+}
+static void add(kv_call *call)
+{
+    kv_call_put(call, "n", kv_call_decimal(call, kv_call_number(call, kv_call_get(call, "n")) + 1));
+    kv_call_answer(call, kv_call_get(call, "n"));
+}
+KV_PROCEDURES({"$(basename "$1" .so)", add});
+END
+        mv "$work/made.so" "$1" && return
+    complain "cannot build $1"
+}
+
 # use_procedures NAME: a file of the build is in use on the local cluster.
 use_procedures() {
     install -D -t "$KV_CLUSTER/procedures" "$KV_BIN/procedures/$1.so"

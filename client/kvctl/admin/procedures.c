@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* procedures: use, drop, list, mode and skip. What files a node has, and what it has set aside, it
- * tells in its status. */
+/* procedures: use, drop, list and mode. A node's status tells which files it has. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "client/kvctl/admin/elastic.h"
 #include "client/lib/admin/kv_directory.h"
 #include "multicast/base/note.h"
 #include "multicast/turns/turns_choice.h"
+#include "partition/calls/calls_imports.h"
 #include "partition/command/call.h"
 
 #define NOTE_BYTES (WIRE_NAME_BYTES_MAX + 32)
@@ -28,13 +27,19 @@ static uint32_t node_count(const struct kvctl_elastic *elastic)
     return elastic->status == NULL ? 0 : kv_cluster_status_nodes(elastic->status);
 }
 
-static struct file file_at(const struct kvctl_elastic *elastic, uint32_t place, const char *name)
+/* Return a node's note on a file, or "". */
+static const char *note_at(const struct kvctl_elastic *elastic, uint32_t place, const char *prefix,
+                           const char *name)
 {
     char note[NOTE_BYTES];
+    snprintf(note, sizeof note, "%s%.*s", prefix, WIRE_NAME_BYTES_MAX + 1, name);
+    return kv_cluster_status_node_note(elastic->status, place, note);
+}
+
+static struct file file_at(const struct kvctl_elastic *elastic, uint32_t place, const char *name)
+{
     char *text = NULL;
-    snprintf(note, sizeof note, NOTE_MODULE "%.*s", WIRE_NAME_BYTES_MAX + 1, name);
-    const uint64_t hash =
-        strtoull(kv_cluster_status_node_note(elastic->status, place, note), &text, 10);
+    const uint64_t hash = strtoull(note_at(elastic, place, NOTE_MODULE, name), &text, 10);
     const char *limit = kv_cluster_status_node_note(elastic->status, place, NOTE_MODULE_LIMIT);
     return (struct file){hash, text[0] != '\0'    ? text + 1
                                : limit[0] != '\0' ? limit
@@ -87,6 +92,8 @@ static enum kvctl_exit await_note(struct kvctl_elastic *elastic, uint32_t place,
     return code;
 }
 
+static enum kvctl_exit print_list(const struct kvctl_elastic *elastic);
+
 /* Leaders go by their own copies, so the next call finds the change only when all have it. */
 static enum kvctl_exit change(struct kvctl_elastic *elastic, kvctl_edit edit)
 {
@@ -95,7 +102,7 @@ static enum kvctl_exit change(struct kvctl_elastic *elastic, kvctl_edit edit)
     for (uint32_t i = 0; i < node_count(elastic) && code == KVCTL_EXIT_OK; i++) {
         code = await_note(elastic, i, NOTE_DIRECTORY, elastic->directory.wanted.version);
     }
-    return code == KVCTL_EXIT_OK ? kvctl_procedures_list(elastic) : code;
+    return code == KVCTL_EXIT_OK ? print_list(elastic) : code;
 }
 
 /* ---- use, drop ---- */
@@ -172,10 +179,41 @@ static enum kvctl_exit edit_use(struct kvctl_elastic *elastic, struct wire_wante
     return code;
 }
 
-enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
+/* Wait until every node has seen and tested the file as it is now. A node limits its test. */
+static enum kvctl_exit await_tests(struct kvctl_elastic *elastic, const char *name)
 {
     uint64_t looks[KV_NODES_MAX] = {0};
     enum kvctl_exit code = KVCTL_EXIT_OK;
+    for (uint32_t i = 0; i < node_count(elastic); i++) {
+        (void)kvctl_elastic_note(elastic, i, NOTE_MODULE_LOOKS, &looks[i], 1);
+    }
+    for (uint32_t i = 0; i < node_count(elastic) && code == KVCTL_EXIT_OK; i++) {
+        code = await_note(elastic, i, NOTE_MODULE_LOOKS, looks[i] + LOOKS_AWAITED);
+        while (code == KVCTL_EXIT_OK && i < node_count(elastic) &&
+               strcmp(file_at(elastic, i, name).text, NOTE_MODULE_UNTESTED) == 0) {
+            code = kvctl_elastic_wait(elastic, "waiting for node %u to test whether %s.so loads",
+                                      kv_cluster_status_node(elastic->status, i).node, name);
+            kvctl_elastic_ask(elastic);
+        }
+    }
+    return code;
+}
+
+/* All nodes have the same file, but older ones do not look at its imports. */
+static void warn_of_imports(const struct kvctl_elastic *elastic, const char *name)
+{
+    char warning[CALLS_IMPORTS_WARNING_BYTES];
+    const char *names = "";
+    for (uint32_t i = 0; i < node_count(elastic) && names[0] == '\0'; i++) {
+        names = note_at(elastic, i, NOTE_MODULE_IMPORTS, name);
+    }
+    while (calls_imports_next_warning(&names, warning)) {
+        kvctl_warn(elastic->options, "procedures use: %s.so %s", name, warning);
+    }
+}
+
+enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
+{
     if (strlen(elastic->arguments.words[0]) > WIRE_NAME_BYTES_MAX ||
         strchr(elastic->arguments.words[0], '=') != NULL) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
@@ -188,14 +226,16 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
                           "procedures use: give only the name, such as 'bank' for bank.so in "
                           "each node's --procedures directory");
     }
-    for (uint32_t i = 0; i < node_count(elastic); i++) {
-        (void)kvctl_elastic_note(elastic, i, NOTE_MODULE_LOOKS, &looks[i], 1);
+    enum kvctl_exit code = await_tests(elastic, elastic->arguments.words[0]);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
     }
-    for (uint32_t i = 0; i < node_count(elastic) && code == KVCTL_EXIT_OK; i++) {
-        code = await_note(elastic, i, NOTE_MODULE_LOOKS, looks[i] + LOOKS_AWAITED);
+    code = find_file(elastic, &(struct file){0});
+    if (code != KVCTL_EXIT_OK) {
+        return code;
     }
-    code = code == KVCTL_EXIT_OK ? find_file(elastic, &(struct file){0}) : code;
-    code = code == KVCTL_EXIT_OK ? kvctl_tags_ensure(elastic) : code;
+    warn_of_imports(elastic, elastic->arguments.words[0]);
+    code = kvctl_tags_ensure(elastic);
     return code == KVCTL_EXIT_OK ? change(elastic, edit_use) : code;
 }
 
@@ -218,7 +258,95 @@ enum kvctl_exit kvctl_procedures_drop(struct kvctl_elastic *elastic)
 
 /* ---- list ---- */
 
-enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
+/* Return the ids of the nodes that lack the version in use, as a JSON array. */
+static json_t *nodes_lacking(const struct kvctl_elastic *elastic, const struct wire_module *module)
+{
+    json_t *nodes = json_array();
+    for (uint32_t i = 0; i < node_count(elastic); i++) {
+        const char *hash = note_at(elastic, i, NOTE_MODULE_MISSING, module->name);
+        if (strtoull(hash, NULL, 10) == module->hash) {
+            json_array_append_new(nodes,
+                                  json_integer(kv_cluster_status_node(elastic->status, i).node));
+        }
+    }
+    return nodes;
+}
+
+/* Say why no node's directory has the version in use. */
+static const char *explain_absence(const struct kvctl_elastic *elastic, const char *name)
+{
+    for (uint32_t i = 0; i < node_count(elastic); i++) {
+        if (note_at(elastic, i, NOTE_MODULE, name)[0] != '\0') {
+            return "(the file has changed since 'kvctl procedures use')";
+        }
+    }
+    return "(the file is no longer in the --procedures directory)";
+}
+
+static void add_file(const struct kvctl_elastic *elastic, const struct wire_module *module,
+                     struct kvctl_table *table, json_t *files)
+{
+    const char *names = procedures_of(elastic, module);
+    json_t *lacking = nodes_lacking(elastic, module);
+    const size_t count = json_array_size(lacking);
+    kvctl_table_add(table, "%s", module->name);
+    kvctl_table_add(table, "%016" PRIx64, module->hash);
+    if (count == 0) {
+        kvctl_table_add(table, "%s",
+                        names != NULL ? names : explain_absence(elastic, module->name));
+    } else {
+        kvctl_table_add(table, "%s%s(this version is missing at %zu %s; see 'kvctl status')",
+                        names != NULL ? names : "", names != NULL ? " " : "", count,
+                        count == 1 ? "node" : "nodes");
+    }
+    json_array_append_new(files, json_pack("{ss so ss? so}", "name", module->name, "hash",
+                                           format_text_json("%016" PRIx64, module->hash),
+                                           "procedures", names, "missing_at", lacking));
+}
+
+/* Return the name of a node's file that cannot be used, or "" after the last one. */
+static const char *unusable_at(const struct kvctl_elastic *elastic, uint32_t place, uint32_t index)
+{
+    char note[NOTE_NAME_BYTES];
+    snprintf(note, sizeof note, NOTE_MODULE_UNUSABLE, index);
+    return kv_cluster_status_node_note(elastic->status, place, note);
+}
+
+static json_t *unusable_files(const struct kvctl_elastic *elastic)
+{
+    json_t *files = json_array();
+    for (uint32_t i = 0; i < node_count(elastic); i++) {
+        const char *name;
+        for (uint32_t f = 0; (name = unusable_at(elastic, i, f))[0] != '\0'; f++) {
+            json_array_append_new(
+                files, json_pack("{so si so}", "name", format_text_json("%s", name), "node",
+                                 (int)kv_cluster_status_node(elastic->status, i).node, "error",
+                                 format_text_json("%s", file_at(elastic, i, name).text)));
+        }
+    }
+    return files;
+}
+
+/* Each file gets one line, from the first node that cannot use it. */
+static void warn_of_unusable(const struct kvctl_elastic *elastic)
+{
+    for (uint32_t i = 0; i < node_count(elastic); i++) {
+        const char *name;
+        for (uint32_t f = 0; (name = unusable_at(elastic, i, f))[0] != '\0'; f++) {
+            uint32_t first = 0;
+            while (first < i && note_at(elastic, first, NOTE_MODULE, name)[0] != '0') {
+                first++;
+            }
+            if (first == i) {
+                kvctl_warn(elastic->options, "%s.so cannot be used at node %u: %s", name,
+                           kv_cluster_status_node(elastic->status, i).node,
+                           file_at(elastic, i, name).text);
+            }
+        }
+    }
+}
+
+static enum kvctl_exit print_list(const struct kvctl_elastic *elastic)
 {
     const struct wire_procedures *procedures = &elastic->directory.wanted.procedures;
     struct kvctl_table table = {.columns = 3};
@@ -226,15 +354,7 @@ enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
     json_t *modes = json_array();
     for (const struct wire_module *module = procedures->modules;
          module < procedures->modules + procedures->module_count; module++) {
-        const char *names = procedures_of(elastic, module);
-        kvctl_table_add(&table, "%s", module->name);
-        kvctl_table_add(&table, "%016" PRIx64, module->hash);
-        kvctl_table_add(&table, "%s",
-                        names != NULL ? names
-                                      : "(the file has changed since 'kvctl procedures use')");
-        json_array_append_new(files, json_pack("{ss so ss?}", "name", module->name, "hash",
-                                               format_text_json("%016" PRIx64, module->hash),
-                                               "procedures", names));
+        add_file(elastic, module, &table, files);
     }
     for (const struct wire_mode *mode = procedures->modes;
          mode < procedures->modes + procedures->mode_count; mode++) {
@@ -244,8 +364,8 @@ enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
         json_array_append_new(modes, json_pack("{so ss}", "tag", format_text_json("%s", mode->tag),
                                                "mode", turns_mode_name(mode->mode)));
     }
-    json_t *json = json_pack("{sb so so}", "tags", elastic->directory.homes.tags, "files", files,
-                             "modes", modes);
+    json_t *json = json_pack("{sb so so so}", "tags", elastic->directory.homes.tags, "files", files,
+                             "modes", modes, "unusable", unusable_files(elastic));
     if (elastic->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_table_clear(&table);
         kvctl_print_json(stdout, json);
@@ -260,9 +380,24 @@ enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
     return KVCTL_EXIT_OK;
 }
 
-/* ---- mode, skip ---- */
+enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
+{
+    /* A node that has just started does not know its files yet. */
+    for (uint32_t i = 0; i < node_count(elastic); i++) {
+        const enum kvctl_exit code = await_note(elastic, i, NOTE_MODULE_LOOKS, 1);
+        if (code != KVCTL_EXIT_OK) {
+            return code;
+        }
+    }
+    if (elastic->options->output != KVCTL_OUTPUT_JSON) {
+        warn_of_unusable(elastic);
+    }
+    return print_list(elastic);
+}
 
-static enum kvctl_exit check_tag(const struct kvctl_elastic *elastic)
+/* ---- mode ---- */
+
+enum kvctl_exit kvctl_procedures_check_tag(const struct kvctl_elastic *elastic)
 {
     if (!wire_is_tag(kv_slice_of_text(elastic->arguments.words[0]))) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
@@ -311,68 +446,6 @@ static enum kvctl_exit edit_mode(struct kvctl_elastic *elastic, struct wire_want
 
 enum kvctl_exit kvctl_procedures_mode(struct kvctl_elastic *elastic)
 {
-    const enum kvctl_exit code = check_tag(elastic);
+    const enum kvctl_exit code = kvctl_procedures_check_tag(elastic);
     return code == KVCTL_EXIT_OK ? change(elastic, edit_mode) : code;
-}
-
-/* Return the timestamp of the batch that a node has quarantined; its clock is 0 if there is none.
- * Only a borrowing call can have another group's timestamp, so older nodes name no group. */
-static kv_timestamp aside_at(const struct kvctl_elastic *elastic, kv_node_id node, kv_slice tag,
-                             kv_group_id home)
-{
-    char note[NOTE_BYTES];
-    uint64_t numbers[2] = {0};
-    bool has_group = false;
-    snprintf(note, sizeof note, NOTE_ASIDE, (uint64_t)XXH3_64bits(tag.data, tag.size));
-    for (uint32_t i = 0; i < node_count(elastic); i++) {
-        if (kv_cluster_status_node(elastic->status, i).node == node.value) {
-            has_group = kvctl_elastic_note(elastic, i, note, numbers, 2);
-        }
-    }
-    const kv_group_id group = {(uint16_t)(numbers[1] % KV_GROUPS_MAX)};
-    return (kv_timestamp){{numbers[0]}, has_group ? group : home};
-}
-
-/* The map does not name the home of a tag below the edge of a split bucket. */
-static kv_group_id home_of_tag(const struct kvctl_elastic *elastic, kv_slice tag)
-{
-    const struct wire_directory *directory = &elastic->directory;
-    const kv_op where = {.code = KV_OP_WHERE, .key = kv_bytes_of(tag.data, tag.size)};
-    kv_result *result = NULL;
-    if (directory->wanted.splits != WIRE_SPLITS_UNSET && wire_is_tag(tag)) {
-        (void)kv_execute(elastic->client, &where, &result);
-    }
-    const uint32_t told = kv_result_place(result, 0).partition;
-    kv_result_free(result);
-    const bool is_known = told != 0 && told <= directory->partitions;
-    return (kv_group_id){is_known ? (uint16_t)told : directory->homes.of[wire_bucket_of(tag)]};
-}
-
-/* [Q8] A member that has not set it aside may have answered its calls. */
-enum kvctl_exit kvctl_procedures_skip(struct kvctl_elastic *elastic)
-{
-    const kv_slice tag = kv_slice_of_text(elastic->arguments.words[0]);
-    const kv_group_id home = home_of_tag(elastic, tag);
-    const struct wire_config *members = &elastic->directory.members[home.value].config;
-    const kv_timestamp batch = aside_at(elastic, members->members[0].node, tag, home);
-    enum kvctl_exit code = check_tag(elastic);
-    for (uint32_t i = 0; (i == 0 || i < members->count) && code == KVCTL_EXIT_OK; i++) {
-        const kv_timestamp found = aside_at(elastic, members->members[i].node, tag, home);
-        if (batch.clock.value == 0 || kv_timestamp_compare(found, batch) != 0) {
-            code = kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                              "procedures skip: all replicas of partition %u must be running and "
-                              "have quarantined the same batch of this tag; node %u has not",
-                              (unsigned)home.value, (unsigned)members->members[i].node.value);
-        }
-    }
-    const kv_status status =
-        code == KVCTL_EXIT_OK ? kv_directory_skip(elastic->client, home, tag, batch) : KV_OK;
-    if (status != KV_OK) {
-        return kvctl_fail_status(elastic->options, elastic->client, status, elastic->command->name);
-    }
-    if (code == KVCTL_EXIT_OK) {
-        kvctl_elastic_result(elastic, json_pack("{sb}", "skipped", true),
-                             "skipped: the calls of that batch have FAILED");
-    }
-    return code;
 }

@@ -223,6 +223,14 @@ static bool write_pid(const struct kvctl_local *local, uint32_t node, pid_t pid,
            STATUS_OK;
 }
 
+/* This is not an option of kvd, because an older one would refuse that. */
+static void name_procedures(const struct kvctl_local *local)
+{
+    char procedures[PATH_MAX];
+    snprintf(procedures, sizeof(procedures), "%s/procedures", local->directory);
+    (void)setenv("KVD_PROCEDURES", procedures, 0);
+}
+
 /* posix_spawn may return before the kernel shows the new command line; until then the process
  * would not be known as ours. One that has ended by then never is. */
 static void wait_until_known(const struct kvctl_local *local, uint32_t node, pid_t pid)
@@ -272,9 +280,7 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
     snprintf(config, sizeof(config), "%s/" KVCTL_FILE_NAME, local->directory);
     snprintf(data, sizeof(data), "%s", kvctl_node_path(local, node, "data"));
     snprintf(number, sizeof(number), "%u", node);
-    char procedures[PATH_MAX];
-    snprintf(procedures, sizeof(procedures), "%s/procedures", local->directory);
-    (void)setenv("KVD_PROCEDURES", procedures, 0); /* no option: an older kvd would refuse it */
+    name_procedures(local);
     /* An older kvctl also removes a file of this name when it destroys the cluster. */
     (void)setenv("KVD_MONITOR_PORT_FILE", kvctl_node_path(local, node, "addresses"), 1);
     char *words[] = {kvd, "--config", config, "--node", number, "--dir", data, NULL};
@@ -395,6 +401,7 @@ bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node,
         return false;
     }
     snprintf(log, sizeof(log), "/proc/self/fd/%d", told[1]);
+    name_procedures(local);
     const int failure = spawn(words, log, &pid);
     close(told[1]);
     if (failure != 0) {

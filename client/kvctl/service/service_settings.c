@@ -10,6 +10,7 @@
 
 #include "client/kvctl/service/service_probe.h"
 #include "multicast/base/clock.h"
+#include "partition/calls/calls_imports.h"
 
 /* A replica loads no larger module. */
 #define MODULE_BYTES_MAX ((size_t)64 * 1024 * 1024)
@@ -34,6 +35,16 @@ static int is_module(const struct dirent *entry)
     return entry->d_name[0] != '.' && ending != NULL && strcmp(ending, ".so") == 0;
 }
 
+static void warn_of_imports(const struct service *service, const char *name, kv_slice file)
+{
+    char imports[CALLS_IMPORTS_BYTES];
+    char warning[CALLS_IMPORTS_WARNING_BYTES];
+    calls_imports_find(file, imports);
+    for (const char *names = imports; calls_imports_next_warning(&names, warning);) {
+        kvctl_warn(service->options, "procedures: %s %s", name, warning);
+    }
+}
+
 static bool keep_module(struct service *service, const char *name, bft_digest *ret)
 {
     struct kv_buffer bytes = {0};
@@ -46,6 +57,7 @@ static bool keep_module(struct service *service, const char *name, bft_digest *r
     *ret = bft_sodium()->hash(BFT_HASH_OF_MODULE, (kv_slice){0}, kv_buffer_slice(&bytes));
     const struct file_path to = module_path(service, *ret);
     if (status == STATUS_OK && stat(to.text, &(struct stat){0}) != 0) {
+        warn_of_imports(service, name, kv_buffer_slice(&bytes));
         status = file_create_directory(service_path(service, "procedures").text, S_IRWXU, &error);
         status = status == STATUS_OK ? file_replace(NULL, to.text, kv_buffer_slice(&bytes), &error)
                                      : status;

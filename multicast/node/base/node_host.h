@@ -13,6 +13,9 @@ struct node_host {
     bool (*is_equipped)(void *context, const struct wire_wanted *wanted);
     /* Return whether the host can execute this log entry. Until then a learner does not take it. */
     bool (*can_execute)(void *context, const struct wire_entry *entry);
+    /* Return NULL, or a constant text that says why this node should not lead a partition. Such a
+     * replica is *unfit* (node_balance.h). */
+    const char *(*why_unfit)(void *context, kv_group_id group, const struct wire_wanted *wanted);
     /* Append lines with node_note. `level` is the feature level in force. */
     void (*notes)(void *context, uint16_t level, struct kv_buffer *ret);
     void *context;

@@ -147,22 +147,17 @@ static bool are_all_alike(const struct node *node, const struct node_member *mem
     return alike;
 }
 
-/* Neither --keep-leaders nor an operator's choice prevents this, because the group takes no
- * writes. */
-static void give_up_groups(struct node *node)
+/* Neither --keep-leaders nor an operator's choice prevents this, because the group cannot do its
+ * work here. */
+static void give_up_group(struct node *node, struct node_member *member, const char *why)
 {
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        struct node_member *member = &node->members[i];
-        const kv_node_id to = successor_with_room(node, member);
-        tell_replicas(node, member, node->self);
-        member->membership->balance.steady = 0;
-        member->membership->balance.commit = raft_commit(order_raft(member->order));
-        if (to.value != 0 && transfer(node, member, to) == STATUS_OK) {
-            node_report(node,
-                        "group %u: transfers the leadership to node %u, because this node's disk "
-                        "is full",
-                        (unsigned)member->group.value, (unsigned)to.value);
-        }
+    const kv_node_id to = successor_with_room(node, member);
+    tell_replicas(node, member, node->self);
+    member->membership->balance.steady = 0;
+    member->membership->balance.commit = raft_commit(order_raft(member->order));
+    if (to.value != 0 && transfer(node, member, to) == STATUS_OK) {
+        node_report(node, "group %u: transfers the leadership to node %u, because %s",
+                    (unsigned)member->group.value, (unsigned)to.value, why);
     }
 }
 
@@ -171,7 +166,7 @@ enum status node_balance_transfer(struct node *node, struct node_member *member,
     if (target.value == 0 && !are_all_alike(node, member)) {
         return transfer(node, member, successor_with_room(node, member));
     }
-    if (!node_space_is_low(node) && is_full(node, member, target)) {
+    if (!node_space_is_low(node) && member->why_unfit == NULL && is_full(node, member, target)) {
         return STATUS_INVALID;
     }
     return transfer(node, member, target);
@@ -278,7 +273,9 @@ void node_balance_tick(struct node *node)
 
     /* Full nodes that do not know of each other would pass their groups around for ever. */
     if (node_space_is_low(node) && can_tell_replicas(node)) {
-        give_up_groups(node);
+        for (uint32_t i = 0; i < node->member_count; i++) {
+            give_up_group(node, &node->members[i], "this node's disk is full");
+        }
         return;
     }
     const kv_group_set named = rank_voters(node, &ranks);
@@ -288,6 +285,10 @@ void node_balance_tick(struct node *node)
         const kv_node_id first = preferred[member->group.value];
         const bool asked = kv_group_set_has(named, member->group);
         const kv_node_id to = asked ? or_substitute(node, member, first) : first;
+        if (member->why_unfit != NULL && can_tell_replicas(node)) {
+            give_up_group(node, member, member->why_unfit);
+            continue;
+        }
         if (node_lags(node, member)) {
             tell_replicas(node, member, node->self); /* like a full node, it is no fit leader */
         }

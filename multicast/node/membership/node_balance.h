@@ -9,7 +9,9 @@
  * unwell (node_mesh.h): the next choice of a preference takes its place.
  *
  * A leader whose disk is full rejects writes that its group could take. So such a node tells the
- * other replicas, gives up its groups to those that have room, and is given none.
+ * other replicas, gives up its groups to those that have room, and is given none. A replica
+ * that its host calls unfit (node_host.h) does the same for its group, and stands last in
+ * elections. If all replicas are full or unfit, the leader stays.
  *
  * Threads. The node's own. */
 #ifndef MULTICAST_NODE_NODE_BALANCE_H
@@ -33,7 +35,7 @@ struct node_balance {
     struct node_balance_full {
         kv_node_id node;
         kv_instant until;
-    } full[KV_MEMBERS_MAX]; /* replicas that have said that their disk is full */
+    } full[KV_MEMBERS_MAX]; /* replicas that have said that they should not lead */
 };
 
 /* This table has a rank for each group and each position in its configuration. A lower rank makes a

@@ -39,6 +39,17 @@ bool node_host_refuses(const struct node *node, const struct node_member *member
     return !able;
 }
 
+void node_members_ask_host(struct node *node)
+{
+    const struct node_host *host = node->settings.host;
+    for (uint32_t i = 0; i < node->member_count && host != NULL; i++) {
+        struct node_member *member = &node->members[i];
+        if (!kv_group_equal(member->group, KV_GROUP_ORACLE)) {
+            member->why_unfit = host->why_unfit(host->context, member->group, &node->map->wanted);
+        }
+    }
+}
+
 enum node_member_change node_members_follow(struct node *node, kv_group_id group)
 {
     const struct wire_directory *map = node->map;

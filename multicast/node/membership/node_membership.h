@@ -82,6 +82,9 @@ enum node_member_change { NODE_MEMBER_UNCHANGED, NODE_MEMBER_COMES, NODE_MEMBER_
 /* Tell a group's replica of a new map, or return that the caller is to open or to close it. */
 enum node_member_change node_members_follow(struct node *node, kv_group_id group);
 
+/* Ask the host which replicas are unfit to lead. It then also reports what it lacks. */
+void node_members_ask_host(struct node *node);
+
 /* The group's replica is being closed for good. */
 void node_peers_forget_group(struct node *node, kv_group_id group);
 

@@ -15,6 +15,7 @@
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_host.h"
 #include "partition/calls/calls_modules.h"
+#include "partition/calls/calls_probe.h"
 #include "partition/engine/engine_release.h"
 #include "partition/kv/kv_direct.h"
 
@@ -212,23 +213,22 @@ static struct file_path path_of(const struct bft_store *store, const char *name)
     return path;
 }
 
-static const kv_procedure *load_procedures(const char *path, struct file_error *error)
+static const kv_procedure *load_procedures(const char *path)
 {
     uint16_t level = 0;
-    const kv_procedure *procedures = calls_modules_load(path, &level, error);
-    if (procedures != NULL && level >= WIRE_LEVEL_BORROWING) {
-        (void)file_fail(error, STATUS_INVALID,
-                        "it uses " CALLS_NEWER_FUNCTIONS ", which a Byzantine service lacks; name "
-                        "each row with kv_call_get and kv_call_put instead");
-        return NULL;
-    }
-    return procedures;
+    const kv_procedure *procedures = calls_modules_load(path, &level, NULL);
+    return level < WIRE_LEVEL_BORROWING ? procedures : NULL;
 }
 
 const char *bft_store_try_module(const char *path)
 {
-    static struct file_error error;
-    return load_procedures(path, &error) == NULL ? error.text : NULL;
+    static struct calls_probe_result result;
+    result = calls_probe_run(path, CALLS_SECONDS);
+    if (result.level >= WIRE_LEVEL_BORROWING) {
+        return "it uses " CALLS_NEWER_FUNCTIONS ", which a Byzantine service lacks; name each row "
+               "with kv_call_get and kv_call_put instead";
+    }
+    return result.level == 0 ? result.text.text : NULL;
 }
 
 static bool load_module(struct bft_store *store, uint32_t i, bft_digest wanted)
@@ -246,7 +246,7 @@ static bool load_module(struct bft_store *store, uint32_t i, bft_digest wanted)
     kv_buffer_close(&bytes);
     batches->loaded[i] = wanted;
     batches->setting.files[i] = batches->names[i];
-    batches->setting.modules[i] = BFT_SAME(found, wanted) ? load_procedures(path.text, NULL) : NULL;
+    batches->setting.modules[i] = BFT_SAME(found, wanted) ? load_procedures(path.text) : NULL;
     return batches->setting.modules[i] != NULL;
 }
 

@@ -11,7 +11,8 @@
 struct replica_application bft_store_new(struct replica_journal *journal);
 void bft_store_destroy(struct replica_application application);
 
-/* Load a procedure file into this process. NULL, or why that failed, valid until the next call. */
+/* Load a procedure file in a child process (calls_probe.h). Return NULL, or why a replica could not
+ * use it, valid until the next call. */
 const char *bft_store_try_module(const char *path);
 
 /* Call replica_run with such a store and a monitor, and again whenever it returns END. Reports its

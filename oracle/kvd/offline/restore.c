@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "multicast/file/file_facts.h"
+#include "partition/calls/calls_modules.h"
 #include "partition/backup/backup_chain.h"
 #include "partition/backup/backup_file.h"
 #include "multicast/base/assert.h"
@@ -153,6 +154,35 @@ static void warn_of_freezes(struct restore *restore, const struct wire_freezes *
     }
 }
 
+static bool has_version(const char *directory, const char *name, uint64_t hash)
+{
+    char path[FILE_PATH_BYTES];
+    return directory != NULL &&
+           (size_t)snprintf(path, sizeof path, "%s/%s.so", directory, name) < sizeof path &&
+           calls_modules_is_version(path, hash);
+}
+
+static void warn_of_procedures(struct restore *restore, const struct wire_procedures *procedures)
+{
+    const char *directory = restore->settings->procedures;
+    for (uint32_t i = 0; i < procedures->module_count; i++) {
+        const struct wire_module *module = &procedures->modules[i];
+        char hash[sizeof "0123456789abcdef"];
+        snprintf(hash, sizeof hash, "%016" PRIx64, module->hash);
+        if (has_version(directory, module->name, module->hash) ||
+            has_version(directory, hash, module->hash)) {
+            continue;
+        }
+        erase_progress(restore);
+        fprintf(stderr,
+                "kvd: warning: the backup uses version %s of the procedure file %s.so%s%s; before "
+                "the first call, copy exactly that version to each node, or run 'kvctl procedures "
+                "use %s' with another one\n",
+                hash, module->name, directory != NULL ? ", which is not in " : "",
+                directory != NULL ? directory : "", module->name);
+    }
+}
+
 /* Revoke the certificates of a node that the old cluster had removed. Return why not, or NULL. */
 static const char *revoke_node(const struct restore *restore, uint16_t level,
                                struct wire_users *users, kv_node_id id)
@@ -285,6 +315,7 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
         struct oracle_machine *oracle = machine.state;
         limit_preferences(restore, engine_level(engine).number, &oracle->directory);
         warn_of_freezes(restore, &oracle->directory.wanted.freezes);
+        warn_of_procedures(restore, &oracle->directory.wanted.procedures);
     }
     if (status == STATUS_OK) {
         status = renew_mark(restore, group, &machine, &mark);

@@ -19,8 +19,9 @@ struct restore_settings {
     bool is_blank; /* a node has run there, but joined no group; files such as procedures stay */
     bool repeats;  /* A restore with this `clock` was interrupted, so a later file is INVALID. */
     const char *file;
-    const char *key_path; /* of an encrypted file; may be NULL */
-    uint64_t clock;       /* the new cluster begins behind it, or behind the cut if that is later */
+    const char *key_path;   /* of an encrypted file; may be NULL */
+    const char *procedures; /* the operator's directory of procedure files; NULL: unknown */
+    uint64_t clock; /* the new cluster begins behind it, or behind the cut if that is later */
     uint64_t state_bytes;
     const struct node_settings *door; /* for node_auth_after_restore */
 };

@@ -12,6 +12,14 @@ static bool host_can_execute(void *context, const struct wire_entry *entry)
     return calls_host_can_run(context, wire_entry_body(entry));
 }
 
+static const char *host_why_unfit(void *context, kv_group_id group,
+                                  const struct wire_wanted *wanted)
+{
+    return calls_host_is_unfit(context, group, &wanted->procedures)
+               ? "this node cannot run its procedure calls"
+               : NULL;
+}
+
 static void host_notes(void *context, uint16_t level, struct kv_buffer *ret)
 {
     calls_host_notes(context, level, node_note, ret);
@@ -19,5 +27,6 @@ static void host_notes(void *context, uint16_t level, struct kv_buffer *ret)
 
 struct node_host application_host(struct calls_host *calls)
 {
-    return (struct node_host){host_is_equipped, host_can_execute, host_notes, calls};
+    return (struct node_host){host_is_equipped, host_can_execute, host_why_unfit, host_notes,
+                              calls};
 }

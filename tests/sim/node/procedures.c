@@ -5,6 +5,8 @@
 #include <elf.h>
 #include <link.h>
 
+#include "multicast/wire/level.h"
+#include "partition/calls/calls_probe.h"
 #include "partition/calls/kv_procedure.h"
 #include "partition/engine/engine_batch.h"
 
@@ -178,4 +180,21 @@ OS_WRAP(dlinfo, int, (void *library, int request, void *ret), (library, request,
     (void)library, (void)request;
     *(struct link_map **)ret = &map;
     return 0;
+}
+
+/* No child process tests the file. */
+OS_WRAP(calls_probe_start, enum status,
+        (struct calls_probe * probe, const char *path, uint32_t seconds, struct file_error *error),
+        (probe, path, seconds, error))
+{
+    (void)probe, (void)path, (void)seconds, (void)error;
+    return STATUS_OK;
+}
+
+OS_WRAP(calls_probe_poll, bool, (struct calls_probe * probe, struct calls_probe_result *ret),
+        (probe, ret))
+{
+    (void)probe;
+    *ret = (struct calls_probe_result){WIRE_LEVEL_FIRST, {PROCEDURES_COUNT}};
+    return true;
 }

@@ -1,5 +1,6 @@
 kv_test(unit calls_ahead test_ahead.c LIBS kv_calls_host)
 kv_test(unit calls_closer test_closer.c LIBS kv_machine)
+kv_test(unit calls_imports test_imports.c LIBS kv_calls_imports)
 kv_test(unit calls_list test_list.c LIBS kv_calls_host)
 kv_test(unit calls_pace test_pace.c LIBS kv_machine)
 kv_test(unit calls_run test_run.c LIBS kv_calls_host)
