@@ -258,12 +258,22 @@ static kv_status prepare_group(kv_client *client, uint32_t group, uint64_t until
     if (!ask_around(client, &listener, &request, until_us)) {
         return kv_no_answer(client);
     }
-    return listener.reply.state == WIRE_BACKUP_READY ? KV_OK : KV_BUSY;
+    if (listener.reply.state != WIRE_BACKUP_READY) {
+        return KV_BUSY;
+    }
+    return client->piece.size == 0 ? KV_OK : KV_FAILED;
 }
 
 static void explain_unprepared(kv_client *client, uint32_t group, kv_status status)
 {
-    if (status == KV_BUSY || status == KV_UNAVAILABLE) {
+    const kv_slice tag = kv_buffer_slice(&client->piece);
+    if ((status == KV_BUSY || status == KV_FAILED) && tag.size > 0) {
+        kv_set_error(client,
+                     "group %u is not ready for a backup: a call on the tag %.*s is still running, "
+                     "and the backup cannot leave it out; try again when it has ended, and see "
+                     "'kvctl status' if it does not end",
+                     group, (int)tag.size, (const char *)tag.data);
+    } else if (status == KV_BUSY || status == KV_UNAVAILABLE) {
         kv_set_error(client, "group %u is not ready for a backup: %s", group,
                      status == KV_BUSY ? "its node is writing a checkpoint" : "it has no leader");
     }

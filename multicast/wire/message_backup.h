@@ -6,6 +6,8 @@
 #include "multicast/base/bytes.h"
 #include "multicast/base/ids.h"
 
+/* The reply to a PREPARE may have a tag as its bytes: a marker would wait for a slow call of that
+ * tag. With READY, the node has given up waiting for it. An older client then tries the marker. */
 enum wire_backup_step {
     WIRE_BACKUP_PREPARE = 1, /* be ready to cut: begin no checkpoints for a moment */
     WIRE_BACKUP_READ = 2,    /* the piece of the group's image at `offset` */

@@ -10,9 +10,6 @@
 
 #define STEPS_FIRST 2
 
-/* [DR2] A read holds a tag back for about this many of the tag's own batches. */
-#define DRAIN_BATCHES 4
-
 static struct turns_choice *choice_of(struct calls_closer *closer, kv_slice tag)
 {
     return &closer->choices[wire_bucket_of(tag) % CALLS_CHOICES];
@@ -44,7 +41,7 @@ bool calls_closer_yields(const struct calls_closer *closer, const struct calls_t
     if (!engine_drains_tag(engine, calls_tag_name(tag), &others_us)) {
         return false;
     }
-    return others_us * 1000 <= DRAIN_BATCHES * calls_window_batch_ns(&closer->window, tag);
+    return others_us * 1000 <= MACHINE_DRAIN_BATCHES * calls_window_batch_ns(&closer->window, tag);
 }
 
 /* [waiting.md, SK5] A batch that waits for one key would hold all others of its tag. */

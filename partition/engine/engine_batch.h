@@ -78,6 +78,9 @@ uint32_t engine_tag_locks(const struct engine_batch *batch, struct engine_inside
 struct engine_batch *engine_tag_batch(const struct engine *engine, kv_slice tag,
                                       kv_timestamp timestamp);
 kv_slice engine_tag_name(const struct engine_tag *tag);
+/* Return the oldest unfinished command on several groups that needs the batch's tag, or NULL. That
+ * may be the batch itself. */
+const struct engine_run *engine_tag_first_joint(const struct engine_batch *batch);
 
 /* ---- engine_batch.c ---- */
 

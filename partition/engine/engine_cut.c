@@ -14,11 +14,21 @@
  *    votes under way between those states: what is still remembered of messages can be forgotten by whoever begins with them.
  * 5. Who waits for a lock does not hold up a cut, unless he is a change to several groups: locks themselves, which are no part of what
  *    begins anew, and commands of this group alone, which stand behind the gate from then on as if they had been delivered there.
- *    From feature level 16, the mark rejects the commands that wait for a held lock [locks.md, L10]. */
+ *    From feature level 16, the mark rejects the commands that wait for a held lock [locks.md, L10].
+ * 6. A running batch of calls is left out too, if it concerns no other group and this leader has
+ *    ordered it [backups.md, C5]. It is saved as waiting for its turn (engine_save.c). For other
+ *    slow batches, the leader makes way before the mark comes (engine_drain.h, DR5). */
 #include "partition/engine/engine_internal.h"
 
 /* Many exchanges with other groups, and the driver's turn; short for a client that waits meanwhile. */
 #define CUT_US 2000000
+
+/* [DR5] Calls yield for this long after an obstacle was last seen, unless the cut is taken sooner.
+ * The other partitions may need some of that time for their own obstacles. */
+#define WAY_US 5000000
+
+/* [DR5] A backup does not wait for a batch that has run this long, because other calls wait too. */
+#define OBSTACLE_US_MAX 20000000
 
 struct engine_cut engine_cut(const struct engine *engine)
 {
@@ -44,9 +54,66 @@ void engine_cut_begin(struct engine *engine, kv_timestamp timestamp, kv_term ter
         (struct engine_cut){.state = ENGINE_CUT_WAITING, .timestamp = timestamp, .term = term};
 }
 
+/* [backups.md, C5] */
+static bool can_leave_out(const struct engine_batch *batch, kv_term term)
+{
+    return kv_group_set_count(batch->run->destinations) == 1 &&
+           batch->run->entry->term.value == term.value;
+}
+
+static bool is_reached(const struct engine *engine)
+{
+    const struct engine_batch *batch;
+    uint32_t left_out = 0;
+    if (engine->open[ENGINE_OPEN_JOINT] > 0) {
+        return false;
+    }
+    TAILQ_FOREACH(batch, &engine->batches.active, of_active)
+    {
+        KV_ASSERT(batch->run->open == ENGINE_OPEN_TURNED);
+        left_out += can_leave_out(batch, engine->cut.term);
+    }
+    return engine->open[ENGINE_OPEN_TURNED] == left_out;
+}
+
+/* [DR5] Return the oldest running batch that a cut in this term would probably wait for too long. */
+static const struct engine_batch *find_obstacle(const struct engine *engine, kv_term term,
+                                                kv_instant now)
+{
+    const bool has_slow_loans = engine_stuck_loan_us(engine) > CUT_US;
+    const struct engine_batch *batch;
+    TAILQ_FOREACH(batch, &engine->batches.active, of_active)
+    {
+        const struct engine_run *awaited =
+            can_leave_out(batch, term) ? engine_tag_first_joint(batch) : batch->run;
+        if (awaited == NULL) {
+            continue;
+        }
+        const uint64_t slow_us = ENGINE_CUT_SLOW_US + engine_exchanges_us(engine);
+        if (kv_instant_reached(kv_instant_add(awaited->wait.since, slow_us), now) ||
+            (has_slow_loans && engine_run_is_borrowing(awaited))) {
+            return batch;
+        }
+    }
+    return NULL;
+}
+
+kv_slice engine_cut_expect(struct engine *engine, kv_term term, kv_instant now,
+                           bool *ret_is_overdue)
+{
+    const struct engine_batch *obstacle = find_obstacle(engine, term, now);
+    *ret_is_overdue = obstacle != NULL &&
+                      kv_instant_reached(kv_instant_add(obstacle->since, OBSTACLE_US_MAX), now);
+    if (obstacle == NULL) {
+        return (kv_slice){0};
+    }
+    engine_drain_for_cut(engine, *ret_is_overdue ? (kv_instant){0} : kv_instant_add(now, WAY_US));
+    return engine_tag_name(obstacle->tag);
+}
+
 void engine_cut_advance(struct engine *engine)
 {
-    if (engine->cut.state == ENGINE_CUT_WAITING && engine_gate_is_reached(engine)) {
+    if (engine->cut.state == ENGINE_CUT_WAITING && is_reached(engine)) {
         engine->cut.state = ENGINE_CUT_REACHED;
         engine_gate_shut(engine);
     }
@@ -54,6 +121,9 @@ void engine_cut_advance(struct engine *engine)
 
 void engine_cut_leave(struct engine *engine)
 {
+    if (engine->cut.state == ENGINE_CUT_WAITING) { /* The backup will try another mark. */
+        (void)engine_cut_expect(engine, engine->cut.term, engine->now, &(bool){false});
+    }
     if (engine_cut_is_open(engine)) {
         engine->cut.state = ENGINE_CUT_MISSED;
     }
@@ -67,6 +137,7 @@ void engine_cut_end(struct engine *engine, bool taken)
     KV_ASSERT(engine->gate.closed && engine->gate.cuts);
     engine->cut.state = taken ? ENGINE_CUT_TAKEN : ENGINE_CUT_MISSED;
     engine->gate.at = engine->now; /* it opens with the next step */
+    engine_drain_for_cut(engine, (kv_instant){0});
 }
 
 /* ---- Beginning with the state of a cut ---- */

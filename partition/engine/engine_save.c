@@ -108,10 +108,20 @@ static unsigned engine_run_flags(const struct engine_run *run)
            (run->veto.phase == ENGINE_VETO_RESOLVED ? ENGINE_SAVED_RESOLVED : 0u);
 }
 
+/* A running batch begins again after a load, so it may as well wait for its turn again. A restore
+ * then drops it [backups.md, C5]. A batch of several groups has voted, and keeps its turn. */
+static enum engine_run_state engine_saved_state(const struct engine_run *run)
+{
+    if (run->batch != NULL && run->batch->active && kv_group_set_count(run->destinations) == 1) {
+        return ENGINE_RUN_QUEUED;
+    }
+    return run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state;
+}
+
 static void engine_save_run(const struct engine_run *run, struct kv_buffer *scratch,
                             struct kv_buffer *ret)
 {
-    const unsigned state = run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state;
+    const unsigned state = engine_saved_state(run);
     kv_le_write_u8(ret, (uint8_t)(state | (run->lined ? ENGINE_SAVED_LINED : 0u) |
                                   (run->own_position != 0 ? ENGINE_SAVED_RECORDED : 0u)));
     kv_le_write_u8(ret, (uint8_t)run->refusal);

@@ -56,6 +56,10 @@ bool engine_tag_is_slow(const struct engine *engine, kv_slice tag);
  * is never so while engine_has_draining_read, which needs no command, is false. */
 bool engine_drains_borrowing(const struct engine *engine);
 bool engine_has_draining_read(const struct engine *engine);
+/* [DR5] Return whether a backup needs borrowing calls to wait. */
+bool engine_drains_for_cut(const struct engine *engine);
+/* [DR2] A tag goes on if another's batch has run this many times as long as its own would take. */
+#define MACHINE_DRAIN_BATCHES 4
 /* [DR1] Return whether a read needs the tag to begin no batch. *ret_others_us is then how long the
  * oldest batch of another tag in its range has been running. */
 bool engine_drains_tag(const struct engine *engine, kv_slice tag, uint64_t *ret_others_us);
@@ -67,7 +71,7 @@ void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t mo
 /* [BC7] A leader leaves at most this many borrowing calls of a tag unfinished. */
 #define MACHINE_BORROWING_MAX 32U
 
-/* The next four are for the driver. */
+/* The next five are for the driver. */
 
 /* Return BATCH or LOAN if the command that engine_fits has just seen is a borrowing call, and OTHER
  * if it is not. */
@@ -75,6 +79,12 @@ enum machine_calls_kind engine_borrowing_role(const struct engine *engine);
 
 /* [DR3] A snapshot is open, or has given up. A TICK may be due now. */
 void engine_drain_end(struct engine *engine);
+
+/* [DR5] A mark will soon come to this leader of `term`. Return the tag of a slow batch that its cut
+ * would wait for, or an empty slice. The tag is borrowed until the next step. *ret_is_overdue says
+ * whether that batch is beyond waiting for. A TICK may be due now. */
+kv_slice engine_cut_expect(struct engine *engine, kv_term term, kv_instant now,
+                           bool *ret_is_overdue);
 
 /* [SH2] Return since when this replica has had more batches of a tag to run than a leader leaves
  * unfinished, or 0. */

@@ -12,6 +12,7 @@
 
 #include "multicast/admission/reasons.h"
 #include "multicast/base/fetch.h"
+#include "multicast/node/base/node_marker.h"
 #include "multicast/node/base/node_permit.h"
 #include "multicast/node/base/node_port.h"
 #include "multicast/node/base/node_watching.h"
@@ -103,21 +104,6 @@ struct node_application_status {
     uint64_t backup_us; /* Unix time of the last finished backup; 0 if none is known */
 };
 
-/* A backup marker separates the deliveries before it from those after it, in all groups at one
- * timestamp. */
-enum node_order_mark_state {
-    NODE_MARK_NONE,    /* nothing to do */
-    NODE_MARK_WAITING, /* something before the marker has not executed */
-    NODE_MARK_REACHED, /* the present state is that of the cut */
-    NODE_MARK_MISSED   /* the marker was not reached in time, or not taken */
-};
-
-struct node_order_mark {
-    enum node_order_mark_state state;
-    kv_timestamp timestamp; /* final timestamp of the marker */
-    kv_term term;           /* term of the marker's entry */
-};
-
 /* Append a line to a status, if there is room. */
 void node_note(struct kv_buffer *notes, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
@@ -159,8 +145,8 @@ struct node_storage_ops {
     /* Return the last backup marker. While it is REACHED, the rows are those of its cut, whatever
      * else is delivered. */
     struct node_order_mark (*marked)(const void *state);
-    /* Go on after a marker that is REACHED. `taken` says whether its state has been frozen. */
-    void (*pass_mark)(void *state, bool taken);
+    /* Act on a step of a backup. Return what is in the way of an EXPECTED marker, or nothing. */
+    struct node_mark_obstacle (*on_mark)(void *state, struct node_mark_event event);
     /* Note whether the rest of the write buffer is needed for clients, so that background work has
      * to yield. The same value may come many times. */
     void (*strain)(void *state, bool strained);

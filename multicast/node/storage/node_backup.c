@@ -89,17 +89,24 @@ void node_backup_on_confirmed(struct node_member *member, uint64_t token, bool l
     }
 }
 
+static struct node_mark_obstacle tell_application(const struct node *node,
+                                                  const struct node_member *member,
+                                                  enum node_mark_event_kind kind)
+{
+    const struct node_mark_event event = {kind, raft_term(order_raft(member->order)), node->now};
+    return member->application.storage_ops->on_mark(member->application.state, event);
+}
+
 /* [backups.md, C2 and C3] Only a leader holds back the commands after the marker. So the cut is one
  * moment only if no other replica has led since the marker was proposed. */
 static void on_reached(struct node *node, struct node_member *member, struct node_order_mark mark)
 {
-    const struct node_application *application = &member->application;
     if (!begin(member, mark.timestamp) || member->storage->backup.phase != NODE_BACKUP_CUTTING) {
-        application->storage_ops->pass_mark(application->state, false);
+        (void)tell_application(node, member, NODE_MARK_DECLINED);
         return;
     }
     if (raft_term(order_raft(member->order)).value != mark.term.value) {
-        application->storage_ops->pass_mark(application->state, false);
+        (void)tell_application(node, member, NODE_MARK_DECLINED);
         fail(node, member, LEADER_CHANGED);
         return;
     }
@@ -108,7 +115,7 @@ static void on_reached(struct node *node, struct node_member *member, struct nod
         return; /* in one of the next turns, or the application gives up */
     }
     node_checkpoint_freeze(node, member);
-    application->storage_ops->pass_mark(application->state, true);
+    (void)tell_application(node, member, NODE_MARK_TAKEN);
     member->storage->backup.phase = NODE_BACKUP_WRITING;
     const struct raft_event read = {.kind = RAFT_EVENT_READ,
                                     .token = token_of(&member->storage->backup)};
@@ -221,7 +228,8 @@ void node_backup_on_dumped(struct node *node, struct node_member *member, enum s
 
 /* ---- Requests ---- */
 
-static enum wire_backup_state prepare(struct node *node, const struct node_member *member)
+static enum wire_backup_state prepare(struct node *node, const struct node_member *member,
+                                      kv_slice *ret_tag)
 {
     if (member == NULL || member->application.storage_ops == NULL ||
         raft_role(order_raft(member->order)) != RAFT_LEADER) {
@@ -232,7 +240,12 @@ static enum wire_backup_state prepare(struct node *node, const struct node_membe
         node->storage->hold_next = kv_instant_add(node->now, HOLD_NEXT_US);
     }
     node->storage->firm_until = kv_instant_add(node->now, FIRM_US);
-    return node_writer_is_free(node) ? WIRE_BACKUP_READY : WIRE_BACKUP_WORKING;
+    if (!node_writer_is_free(node)) {
+        return WIRE_BACKUP_WORKING;
+    }
+    const struct node_mark_obstacle obstacle = tell_application(node, member, NODE_MARK_EXPECTED);
+    *ret_tag = obstacle.tag;
+    return obstacle.tag.size == 0 || obstacle.is_overdue ? WIRE_BACKUP_READY : WIRE_BACKUP_WORKING;
 }
 
 /* NULL: the replica knows no unfinished or failed backup of this cut. */
@@ -288,7 +301,7 @@ void node_backup_on_request(struct node *node, const struct net_route *route, kv
     struct wire_backup_reply *reply = &message.as.backup_reply;
     switch (request->step) {
     case WIRE_BACKUP_PREPARE:
-        reply->state = prepare(node, member);
+        reply->state = prepare(node, member, &reply->bytes);
         break;
     case WIRE_BACKUP_READ:
         reply->state = read_piece(node, group, request, reply);

@@ -105,6 +105,19 @@ void engine_drain_end(struct engine *engine)
     }
 }
 
+void engine_drain_for_cut(struct engine *engine, kv_instant until)
+{
+    if (until.us != engine->drain.cut_until.us) {
+        engine->drain.cut_until = until;
+        wake_closer(engine);
+    }
+}
+
+bool engine_drains_for_cut(const struct engine *engine)
+{
+    return !kv_instant_reached(engine->drain.cut_until, engine->now);
+}
+
 bool engine_drains_tag(const struct engine *engine, kv_slice tag, uint64_t *ret_others_us)
 {
     const struct engine_drain *drain = &engine->drain;
@@ -112,8 +125,11 @@ bool engine_drains_tag(const struct engine *engine, kv_slice tag, uint64_t *ret_
                                       .to = kv_slice_of(drain->to, drain->to_size)};
     const struct engine_run *read;
     uint64_t least_us = UINT64_MAX;
+    if (engine_drains_for_cut(engine)) {
+        least_us = (uint64_t)MACHINE_DRAIN_BATCHES * ENGINE_CUT_SLOW_US; /* Quicker tags go on. */
+    }
     if (!kv_instant_reached(drain->until, engine->now) && engine_view_shows_tag(&kept, tag)) {
-        least_us = engine_exchanges_us(engine); /* A gate is enough for quicker tags. */
+        least_us = MIN(least_us, engine_exchanges_us(engine)); /* A gate does for quicker tags. */
     }
     TAILQ_FOREACH(read, &engine->scans, link)
     {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Replicas keep up with batches of calls, compare their rows meanwhile, and let reads of ranges
- * pass (protocol/calls.md, SH1 to SH3 and DR1 to DR4). */
+ * pass (protocol/calls.md, SH1 to SH3 and DR1 to DR5). */
 #include <stdio.h>
 
 #include "oracle/core/oracle_machine.h"
@@ -665,6 +665,120 @@ CASE(refusals_on_one_tag_do_not_keep_another_from_lending)
 CASE(a_free_tag_lends_nothing_while_a_command_on_it_waits_for_another)
 {
     assert_true(stays_withheld(/* names_both */ true));
+}
+
+/* ---- Backups (protocol/backups.md, C5) ---- */
+
+static kv_slice find_obstacle(kv_term term, bool is_overdue)
+{
+    bool has_given_up = false;
+    const kv_slice tag = engine_cut_expect(leader->engine, term, together->now, &has_given_up);
+    assert_int_equal(has_given_up, is_overdue);
+    return tag;
+}
+
+static struct engine_cut mark(void)
+{
+    (void)command_begin(together, WIRE_OP_MARK);
+    (void)together_order(together, command_id(++sequence, 1), (kv_group_set){0});
+    deliver();
+    return engine_cut(leader->engine);
+}
+
+static void put_beside_other_partition(void)
+{
+    order_put_two(together, command_id(++sequence, 1), kv_slice_of_text("{t}row"),
+                  leader->group.value, key_at(other_partition()), other_partition().value, "v");
+    deliver();
+}
+
+CASE(a_cut_leaves_out_a_running_batch_and_a_restore_drops_it)
+{
+    refill(slow_tag);
+    pass(30 * SLOW_US);
+    assert_int_equal(find_obstacle(together->term, false).size, 0);
+    const struct engine_cut cut = mark();
+    assert_int_equal(cut.state, ENGINE_CUT_REACHED);
+    struct kv_buffer saved = {0};
+    engine_save(leader->engine, &saved);
+    engine_cut_end(leader->engine, true);
+    struct engine *restored =
+        engine_new(leader->group, kv_machine_new(leader->group, TOGETHER_PARTITIONS), 0);
+    assert_int_equal(engine_load(restored, kv_buffer_slice(&saved)), STATUS_OK);
+    assert_int_equal(engine_begin_anew(restored, cut.timestamp, cut.timestamp), STATUS_OK);
+    assert_int_equal(engine_unfinished(restored) + engine_keys(restored), 0);
+    engine_destroy(&restored);
+    kv_buffer_close(&saved);
+    pass(SLOW_US);
+    assert_true(is_running(leader, slow_tag));
+}
+
+CASE(a_cut_waits_for_a_batch_whose_calls_an_earlier_leader_may_have_answered)
+{
+    call(slow_tag);
+    together->term.value++;
+    pass(3 * SLOW_US);
+    assert_true(kv_slice_equal(find_obstacle(together->term, false), slow_tag));
+    assert_int_equal(mark().state, ENGINE_CUT_WAITING);
+    end_batch(leader, slow_tag, SLOW_US, false);
+    assert_int_equal(engine_cut(leader->engine).state, ENGINE_CUT_REACHED);
+    engine_cut_end(leader->engine, true);
+}
+
+CASE(borrowing_calls_yield_to_a_backup_from_a_missed_cut_until_one_is_taken)
+{
+    (void)borrow(key_at(other_partition()), other_partition());
+    run_for(together, 10000);
+    assert_int_equal(find_obstacle(together->term, false).size, 0);
+    assert_false(engine_drains_for_cut(leader->engine));
+    assert_int_equal(mark().state, ENGINE_CUT_WAITING);
+    run_for(together, 21 * SLOW_US);
+    assert_int_equal(engine_cut(leader->engine).state, ENGINE_CUT_MISSED);
+    assert_true(engine_drains_for_cut(leader->engine));
+    end_batch(leader, slow_tag, SLOW_US, false);
+    assert_int_equal(mark().state, ENGINE_CUT_REACHED);
+    engine_cut_end(leader->engine, true);
+    assert_false(engine_drains_for_cut(leader->engine));
+
+    run_for(together, 21 * SLOW_US);
+    (void)borrow(key_at(other_partition()), other_partition()); /* Slow ones are expected. */
+    run_for(together, 10000);
+    assert_true(kv_slice_equal(find_obstacle(together->term, false), slow_tag));
+    end_batch(leader, slow_tag, SLOW_US, false);
+    run_for(together, SLOW_US);
+}
+
+CASE(only_slow_tags_yield_to_a_backup_and_they_go_on_if_it_is_abandoned)
+{
+    run_at_leader(1, 30 * SLOW_US, false);
+    call(quick_tag);
+    end_batch(leader, quick_tag, SLOW_US, false);
+    call(slow_tag);
+    put_beside_other_partition();
+    pass(3 * SLOW_US);
+    assert_true(kv_slice_equal(find_obstacle(together->term, false), slow_tag));
+    call(slow_tag);
+    call(quick_tag);
+    end_batch(leader, slow_tag, 30 * SLOW_US, false);
+    run_for(together, 40 * SLOW_US);
+    assert_int_equal(find_obstacle(together->term, false).size, 0);
+    assert_true(is_running(leader, quick_tag));
+    assert_false(is_running(leader, slow_tag));
+    run_for(together, 12 * SLOW_US);
+    assert_true(is_running(leader, slow_tag));
+}
+
+CASE(a_backup_gives_up_on_a_call_that_does_not_end_and_holds_no_others_then)
+{
+    call(slow_tag);
+    put_beside_other_partition();
+    pass(190 * SLOW_US);
+    assert_true(kv_slice_equal(find_obstacle(together->term, false), slow_tag));
+    pass(10 * SLOW_US);
+    assert_true(kv_slice_equal(find_obstacle(together->term, true), slow_tag));
+    assert_false(engine_drains_for_cut(leader->engine));
+    end_batch(leader, slow_tag, SLOW_US, false);
+    run_for(together, SLOW_US);
 }
 
 CASES_MAIN(setup, teardown)

@@ -127,6 +127,7 @@ static struct wire_entry *new_message(const struct together *together, kv_messag
     entry->id = id;
     entry->destinations = destinations;
     entry->floor = floor;
+    entry->term = together->term;
     entry->timestamp = (kv_timestamp){{together->clock}, {0}};
     return entry;
 }

@@ -77,6 +77,7 @@ struct together {
     struct reference *reference;            /* that has run everything ordered so far */
     kv_group_set down;                      /* these take no step, and the other leaders know it */
     uint64_t clock;
+    kv_term term; /* New messages have this one in all groups. */
     kv_instant now;
     uint64_t round_trip_us; /* that the engines are told */
     struct together_watcher watchers[TOGETHER_GROUPS];
