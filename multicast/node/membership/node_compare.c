@@ -64,6 +64,8 @@ enum node_opinion node_compare_hear(struct node_compare *compare, kv_node_id fro
     if (place == KV_MEMBERS_MAX) {
         return NODE_OPINION_NONE;
     }
+    const uint64_t compared = compare->others[place].newest.position;
+    const bool has_differed = compare->others[place].newest.differs;
     for (uint32_t i = 0; i < message->count; i++) {
         const struct node_sample theirs = {message->samples[i].position,
                                            message->samples[i].digest};
@@ -71,14 +73,18 @@ enum node_opinion node_compare_hear(struct node_compare *compare, kv_node_id fro
         if (theirs.position == 0 || own == NULL) {
             continue;
         }
+        compare->others[place].node = from;
+        if (theirs.position >= compare->others[place].newest.position) {
+            compare->others[place].newest.position = theirs.position;
+            compare->others[place].newest.differs = own->digest != theirs.digest;
+        }
         if (own->digest == theirs.digest) {
             if (theirs.position >= compare->others[place].last.position) { /* it was rebuilt */
                 compare->others[place].last = (struct node_sample){0};
             }
             continue;
         }
-        opinion = compare->others[place].last.position == 0 ? NODE_OPINION_OTHER : opinion;
-        compare->others[place].node = from;
+        opinion = !has_differed && theirs.position >= compared ? NODE_OPINION_OTHER : opinion;
         compare->others[place].last = theirs;
         *ret_at = theirs.position;
         if (agreeing(compare, theirs) * 2 > voters) {
@@ -94,8 +100,8 @@ kv_node_id node_compare_dissenter(const struct node_compare *compare,
     for (uint32_t i = 0; i < KV_MEMBERS_MAX; i++) {
         const struct wire_config_member *member =
             wire_config_find(members, compare->others[i].node);
-        if (compare->others[i].last.position != 0 && member != NULL && member->voter) {
-            *ret_at = compare->others[i].last.position;
+        if (compare->others[i].newest.differs && member != NULL && member->voter) {
+            *ret_at = compare->others[i].newest.position;
             return member->node;
         }
     }

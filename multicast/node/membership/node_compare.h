@@ -31,6 +31,10 @@ struct node_compare {
     struct {
         kv_node_id node;
         struct node_sample last; /* at which it had another digest than this member; 0: never */
+        struct {
+            uint64_t position;
+            bool differs;
+        } newest; /* the highest position that both have compared, and the latest result there */
     } others[KV_MEMBERS_MAX];
 };
 

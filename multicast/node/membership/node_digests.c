@@ -57,8 +57,13 @@ void node_digests_on_message(struct node *node, struct node_member *member,
     if (series >= NODE_SERIES) {
         return;
     }
-    switch (
-        node_compare_hear(&member->membership->compare[series], message->from, voters, told, &at)) {
+    const enum node_opinion opinion =
+        node_compare_hear(&member->membership->compare[series], message->from, voters, told, &at);
+    /* Running the log again may repeat the difference, so a rebuild needs a checkpoint. */
+    if (at != 0 && opinion != NODE_OPINION_SELF) {
+        node_checkpoint_want(member);
+    }
+    switch (opinion) {
     case NODE_OPINION_NONE:
         return;
     case NODE_OPINION_OTHER:

@@ -101,11 +101,15 @@ static void note_member(const struct node *node, const struct node_member *membe
     const unsigned group = member->group.value;
     const struct node_dissent dissent = node_digests_dissent(member);
     if (dissent.node.value != 0) {
+        const bool has_calls = node->settings.host != NULL && group != KV_GROUP_ORACLE.value;
         node_problem(ret, PROBLEM_REPLICAS_DIFFER,
                      "its replica of group %u and that of node %u have different states at "
-                     "%s %" PRIu64 "; start all replicas, so that a majority decides, or "
-                     "move the wrong one's data directory aside and restart it",
-                     group, (unsigned)dissent.node.value, dissent.unit, dissent.at);
+                     "%s %" PRIu64 "; start all replicas, so that a majority decides; if all "
+                     "differ, %srun 'kvctl checkpoint', and then stop a follower, move its data "
+                     "directory aside and start it again",
+                     group, (unsigned)dissent.node.value, dissent.unit, dissent.at,
+                     has_calls ? "suspect a procedure that is not deterministic: stop its calls, "
+                               : "");
     }
     if (is_isolated(node, member)) {
         node_problem(ret, PROBLEM_REPLICA_ISOLATED,

@@ -349,6 +349,14 @@ bool node_checkpoint_awaits_scrub(const struct node *node, kv_group_id group)
            !kv_group_equal(group, KV_GROUP_ORACLE) && node_writer_is_scrubbing(node);
 }
 
+void node_checkpoint_want(struct node_member *member)
+{
+    const kv_index covered = raft_snapshot_index(order_raft(member->order));
+    if (order_delivered_index(member->order).value > covered.value) {
+        member->storage->cut.wanted = true;
+    }
+}
+
 uint32_t node_checkpoint_want_all(struct node *node)
 {
     uint32_t count = 0;

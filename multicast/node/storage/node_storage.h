@@ -146,6 +146,9 @@ bool node_space_takes_request(struct node *node, uint64_t bytes);
 /* End the writer's job if it is done, and begin the next. Call this at the end of a turn. */
 void node_jobs_turn(struct node *node);
 
+/* Have this replica write a checkpoint, unless its last one has all that it has delivered. */
+void node_checkpoint_want(struct node_member *member);
+
 /* Have every replica write a checkpoint. Return how many of them can. */
 uint32_t node_checkpoint_want_all(struct node *node);
 

@@ -67,6 +67,24 @@ static void a_difference_holds_until_the_other_agrees_at_a_later_position(void *
     assert_int_equal(node_compare_dissenter(&compare, &members, &at).value, 0);
 }
 
+static void an_old_difference_that_is_told_again_raises_no_alarm(void **state)
+{
+    (void)state;
+    const struct wire_config members = {.count = 1, .members = {{.node = {2}, .voter = true}}};
+    const struct wire_compare message = {.count = 2, .samples = {{128, 2}, {64, 7}}};
+    struct node_compare compare = {0};
+    uint64_t at = 0;
+    node_compare_sample(&compare, 64, 1);
+    node_compare_sample(&compare, 128, 2);
+    for (int told = 0; told < 2; told++) {
+        assert_int_equal(node_compare_hear(&compare, (kv_node_id){2}, 3, &message, &at),
+                         told == 0 ? NODE_OPINION_OTHER : NODE_OPINION_NONE);
+        assert_int_equal(node_compare_dissenter(&compare, &members, &at).value, 0);
+    }
+    assert_int_equal(hear(&compare, 2, 3, 128, 7), NODE_OPINION_OTHER); /* after a restart */
+    assert_int_equal(node_compare_dissenter(&compare, &members, &at).value, 2);
+}
+
 static void of_five_members_three_make_a_majority(void **state)
 {
     (void)state;
@@ -102,6 +120,7 @@ int main(void)
         cmocka_unit_test(who_differs_from_a_majority_is_told_so),
         cmocka_unit_test(others_that_differ_from_each_other_prove_nothing),
         cmocka_unit_test(a_difference_holds_until_the_other_agrees_at_a_later_position),
+        cmocka_unit_test(an_old_difference_that_is_told_again_raises_no_alarm),
         cmocka_unit_test(of_five_members_three_make_a_majority),
         cmocka_unit_test(only_the_newest_digests_are_told_and_kept),
     };
