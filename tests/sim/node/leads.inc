@@ -2,12 +2,15 @@
 /* `make leads` writes this file: a bug, its scenario, and how many other schedules found it. */
 {"absent_not_guarded", 6}, /* 3 of 4 */
 {"ack_before_sync", 1}, /* 4 of 4 */
+{"ad3_proposed_call_waits", 3}, /* 4 of 4 */
 {"alarm_ignored", 254}, /* 1 of 4 */
 {"always_settled", 1}, /* 3 of 4 */
 {"backlog_goes_first", 45}, /* 1 of 4 */
 {"bc3_lender_lets_go", 18}, /* 4 of 4 */
+{"bc3_lent_date_ignored", 21}, /* 0 of 4 */
 {"bc3_lent_value_ignored", 2}, /* 3 of 4 */
-{"bc3_tag_not_held", 4}, /* 2 of 4 */
+{"bc3_tag_not_held", 9}, /* 4 of 4 */
+{"bc5_local_keeps_version", 2}, /* 2 of 4 */
 {"bc5_removal_not_reported", 12}, /* 4 of 4 */
 {"bft_attest_before_sync", 1}, /* 4 of 4 */
 {"bft_checkpoint_before_sync", 1}, /* 4 of 4 */
@@ -24,7 +27,7 @@
 {"checkpoint_directory_sync", 3}, /* 3 of 4 */
 {"checkpoint_file_sync", 3}, /* 4 of 4 */
 {"checkpoint_forgets_moves", 2}, /* 2 of 4 */
-{"chunk_out_of_order", 61}, /* 1 of 4 */
+{"chunk_out_of_order", 109}, /* 2 of 4 */
 {"clear_keeps_stubs", 1}, /* 4 of 4 */
 {"clear_takes_named_keys", 6}, /* 4 of 4 */
 {"client_stays", 94}, /* 4 of 4 */
@@ -101,6 +104,9 @@
 {"part_leaves_unnoted", 1}, /* 4 of 4 */
 {"prune_ahead", 2}, /* 4 of 4 */
 {"prune_kept", 2}, /* 3 of 4 */
+{"q3_reads_expired", 1}, /* 1 of 4 */
+{"q3_row_keeps_date", 3}, /* 3 of 4 */
+{"q3_row_keeps_version", 1}, /* 4 of 4 */
 {"r10_only_existence", 1}, /* 1 of 4 */
 {"r10_same_round_unseen", 3}, /* 0 of 4 */
 {"r26_guess_counts", 3}, /* 2 of 4 */
@@ -124,15 +130,18 @@
 {"r7_absent_unguarded", 1}, /* 4 of 4 */
 {"r7_reads_unguarded", 4}, /* 4 of 4 */
 {"ra7_lists_ahead", 2}, /* 3 of 4 */
+{"ra7_lists_expired", 6}, /* 4 of 4 */
 {"read_not_confirmed_again", 18}, /* 2 of 4 */
 {"read_once", 6}, /* 2 of 4 */
 {"reads_not_rechecked", 6}, /* 2 of 4 */
 {"refused_is_ordered", 56}, /* 2 of 4 */
 {"replay_skips_batch", 12}, /* 3 of 4 */
-{"resume_other_snapshot", 26}, /* 4 of 4 */
+{"resume_other_snapshot", 46}, /* 4 of 4 */
 {"retry_in_doubt", 86}, /* 0 of 4 */
 {"rounds_overlap", 1}, /* 2 of 4 */
 {"session_outlives", 13}, /* 4 of 4 */
+{"sn5_batch_not_awaited", 1}, /* 4 of 4 */
+{"sn5_loan_not_awaited", 49}, /* 0 of 4 */
 {"snapshot_directory_sync", 110}, /* 2 of 4 */
 {"snapshot_file_sync", 76}, /* 1 of 4 */
 {"split_any_owner", 78}, /* 0 of 4 */
