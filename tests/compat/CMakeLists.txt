@@ -5,7 +5,7 @@ function(kv_compat version)
   kv_compute(compat build_${version} bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${version} ${released})
   set_tests_properties(compat.build_${version} PROPERTIES FIXTURES_SETUP released_${version})
   foreach(test ${ARGN})
-    string(REGEX REPLACE "^(backups|rolling|splits|vetoes|waiting)_.*" "\\1" script ${test}) # these serve several releases
+    string(REGEX REPLACE "^(backups|rolling|splits|upgrade_calls|vetoes|waiting)_.*" "\\1" script ${test}) # these serve several releases
     kv_script(compat ${test} ${script}.sh ARGS ${version} TIMEOUT 600
       ENV KV_RELEASED=${released} KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
     set_tests_properties(compat.${test} PROPERTIES FIXTURES_REQUIRED released_${version})
@@ -24,9 +24,10 @@ kv_compat(0.7 backups_0.7 data_0.7 rolling_0.7 waiting_0.7 splits_0.7 tenants_0.
 kv_compat(0.8 backups_0.8 data_0.8 rolling_0.8 waiting_0.8 splits_0.8)
 kv_compat(0.9 backups_0.9 clocks_0.9 data_0.9 rolling_0.9 waiting_0.9 splits_0.9)
 kv_compat(0.10 backups_0.10 data_0.10 service_0.10 rolling_0.10 upgrade_calls_0.10 waiting_0.10 splits_0.10)
+kv_compat(0.11 backups_0.11 data_0.11 rolling_0.11 upgrade_calls_0.11 waiting_0.11 splits_0.11)
 
 # The released packages run their own scenarios against today's gateways.
-foreach(version 0.7 0.8 0.9 0.10)
+foreach(version 0.7 0.8 0.9 0.10 0.11)
   set(old_tests ${PROJECT_BINARY_DIR}/released-${version}/released/tests)
   kv_python(compat packages_${version} test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
   set_tests_properties(compat.packages_${version} PROPERTIES FIXTURES_REQUIRED released_${version})

@@ -21,9 +21,11 @@ kvctl_7="$kvctl_6 keep-ttl off ordered previous show"
 kvctl_8="$kvctl_7 for max-mib forget until home tag tags placed"
 kvctl_9="$kvctl_8 allow-deletes whole ca-file upload once again source-identity lag by bytes"
 kvctl_10="$kvctl_9 restore"
+kvctl_11="$kvctl_10 revoke dismiss borrow borrow-read"
 kvgate_6="$kvgate_3 plaintext notify-keyspace-events"
 kvgate_9="$kvgate_6 console sentinel-address"
 kvgate_10="$kvgate_9 master-name idle-timeout"
+kvgate_11="$kvgate_10 sentinel-agree"
 
 # abbreviations NAME...: the proper prefixes that exactly one of the names has.
 abbreviations() {
@@ -61,6 +63,6 @@ check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3" "$kvd_4" "$kvd_6"
 for command in import export; do
     same "$command --for" "$(kvctl "$command" - --format odd 2>&1 </dev/null)" "$(kvctl "$command" - --for odd 2>&1 </dev/null)"
 done
-check kvctl "$(kvctl completion bash | sed 's/--for\b//g')" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4" "$kvctl_6" "$kvctl_7" "$kvctl_8" "$kvctl_9" "$kvctl_10"
-check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3" "$kvgate_6" "$kvgate_9" "$kvgate_10"
+check kvctl "$(kvctl completion bash | sed 's/--for\b//g')" "$kvctl_1" "$kvctl_2" "$kvctl_3" "$kvctl_4" "$kvctl_6" "$kvctl_7" "$kvctl_8" "$kvctl_9" "$kvctl_10" "$kvctl_11"
+check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3" "$kvgate_6" "$kvgate_9" "$kvgate_10" "$kvgate_11"
 done_

@@ -16,6 +16,7 @@ case "$release" in
     0.8) held=32 ;;
     0.9) held=34 ;;
     0.10) held=35 ;;
+    0.11) held=39 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()

@@ -14,9 +14,9 @@ for page in "$generated"/*; do
     [ ! -e "docs/${page##*/}" ] || complain "docs/${page##*/} exists, but the index lists it among the old names"
 done
 
-# What releases 0.1 to 0.10 print, below docs/. Add the pages that each new release prints.
+# What releases 0.1 to 0.11 print, below docs/. Add the pages that each new release prints.
 released=(client cluster-file compatibility gate gate-http kvctl links log operations problems procedures security services
-    storage bench/{data,size} clients/{http,packages} internals/{log,storage,transports} use/{procedures,retries}
+    storage bench/{data,order-entry,size} clients/{http,packages} internals/{log,storage,transports} use/{procedures,retries}
     operations/{README,balancing,clocks,install,kubernetes,mirror,network,overload,recovery,scaling,security,services,troubleshooting,upgrade}
     reference/{compatibility,permissions,problems})
 for page in "${released[@]}"; do

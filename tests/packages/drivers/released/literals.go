@@ -1,4 +1,4 @@
-// Package released compiles only while the structs of releases 0.8 to 0.10 keep their fields.
+// Package released compiles only while the structs of releases 0.8 to 0.11 keep their fields.
 // A program cannot write such a literal of the other structs, which have unexported fields.
 package released
 
@@ -20,4 +20,5 @@ var (
 	_ = kv.Change{"kind", "key", "end", []byte{}, true, "version", &kv.Entry{}}
 	_ = kv.Event{"kind", "token", []kv.Change{}}
 	_ = kv.Watching{"prefix", "after", true, true, true}
+	_ = kv.Borrowed{[]string{}, []string{}}
 )

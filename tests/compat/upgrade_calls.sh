@@ -1,11 +1,15 @@
 #!/usr/bin/env bash
-# Nodes go from 0.10 to this version, back, and forward again, and then the level rises. All the time
-# the clients of both versions call procedures that were built for 0.10, and each call runs once.
+# upgrade_calls.sh VERSION: nodes go from that release to this one, back, and forward again, and then
+# the level rises. All the time the clients of both versions call procedures that were built for that
+# release, and each call runs once.
 # shellcheck disable=SC2317 # await calls the functions
 # shellcheck source=tests/compat/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-held=35
+case "$1" in
+    0.10) held=35 ;;
+    0.11) held=39 ;;
+esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 trap 'touch "$work/stop"; jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 
