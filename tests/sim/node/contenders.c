@@ -269,7 +269,7 @@ static void follow_listing(kv_watch *watch, const struct serial_operation *listi
 /* A key is most at risk while a call has written it, and has not ended yet. */
 static uint32_t await_key_of_call(void)
 {
-    const char *name = procedures_await_write(os.now + 32 * contenders.think_us);
+    const char *name = procedures_await_write(os.now + 64 * contenders.think_us);
     return name == NULL ? any_key() : index_of(kv_bytes_of(name, strlen(name)));
 }
 

@@ -15,8 +15,11 @@ struct calls_attempt;
 /* Calls take this many times longer on each machine; 0 counts as 1. */
 static uint64_t slowness[OS_MACHINES];
 
-/* A script has written this key last. */
-static char written_key[SCRIPT_KEY_BYTES];
+/* The last script that paused has written this key, and goes on at this time. */
+static struct {
+    char key[SCRIPT_KEY_BYTES];
+    uint64_t until;
+} paused;
 
 /* A call that only looks at its row at first does not warn the calls that run ahead of it. */
 static void count(kv_call *call)
@@ -73,6 +76,7 @@ static void run_script(kv_call *call)
     struct script script;
     struct script_answer answer = {.time_us = kv_call_time_us(call)};
     struct script_reads *reads = answer.reads;
+    const char *written_key = NULL;
     const uint64_t times = slowness[os.self->machine->number];
     memcpy(&script, kv_call_argument(call).data, sizeof script);
     for (uint32_t i = 0; i < SCRIPT_STEPS_MAX && script.steps[i].kind != SCRIPT_END; i++) {
@@ -82,14 +86,18 @@ static void run_script(kv_call *call)
         } else if (step->kind == SCRIPT_PUT) {
             kv_call_put_key(call, step->key,
                             step->number == 0 ? (kv_text){0} : kv_call_decimal(call, step->number));
-            memcpy(written_key, step->key, sizeof written_key);
-            os_wake(written_key, os.now);
+            written_key = step->key;
         } else if (step->kind == SCRIPT_LIST) {
             list_rows(call, step, &reads[i]);
         } else {
             kv_call_refuse(call, PROCEDURES_SCRIPT);
         }
         os_sleep(script.sleep_us * (times == 0 ? 1 : times));
+    }
+    if (script.pause_us > 0 && written_key != NULL) {
+        memcpy(paused.key, written_key, sizeof paused.key);
+        paused.until = os.now + script.pause_us;
+        os_wake(&paused, os.now);
     }
     if (script.pause_us > 0) {
         os_sleep(script.pause_us);
@@ -99,7 +107,7 @@ static void run_script(kv_call *call)
 
 const char *procedures_await_write(uint64_t until)
 {
-    return os_wait(written_key, until) ? written_key : NULL;
+    return os.now < paused.until || os_wait(&paused, until) ? paused.key : NULL;
 }
 
 static kv_text successor(kv_call *call, kv_text number)

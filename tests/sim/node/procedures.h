@@ -64,7 +64,7 @@ struct loan {
 
 void procedures_install(struct disk *disk);
 
-/* Wait until a script writes a key at any replica, and return that key; NULL at `until`. */
+/* Wait until a script pauses after a write, at any replica. Return its key, or NULL at `until`. */
 const char *procedures_await_write(uint64_t until);
 
 /* Decide whether calls are slow in this run, and whether they are slower still on this machine. */

@@ -15,7 +15,7 @@
 #define SLOW_ONE_IN 256
 
 /* One in this many lasts while a snapshot opens, or while a backup is taken. */
-#define LASTING_ONE_IN 8
+#define LASTING_ONE_IN 4
 
 static kv_slice verified_tag; /* empty: no tag has the mode `verify` */
 
@@ -55,18 +55,35 @@ static struct tag any_tag(void)
     return tag_of((uint32_t)os_between(0, SERIAL_KEYS - 1));
 }
 
-void scripts_begin(void)
+/* A key that is borrowed within one partition takes other paths than a lent one. */
+static void gather_tags(void)
+{
+    for (uint32_t key = tag_of(0).to; key < SERIAL_KEYS; key = tag_of(key).to) {
+        const kv_slice tag = tag_of(key).name;
+        operator_insist(
+            world_format("move --tag %.*s --to 1", (int)tag.size, (const char *)tag.data).of);
+    }
+}
+
+static void draw_mode(void)
 {
     static const char *const modes[] = {"order", "turns", "verify"};
-    if (os_one_in(2)) {
-        return;
-    }
     const kv_slice tag = any_tag().name;
     const char *mode = modes[os_between(0, 2)];
     operator_insist(
         world_format("procedures mode %.*s %s", (int)tag.size, (const char *)tag.data, mode).of);
     if (strcmp(mode, "verify") == 0) {
         verified_tag = tag;
+    }
+}
+
+void scripts_begin(void)
+{
+    if (os_one_in(3)) {
+        gather_tags();
+    }
+    if (os_one_in(2)) {
+        draw_mode();
     }
 }
 
@@ -78,7 +95,8 @@ static uint64_t draw_pause_us(void)
     if (!os_one_in(LASTING_ONE_IN)) {
         return 0;
     }
-    return world.backups ? os_spread(20 * OS_MS, 3 * OS_SECOND) : os_spread(5 * OS_MS, 200 * OS_MS);
+    return world.backups && os_one_in(2) ? os_spread(20 * OS_MS, 3 * OS_SECOND)
+                                         : os_spread(10 * OS_MS, 200 * OS_MS);
 }
 
 static uint32_t draw_borrowed_key(void)

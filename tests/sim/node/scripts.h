@@ -10,7 +10,7 @@
 
 #include "client/lib/kv.h"
 
-/* In half of the seeds, give one tag another mode than `auto`. */
+/* In some seeds, move tags to one partition, or give one tag another mode than `auto`. */
 void scripts_begin(void);
 
 /* Run a few calls on one tag at once, so that they can share a batch. */
