@@ -263,7 +263,8 @@ static void follow_listing(kv_watch *watch, const struct serial_operation *listi
          left--) {
         note_change(watched, &change);
     }
-    watched_end(watched, watch);
+    kv_watch_position positions[KV_GROUPS_MAX];
+    watched_end(watched, positions, kv_watch_positions(watch, positions, KV_GROUPS_MAX));
 }
 
 /* A key is most at risk while a call has written it, and has not ended yet. */

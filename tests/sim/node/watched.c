@@ -19,10 +19,8 @@ void watched_note(struct watched *watched, uint32_t key, uint16_t value, const k
     }
 }
 
-void watched_end(struct watched *watched, const kv_watch *watch)
+void watched_end(struct watched *watched, const kv_watch_position *positions, uint32_t count)
 {
-    kv_watch_position positions[KV_GROUPS_MAX];
-    const uint32_t count = kv_watch_positions(watch, positions, KV_GROUPS_MAX);
     for (uint32_t i = 0; i < count && !watched->gap; i++) {
         watched->next[positions[i].group] = positions[i].index;
     }

@@ -24,7 +24,7 @@ struct watched {
 void watched_note(struct watched *watched, uint32_t key, uint16_t value, const kv_change *change);
 
 /* Record how far a watch has come, before it is closed. */
-void watched_end(struct watched *watched, const kv_watch *watch);
+void watched_end(struct watched *watched, const kv_watch_position *positions, uint32_t count);
 
 /* The first watch saw everything. The run fails unless each other one saw a stretch of that, which
  * reaches as far as that watch has come. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tests/sim/node/os.h"
+#include "tests/sim/node/values.h"
 #include "tests/sim/node/watched.h"
 #include "tests/support/cases.h"
 
@@ -15,8 +16,15 @@ void os_fail(const char *checker, const char *format, ...)
     longjmp(rejected, 1);
 }
 
+bool values_has_date(uint32_t value)
+{
+    (void)value;
+    return false;
+}
+
 /* A digit is a write of that value to key 0, at that index. The key moves from group 1 to group 2
- * after write 2. A "g" is a gap that names write 2, and an "h" one that names no write. */
+ * after write 2. A "g" is a gap that names write 2, and an "h" one that names no write. With an
+ * "e", the watch ends after it has passed all writes. */
 static void observe(struct watched *watched, const char *events)
 {
     for (const char *event = events; *event != '\0'; event++) {
@@ -24,6 +32,8 @@ static void observe(struct watched *watched, const char *events)
             const kv_change gap = {
                 .kind = KV_CHANGE_GAP, .group = 1, .index = *event == 'g' ? 2 : 3, .first = 9};
             watched_note(watched, 0, 0, &gap);
+        } else if (*event == 'e') {
+            watched_end(watched, (kv_watch_position[]){{1, 9}, {2, 9}}, 2);
         } else {
             const uint16_t value = (uint16_t)(*event - '0');
             const kv_change put = {
@@ -68,6 +78,13 @@ CASE(a_gap_excuses_no_other_difference)
     assert_false(accepts("134h", "234"));
     assert_false(accepts("14g", "234"));
     assert_false(accepts("143g", "234"));
+}
+
+CASE(a_watch_must_have_every_change_up_to_its_last_position)
+{
+    assert_true(accepts("1234", "23"));
+    assert_true(accepts("1234", "234e"));
+    assert_false(accepts("1234", "23e"));
 }
 
 CASES_MAIN(NULL, NULL)
