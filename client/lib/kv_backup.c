@@ -258,16 +258,17 @@ static kv_status prepare_group(kv_client *client, uint32_t group, uint64_t until
     if (!ask_around(client, &listener, &request, until_us)) {
         return kv_no_answer(client);
     }
-    if (listener.reply.state != WIRE_BACKUP_READY) {
-        return KV_BUSY;
+    const bool is_ready = listener.reply.state == WIRE_BACKUP_READY;
+    if (client->piece.size > 0) {
+        return is_ready ? KV_FAILED : KV_LOCKED;
     }
-    return client->piece.size == 0 ? KV_OK : KV_FAILED;
+    return is_ready ? KV_OK : KV_BUSY;
 }
 
 static void explain_unprepared(kv_client *client, uint32_t group, kv_status status)
 {
     const kv_slice tag = kv_buffer_slice(&client->piece);
-    if ((status == KV_BUSY || status == KV_FAILED) && tag.size > 0) {
+    if (status == KV_LOCKED || status == KV_FAILED) {
         kv_set_error(client,
                      "group %u is not ready for a backup: a call on the tag %.*s is still running, "
                      "and the backup cannot leave it out; try again when it has ended, and see "
@@ -298,7 +299,7 @@ static bool all_are_ready(kv_client *client, uint64_t until_us)
     for (uint32_t g = 0; g <= client_partitions(client->core); g++) {
         const kv_status status = prepare_group(client, g, until_us);
         explain_unprepared(client, g, status);
-        if (status != KV_OK && status != KV_BUSY) {
+        if (status != KV_OK && status != KV_BUSY && status != KV_LOCKED) {
             return false;
         }
         ready = ready && status == KV_OK;

@@ -6,9 +6,12 @@
 
 #include "client/lib/kv.h"
 
-/* Ask one group's leader to prepare. KV_BUSY, at once: its node is still writing, or waits for a
- * slow call. KV_FAILED: that call takes too long. KV_UNAVAILABLE: no leader has answered in
- * time. */
+/* Ask one group's leader to prepare.
+ *
+ * KV_BUSY         at once: its node is still writing.
+ * KV_LOCKED       at once: it waits for a slow call. The client's error names the tag.
+ * KV_FAILED       it has given up waiting for that call.
+ * KV_UNAVAILABLE  no leader has answered in time. */
 kv_status kv_backup_prepare_group(kv_client *client, uint32_t group, uint64_t timeout_ms);
 
 /* Return true if the cluster's feature level allows `seed` and `skipped` below. */

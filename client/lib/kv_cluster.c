@@ -578,7 +578,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
     kv_set_error(client,
                  "no leader of group %u started the leadership transfer; check with 'kvctl status' "
                  "that the group has a leader, and another replica that is up, is not recovering, "
-                 "and has disk space",
+                 "and has disk space and the procedure files",
                  group);
     return sends ? kv_after_sending(kv_no_answer(client)) : kv_no_answer(client);
 }

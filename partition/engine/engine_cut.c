@@ -23,12 +23,12 @@
 /* Many exchanges with other groups, and the driver's turn; short for a client that waits meanwhile. */
 #define CUT_US 2000000
 
-/* [DR5] Calls yield for this long after an obstacle was last seen, unless the cut is taken sooner.
- * The other partitions may need some of that time for their own obstacles. */
-#define WAY_US 5000000
+/* [DR5] Calls yield until the cut is taken, or until the backup has not asked for this long. It
+ * keeps asking while other partitions wait for their own obstacles. */
+#define WAY_US 3000000
 
-/* [DR5] A backup does not wait for a batch that has run this long, because other calls wait too. */
-#define OBSTACLE_US_MAX 20000000
+/* [DR5] Calls yield for at most this long, and not for a batch that has already run this long. */
+#define WAY_US_MAX 20000000
 
 struct engine_cut engine_cut(const struct engine *engine)
 {
@@ -80,7 +80,7 @@ static bool is_reached(const struct engine *engine)
 static const struct engine_batch *find_obstacle(const struct engine *engine, kv_term term,
                                                 kv_instant now)
 {
-    const bool has_slow_loans = engine_stuck_loan_us(engine) > CUT_US;
+    const uint64_t slow_us = ENGINE_CUT_SLOW_US + engine_exchanges_us(engine);
     const struct engine_batch *batch;
     TAILQ_FOREACH(batch, &engine->batches.active, of_active)
     {
@@ -89,9 +89,9 @@ static const struct engine_batch *find_obstacle(const struct engine *engine, kv_
         if (awaited == NULL) {
             continue;
         }
-        const uint64_t slow_us = ENGINE_CUT_SLOW_US + engine_exchanges_us(engine);
-        if (kv_instant_reached(kv_instant_add(awaited->wait.since, slow_us), now) ||
-            (has_slow_loans && engine_run_is_borrowing(awaited))) {
+        const kv_instant since = kv_instant_min(awaited->wait.since, batch->since);
+        if (kv_instant_reached(kv_instant_add(since, slow_us), now) ||
+            engine_drain_was_slow(engine, engine_tag_name(batch->tag), now)) {
             return batch;
         }
     }
@@ -101,14 +101,22 @@ static const struct engine_batch *find_obstacle(const struct engine *engine, kv_
 kv_slice engine_cut_expect(struct engine *engine, kv_term term, kv_instant now,
                            bool *ret_is_overdue)
 {
+    struct engine_drain *drain = &engine->drain;
     const struct engine_batch *obstacle = find_obstacle(engine, term, now);
-    *ret_is_overdue = obstacle != NULL &&
-                      kv_instant_reached(kv_instant_add(obstacle->since, OBSTACLE_US_MAX), now);
-    if (obstacle == NULL) {
+    const bool is_draining = !kv_instant_reached(drain->cut_until, now);
+    *ret_is_overdue = false;
+    if (obstacle == NULL && !is_draining) {
         return (kv_slice){0};
     }
-    engine_drain_for_cut(engine, *ret_is_overdue ? (kv_instant){0} : kv_instant_add(now, WAY_US));
-    return engine_tag_name(obstacle->tag);
+    if (!is_draining) {
+        drain->cut_since = now;
+    }
+    const kv_instant since =
+        obstacle == NULL ? drain->cut_since : kv_instant_min(drain->cut_since, obstacle->since);
+    const bool is_over = kv_instant_reached(kv_instant_add(since, WAY_US_MAX), now);
+    engine_drain_for_cut(engine, is_over ? (kv_instant){0} : kv_instant_add(now, WAY_US));
+    *ret_is_overdue = is_over && obstacle != NULL;
+    return obstacle == NULL ? (kv_slice){0} : engine_tag_name(obstacle->tag);
 }
 
 void engine_cut_advance(struct engine *engine)

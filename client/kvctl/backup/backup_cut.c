@@ -24,6 +24,10 @@
 #define CHECKPOINTS_MS (UINT64_C(30) * 60 * 1000)
 #define SNAPSHOTS_MS   (UINT64_C(24) * 60 * 60 * 1000)
 
+/* A leader lets a slow call end, and holds other calls back for up to 20 s meanwhile. Leaders that
+ * are not all ready by then may never be. */
+#define CALLS_MS UINT64_C(22000)
+
 /* Between two rounds of questions. It grows, so that a long wait costs little traffic. */
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 250
@@ -64,23 +68,36 @@ static kv_status await_groups(struct backup *backup, kv_status (*ask)(struct bac
         if (ready) {
             return KV_OK;
         }
-        kvctl_progress_wait(&backup->progress, "waiting for the nodes' snapshots");
+        kvctl_progress_wait(&backup->progress, backup->calls_until_us != 0
+                                                   ? "waiting for slow procedure calls"
+                                                   : "waiting for the nodes' snapshots");
         kvctl_pause(pause_ms);
     }
 }
 
 static kv_status ask_to_prepare(struct backup *backup, uint32_t group)
 {
-    return kv_backup_prepare_group(backup->client, group, BACKUP_SLICE_MS);
+    const kv_status status = kv_backup_prepare_group(backup->client, group, BACKUP_SLICE_MS);
+    if (status != KV_LOCKED) {
+        return status;
+    }
+    if (backup->calls_until_us == 0) {
+        const uint64_t ms = MIN(kvctl_timeout_ms(backup->options, CALLS_MS), CALLS_MS);
+        backup->calls_until_us = kv_now_us() + ms * 1000;
+    }
+    return kv_now_us() < backup->calls_until_us ? KV_BUSY : KV_FAILED;
 }
 
 kv_status backup_prepare(struct backup *backup)
 {
+    backup->calls_until_us = 0;
     const kv_status status =
         await_groups(backup, ask_to_prepare, kvctl_timeout_ms(backup->options, LEADERLESS_MS),
                      kvctl_timeout_ms(backup->options, CHECKPOINTS_MS));
     return backup_explain(backup, status,
-                          "the leaders are writing checkpoints, or are unavailable");
+                          backup->calls_until_us != 0
+                              ? "the leaders are not ready"
+                              : "the leaders are writing checkpoints, or are unavailable");
 }
 
 /* ---- A missed marker ---- */
@@ -175,6 +192,7 @@ static kv_status ask_for_snapshot(struct backup *backup, uint32_t group)
 kv_status backup_cut(struct backup *backup, bool is_last_attempt)
 {
     struct backup_head *head = &backup->head;
+    backup->calls_until_us = 0;
     const kv_op op = {.code = KV_OP_MARK, .deadline_us = kv_now_us() + MARK_MS * 1000};
     kv_result *result = NULL;
     kv_status status = kvctl_execute(backup->client, &op, &result);

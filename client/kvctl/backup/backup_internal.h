@@ -32,6 +32,7 @@ struct backup {
     struct file_error error;      /* the error of the step that failed */
     bool has_streamed;            /* to a pipe or device, where it cannot begin again */
     FILE *summary;                /* receives the report of what was written */
+    uint64_t calls_until_us;      /* The wait for slow calls ends then; 0: none were met. */
     struct kvctl_progress progress;
     uint64_t received_bytes; /* counts snapshots and hashes, over all attempts */
 

@@ -14,6 +14,10 @@
 /* [DR4] Further pages may cost the calls this part of the time that the draining took. */
 #define PAGES_PART 4
 
+/* [DR5] A tag is remembered after a batch of this length, for this many times that length. */
+#define SLOW_BATCH_US 1000000
+#define SLOW_TIMES    3
+
 /* Return the running batch in the view that began first, or NULL. The tag `except` is left out. */
 static const struct engine_batch *oldest_batch(const struct engine *engine,
                                                const struct machine_view *view, kv_slice except)
@@ -111,6 +115,24 @@ void engine_drain_for_cut(struct engine *engine, kv_instant until)
         engine->drain.cut_until = until;
         wake_closer(engine);
     }
+}
+
+void engine_drain_note_end(struct engine *engine, const struct engine_batch *batch)
+{
+    const uint64_t took_us = engine->now.us - batch->since.us;
+    if (took_us >= SLOW_BATCH_US) {
+        const kv_slice tag = engine_tag_name(batch->tag);
+        const uint64_t hash = engine_hash(tag.data, tag.size);
+        engine->drain.slow_tags[hash % ENGINE_SLOW_TAGS_MAX] =
+            (struct engine_slow_tag){hash, kv_instant_add(engine->now, SLOW_TIMES * took_us)};
+    }
+}
+
+bool engine_drain_was_slow(const struct engine *engine, kv_slice tag, kv_instant now)
+{
+    const uint64_t hash = engine_hash(tag.data, tag.size);
+    const struct engine_slow_tag *slow = &engine->drain.slow_tags[hash % ENGINE_SLOW_TAGS_MAX];
+    return slow->hash == hash && !kv_instant_reached(slow->until, now);
 }
 
 bool engine_drains_for_cut(const struct engine *engine)

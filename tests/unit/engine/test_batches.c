@@ -760,12 +760,28 @@ CASE(only_slow_tags_yield_to_a_backup_and_they_go_on_if_it_is_abandoned)
     call(slow_tag);
     call(quick_tag);
     end_batch(leader, slow_tag, 30 * SLOW_US, false);
-    run_for(together, 40 * SLOW_US);
-    assert_int_equal(find_obstacle(together->term, false).size, 0);
+    for (int seconds = 0; seconds < 8; seconds++) { /* Another partition is not ready yet. */
+        run_for(together, 10 * SLOW_US);
+        assert_int_equal(find_obstacle(together->term, false).size, 0);
+    }
     assert_true(is_running(leader, quick_tag));
     assert_false(is_running(leader, slow_tag));
-    run_for(together, 12 * SLOW_US);
+    run_for(together, 32 * SLOW_US);
     assert_true(is_running(leader, slow_tag));
+}
+
+CASE(calls_yield_for_a_limited_time_to_a_backup_that_keeps_preparing)
+{
+    call(slow_tag);
+    pass(3 * SLOW_US);
+    put_beside_other_partition();
+    assert_true(kv_slice_equal(find_obstacle(together->term, false), slow_tag));
+    end_batch(leader, slow_tag, SLOW_US, false);
+    for (int seconds = 1; seconds <= 22; seconds++) {
+        run_for(together, 10 * SLOW_US);
+        assert_int_equal(find_obstacle(together->term, false).size, 0);
+        assert_int_equal(engine_drains_for_cut(leader->engine), seconds < 20);
+    }
 }
 
 CASE(a_backup_gives_up_on_a_call_that_does_not_end_and_holds_no_others_then)
