@@ -87,10 +87,12 @@ bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_c
     if (!is_covered) {
         return false;
     }
-    if (!command->no_wait) {
-        return gap->is_strict || outlasts_gap(oracle, budget_ms);
+    if (gap->is_strict) {
+        return outlasts_gap(oracle, budget_ms) &&
+               !(command->no_wait && meets_lock(&oracle->line, command));
     }
-    return gap->is_strict && outlasts_gap(oracle, budget_ms) && !meets_lock(&oracle->line, command);
+    const bool is_patient = budget_ms == 0 || UINT64_C(1000) * budget_ms >= GAP_US_MAX + ANSWER_US;
+    return is_patient && !command->no_wait;
 }
 
 /* ---- Marks ---- */

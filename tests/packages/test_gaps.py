@@ -77,7 +77,8 @@ class First(Gaps):
 
 class Strict(Gaps):
     def test_a_strict_gap_delays_no_first_try_beyond_its_callers_time(self):
-        prompt = {**package_locks(self.clients(), wait=0, timeout=1 if TIMED else 60), "300 ms": lambda: self.post("gap/short", wait_ms=300)}
+        prompt = {**package_locks(self.clients(), wait=0, timeout=1 if TIMED else 60), "300 ms": lambda: self.post("gap/short", wait_ms=300),
+                  "--timeout": lambda: kvctl("lock", "gap/hasty", "--timeout", "1s" if TIMED else "60s")}
         self.open_gap()
         self.post("gap/newer")
         self.refuse_delete(1)

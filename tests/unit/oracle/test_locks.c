@@ -339,6 +339,7 @@ static void a_gap_holds_only_locks_that_can_wait_for_its_end(void **state)
     (void)lock(30000);
     delete_range("1", "2", WIRE_VERDICT_LOCKED, 1); /* The older lock still explains this one. */
     delete_range("3", "4", WIRE_VERDICT_LOCKED, 3); /* The gap is not for this range. */
+    pass_us(1000000);
     assert_false(is_try_held("10002", /* shared */ false, 0));
     assert_false(is_held_with(WIRE_OP_LOCK, "10002", 2999));
     assert_true(is_held_with(WIRE_OP_LOCK, "10002", 3000));
@@ -371,13 +372,13 @@ static void gaps_stay_strict_until_the_fence_passes(void **state)
     }
 }
 
-static void a_strict_gap_delays_no_refusal_of_no_wait_and_causes_it_no_timeout(void **state)
+static void a_strict_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout(void **state)
 {
     (void)state;
     const uint32_t awaited = 10001;
     add_waiter(&awaited, 1);
     (void)open_strict_gap();
-    assert_true(is_held_with(WIRE_OP_LOCK, "10002", 2000));
+    assert_false(is_held_with(WIRE_OP_LOCK, "10002", 2999));
     assert_false(is_try_held("10000", /* shared */ false, 0));
     assert_false(is_try_held("10001", /* shared */ false, 0));
     assert_true(is_held(WIRE_OP_LOCK, "10000"));
@@ -400,7 +401,7 @@ int main(void)
         TEST(a_waiter_is_dispatched_only_after_the_gap),
         TEST(a_gap_holds_only_locks_that_can_wait_for_its_end),
         TEST(gaps_stay_strict_until_the_fence_passes),
-        TEST(a_strict_gap_delays_no_refusal_of_no_wait_and_causes_it_no_timeout),
+        TEST(a_strict_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
