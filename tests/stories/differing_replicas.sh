@@ -38,4 +38,15 @@ expect 0 kvctl cluster kill $follower
 mv "$KV_CLUSTER/node-$follower/data" "$work/aside"
 kvctl cluster restart $follower --timeout 200ms >/dev/null 2>&1
 await 120 agrees
+expect 0 kvctl cluster destroy -q
+
+say "two replicas are told to add a third, which ends the alarm too"
+start --nodes 3 --partitions 1 --replicas 2
+use_procedures unruly
+expect 0 kvctl call '{a}' pid --timeout 60s
+await 60 alarms
+has "the advice" "add a third replica with 'kvctl node even --replicas 3'" "$(alarms)"
+expect 0 kvctl checkpoint
+expect 0 kvctl node even --replicas 3 --timeout 120s
+await 120 agrees
 done_

@@ -28,7 +28,8 @@ enum node_series {
 struct node_member_membership {
     uint64_t directed; /* This number names the last cluster map that the cores were told of. */
     struct node_compare compare[NODE_SERIES];
-    uint64_t sampled[NODE_SERIES]; /* The last digest was taken at this position. */
+    uint64_t sampled[NODE_SERIES];  /* The last digest was taken at this position. */
+    uint64_t outvoted[NODE_SERIES]; /* The last checkpoint for a peer that differs was here. */
     struct node_balance balance;
     bool may_bootstrap;         /* The Raft core was last told this. */
     bool took_part;             /* The replica has known a leader since the node's start. */

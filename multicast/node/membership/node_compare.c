@@ -107,3 +107,17 @@ kv_node_id node_compare_dissenter(const struct node_compare *compare,
     }
     return KV_NODE_NONE;
 }
+
+uint64_t node_compare_outvotes(const struct node_compare *compare,
+                               const struct wire_config *members)
+{
+    uint64_t at = 0;
+    uint32_t alike = 1;
+    if (node_compare_dissenter(compare, members, &at).value == 0) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < KV_MEMBERS_MAX; i++) {
+        alike += !compare->others[i].newest.differs && compare->others[i].newest.position >= at;
+    }
+    return 2 * alike > wire_config_voters(members) ? at : 0;
+}

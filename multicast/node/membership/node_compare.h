@@ -59,4 +59,9 @@ enum node_opinion node_compare_hear(struct node_compare *compare, kv_node_id fro
 kv_node_id node_compare_dissenter(const struct node_compare *compare,
                                   const struct wire_config *members, uint64_t *ret_at);
 
+/* Return the position at which such a voter differs, if a majority agrees with this member there or
+ * later; or 0. */
+uint64_t node_compare_outvotes(const struct node_compare *compare,
+                               const struct wire_config *members);
+
 #endif

@@ -57,13 +57,8 @@ void node_digests_on_message(struct node *node, struct node_member *member,
     if (series >= NODE_SERIES) {
         return;
     }
-    const enum node_opinion opinion =
-        node_compare_hear(&member->membership->compare[series], message->from, voters, told, &at);
-    /* Running the log again may repeat the difference, so a rebuild needs a checkpoint. */
-    if (at != 0 && opinion != NODE_OPINION_SELF) {
-        node_checkpoint_want(member);
-    }
-    switch (opinion) {
+    switch (
+        node_compare_hear(&member->membership->compare[series], message->from, voters, told, &at)) {
     case NODE_OPINION_NONE:
         return;
     case NODE_OPINION_OTHER:
@@ -102,6 +97,18 @@ static void tell_digests(struct node *node, struct node_member *member, enum nod
     }
 }
 
+/* Running the log again may repeat the difference, so a rebuild needs a checkpoint. Without a
+ * majority this replica may be the faulty one, and a restart may still heal it. */
+static void prepare_rebuild(struct node_member *member, enum node_series series)
+{
+    const uint64_t at = node_compare_outvotes(&member->membership->compare[series],
+                                              raft_config(order_raft(member->order)));
+    if (at > member->membership->outvoted[series]) {
+        member->membership->outvoted[series] = at;
+        node_checkpoint_want(member);
+    }
+}
+
 void node_digests_tick(struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -115,6 +122,7 @@ void node_digests_tick(struct node *node)
         }
         for (enum node_series series = 0; series < NODE_SERIES; series++) {
             tell_digests(node, member, series);
+            prepare_rebuild(member, series);
         }
     }
 }

@@ -95,22 +95,33 @@ static void note_suspended(const struct node *node, struct kv_buffer *ret)
     }
 }
 
+/* A group of two has no quorum while one of them is empty, so that replica is never rebuilt. */
+static void note_dissent(const struct node *node, const struct node_member *member,
+                         struct kv_buffer *ret)
+{
+    const struct node_dissent dissent = node_digests_dissent(member);
+    if (dissent.node.value == 0) {
+        return;
+    }
+    const bool has_calls =
+        node->settings.host != NULL && !kv_group_equal(member->group, KV_GROUP_ORACLE);
+    const bool is_pair = wire_config_voters(raft_config(order_raft(member->order))) < 3;
+    node_problem(ret, PROBLEM_REPLICAS_DIFFER,
+                 "its replica of group %u and that of node %u have different states at %s %" PRIu64
+                 "; start all replicas, so that a majority decides; if all differ, %srun 'kvctl "
+                 "checkpoint', and then %s",
+                 (unsigned)member->group.value, (unsigned)dissent.node.value, dissent.unit,
+                 dissent.at,
+                 has_calls ? "suspect a procedure that is not deterministic: stop its calls, " : "",
+                 is_pair ? "add a third replica with 'kvctl node even --replicas 3'"
+                         : "stop a follower, move its data directory aside and start it again");
+}
+
 static void note_member(const struct node *node, const struct node_member *member,
                         struct kv_buffer *ret)
 {
     const unsigned group = member->group.value;
-    const struct node_dissent dissent = node_digests_dissent(member);
-    if (dissent.node.value != 0) {
-        const bool has_calls = node->settings.host != NULL && group != KV_GROUP_ORACLE.value;
-        node_problem(ret, PROBLEM_REPLICAS_DIFFER,
-                     "its replica of group %u and that of node %u have different states at "
-                     "%s %" PRIu64 "; start all replicas, so that a majority decides; if all "
-                     "differ, %srun 'kvctl checkpoint', and then stop a follower, move its data "
-                     "directory aside and start it again",
-                     group, (unsigned)dissent.node.value, dissent.unit, dissent.at,
-                     has_calls ? "suspect a procedure that is not deterministic: stop its calls, "
-                               : "");
-    }
+    note_dissent(node, member, ret);
     if (is_isolated(node, member)) {
         node_problem(ret, PROBLEM_REPLICA_ISOLATED,
                      "its replica of group %u has had no contact with a leader for %" PRIu64 " "

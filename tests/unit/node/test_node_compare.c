@@ -85,6 +85,25 @@ static void an_old_difference_that_is_told_again_raises_no_alarm(void **state)
     assert_int_equal(node_compare_dissenter(&compare, &members, &at).value, 2);
 }
 
+static void a_member_outvotes_another_only_with_a_majority_at_that_position(void **state)
+{
+    (void)state;
+    const struct wire_config members = {.count = 3,
+                                        .members = {{.node = {1}, .voter = true},
+                                                    {.node = {2}, .voter = true},
+                                                    {.node = {3}, .voter = true}}};
+    struct node_compare compare = {0};
+    node_compare_sample(&compare, 64, 1);
+    node_compare_sample(&compare, 128, 2);
+    assert_int_equal(hear(&compare, 3, 3, 64, 1), NODE_OPINION_NONE);
+    assert_int_equal(hear(&compare, 2, 3, 128, 7), NODE_OPINION_OTHER);
+    assert_int_equal(node_compare_outvotes(&compare, &members), 0);
+    assert_int_equal(hear(&compare, 3, 3, 128, 8), NODE_OPINION_OTHER);
+    assert_int_equal(node_compare_outvotes(&compare, &members), 0);
+    assert_int_equal(hear(&compare, 3, 3, 128, 2), NODE_OPINION_NONE);
+    assert_int_equal(node_compare_outvotes(&compare, &members), 128);
+}
+
 static void of_five_members_three_make_a_majority(void **state)
 {
     (void)state;
@@ -121,6 +140,7 @@ int main(void)
         cmocka_unit_test(others_that_differ_from_each_other_prove_nothing),
         cmocka_unit_test(a_difference_holds_until_the_other_agrees_at_a_later_position),
         cmocka_unit_test(an_old_difference_that_is_told_again_raises_no_alarm),
+        cmocka_unit_test(a_member_outvotes_another_only_with_a_majority_at_that_position),
         cmocka_unit_test(of_five_members_three_make_a_majority),
         cmocka_unit_test(only_the_newest_digests_are_told_and_kept),
     };
