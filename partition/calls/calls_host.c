@@ -168,7 +168,9 @@ static void explain_lack(const struct calls_batch *batch, uint64_t hash,
                         "directory into this node's --procedures directory",
                         hash);
     } else {
-        (void)file_fail(&remedy, STATUS_INVALID, "version %016" PRIx64 " cannot be used: %.200s",
+        (void)file_fail(&remedy, STATUS_INVALID,
+                        "version %016" PRIx64
+                        " cannot be used: %.200s; correct that, and restart the node",
                         hash, cause->text);
     }
     (void)file_fail(ret, STATUS_NOT_FOUND,

@@ -29,16 +29,17 @@ expect 0 kvctl procedures list; has "with another version" "missing at 3 nodes" 
 
 say "calls then wait, and the groups keep their leaders"
 callers=()
+# Each of these is a batch. They come first, because a tag that has long been held admits none.
+for key in {c..f}; do
+    kvctl call '{a}' add --borrow "{$key}x" --timeout 120s 2>>"$work/calls" &
+    callers+=($!)
+done
+await 60 exits 5 kvctl get '{c}x' --timeout 300ms # it is lent
 for tag in a a b; do
     kvctl call "{$tag}" add --timeout 120s 2>>"$work/calls" &
     callers+=($!)
     await 60 grep "waiting for a procedure file.* skip '{$tag}'" "$KV_CLUSTER/node-1/log"
 done
-for key in {c..f}; do
-    kvctl call '{a}' add --borrow "{$key}x" --timeout 120s 2>>"$work/calls" &
-    callers+=($!)
-done
-await 60 exits 5 kvctl get '{c}x' --timeout 300ms # it is lent, so the tag has a further batch
 expect 0 kvctl mput w 1 x 1 y 1 z 1 --timeout 60s
 expect_soon 4 "is still in use" kvctl procedures skip '{a}'
 
@@ -71,4 +72,16 @@ for node in 1 2 3; do expect 0 kvctl cluster kill $node; done
 start
 expect 0 kvctl scan --prefix '' --timeout 60s; same "the rows" "$rows" "$out"
 same "alarms since then" "" "$(for node in 1 2 3; do tac "$KV_CLUSTER/node-$node/log" | sed '/serves at/q' | grep ALARM; done)"
+
+say "calls that have run before a restart are skipped only if the operator accepts their loss"
+make_procedures "$files/add.so" 'getppid()'
+expect 0 kvctl procedures use add
+used="$(kvctl procedures list -o json | jq -r '.files[0].hash')"
+expect 0 kvctl call '{a}' add --timeout 60s
+expect 0 kvctl procedures drop add
+for node in 1 2 3; do expect 0 kvctl cluster kill $node; done
+rm "$files/add.so" "$KV_CLUSTER"/node-{1,2,3}/data/procedures/"$used.so"
+kvctl cluster start --timeout 200ms >/dev/null 2>&1
+expect_soon 4 "give --yes to accept the loss" kvctl procedures skip '{a}' </dev/null
+expect 0 kvctl procedures skip '{a}' --yes
 done_

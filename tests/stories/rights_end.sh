@@ -164,7 +164,7 @@ expect 0 kvctl cluster stop
 echo "security: keys" >>"$work/open.yaml"
 node=(--config "$work/open.yaml" --node 1 --dir "$work/later" --identity "$keys/node-1.pem")
 later() { KV_CLUSTER="$work/open.yaml" kvctl --identity "$keys/$1.pem" "${@:2}"; }
-expect 0 kvd restore "${node[@]}" "$work/later.kvb"
+expect 0 kvd restore "${node[@]}" --procedures "$KV_CLUSTER/procedures" "$work/later.kvb"
 same "warnings" "" "$(grep warning <<<"$err")"
 has "note" "a node 4 was once removed" "$err"
 kvd "${node[@]}" 2>"$work/later.log" &

@@ -6,14 +6,18 @@
  * Q12 A batch that lacks its file is skipped only once that version is out of use, or new batches
  *     would follow for ever. All of the tag's batches that lack a file then go, one after another.
  *     A checkpoint follows. Otherwise a replica that gets the file later could run those batches
- *     when it replays its log, and would differ from the others.
+ *     when it replays its log, and would differ from the others. A batch that is older than a
+ *     replica's start may have run and been answered, so the operator must agree to its loss.
  *
  * Tests. tests/stories/procedure_lost.sh, tests/system/procedure_faults.sh */
 #include <inttypes.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 #include "client/kvctl/admin/elastic.h"
+#include "client/kvctl/cli/confirm.h"
 #include "client/lib/admin/kv_directory.h"
+#include "multicast/base/clock.h"
 #include "multicast/base/note.h"
 #include "partition/command/call.h"
 
@@ -125,6 +129,19 @@ static kv_group_id home_of_tag(const struct kvctl_elastic *elastic, kv_slice tag
     return (kv_group_id){is_known ? (uint16_t)told : directory->homes.of[wire_bucket_of(tag)]};
 }
 
+static bool may_have_run(const struct skipping *skipping)
+{
+    const kv_cluster_status *status = skipping->elastic->status;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const kv_node_status node = kv_cluster_status_node(status, i);
+        if (wire_config_find(replicas_of(skipping), (kv_node_id){(uint16_t)node.node}) != NULL &&
+            skipping->held.batch.clock.value + 1000 * node.uptime_ms < kv_unix_us()) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum kvctl_exit check_first(const struct skipping *skipping)
 {
     const struct kvctl_options *options = skipping->elastic->options;
@@ -142,6 +159,16 @@ static enum kvctl_exit check_first(const struct skipping *skipping)
                           "in use; first run 'kvctl procedures use' with another one, or 'kvctl "
                           "procedures drop'",
                           skipping->held.lacked, lacked_in_use(skipping));
+    }
+    if (skipping->held.lacked != 0 && may_have_run(skipping) &&
+        !kvctl_agrees(options, STDIN_FILENO,
+                      "These calls are from before a node's restart, so they may have run then. "
+                      "Skipping them loses their writes, also acknowledged ones. Skip them?")) {
+        return kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                          "procedures skip: nothing was skipped; make version %016" PRIx64
+                          " of the file usable again as 'kvctl status' says, or give --yes to "
+                          "accept the loss of acknowledged writes",
+                          skipping->held.lacked);
     }
     return KVCTL_EXIT_OK;
 }
