@@ -25,7 +25,7 @@ await 120 is_refused
 same "crashes" 2 "$(grep -c 'loading the procedure file sly.so .* crashed this node with SIGABRT' "$log")"
 expect 0 kvctl put plain 1 --timeout 60s
 expect 0 kvctl procedures drop sly
-expect 0 kvctl procedures skip '{a}'
+expect 0 kvctl procedures skip '{a}' --yes
 expect 1 wait $caller; has "its client" FAILED "$(cat "$work/call")"
 await 60 kvctl status
 

@@ -47,7 +47,7 @@ say "after a use of another version, one skip ends all batches of a tag"
 expect 0 kvctl procedures use add
 home="$(kvctl where '{a}n' -o json | jq '.result[0].partition')"
 before="$(status_of "[.groups[$home].members[].commit] | max")"
-expect 0 kvctl procedures skip '{a}' -o json
+expect 0 kvctl procedures skip '{a}' --yes -o json
 expect 0 jq -e '.batches > 1' <<<"$out"
 same "no replica would replay them" true "$(status_of "all(.groups[$home].members[]; .checkpoint > $before)")"
 expect 0 kvctl call '{a}' add --timeout 60s
@@ -55,7 +55,7 @@ await 60 status_is ".problems | any(contains(\"skip '{b}'\"))"
 
 say "so it does after a drop"
 expect 0 kvctl procedures drop add
-expect 0 kvctl procedures skip '{b}'
+expect 0 kvctl procedures skip '{b}' --yes
 expect 4 kvctl procedures skip '{b}'
 for caller in "${callers[@]}"; do wait "$caller"; done
 expect 0 grep FAILED "$work/calls"

@@ -6,8 +6,8 @@
  * Q12 A batch that lacks its file is skipped only once that version is out of use, or new batches
  *     would follow for ever. All of the tag's batches that lack a file then go, one after another.
  *     A checkpoint follows. Otherwise a replica that gets the file later could run those batches
- *     when it replays its log, and would differ from the others. A batch that is older than a
- *     replica's start may have run and been answered, so the operator must agree to its loss.
+ *     when it replays its log, and would differ from the others. A batch may have run and been
+ *     answered before a replica's restart, so the operator must agree to its loss.
  *
  * Tests. tests/stories/procedure_lost.sh, tests/system/procedure_faults.sh */
 #include <inttypes.h>
@@ -129,19 +129,6 @@ static kv_group_id home_of_tag(const struct kvctl_elastic *elastic, kv_slice tag
     return (kv_group_id){is_known ? (uint16_t)told : directory->homes.of[wire_bucket_of(tag)]};
 }
 
-static bool may_have_run(const struct skipping *skipping)
-{
-    const kv_cluster_status *status = skipping->elastic->status;
-    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const kv_node_status node = kv_cluster_status_node(status, i);
-        if (wire_config_find(replicas_of(skipping), (kv_node_id){(uint16_t)node.node}) != NULL &&
-            skipping->held.batch.clock.value + 1000 * node.uptime_ms < kv_unix_us()) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static enum kvctl_exit check_first(const struct skipping *skipping)
 {
     const struct kvctl_options *options = skipping->elastic->options;
@@ -160,17 +147,26 @@ static enum kvctl_exit check_first(const struct skipping *skipping)
                           "procedures drop'",
                           skipping->held.lacked, lacked_in_use(skipping));
     }
-    if (skipping->held.lacked != 0 && may_have_run(skipping) &&
-        !kvctl_agrees(options, STDIN_FILENO,
-                      "These calls are from before a node's restart, so they may have run then. "
-                      "Skipping them loses their writes, also acknowledged ones. Skip them?")) {
-        return kvctl_fail(options, KVCTL_EXIT_CONDITION,
+    return KVCTL_EXIT_OK;
+}
+
+/* [Q12] The answer may take long, and a replica may get the file meanwhile. */
+static enum kvctl_exit confirm_loss(struct skipping *skipping)
+{
+    struct kvctl_elastic *elastic = skipping->elastic;
+    if (!kvctl_agrees(elastic->options, STDIN_FILENO,
+                      "If these calls ran before a node's restart, skipping them loses their "
+                      "writes, also acknowledged ones. Skip them?")) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
                           "procedures skip: nothing was skipped; make version %016" PRIx64
                           " of the file usable again as 'kvctl status' says, or give --yes to "
                           "accept the loss of acknowledged writes",
                           skipping->held.lacked);
     }
-    return KVCTL_EXIT_OK;
+    elastic->began_us = kv_now_us();
+    kvctl_elastic_ask(elastic);
+    compare_replicas(skipping);
+    return check_first(skipping);
 }
 
 static enum kvctl_exit skip_batch(struct skipping *skipping)
@@ -271,6 +267,9 @@ enum kvctl_exit kvctl_procedures_skip(struct kvctl_elastic *elastic)
     struct skipping skipping = {.elastic = elastic, .tag = tag, .home = home_of_tag(elastic, tag)};
     compare_replicas(&skipping);
     code = check_first(&skipping);
+    if (code == KVCTL_EXIT_OK && skipping.held.lacked != 0) {
+        code = confirm_loss(&skipping);
+    }
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
