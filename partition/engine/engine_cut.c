@@ -27,8 +27,11 @@
  * keeps asking while other partitions wait for their own obstacles. */
 #define WAY_US 3000000
 
-/* [DR5] Calls yield for at most this long, and not for a batch that has already run this long. */
-#define WAY_US_MAX 20000000
+/* [DR5] Calls yield for at most this long. Loans can chain several slow calls in that time. */
+#define WAY_US_MAX 120000000
+
+/* [DR5] Calls do not yield for a batch that has already run this long, since it may never end. */
+#define OBSTACLE_US_MAX 20000000
 
 struct engine_cut engine_cut(const struct engine *engine)
 {
@@ -111,9 +114,10 @@ kv_slice engine_cut_expect(struct engine *engine, kv_term term, kv_instant now,
     if (!is_draining) {
         drain->cut_since = now;
     }
-    const kv_instant since =
-        obstacle == NULL ? drain->cut_since : kv_instant_min(drain->cut_since, obstacle->since);
-    const bool is_over = kv_instant_reached(kv_instant_add(since, WAY_US_MAX), now);
+    const bool is_over =
+        kv_instant_reached(kv_instant_add(drain->cut_since, WAY_US_MAX), now) ||
+        (obstacle != NULL &&
+         kv_instant_reached(kv_instant_add(obstacle->since, OBSTACLE_US_MAX), now));
     engine_drain_for_cut(engine, is_over ? (kv_instant){0} : kv_instant_add(now, WAY_US));
     *ret_is_overdue = is_over && obstacle != NULL;
     return obstacle == NULL ? (kv_slice){0} : engine_tag_name(obstacle->tag);

@@ -24,9 +24,10 @@
 #define CHECKPOINTS_MS (UINT64_C(30) * 60 * 1000)
 #define SNAPSHOTS_MS   (UINT64_C(24) * 60 * 60 * 1000)
 
-/* A leader lets a slow call end, and holds other calls back for up to 20 s meanwhile. Leaders that
- * are not all ready by then may never be. */
-#define CALLS_MS UINT64_C(22000)
+/* A leader lets slow calls end, and holds other calls back meanwhile. So a backup waits only this
+ * long for them by default. The leaders' own limit is a little below CALLS_MS_MAX. */
+#define CALLS_MS     UINT64_C(30000)
+#define CALLS_MS_MAX UINT64_C(122000)
 
 /* Between two rounds of questions. It grows, so that a long wait costs little traffic. */
 #define PAUSE_MS_MIN 20
@@ -82,7 +83,7 @@ static kv_status ask_to_prepare(struct backup *backup, uint32_t group)
         return status;
     }
     if (backup->calls_until_us == 0) {
-        const uint64_t ms = MIN(kvctl_timeout_ms(backup->options, CALLS_MS), CALLS_MS);
+        const uint64_t ms = MIN(kvctl_timeout_ms(backup->options, CALLS_MS), CALLS_MS_MAX);
         backup->calls_until_us = kv_now_us() + ms * 1000;
     }
     return kv_now_us() < backup->calls_until_us ? KV_BUSY : KV_FAILED;

@@ -776,11 +776,12 @@ CASE(calls_yield_for_a_limited_time_to_a_backup_that_keeps_preparing)
     pass(3 * SLOW_US);
     put_beside_other_partition();
     assert_true(kv_slice_equal(find_obstacle(together->term, false), slow_tag));
+    const uint64_t until_us = together->now.us + 120000000;
     end_batch(leader, slow_tag, SLOW_US, false);
-    for (int seconds = 1; seconds <= 22; seconds++) {
+    while (together->now.us < until_us + 2000000) {
         run_for(together, 10 * SLOW_US);
         assert_int_equal(find_obstacle(together->term, false).size, 0);
-        assert_int_equal(engine_drains_for_cut(leader->engine), seconds < 20);
+        assert_int_equal(engine_drains_for_cut(leader->engine), together->now.us < until_us);
     }
 }
 
