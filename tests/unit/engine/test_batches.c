@@ -764,8 +764,7 @@ CASE(only_slow_tags_yield_to_a_backup_and_they_go_on_if_it_is_abandoned)
         run_for(together, 10 * SLOW_US);
         assert_int_equal(find_obstacle(together->term, false).size, 0);
     }
-    assert_true(is_running(leader, quick_tag));
-    assert_false(is_running(leader, slow_tag));
+    assert_true(is_running(leader, quick_tag) && !is_running(leader, slow_tag));
     run_for(together, 32 * SLOW_US);
     assert_true(is_running(leader, slow_tag));
 }
