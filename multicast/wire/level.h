@@ -115,11 +115,13 @@ enum {
     WIRE_LEVEL_UNRELATED = 39,
     /* A borrowing call's plan may say that lent keys are absent after their expiry dates. */
     WIRE_LEVEL_LENT_DATES = 40,
+    /* The oracle keeps Lua programs, and the plan of a batch names them. */
+    WIRE_LEVEL_PROGRAMS = 41,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_LENT_DATES
+#define WIRE_VERSION     WIRE_LEVEL_PROGRAMS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -81,7 +81,9 @@ static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_
     struct wire_plan plan = {.mode = setting.mode,
                              .width = setting.width,
                              .count = setting.count,
-                             .module_count = procedures->module_count};
+                             .module_count = procedures->module_count,
+                             .programs = closer->programs};
+    plan.programs.are_refused = setting.mode == TURNS_VERIFY;
     /* [Q9] Only in this mode may a replica act on what the others do not know yet. One call at a
      * time gives the same result at every replica. */
     if (calls_table_has_revoked(table, tag)) {

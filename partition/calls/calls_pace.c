@@ -9,7 +9,8 @@
 /* A batch has room for this many calls in a row. With fewer, it could not show a gain. */
 #define ROUNDS 2
 
-/* Other commands on the tag wait for a batch. It may take this long only if threads speed it up. */
+/* Other commands on the tag wait for a batch. It may take this long only if threads speed it up,
+ * or if it is Lua's, which also holds the tag for a commit however short it is. */
 #define PARALLEL_BATCH_NS UINT64_C(100000000)
 
 /* The next calls may be of a slower procedure than the last ones. A batch that is then likely to
@@ -49,8 +50,9 @@ static uint32_t next_count(const struct calls_pace *pace, const struct calls_bat
 {
     const uint64_t count = batch->plan.count;
     const uint64_t took_ns = batch->took_ns + 1;
+    const bool may_be_long = has_gained(batch) || batch->is_lua;
     const uint64_t allowed_ns =
-        MAX(ROUNDS * batch->longest_ns, has_gained(batch) ? PARALLEL_BATCH_NS : 0);
+        MAX(ROUNDS * batch->longest_ns, may_be_long ? PARALLEL_BATCH_NS : 0);
     const uint64_t fitting =
         MAX((allowed_ns * count + took_ns / 2) / took_ns, least_count(took_ns / count + 1));
     const uint64_t wanted = fitting < count ? fitting : MAX(pace->count, fitting);

@@ -84,14 +84,22 @@ struct calls_entry *calls_table_add(struct calls_table *table, struct calls_tag 
     return entry;
 }
 
-uint32_t calls_table_oldest(const struct calls_tag *tag, uint32_t most, struct calls_entry **ret)
+uint32_t calls_table_oldest(const struct calls_tag *tag, const struct wire_plan *plan,
+                            struct calls_entry **ret)
 {
     uint32_t found = 0;
-    for (struct calls_entry *entry = TAILQ_FIRST(&tag->entries); found < most && found < tag->open;
-         entry = TAILQ_NEXT(entry, link)) {
-        if (!entry->parked) {
-            ret[found++] = entry;
+    bool are_lua = false;
+    for (struct calls_entry *entry = TAILQ_FIRST(&tag->entries);
+         found < plan->count && found < tag->open; entry = TAILQ_NEXT(entry, link)) {
+        if (entry->parked) {
+            continue;
         }
+        const bool is_lua = wire_plan_programs_have(&plan->programs, entry->call.asked.procedure);
+        if (found > 0 && is_lua != are_lua) {
+            break;
+        }
+        are_lua = is_lua;
+        ret[found++] = entry;
     }
     return found;
 }

@@ -50,6 +50,7 @@ void wire_borrowing_plan_encode(const struct wire_borrowing_plan *plan, struct k
     }
     if (plan->hides_expired) {
         wire_pack_bool(ret, true);
+        wire_plan_programs_pack(ret, &plan->batch.programs);
     }
 }
 
@@ -66,10 +67,12 @@ void wire_borrowing_plan_decode(kv_slice bytes, struct wire_borrowing_plan *ret)
     ret->spared.count = wire_read_array(&reader, KV_BATCH_KEYS_MAX);
     wire_read_slices(&reader, KV_KEY_BYTES_MAX, ret->spared.count, ret->spared.keys);
     ret->hides_expired = wire_reader_rest(&reader) > 0 && wire_read_bool(&reader);
+    wire_plan_programs_read(&reader, &ret->batch.programs);
     if (wire_reader_finish(&reader) == STATUS_OK && wire_is_verdict(verdict)) {
         ret->verdict = (enum wire_verdict)verdict;
         return;
     }
     ret->verdict = WIRE_VERDICT_STALE;
     ret->batch.module_count = 0;
+    ret->batch.programs.count = 0;
 }

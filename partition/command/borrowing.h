@@ -41,7 +41,7 @@ bool wire_borrowing_fits(const struct wire_command *command);
 struct wire_borrowing_plan {
     /* OK, or why the call does not run: LOCKED, DECLINED for the mode verify, or STALE. */
     enum wire_verdict verdict;
-    struct wire_plan batch;    /* only its files count */
+    struct wire_plan batch;    /* only its files and programs count */
     struct wire_spared spared; /* `keys` has room for KV_BATCH_KEYS_MAX */
     bool hides_expired;        /* A lent key is absent after its date. Older plans end before it. */
 };

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* call: see the header. A plan is msgpack: mode, width, count, steps, spares all, [hash ...]. */
+/* call: see the header. A plan is msgpack: mode, width, count, steps, spares all, [hash ...]; and
+ * if there are programs: version, refused, [hash ...]. */
 #include "partition/command/call.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "multicast/wire/fields.h"
 #include "partition/command/borrowing.h"
@@ -68,6 +70,60 @@ void wire_call_add_name(struct kv_buffer *names, kv_slice name, bool looks)
     wire_pack_bytes(names, name);
 }
 
+struct wire_plan_programs wire_plan_programs_of(const struct wire_programs *table)
+{
+    struct wire_plan_programs programs = {.version = table->version, .count = table->count};
+    for (uint32_t i = 0; i < table->count; i++) {
+        programs.names[i] = XXH3_64bits(table->of[i].name.data, table->of[i].name.size);
+    }
+    return programs;
+}
+
+bool wire_plan_programs_have(const struct wire_plan_programs *programs, kv_slice procedure)
+{
+    if (programs->count == 0) {
+        return false;
+    }
+    const kv_slice name = wire_program_of(procedure);
+    const uint64_t hash = XXH3_64bits(name.data, name.size);
+    for (uint32_t i = 0; i < programs->count && name.size > 0; i++) {
+        if (programs->names[i] == hash) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void wire_plan_programs_pack(struct kv_buffer *packer, const struct wire_plan_programs *programs)
+{
+    if (programs->count == 0) {
+        return;
+    }
+    wire_pack_uint(packer, programs->version);
+    wire_pack_bool(packer, programs->are_refused);
+    wire_pack_array(packer, programs->count);
+    for (uint32_t i = 0; i < programs->count; i++) {
+        wire_pack_uint(packer, programs->names[i]);
+    }
+}
+
+void wire_plan_programs_read(struct wire_reader *reader, struct wire_plan_programs *ret)
+{
+    if (wire_reader_rest(reader) == 0) {
+        ret->version = 0;
+        ret->are_refused = false;
+        ret->count = 0;
+        return;
+    }
+    ret->version = wire_read_u64(reader);
+    ret->are_refused = wire_read_bool(reader);
+    ret->count = wire_read_array(reader, WIRE_PROGRAMS_MAX);
+    wire_reader_require(reader, ret->count > 0);
+    for (uint32_t i = 0; i < ret->count; i++) {
+        ret->names[i] = wire_read_u64(reader);
+    }
+}
+
 void wire_plan_encode(const struct wire_plan *plan, struct kv_buffer *ret)
 {
     wire_pack_uint(ret, plan->mode);
@@ -80,6 +136,7 @@ void wire_plan_encode(const struct wire_plan *plan, struct kv_buffer *ret)
     for (uint32_t i = 0; i < plan->module_count; i++) {
         wire_pack_uint(ret, plan->modules[i]);
     }
+    wire_plan_programs_pack(ret, &plan->programs);
 }
 
 bool wire_plan_decode(kv_slice bytes, struct wire_plan *ret)
@@ -97,6 +154,7 @@ bool wire_plan_decode(kv_slice bytes, struct wire_plan *ret)
     for (uint32_t i = 0; i < ret->module_count; i++) {
         ret->modules[i] = wire_read_u64(&reader);
     }
+    wire_plan_programs_read(&reader, &ret->programs);
     return wire_reader_finish(&reader) == STATUS_OK;
 }
 

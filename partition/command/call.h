@@ -12,6 +12,8 @@
 #define PARTITION_COMMAND_CALL_H
 
 #include "multicast/wire/directory.h"
+#include "multicast/wire/programs.h"
+#include "multicast/wire/reader.h"
 #include "partition/command/command.h"
 
 /* A call holds a record of its session, and memory at every member. */
@@ -53,6 +55,21 @@ void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct 
 struct wire_call wire_command_call(const struct wire_command *command);
 void wire_call_add_name(struct kv_buffer *names, kv_slice name, bool looks);
 
+/* [programs.md, LP1] The Lua programs that the leader knew when it made a plan. */
+struct wire_plan_programs {
+    uint64_t version; /* of their table */
+    bool are_refused; /* [LP4] The tag has the mode verify. */
+    uint32_t count;
+    uint64_t names[WIRE_PROGRAMS_MAX]; /* hashes */
+};
+struct wire_plan_programs wire_plan_programs_of(const struct wire_programs *table);
+/* Return whether this is the name of a Lua procedure. */
+bool wire_plan_programs_have(const struct wire_plan_programs *programs, kv_slice procedure);
+/* They are the end of a plan, and take no bytes if there are none. So only a cluster with programs
+ * has plans that an older node cannot read. */
+void wire_plan_programs_pack(struct kv_buffer *packer, const struct wire_plan_programs *programs);
+void wire_plan_programs_read(struct wire_reader *reader, struct wire_plan_programs *ret);
+
 struct wire_plan {
     enum turns_mode mode;
     uint32_t width, count; /* 1..TURNS_WIDTH_MAX, 1..TURNS_CALLS_MAX */
@@ -60,6 +77,7 @@ struct wire_plan {
     bool spares_all; /* more keys are locked than a command can name */
     uint32_t module_count;
     uint64_t modules[WIRE_MODULES_MAX];
+    struct wire_plan_programs programs;
 };
 void wire_plan_encode(const struct wire_plan *plan, struct kv_buffer *ret);
 /* False: it is none. */

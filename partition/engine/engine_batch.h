@@ -37,6 +37,8 @@ struct engine_batch {
     struct engine_tag *tag;
     struct wire_spared spared;
     bool verifies, borrows;
+    bool is_for_leader;      /* [LP2] This is known once it is active. */
+    uint8_t settles;         /* the SETTLEs that this replica has ordered for such a batch */
     bool behind;             /* another one of its tag: it counts in run->blocked */
     bool active;             /* the batch has its turn, and contains calls */
     struct calls_batch *job; /* the outstanding job, or NULL */

@@ -103,6 +103,8 @@ struct machine_calls_ops {
      * its lenders' votes. */
     struct calls_batch *(*take)(void *state, bool in_order, const struct machine_vote *votes,
                                 uint32_t vote_count);
+    /* Return whether only a leader runs that batch, whose SETTLE then ends it. */
+    bool (*is_for_leader)(const struct calls_batch *batch);
     /* Nobody waits for it any more, and it must not read the state; it still comes back. */
     void (*cancel)(struct calls_batch *batch);
     /* Free a batch that has returned, and put its outcome in *ret. `ret` is NULL if it was

@@ -37,6 +37,8 @@ struct machine_variable kv_calls_variable(struct kv_calls *calls, kv_slice tag);
 enum wire_verdict kv_calls_judge(const struct kv_machine *machine, kv_slice tag);
 /* Make a batch of the open command, without calls. Its `bytes` have room for this many more. */
 struct calls_batch *kv_calls_new_batch(struct kv_machine *machine, size_t bytes);
+/* The batch has its calls, and goes to the driver. */
+void kv_calls_begin_batch(struct kv_machine *machine, struct calls_batch *batch);
 /* Copy bytes into that room. */
 kv_slice kv_calls_copy(struct calls_batch *batch, kv_slice bytes);
 /* Write those rows of an outcome that have the tag of the open command. */
