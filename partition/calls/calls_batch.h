@@ -43,7 +43,7 @@ struct calls_batch {
     kv_slice tag;
     struct wire_plan plan; /* plan.count is the number of calls */
     bool in_order;         /* whatever the plan says */
-    /* [programs.md, LP2] Its calls are Lua procedures, so only a leader runs it. Its plan then has
+    /* [programs.md, LP2] The calls are Lua procedures, so only a leader runs them. The plan has
      * the mode `order`, one thread and no files. */
     bool is_lua;
     struct wire_spared spared;

@@ -57,7 +57,7 @@ void wire_call_add_name(struct kv_buffer *names, kv_slice name, bool looks);
 
 /* [programs.md, LP1] The Lua programs that the leader knew when it made a plan. */
 struct wire_plan_programs {
-    uint64_t version; /* of their table */
+    uint64_t version; /* the version of their table */
     bool are_refused; /* [LP4] The tag has the mode verify. */
     uint32_t count;
     uint64_t names[WIRE_PROGRAMS_MAX]; /* hashes */
@@ -65,7 +65,7 @@ struct wire_plan_programs {
 struct wire_plan_programs wire_plan_programs_of(const struct wire_programs *table);
 /* Return whether this is the name of a Lua procedure. */
 bool wire_plan_programs_have(const struct wire_plan_programs *programs, kv_slice procedure);
-/* They are the end of a plan, and take no bytes if there are none. So only a cluster with programs
+/* Programs are the end of a plan, and take no bytes if there are none. So only a cluster with some
  * has plans that an older node cannot read. */
 void wire_plan_programs_pack(struct kv_buffer *packer, const struct wire_plan_programs *programs);
 void wire_plan_programs_read(struct wire_reader *reader, struct wire_plan_programs *ret);

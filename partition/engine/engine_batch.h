@@ -38,7 +38,7 @@ struct engine_batch {
     struct wire_spared spared;
     bool verifies, borrows;
     bool is_for_leader;      /* [LP2] This is known once it is active. */
-    uint8_t settles;         /* the SETTLEs that this replica has ordered for such a batch */
+    uint32_t settles;        /* the SETTLEs that this replica has ordered for such a batch */
     bool behind;             /* another one of its tag: it counts in run->blocked */
     bool active;             /* the batch has its turn, and contains calls */
     struct calls_batch *job; /* the outstanding job, or NULL */
