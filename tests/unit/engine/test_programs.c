@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The log says which calls are Lua's. Only a leader runs those, and all replicas take the first
  * outcome that is logged, whatever each run has given (protocol/programs.md, LP1, LP2 and LP4). */
-#include "oracle/core/oracle_machine.h"
 #include "partition/calls/calls_batch.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/support/cases.h"
@@ -74,11 +73,15 @@ CASE(a_batch_has_calls_of_one_kind_in_their_order)
         bool is_lua;
         uint32_t count;
     } batches[] = {{false, 3}, {true, 2}, {false, 1}};
-    together->directory = NULL; /* Without one, the leader closes no batch. */
+    call(slow_tag); /* While two batches are outstanding, the leader closes no further one. */
+    call(slow_tag);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)call_procedure(slow_tag, kv_slice_of_text(names[i]));
     }
-    together->directory = oracle_machine_directory(&together_leader(together, 0)->machine);
+    for (int i = 0; i < 2; i++) {
+        end_batch(leader, slow_tag, CHEAP_US, false);
+        end_batch(follower, slow_tag, CHEAP_US, false);
+    }
     for (size_t i = 0; i < sizeof batches / sizeof batches[0]; i++) {
         for (uint32_t left = batches[i].count; left > 0;) {
             pass(2 * SLOW_US);
