@@ -65,6 +65,8 @@ enum problem_flag {
       "a replica has no contact with a leader")                                                    \
     X(SNAPSHOT_FAILS, "snapshot_fails", DEGRADED, NODE, PLAIN,                                     \
       "there is no room for the snapshot that a replica needs")                                    \
+    X(LUA_UNAVAILABLE, "lua_unavailable", DEGRADED, NODE, PLAIN,                                   \
+      "a node cannot run Lua procedures")                                                          \
     X(NO_SYNC_LOCAL, "no_sync", ADVICE, NODE, PLAIN,                                               \
       "a node runs with --unsafe-no-sync, and all nodes are on loopback")                          \
     X(NODE_DOWN, "node_down", ADVICE, STATUS, PLAIN, "a node does not answer")                     \
@@ -100,6 +102,8 @@ enum problem_flag {
     X(CLOCK_LEAD, "clock_lead", ADVICE, NODE, NOTE, "timestamps are ahead of the clocks")          \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \
       "the oracle had to dispatch a command again")                                                \
+    X(PROCEDURE_LIMIT, "procedure_limit", ADVICE, NODE, PLAIN,                                     \
+      "a Lua procedure keeps meeting a limit")                                                     \
     X(OUTVOTED, "outvoted", ADVICE, STATUS, PLAIN, "a replica was outvoted on calls")              \
     X(CERTIFICATE, "certificate", ADVICE, STATUS, PLAIN,                                           \
       "a certificate expires soon, or a new one was not accepted")                                 \

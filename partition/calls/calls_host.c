@@ -6,18 +6,15 @@
 #include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include "multicast/base/clock.h"
-#include "multicast/base/note.h"
 #include "multicast/file/resources.h"
 #include "multicast/turns/turns_pool.h"
-#include "multicast/wire/level.h"
 #include "partition/calls/calls_crash.h"
-#include "partition/calls/calls_modules.h"
+#include "partition/calls/calls_host_internal.h"
 #include "partition/calls/calls_probe.h"
+#include "partition/calls/calls_process.h"
 #include "partition/calls/calls_run.h"
-#include "partition/calls/calls_strikes.h"
 #include "partition/command/borrowing.h"
 
 /* Batches that run at a time, for each core and at most: a slow one must not hold up all other
@@ -27,58 +24,12 @@
 /* The keeper looks at files and batches so often. Time is counted in its rounds: a process that was
  * stopped has not run. */
 #define ROUNDS_PER_SECOND 4
-#define KEEPERS           1U
 #define LINE_BYTES        1024
-/* A file that is missing is asked for several times a second. After this time nobody needs it. */
-#define MISSING_NS UINT64_C(3000000000)
 /* The test of a file may take as long as a call, but at least this long, because it also starts a
  * process. */
 #define TEST_SECONDS_MIN 10
-/* A lost file holds a batch of every tag that is called. The notes name only this many of them, the
- * oldest, so that the others fit. */
-#define LACKING_NOTES_MAX 64
-
-struct job {
-    struct calls_batch *batch;
-    struct calls_queue *queue;
-    int bell_fd;
-    uint32_t strikes;
-    uint32_t rounds;       /* since it began, or since a call last returned */
-    uint32_t runs;         /* the batch's, at the last round */
-    struct file_error why; /* the reason for holding the job; "": no cause for an alarm */
-    TAILQ_ENTRY(job) link;
-};
-TAILQ_HEAD(jobs, job);
-
-struct calls_host {
-    struct calls_host_settings settings;
-    uint32_t cores;
-    struct calls_modules modules;
-    pthread_mutex_t loading;            /* for the thread that loads a file; taken before `mutex` */
-    atomic_uint held_of[KV_GROUPS_MAX]; /* each group's jobs that have a `why` */
-    pthread_mutex_t mutex;
-    /* A thread has left, or a batch is back while a queue closes; or the keeper is to leave. */
-    pthread_cond_t changed;
-    struct calls_strikes strikes;
-    struct jobs queued, running, held, done;
-    uint32_t threads;
-    bool keeps, closing, ending;
-    bool suspect_runs; /* one with a strike: a second end must be known to be its doing */
-    uint64_t calls, redone, batches[TURNS_VERIFY + 1];
-    uint64_t ahead; /* batches of the mode `order` whose calls ran ahead */
-
-    /* The node's thread alone has these. */
-    uint32_t out, queues_out; /* batches that have not been taken back, and their queues */
-    struct {
-        uint64_t asked_ns;
-        uint32_t count;
-        struct wire_module of[WIRE_MODULES_MAX];
-    } used; /* the files in use */
-    struct {
-        uint64_t hash, asked_ns;
-    } missing;                   /* a file that a learner's log needs */
-    struct wire_command command; /* scratch */
-};
+/* [LP3] A new table of programs reaches a node well within this time. */
+#define TABLE_NS UINT64_C(10000000000)
 
 static void raise_alarm(const struct calls_host *host, const struct calls_batch *batch,
                         const char *why)
@@ -245,6 +196,40 @@ static uint32_t lanes_for(const struct calls_host *host, const struct job *job)
     return job->strikes > 0 ? 1 : MAX(host->cores, MIN(2 * host->cores, TURNS_WIDTH_MAX));
 }
 
+/* Run a batch of Lua procedures, as serve does. It cannot harm the node, so it needs no strikes,
+ * and it need not give the same result twice. */
+static bool serve_lua(struct calls_host *host, struct job *job)
+{
+    struct calls_batch *batch = job->batch;
+    const struct calls_setting setting = {
+        .latch = &job->queue->latch,
+        .programs = host->programs,
+        .table = calls_programs_hold(host->programs, batch->plan.programs.version)};
+    struct file_error why = {""};
+    if (setting.table == NULL && kv_monotonic_ns() - job->added_ns > TABLE_NS) {
+        (void)file_fail(&why, STATUS_NOT_FOUND,
+                        "is waiting for the current Lua programs; check that this node reaches the "
+                        "oracle's leader");
+        if (job->why.text[0] == '\0') {
+            raise_alarm(host, batch, why.text);
+        }
+    }
+    set_why(job, &why);
+    if (setting.table == NULL) {
+        return batch->cancelled;
+    }
+    host->lua_threads++;
+    pthread_mutex_unlock(&host->mutex);
+    batch->cores = host->cores;
+    calls_run(batch, &setting);
+    calls_programs_release(host->programs, setting.table);
+    pthread_mutex_lock(&host->mutex);
+    host->lua_threads--;
+    host->calls += batch->plan.count;
+    host->batches[TURNS_ORDER]++;
+    return true;
+}
+
 /* Run a job, or return false if it must be held. The caller holds the host's mutex. */
 static bool serve(struct calls_host *host, struct job *job)
 {
@@ -267,15 +252,51 @@ static bool serve(struct calls_host *host, struct job *job)
     return cancelled;
 }
 
+static bool has_free_process(const struct calls_host *host)
+{
+    return host->lua_threads < host->lua_threads_max;
+}
+
+/* Under the mutex. [LP12] A Lua batch waits for a process without taking a thread. */
+static struct job *next_job(const struct calls_host *host)
+{
+    struct job *job = TAILQ_FIRST(&host->queued);
+    while (job != NULL && job->batch->is_lua && !has_free_process(host)) {
+        job = TAILQ_NEXT(job, link);
+    }
+    return job;
+}
+
+static bool can_check(const struct calls_host *host)
+{
+    return calls_programs_has_work(host->programs) && has_free_process(host) && !host->ending;
+}
+
+/* Under the mutex, which it lets go meanwhile. */
+static void check_program(struct calls_host *host)
+{
+    host->lua_threads++;
+    pthread_mutex_unlock(&host->mutex);
+    calls_programs_work(host->programs);
+    pthread_mutex_lock(&host->mutex);
+    host->lua_threads--;
+}
+
 static void work(void *context)
 {
     struct calls_host *host = context;
-    struct job *job;
     pthread_mutex_lock(&host->mutex);
-    while ((job = TAILQ_FIRST(&host->queued)) != NULL) {
+    while (can_check(host) || next_job(host) != NULL) {
+        if (can_check(host)) {
+            check_program(host);
+        }
+        struct job *job = next_job(host);
+        if (job == NULL) {
+            continue;
+        }
         TAILQ_REMOVE(&host->queued, job, link);
         TAILQ_INSERT_TAIL(&host->running, job, link);
-        const bool done = serve(host, job);
+        const bool done = job->batch->is_lua ? serve_lua(host, job) : serve(host, job);
         TAILQ_REMOVE(&host->running, job, link);
         TAILQ_INSERT_TAIL(done ? &host->done : &host->held, job, link);
         if (done && atomic_fetch_add(&job->queue->done, 1) == 0) {
@@ -300,7 +321,8 @@ static uint32_t threads_max(const struct calls_host *host)
 /* Under the mutex. True: the caller starts a thread. */
 static bool wants_thread(struct calls_host *host)
 {
-    const bool wants = !TAILQ_EMPTY(&host->queued) && host->threads < threads_max(host);
+    const bool wants =
+        (next_job(host) != NULL || can_check(host)) && host->threads < threads_max(host);
     host->threads += wants;
     return wants;
 }
@@ -308,14 +330,14 @@ static bool wants_thread(struct calls_host *host)
 /* ---- The keeper ---- */
 
 /* The limit is for a call that never returns. How many calls a batch has, and how often they run,
- * is not the procedure's fault. */
+ * is not the procedure's fault. A Lua call has limits of its own, which end only that call. */
 static void look_at_batches(struct calls_host *host)
 {
     struct job *job;
     TAILQ_FOREACH(job, &host->running, link)
     {
         const uint32_t runs = job->batch->runs;
-        job->rounds = runs == job->runs ? job->rounds + 1 : 0;
+        job->rounds = runs == job->runs && !job->batch->is_lua ? job->rounds + 1 : 0;
         job->runs = runs;
         if (job->rounds > ROUNDS_PER_SECOND * host->settings.seconds) {
             raise_alarm(host, job->batch, "exceeded its time limit, so the node exits");
@@ -356,6 +378,7 @@ static void keep(void *context)
         const bool is_round = kv_monotonic_ns() >= round_ns;
         if (is_round) {
             calls_modules_scan(&host->modules, &settings);
+            calls_programs_tick(host->programs, kv_monotonic_ns());
         }
         const struct calls_tests tests = calls_modules_test(&host->modules, &settings);
         const uint64_t now_ns = kv_monotonic_ns();
@@ -376,7 +399,7 @@ static void keep(void *context)
 }
 
 /* A node without procedures has no keeper. */
-static void begin_keeping(struct calls_host *host, bool needs_files)
+void calls_host_begin_keeping(struct calls_host *host, bool needs_files)
 {
     if (host->keeps || (!needs_files && host->settings.directory == NULL)) {
         return;
@@ -395,6 +418,8 @@ struct calls_host *calls_host_new(const struct calls_host_settings *settings)
     host->settings = *settings;
     host->settings.seconds = settings->seconds == 0 ? CALLS_SECONDS : settings->seconds;
     host->cores = resources_cores();
+    host->lua_threads_max = calls_processes_max(threads_max(host), resources_memory_bytes());
+    host->programs = calls_programs_new();
     calls_modules_open(&host->modules, settings->data_directory);
     pthread_mutex_init(&host->mutex, NULL);
     pthread_mutex_init(&host->loading, NULL);
@@ -424,6 +449,7 @@ void calls_host_destroy(struct calls_host **host)
     pthread_mutex_destroy(&ending->loading);
     calls_strikes_close(&ending->strikes);
     calls_modules_close(&ending->modules);
+    calls_programs_destroy(&ending->programs);
     kv_free(ending);
     *host = NULL;
 }
@@ -443,7 +469,7 @@ static enum calls_presence ask_for_used(struct calls_host *host,
     if (procedures->module_count > 0) {
         host->used.asked_ns = kv_monotonic_ns();
     }
-    begin_keeping(host, procedures->module_count > 0);
+    calls_host_begin_keeping(host, procedures->module_count > 0);
     return worst;
 }
 
@@ -455,7 +481,32 @@ bool calls_host_has(struct calls_host *host, const struct wire_procedures *proce
 bool calls_host_is_unfit(struct calls_host *host, kv_group_id group,
                          const struct wire_procedures *procedures)
 {
-    return ask_for_used(host, procedures) == CALLS_LACKING || host->held_of[group.value] > 0;
+    return ask_for_used(host, procedures) == CALLS_LACKING || host->held_of[group.value] > 0 ||
+           calls_programs_is_unfit(host->programs);
+}
+
+void calls_host_set_programs(struct calls_host *host, const struct wire_programs *table)
+{
+    if (!calls_programs_set(host->programs, table)) {
+        return;
+    }
+    calls_host_begin_keeping(host, table->count > 0);
+    pthread_mutex_lock(&host->mutex);
+    retry_held(host);
+    pthread_mutex_unlock(&host->mutex);
+}
+
+struct calls_check calls_host_check(struct calls_host *host, struct wire_program program)
+{
+    const struct calls_check check = calls_programs_check(host->programs, program);
+    calls_host_begin_keeping(host, true);
+    pthread_mutex_lock(&host->mutex);
+    const bool starts = can_check(host) && wants_thread(host);
+    pthread_mutex_unlock(&host->mutex);
+    if (starts) {
+        turns_pool_run(work, host);
+    }
+    return check;
 }
 
 /* Return whether the command is a batch, and if so its plan. */
@@ -488,195 +539,8 @@ bool calls_host_can_run(struct calls_host *host, kv_slice command)
             host->missing.asked_ns = kv_monotonic_ns();
         }
     }
-    begin_keeping(host, true);
+    calls_host_begin_keeping(host, true);
     return has;
-}
-
-/* ---- Notes ---- */
-
-typedef void note_function(struct kv_buffer *notes, const char *format, ...);
-
-/* `name` is "" for a file that only the log needs. */
-static void note_problem(uint64_t hash, const char *name, const struct file_error *cause,
-                         note_function *note, struct kv_buffer *ret)
-{
-    const bool used = name[0] != '\0';
-    const char *subject = used ? "the procedure file " : "a procedure file that its log needs";
-    if (cause->text[0] != '\0') {
-        note(ret,
-             "problem.procedure_missing=it cannot load %s%s (version %016" PRIx64
-             "), so it cannot run calls and its new replicas do not vote: %s",
-             subject, name, hash, cause->text);
-        return;
-    }
-    note(ret,
-         "problem.procedure_missing=it lacks %s%s, so it cannot run calls and its new replicas "
-         "do not vote; copy " CALLS_DIRECTORY "/%016" PRIx64
-         ".so from the data directory of another node into this node's --procedures directory%s",
-         subject, name, hash,
-         used ? "; if that version is lost, run 'kvctl procedures use' with another one, or drop "
-                "the file"
-              : ", or run 'kvctl checkpoint' to shorten the log");
-}
-
-static bool is_recent(uint64_t asked_ns)
-{
-    return asked_ns != 0 && kv_monotonic_ns() - asked_ns <= MISSING_NS;
-}
-
-static void note_missing(struct calls_host *host, note_function *note, struct kv_buffer *ret)
-{
-    const uint32_t count = is_recent(host->used.asked_ns) ? host->used.count : 0;
-    bool has_problem = false;
-    struct file_error cause;
-    for (const struct wire_module *used = host->used.of; used < host->used.of + count; used++) {
-        if (calls_modules_ask(&host->modules, used->hash, &cause) != CALLS_LACKING) {
-            continue;
-        }
-        note(ret, NOTE_MODULE_MISSING "%s=%" PRIu64, used->name, used->hash);
-        if (!has_problem) {
-            note_problem(used->hash, used->name, &cause, note, ret);
-        }
-        has_problem = true;
-    }
-    if (!has_problem && is_recent(host->missing.asked_ns) &&
-        calls_modules_ask(&host->modules, host->missing.hash, &cause) == CALLS_LACKING) {
-        note_problem(host->missing.hash, "", &cause, note, ret);
-    }
-}
-
-static void note_files(struct calls_host *host, uint16_t level, note_function *note,
-                       struct kv_buffer *ret)
-{
-    struct calls_files files;
-    uint32_t unusable = 0;
-    calls_modules_files(&host->modules, &files);
-    if (host->settings.directory != NULL) {
-        note(ret, NOTE_MODULE_LOOKS "=%" PRIu64, files.looks);
-    }
-    if (files.skipped > 0) {
-        note(ret,
-             NOTE_MODULE_LIMIT
-             "=its --procedures directory has %u files, and a node reads at most %d; "
-             "remove those that are not in use",
-             files.count + files.skipped, CALLS_FILES_MAX);
-    }
-    for (uint32_t i = 0; i < files.count; i++) {
-        struct calls_file *file = &files.of[i];
-        if (file->hash != 0 && file->level > MAX(level, WIRE_LEVEL_FIRST)) {
-            file->hash = 0;
-            (void)file_fail(&file->text, STATUS_INVALID,
-                            "it uses " CALLS_NEWER_FUNCTIONS ", which requires feature level %u; "
-                            "upgrade all nodes first",
-                            (unsigned)file->level);
-        }
-        note(ret, NOTE_MODULE "%s=%" PRIu64 " %s", file->name, file->hash,
-             file->is_untested ? NOTE_MODULE_UNTESTED : file->text.text);
-        if (file->hash == 0) {
-            note(ret, NOTE_MODULE_UNUSABLE "=%s", unusable++, file->name);
-        } else if (file->imports[0] != '\0') {
-            note(ret, NOTE_MODULE_IMPORTS "%s=%s", file->name, file->imports);
-        }
-    }
-}
-
-/* The oldest batches that lack a file, in order. All replicas agree on the first of a group. */
-struct lacking_batches {
-    uint32_t count;
-    struct lacking_batch {
-        const struct calls_batch *batch;
-        uint64_t hash;
-    } of[LACKING_NOTES_MAX + 1];
-};
-
-static bool is_older(const struct calls_batch *batch, const struct calls_batch *other)
-{
-    return kv_timestamp_compare(batch->timestamp, other->timestamp) < 0;
-}
-
-/* This does not rely on the job's `why`, so that `kvctl procedures skip` sees a tag's next batch as
- * soon as it is queued. */
-static void add_if_lacking(struct calls_host *host, const struct calls_batch *batch,
-                           struct lacking_batches *lacking)
-{
-    const struct wire_plan *plan = &batch->plan;
-    uint32_t m = 0;
-    while (m < plan->module_count &&
-           calls_modules_ask(&host->modules, plan->modules[m], NULL) != CALLS_LACKING) {
-        m++;
-    }
-    if (m == plan->module_count) {
-        return;
-    }
-    uint32_t at = lacking->count;
-    for (; at > 0 && is_older(batch, lacking->of[at - 1].batch); at--) {
-        lacking->of[at] = lacking->of[at - 1];
-    }
-    lacking->of[at] = (struct lacking_batch){batch, plan->modules[m]};
-    lacking->count = MIN(lacking->count + 1, LACKING_NOTES_MAX);
-}
-
-static uint64_t hash_of_tag(const struct calls_batch *batch)
-{
-    return XXH3_64bits(batch->tag.data, batch->tag.size);
-}
-
-/* Under the mutex. */
-static void note_held(struct calls_host *host, note_function *note, struct kv_buffer *ret)
-{
-    const struct jobs *const lists[] = {&host->held, &host->queued, &host->running};
-    struct lacking_batches lacking = {0};
-    const struct job *oldest = NULL;
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        const struct job *job;
-        TAILQ_FOREACH(job, lists[i], link)
-        {
-            const struct calls_batch *batch = job->batch;
-            if (batch->cancelled) {
-                continue;
-            }
-            if (job->why.text[0] != '\0' && (oldest == NULL || is_older(batch, oldest->batch))) {
-                oldest = job;
-            }
-            if (job->strikes >= CALLS_STRIKES_MAX) {
-                note(ret, NOTE_ASIDE "=%" PRIu64 " %u", hash_of_tag(batch),
-                     batch->timestamp.clock.value, (unsigned)batch->timestamp.group.value);
-            }
-            add_if_lacking(host, batch, &lacking);
-        }
-    }
-    if (oldest != NULL) {
-        note(ret, NOTE_CALLS_ALARM "=a batch of calls (see the node's log) %s", oldest->why.text);
-    }
-    for (uint32_t i = 0; i < lacking.count; i++) {
-        const struct calls_batch *batch = lacking.of[i].batch;
-        note(ret, NOTE_LACKING "=%" PRIu64 " %u %" PRIu64, hash_of_tag(batch),
-             batch->timestamp.clock.value, (unsigned)batch->timestamp.group.value,
-             lacking.of[i].hash);
-    }
-}
-
-void calls_host_notes(struct calls_host *host, uint16_t level,
-                      void (*note)(struct kv_buffer *notes, const char *format, ...),
-                      struct kv_buffer *ret)
-{
-    begin_keeping(host, false);
-    note_missing(host, note, ret);
-    pthread_mutex_lock(&host->mutex);
-    note_held(host, note, ret);
-    if (host->calls > 0) {
-        note(ret,
-             NOTE_CALLS "=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
-             host->calls, host->redone, host->batches[TURNS_ORDER], host->batches[TURNS_DECLARED],
-             host->batches[TURNS_TURNS], host->batches[TURNS_VERIFY]);
-    }
-    if (host->keeps) {
-        const struct turns_pool_size pool = turns_pool_size();
-        note(ret, NOTE_CALL_THREADS "=%u %u %" PRIu64, pool.threads - MIN(pool.threads, KEEPERS),
-             pool.busy - MIN(pool.busy, KEEPERS), host->ahead);
-    }
-    pthread_mutex_unlock(&host->mutex);
-    note_files(host, level, note, ret);
 }
 
 /* ---- Queues ---- */
@@ -700,9 +564,10 @@ void calls_queue_add(struct calls_queue *queue, struct calls_batch *batch, int b
     struct calls_host *host = queue->host;
     struct job *job = kv_alloc(sizeof *job);
     *job = (struct job){.batch = batch, .queue = queue, .bell_fd = bell_fd};
+    job->added_ns = batch->is_lua ? kv_monotonic_ns() : 0;
     host->queues_out += queue->out++ == 0;
     host->out++;
-    begin_keeping(host, true);
+    calls_host_begin_keeping(host, true);
     pthread_mutex_lock(&host->mutex);
     TAILQ_INSERT_TAIL(&host->queued, job, link);
     const bool starts = wants_thread(host);

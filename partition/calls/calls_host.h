@@ -19,6 +19,7 @@
 #include <stdatomic.h>
 
 #include "partition/calls/calls_batch.h"
+#include "partition/calls/calls_programs.h"
 
 /* A batch in which no call returns for this time ends the process, with this status. */
 #define CALLS_SECONDS      60
@@ -42,16 +43,26 @@ void calls_host_destroy(struct calls_host **host);
  * them. */
 bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures);
 
-/* [Q11] Return whether the host is known to lack one of them, or holds a batch of this group. */
+/* [Q11] Return whether the host is known to lack one of them, holds a batch of this group, or has
+ * Lua programs that it cannot run (LP10). */
 bool calls_host_is_unfit(struct calls_host *host, kv_group_id group,
                          const struct wire_procedures *procedures);
+
+/* Copy the table if its version differs from the last one's. [LP3] A Lua batch is held until the
+ * host has at least the version of its plan. */
+void calls_host_set_programs(struct calls_host *host, const struct wire_programs *table);
+
+/* Compile a program and run its top level, in a process. This never blocks: ask again with the same
+ * program while the phase is RUNNING, at least once a second. A result is given once, so asking
+ * after that begins another check. Several programs may be in progress. */
+struct calls_check calls_host_check(struct calls_host *host, struct wire_program program);
 
 /* False: the command is a batch that needs a file which the node does not have. */
 bool calls_host_can_run(struct calls_host *host, kv_slice command);
 
 /* Append the notes on procedures (multicast/base/note.h), and problem.procedure_missing if one of
  * these questions has just found a file lacking. A file that needs more than the feature level
- * `level` is shown as unusable. */
+ * `level` is shown as unusable. The problems of Lua programs (LP10, LP11) are among them. */
 void calls_host_notes(struct calls_host *host, uint16_t level,
                       void (*note)(struct kv_buffer *notes, const char *format, ...),
                       struct kv_buffer *ret);

@@ -9,6 +9,7 @@
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_internal.h"
+#include "partition/calls/calls_scripts.h"
 
 /* A call is charged this much memory for each block, and for each row in addition to its name.
  * These avoid sizeof, because every machine must count alike. */
@@ -358,6 +359,21 @@ static uint64_t on_random(kv_call *call)
     return kv_prng_next(&calls_task_of(call)->prng);
 }
 
+static void run_lua(struct calls_task *task)
+{
+    if (task->attempt->batch->plan.programs.are_refused) { /* [LP4] */
+        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
+                           kv_text_of("a Lua procedure cannot run in the mode verify, because only "
+                                      "the leader runs it; choose another with: "
+                                      "kvctl procedures mode TAG auto"));
+    }
+    if (task->attempt->setting->programs == NULL) {
+        calls_inside_leave(task, WIRE_VERDICT_FAILED, (kv_text){0});
+    }
+    task->answer = kv_text_of("");
+    calls_scripts_run(task, task->asked->asked.procedure);
+}
+
 void calls_inside_run(struct calls_task *task)
 {
     static const struct kv_call_functions functions = {
@@ -371,7 +387,14 @@ void calls_inside_run(struct calls_task *task)
     kv_prng_init(&task->prng, task->asked->timestamp.clock.value * KV_GROUPS_MAX +
                                   task->asked->timestamp.group.value);
     if (setjmp(task->out) == 0) {
-        run_named(task, task->asked->asked.procedure);
+        if (task->attempt->batch->is_lua) {
+            run_lua(task);
+        } else {
+            run_named(task, task->asked->asked.procedure);
+        }
+    }
+    if (task->attempt->batch->is_lua) {
+        calls_scripts_end(task);
     }
     calls_suspect.file = NULL; /* also if it has left by longjmp */
 }

@@ -17,9 +17,9 @@ harmless='^(_GLOBAL_OFFSET_TABLE_|__(asan|ubsan|sanitizer|gcov|ctype|errno|isoc|
 
 # Only on paths that a run does not take: btrfs, crash handlers, the writeback timer, LMDB's
 # lock file and copying, file systems that cannot sync a directory, denied access, a kernel without
-# getrandom or /proc, and file_pages_missing and calls_probe, which are replaced.
+# getrandom or /proc, and file_pages_missing, calls_probe and calls_scripts, which are replaced.
 unreached='^(getcwd|gete[gu]id|ioctl|openat|raise|sync|sync_file_range|timer_(delete|settime)
-|posix_spawn.*|environ|kill|pipe2|prctl|waitid
+|posix_spawn.*|environ|kill|pipe2|prctl|waitid|socketpair
 |getauxval|mincore|msync|__fxstat|sigwait|pthread_(key_.*|[gs]etspecific))$'
 
 wrapped="$(sed -nE 's/^OS_(WRAP|IGNORE)\(([A-Za-z_0-9]+).*/\2/p' "$here"/*.c)"

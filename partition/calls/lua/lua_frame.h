@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lua_frame: what a node and one of its Lua processes say to each other. They take turns. A message
+ * is its whole size as a uint32_t, and then frames in msgpack. Pure; slices borrow.
+ *
+ *     node:     PROGRAM TAG RUN ROW...                 ROW...            ROW...
+ *     process:                        PUT... GET GET...       PUT... LIST      PUT... ANSWER
+ *
+ * The node may end a call at any turn. It then says nothing, and its next message begins another
+ * call. */
+#ifndef PARTITION_CALLS_LUA_LUA_FRAME_H
+#define PARTITION_CALLS_LUA_LUA_FRAME_H
+
+#include "multicast/base/limits.h"
+#include "multicast/wire/reader.h"
+
+/* kvd is a Lua process if this is its only argument. The number changes with the frames. */
+#define LUA_PROCESS_OPTION "--lua-process=1"
+
+/* One kv.get or kv.list returns at most this much, as any command does. */
+#define LUA_REPLY_BYTES_MAX ((size_t)4 * 1024 * 1024)
+/* A process sends its frames when they have this size. So its message has at most that, one value,
+ * and the keys of one kv.get. */
+#define LUA_BUFFERED_BYTES    ((size_t)256 * 1024)
+#define LUA_REQUEST_BYTES_MAX ((size_t)2 * 1024 * 1024)
+/* A try shows this much of what a call prints and writes. */
+#define LUA_SHOWN_BYTES_MAX ((size_t)64 * 1024)
+
+/* A call's Lua values; and all the memory of a process, with its compiled programs and buffers. */
+#define LUA_HEAP_BYTES    ((size_t)64 * 1024 * 1024)
+#define LUA_PROCESS_BYTES (LUA_HEAP_BYTES + (size_t)24 * 1024 * 1024)
+
+/* The comments give `first`, `second` and `number`. */
+enum lua_kind {
+    /* The node sends these. */
+    LUA_FRAME_CHECK,   /* a program's name; its source */
+    LUA_FRAME_PROGRAM, /* its name; its source, or nothing; version * WIRE_PROGRAMS_MAX + place */
+    LUA_FRAME_TAG,     /* the tag; nothing; the call's time in ms */
+    LUA_FRAME_RUN,     /* the function; the argument; a random seed */
+    LUA_FRAME_TRY,     /* the same */
+    LUA_FRAME_ROW,     /* a key, or a name in a listing; the value; whether it exists */
+
+    /* The process sends these during a call. */
+    LUA_FRAME_GET,       /* a key */
+    LUA_FRAME_PUT,       /* a key; the value; 0 removes the row */
+    LUA_FRAME_LIST,      /* the first name; the name after the last; the limit */
+    LUA_FRAME_LIST_BACK, /* the same */
+    LUA_FRAME_SIGNAL,    /* the signal; nothing; how many calls it wakes */
+    LUA_FRAME_PRINT,     /* nothing; a line */
+
+    /* Each of these ends a call or a check, and has its text in `second`. */
+    LUA_FRAME_ANSWER,
+    LUA_FRAME_REFUSE,
+    LUA_FRAME_WAIT,
+    LUA_FRAME_ERROR,
+    LUA_FRAME_LIMIT,     /* The process exits afterwards. */
+    LUA_FRAME_UNKNOWN,   /* The program has no such function. */
+    LUA_FRAME_NO_SOURCE, /* The call must begin again, with the source. */
+    LUA_FRAME_UNABLE     /* The process cannot run any program, and exits. */
+};
+
+struct lua_frame {
+    enum lua_kind kind;
+    kv_slice first, second;
+    uint64_t number;
+    uint32_t line; /* the program's line that has caused it; 0: none */
+};
+
+/* Empty a buffer, and begin a message in it. Seal the message before it is sent. */
+void lua_message_begin(struct kv_buffer *message);
+void lua_message_add(struct kv_buffer *message, struct lua_frame frame);
+void lua_message_seal(struct kv_buffer *message);
+
+/* Return the size that the message will have, as far as these first bytes tell. 0: it is none, or
+ * has more than `bytes_max`. */
+size_t lua_message_size(kv_slice received, size_t bytes_max);
+kv_slice lua_message_frames(const struct kv_buffer *message);
+
+/* False: no frame is left, or the next is malformed, and then the reader's status says so. */
+bool lua_frame_read(struct wire_reader *frames, struct lua_frame *ret);
+
+#endif
