@@ -671,5 +671,6 @@ void kv_cursor_close(kv_cursor **cursor);
 #include "kv_locks.h"
 #include "kv_operations.h"
 #include "kv_placement.h"
+#include "kv_programs.h"
 #include "kv_watches.h"
 #endif

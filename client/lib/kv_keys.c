@@ -254,9 +254,10 @@ void kv_keys_begin_frame(const kv_client *client, struct wire_frame_writer *fram
     const struct kv_keys *keys = &client->keys;
     if (keys->login[0] != '\0') {
         (void)!wire_frame_add(
-            frame, &(struct wire_message){.kind = WIRE_MESSAGE_ACCESS_REQUEST,
-                                          .as.access_request = {WIRE_ACCESS_AS, keys->generation,
-                                                                kv_slice_of_text(keys->login)}});
+            frame,
+            &(struct wire_message){.kind = WIRE_MESSAGE_ACCESS_REQUEST,
+                                   .as.access_request = {WIRE_ACCESS_AS, keys->generation,
+                                                         .name = kv_slice_of_text(keys->login)}});
     }
 }
 

@@ -58,6 +58,9 @@
 
 /* ---- Procedures ---- */
 
+#define NOTE_PROGRAMS     "programs" /* the version of the table of Lua programs, unless it is 0 */
+#define NOTE_PROGRAM      "program.%u" /* NAME HEX_HASH BYTES of each of them, numbered from 0 */
+
 #define NOTE_CALLS        "calls"        /* CALLS REDONE, and BATCHES for each mode */
 #define NOTE_CALL_THREADS "call_threads" /* THREADS BUSY, and the BATCHES that ran ahead */
 #define NOTE_CALLS_ALARM  "calls_alarm"  /* the reason why a batch is held */

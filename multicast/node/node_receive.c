@@ -153,7 +153,9 @@ static bool is_for_auth(struct node *node, const struct wire_message *message)
 {
     if (message->kind == WIRE_MESSAGE_ACCESS_REQUEST ||
         message->kind == WIRE_MESSAGE_ACCESS_REPLY) {
-        node_serve_recall(node, node_users_on_peer(node, message));
+        if (!node_programs_on_peer(node, message)) {
+            node_serve_recall(node, node_users_on_peer(node, message));
+        }
         return true;
     }
     return node_auth_holds_back(node, message);

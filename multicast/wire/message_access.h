@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* message_access: the messages about users (users.h). A part of message.h. */
+/* message_access: the messages about users (users.h) and Lua programs (programs.h). A part of
+ * message.h. */
 #ifndef KV_WIRE_MESSAGE_ACCESS_H
 #define KV_WIRE_MESSAGE_ACCESS_H
 
@@ -22,18 +23,34 @@ enum wire_access {
     /* Between nodes, from feature level 9 on: whose is the lease with the token in `number`? The
      * reply has that in `version`, and the user's number as u32, or no bytes: there is no such
      * lease. */
-    WIRE_ACCESS_LEASE = 4
+    WIRE_ACCESS_LEASE = 4,
+    /* Between nodes, from WIRE_LEVEL_PROGRAMS on: the table of programs. A reply without bytes only
+     * tells the version. */
+    WIRE_ACCESS_PROGRAMS = 5,
+    /* From an admin, from that level on: compile the only program of `table`, and store nothing.
+     * The reply has `number` in `version`. Its bytes are u8 wire_check, and that value's text. */
+    WIRE_ACCESS_CHECK = 6
+};
+
+enum wire_check {
+    WIRE_CHECK_RUNNING, /* no text; ask again */
+    WIRE_CHECK_GOOD,    /* the names of the program's procedures */
+    WIRE_CHECK_FAULTY,  /* the error, with its file and line */
+    WIRE_CHECK_REFUSED  /* why this node cannot run programs */
 };
 
 struct wire_access_request {
     enum wire_access what;
     uint64_t number;
-    kv_slice name;
+    union {
+        kv_slice name;  /* at most WIRE_USER_NAME_BYTES_MAX */
+        kv_slice table; /* CHECK; at most KV_VALUE_BYTES_MAX */
+    };
 };
 
 struct wire_access_reply {
     enum wire_access what;
-    uint64_t version; /* TABLE, LEASE */
+    uint64_t version; /* all but AUDIT */
     kv_slice bytes;   /* at most KV_VALUE_BYTES_MAX */
 };
 

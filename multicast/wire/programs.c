@@ -3,6 +3,7 @@
 #include "multicast/wire/programs.h"
 
 #include <string.h>
+#include <xxhash.h>
 
 #include "multicast/wire/fields.h"
 
@@ -22,6 +23,11 @@ bool wire_program_is_name(kv_slice name)
         }
     }
     return name.size > 0 && name.size <= WIRE_PROGRAM_NAME_BYTES_MAX;
+}
+
+uint64_t wire_program_hash(kv_slice source)
+{
+    return XXH3_64bits(source.data, source.size);
 }
 
 kv_slice wire_program_of(kv_slice procedure)

@@ -46,6 +46,9 @@ enum status wire_programs_change(struct wire_programs *programs, struct wire_pro
 /* Return NULL if there is no such program. */
 const struct wire_program *wire_programs_find(const struct wire_programs *programs, kv_slice name);
 
+/* Return the hash of a source, by which users tell its versions apart. */
+uint64_t wire_program_hash(kv_slice source);
+
 /* A name has ASCII letters, digits, '_' and '-'. */
 bool wire_program_is_name(kv_slice name);
 

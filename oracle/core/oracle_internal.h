@@ -14,6 +14,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/hash_table.h"
 #include "multicast/base/little_endian.h"
+#include "multicast/wire/programs.h"
 #include "oracle/core/oracle_elastic.h"
 #include "oracle/core/oracle_leases.h"
 #include "oracle/core/oracle_line.h"
@@ -145,6 +146,7 @@ struct oracle_machine {
     struct oracle_pins pins;
     uint64_t backup_us; /* of the last BACKED_UP; 0: none */
     struct wire_users users;
+    struct wire_programs programs;
 
     struct machine_context context; /* of the command that is open */
     kv_slice body;
@@ -257,6 +259,16 @@ void oracle_execute_dismissal(struct oracle_machine *machine, const struct machi
 
 /* MAP, WHERE, PARTITIONS or HISTORY. */
 void oracle_read(struct oracle_machine *machine, struct wire_answer *ret);
+
+/* ---- oracle_programs.c ---- */
+
+/* PROGRAM or PROGRAMS. */
+void oracle_programs_execute(struct oracle_machine *machine, struct wire_answer *ret);
+
+/* A table of version 0 has the digest 0, and is saved as nothing. */
+uint64_t oracle_programs_digest(const struct wire_programs *programs);
+void oracle_programs_save(const struct wire_programs *programs, struct kv_buffer *ret);
+bool oracle_programs_load(struct wire_programs *programs, struct kv_le_reader *reader);
 
 /* ---- oracle_users.c ---- */
 

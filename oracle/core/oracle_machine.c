@@ -53,8 +53,10 @@ static void take_all_keys(const struct wire_command *command, bool write,
 {
     machine_footprint_clear(ret);
     ret->answers = true;
-    /* A user's name is no key, and a question about locks must not wait for what it asks about. */
-    const bool takes_none = command->op == WIRE_OP_USER || command->op == WIRE_OP_LOCKS;
+    /* The name of a user or program is no key, and a question about locks must not wait for what it
+     * asks about. */
+    const bool takes_none = command->op == WIRE_OP_USER || command->op == WIRE_OP_PROGRAM ||
+                            command->op == WIRE_OP_LOCKS;
     ret->count = takes_none ? 0 : command->key_count;
     for (uint32_t i = 0; i < command->key_count; i++) {
         ret->variables[i] = (struct machine_variable){.key = command->keys[i], .write = write};
@@ -232,6 +234,8 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         oracle_lease_alone(machine, ret);
     } else if (machine->command.op == WIRE_OP_USER) {
         oracle_users_execute(machine, ret);
+    } else if (machine->command.op == WIRE_OP_PROGRAM) {
+        oracle_programs_execute(machine, ret);
     } else if (machine->command.op == WIRE_OP_BACKED_UP) {
         record_backup(machine);
     } else if (machine->command.op == WIRE_OP_PRUNE) {
@@ -282,7 +286,7 @@ static uint64_t oracle_machine_digest(const void *state)
                               machine->leases.now};
     return oracle_hash(parts, sizeof(parts)) + oracle_directory_digest(machine) +
            oracle_users_digest(&machine->users) + oracle_line_digest(&machine->line) +
-           machine->backup_us;
+           oracle_programs_digest(&machine->programs) + machine->backup_us;
 }
 
 static uint64_t oracle_machine_keys(const void *state)
@@ -322,6 +326,7 @@ static void oracle_machine_clear(struct oracle_machine *machine)
     machine->elastic_since = (kv_timestamp){0};
     machine->line.is_saved = false;
     wire_users_close(&machine->users);
+    wire_programs_close(&machine->programs);
     machine->backup_us = 0;
 }
 

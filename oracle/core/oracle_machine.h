@@ -25,6 +25,10 @@ uint32_t oracle_machine_pending(const struct machine *machine);
 /* Its users, until its next change. */
 const struct wire_users *oracle_machine_users(const struct machine *machine);
 
+/* Its Lua programs, until its next change. */
+struct wire_programs;
+const struct wire_programs *oracle_machine_programs(const struct machine *machine);
+
 /* The client that has asked for a lock or a session; none if the token is not known. */
 kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp token);
 

@@ -81,6 +81,8 @@ void oracle_read(struct oracle_machine *machine, struct wire_answer *ret)
         read_where(machine, ret);
     } else if (machine->command.op == WIRE_OP_USERS) {
         oracle_users_execute(machine, ret);
+    } else if (machine->command.op == WIRE_OP_PROGRAMS) {
+        oracle_programs_execute(machine, ret);
     } else if (machine->command.op == WIRE_OP_PARTITIONS) {
         read_partitions(machine, ret);
     } else if (machine->command.op == WIRE_OP_LOCKS || machine->command.op == WIRE_OP_SESSIONS) {

@@ -91,6 +91,10 @@
       0, "oracle: change the user of this name")                                                   \
     X(USERS, users, 51, 0, 0, 0, QUESTION, NONE, NONE, ADMIN, FIRST, NO, ONE,                      \
       READS | UNORDERED, "oracle: one row, the table of users")                                    \
+    X(PROGRAM, program, 53, 1, 1, 1, OTHER, NONE, NONE, ADMIN, PROGRAMS, YES, NONE,                \
+      0, "oracle: store the Lua program of this name, or remove it if the value is empty")         \
+    X(PROGRAMS, programs, 54, 0, 0, 0, QUESTION, NONE, NONE, ADMIN, FIRST, NO, ONE,                \
+      READS | UNORDERED, "oracle: one row, the table of Lua programs")                             \
     X(MARK, mark, 30, 0, 0, 0, OTHER, NONE, NONE, ADMIN, FIRST, NO, NONE, TO_ALL,                  \
       "to all groups: a cut between what stands before it and what behind; changes nothing")       \
     X(BACKED_UP, backed_up, 52, 0, 0, 0, OTHER, NONE, NONE, ADMIN, BACKED_UP, YES, NONE,           \

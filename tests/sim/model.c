@@ -183,6 +183,8 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_USER:
     case WIRE_OP_BACKED_UP:
     case WIRE_OP_USERS:
+    case WIRE_OP_PROGRAM:
+    case WIRE_OP_PROGRAMS:
     case WIRE_OP_MARK:
     case WIRE_OP_DIRECTORY:
     case WIRE_OP_HANDOVER:

@@ -510,7 +510,8 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
         return;
     case WIRE_MESSAGE_ACCESS_REQUEST:
         ret->as.access_request = (struct wire_access_request){
-            WIRE_ACCESS_AS, any64(random), wire_random_bytes(random, WIRE_USER_NAME_BYTES_MAX)};
+            WIRE_ACCESS_AS, any64(random),
+            .name = wire_random_bytes(random, WIRE_USER_NAME_BYTES_MAX)};
         return;
     case WIRE_MESSAGE_ACCESS_REPLY:
         ret->as.access_reply = (struct wire_access_reply){

@@ -34,6 +34,8 @@ ARGUMENTS = {
     "node label": "1 machine",
     "procedures mode": "tag order",
     "procedures use": "name",
+    "procedures load": "steps",
+    "procedures show": "name",
     "procedures drop": "name",
     "user add": "name --role reader",
     "backup": "new.backup",

@@ -92,8 +92,6 @@ static enum kvctl_exit await_note(struct kvctl_elastic *elastic, uint32_t place,
     return code;
 }
 
-static enum kvctl_exit print_list(const struct kvctl_elastic *elastic);
-
 /* Leaders go by their own copies, so the next call finds the change only when all have it. */
 static enum kvctl_exit change(struct kvctl_elastic *elastic, kvctl_edit edit)
 {
@@ -102,7 +100,7 @@ static enum kvctl_exit change(struct kvctl_elastic *elastic, kvctl_edit edit)
     for (uint32_t i = 0; i < node_count(elastic) && code == KVCTL_EXIT_OK; i++) {
         code = await_note(elastic, i, NOTE_DIRECTORY, elastic->directory.wanted.version);
     }
-    return code == KVCTL_EXIT_OK ? print_list(elastic) : code;
+    return code == KVCTL_EXIT_OK ? kvctl_procedures_print(elastic) : code;
 }
 
 /* ---- use, drop ---- */
@@ -230,7 +228,12 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    code = find_file(elastic, &(struct file){0});
+    struct file file;
+    code = find_file(elastic, &file);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    code = kvctl_programs_check_file(elastic, elastic->arguments.words[0], file.text);
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
@@ -239,10 +242,22 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
     return code == KVCTL_EXIT_OK ? change(elastic, edit_use) : code;
 }
 
+/* Copy the argument of `drop` without this suffix, if it has it. */
+static void drop_name(const struct kvctl_elastic *elastic, const char *suffix, char ret[NOTE_BYTES])
+{
+    snprintf(ret, NOTE_BYTES, "%s", elastic->arguments.words[0]);
+    char *dot = strrchr(ret, '.');
+    if (dot != NULL && strcmp(dot, suffix) == 0) {
+        *dot = '\0';
+    }
+}
+
 static enum kvctl_exit edit_drop(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     struct wire_procedures *procedures = &wanted->procedures;
-    const uint32_t at = find_module(procedures, elastic->arguments.words[0]);
+    char name[NOTE_BYTES];
+    drop_name(elastic, ".so", name);
+    const uint32_t at = find_module(procedures, name);
     if (at == procedures->module_count) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_NOT_FOUND,
                           "procedures drop: '%s' is not in use", elastic->arguments.words[0]);
@@ -253,7 +268,21 @@ static enum kvctl_exit edit_drop(struct kvctl_elastic *elastic, struct wire_want
 
 enum kvctl_exit kvctl_procedures_drop(struct kvctl_elastic *elastic)
 {
-    return change(elastic, edit_drop);
+    const struct wire_procedures *procedures = &elastic->directory.wanted.procedures;
+    const char *word = elastic->arguments.words[0];
+    char name[NOTE_BYTES];
+    drop_name(elastic, ".lua", name);
+    if (!kvctl_programs_include(elastic, name)) {
+        return change(elastic, edit_drop);
+    }
+    /* An older kvctl does not look for this clash when it puts a file in use. */
+    if (find_module(procedures, word) < procedures->module_count) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "procedures drop: '%s' is both a Lua program and a file of C procedures; "
+                          "drop %s.lua or %s.so",
+                          word, word, word);
+    }
+    return kvctl_programs_drop(elastic, name);
 }
 
 /* ---- list ---- */
@@ -346,7 +375,7 @@ static void warn_of_unusable(const struct kvctl_elastic *elastic)
     }
 }
 
-static enum kvctl_exit print_list(const struct kvctl_elastic *elastic)
+enum kvctl_exit kvctl_procedures_print(const struct kvctl_elastic *elastic)
 {
     const struct wire_procedures *procedures = &elastic->directory.wanted.procedures;
     struct kvctl_table table = {.columns = 3};
@@ -356,6 +385,8 @@ static enum kvctl_exit print_list(const struct kvctl_elastic *elastic)
          module < procedures->modules + procedures->module_count; module++) {
         add_file(elastic, module, &table, files);
     }
+    json_t *programs = kvctl_programs_list(elastic, &table);
+    const bool is_empty = table.cell_count == 0;
     for (const struct wire_mode *mode = procedures->modes;
          mode < procedures->modes + procedures->mode_count; mode++) {
         kvctl_table_add(&table, "%s", mode->tag);
@@ -364,14 +395,15 @@ static enum kvctl_exit print_list(const struct kvctl_elastic *elastic)
         json_array_append_new(modes, json_pack("{so ss}", "tag", format_text_json("%s", mode->tag),
                                                "mode", turns_mode_name(mode->mode)));
     }
-    json_t *json = json_pack("{sb so so so}", "tags", elastic->directory.homes.tags, "files", files,
-                             "modes", modes, "unusable", unusable_files(elastic));
+    json_t *json =
+        json_pack("{sb so so so so}", "tags", elastic->directory.homes.tags, "files", files,
+                  "modes", modes, "unusable", unusable_files(elastic), "programs", programs);
     if (elastic->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_table_clear(&table);
         kvctl_print_json(stdout, json);
         return KVCTL_EXIT_OK;
     }
-    if (procedures->module_count == 0) {
+    if (is_empty) {
         kvctl_note(elastic->options,
                    "no procedures are in use; create one with 'kvctl procedures new NAME'");
     }
@@ -392,7 +424,7 @@ enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
     if (elastic->options->output != KVCTL_OUTPUT_JSON) {
         warn_of_unusable(elastic);
     }
-    return print_list(elastic);
+    return kvctl_procedures_print(elastic);
 }
 
 /* ---- mode ---- */

@@ -12,6 +12,12 @@
 #include "client/kvctl/cli/target.h"
 #include "client/request/request_key.h"
 #include "client/format/shown.h"
+#include "client/lib/admin/kv_inspect.h"
+#include "client/lib/admin/kv_program_table.h"
+#include "multicast/base/assert.h"
+
+/* A try waits this long for a nearby node to name its programs. */
+#define TRY_LOOK_MS 1000
 
 /* Bytes of a key in a message: the reason must still fit the line behind it. */
 #define KEY_SHOWN_BYTES_MAX 120
@@ -184,6 +190,32 @@ enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *reque
     return code;
 }
 
+/* Only a Lua procedure takes the suffix for a try. A C procedure may have it in its name. */
+static enum kvctl_exit make_try(struct kvctl_request *request, kv_client *client)
+{
+    const kv_slice procedure = {request->op.expect.data, request->op.expect.size};
+    struct kv_program_summaries programs;
+    kv_cluster_status *nodes = NULL;
+    const kv_status status = kv_cluster_status_patiently(client, /* all */ 0, TRY_LOOK_MS, &nodes);
+    if (status != KV_OK) {
+        return kvctl_fail_status(request->options, client, status, "call --try");
+    }
+    kv_programs_reported(nodes, &programs);
+    kv_cluster_status_free(nodes);
+    if (!kv_programs_include(&programs, wire_program_of(procedure))) {
+        return kvctl_fail(request->options, KVCTL_EXIT_NOT_FOUND,
+                          "call --try: '%.*s' is not in a Lua program, and only those can be "
+                          "tried; see 'kvctl procedures list'",
+                          (int)procedure.size, (const char *)procedure.data);
+    }
+    KV_ASSERT(request->buffer_count < KVCTL_ARGUMENTS_MAX);
+    struct kv_buffer *name = &request->buffers[request->buffer_count++];
+    kv_buffer_append(name, procedure.data, procedure.size);
+    kv_buffer_append(name, "?", 1);
+    request->op.expect = kv_bytes_of(name->data, name->size);
+    return KVCTL_EXIT_OK;
+}
+
 enum kvctl_exit kvctl_run_request(const struct kvctl_command *command,
                                   const struct kvctl_options *options, kvctl_print_result print)
 {
@@ -192,6 +224,9 @@ enum kvctl_exit kvctl_run_request(const struct kvctl_command *command,
     enum kvctl_exit code = kvctl_request_build(request);
     if (code == KVCTL_EXIT_OK) {
         code = kvctl_connect_any(options, &client);
+    }
+    if (code == KVCTL_EXIT_OK && kvctl_given(options, KVCTL_OPTION_TRY)) {
+        code = make_try(request, client);
     }
     if (code == KVCTL_EXIT_OK) {
         code = kvctl_request_execute(request, client, print);

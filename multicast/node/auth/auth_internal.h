@@ -5,6 +5,7 @@
 
 #include "multicast/node/auth/node_auth.h"
 #include "multicast/node/base/node_internal.h"
+#include "multicast/wire/programs.h"
 
 /* A node without a replica of the oracle caches the owners of this many leases, and asks again for
  * the others. */
@@ -54,6 +55,13 @@ struct node_auth {
     struct node_lease leases[NODE_LEASES_MAX];
     uint64_t lease_count;
 
+    struct node_programs {
+        struct wire_programs table;
+        uint64_t hashes[WIRE_PROGRAMS_MAX]; /* of its sources */
+        bool is_unsaved;
+        kv_instant ask_at; /* The node does not ask for a newer table before this time. */
+    } programs;
+
     struct kv_buffer audit;
     struct node_audit_entry entries[NODE_AUDIT_ENTRIES_MAX];
     uint64_t entry_count;
@@ -76,6 +84,12 @@ bool node_auth_save(const struct node *node, const char *name, kv_slice bytes);
 
 void node_users_open(struct node *node);
 const struct node_users_change *node_users_tick(struct node *node);
+
+/* ---- node_programs.c ---- */
+
+void node_programs_open(struct node *node);
+void node_programs_tick(struct node *node);
+void node_programs_notes(const struct node *node, struct kv_buffer *ret);
 
 /* ---- node_leases.c ---- */
 

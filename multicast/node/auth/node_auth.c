@@ -161,6 +161,7 @@ void node_auth_close(struct node *node)
     keys_drop(&auth->keys);
     wire_users_close(&auth->users);
     wire_users_close(&auth->change.before);
+    wire_programs_close(&auth->programs.table);
     kv_buffer_close(&auth->audit);
     wire_frame_writer_close(&auth->farewell);
     kv_free(auth);
@@ -194,6 +195,7 @@ enum status node_auth_decide(struct node *node, struct node_error *error)
 enum status node_auth_start(struct node *node, struct node_error *error)
 {
     struct node_auth *auth = node->auth;
+    node_programs_open(node);
     if (node->settings.key_path == NULL) {
         return STATUS_OK;
     }
@@ -280,6 +282,7 @@ const struct node_users_change *node_auth_tick(struct node *node, enum node_secu
                                                bool agreed)
 {
     struct node_auth *auth = node->auth;
+    node_programs_tick(node);
     if (node->settings.key_path == NULL) {
         return NULL;
     }
@@ -347,6 +350,7 @@ void node_auth_notes(const struct node *node, struct kv_buffer *ret)
     if (auth->known) {
         node_note(ret, NOTE_USERS "=%" PRIu64, auth->users.version);
     }
+    node_programs_notes(node, ret);
     const uint32_t percent = auth->known ? wire_users_percent_full(&auth->users) : 0;
     if (percent >= USERS_LOW_PERCENT) {
         node_problem(ret, PROBLEM_USERS_LOW,

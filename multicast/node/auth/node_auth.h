@@ -10,6 +10,7 @@
  *    for a node and for anybody on a node without TLS.
  * 4. node_audit.c: what admins have asked of this node, and what came of it.
  * 5. node_leases.c: the owner of the lease that a key is bound to.
+ * 6. node_programs.c: the node's copy of the table of Lua programs, which travels as the users do.
  *
  * Threads. The node's own. Inputs are borrowed until the call returns. */
 #ifndef KV_NODE_NODE_AUTH_H
@@ -67,6 +68,14 @@ const struct node_users_change *node_auth_tick(struct node *node, enum node_secu
 const struct node_users_change *node_users_on_peer(struct node *node,
                                                    const struct wire_message *message);
 void node_users_on_greeting(struct node *node, kv_node_id from);
+
+/* Handle a peer's message if it is about the table of Lua programs, and return whether it is. */
+bool node_programs_on_peer(struct node *node, const struct wire_message *message);
+void node_programs_on_greeting(struct node *node, kv_node_id from);
+
+/* Answer a client's ACCESS_REQUEST of the kind CHECK. */
+void node_programs_on_check(struct node *node, const struct net_route *route,
+                            const struct wire_access_request *request);
 
 /* Without TLS off loopback, an empty node may join a cluster but not bootstrap one. Until a message
  * shows that the cluster exists, the second function keeps messages from the replicas. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_auth_files: the small files in which a node keeps its users, its audit log and whether it
- * requires TLS. Each ends with a checksum. */
+/* node_auth_files: the small files in which a node keeps its users, its Lua programs, its audit log
+ * and whether it requires TLS. Each ends with a checksum. */
 #include <string.h>
 #include <xxhash.h>
 

@@ -106,7 +106,8 @@ const struct node_users_change *node_users_tick(struct node *node)
     struct node_auth *auth = node->auth;
     const struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
     const struct wire_users *own =
-        oracle == NULL ? NULL : oracle->application.oracle_ops->users(oracle->application.state);
+        oracle == NULL ? NULL
+                       : oracle->application.oracle_ops->tables(oracle->application.state).users;
     const bool leads = own != NULL && order_can_serve(oracle->order);
     const bool early = node_level(node) < WIRE_LEVEL_USERS;
     const struct node_users_change *change = NULL;

@@ -226,10 +226,16 @@ struct node_auth_ops {
     const char *(*refusal)(kv_slice answer);
 };
 
+/* Every node has a copy of these. They are valid until the oracle's next step. */
+struct node_oracle_tables {
+    const struct wire_users *users;
+    const struct wire_programs *programs;
+};
+
 /* Only the application of group 0 has these. auth/ calls the first two, and membership/ the
  * rest. */
 struct node_oracle_ops {
-    const struct wire_users *(*users)(const void *state);
+    struct node_oracle_tables (*tables)(const void *state);
     /* Return the client that holds a lease, or none. */
     kv_session_id (*holder)(const void *state, kv_timestamp token);
     const struct wire_directory *(*directory)(const void *state);

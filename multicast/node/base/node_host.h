@@ -6,6 +6,7 @@
 
 #include "multicast/wire/directory.h"
 #include "multicast/wire/message.h"
+#include "multicast/wire/programs.h"
 
 struct node_host {
     /* Return whether the host has what a new replica needs. Until then none is created, so none
@@ -18,6 +19,11 @@ struct node_host {
     const char *(*why_unfit)(void *context, kv_group_id group, const struct wire_wanted *wanted);
     /* Append lines with node_note. `level` is the feature level in force. */
     void (*notes)(void *context, uint16_t level, struct kv_buffer *ret);
+    /* Take the node's table of Lua programs, which is borrowed for the call. */
+    void (*set_programs)(void *context, const struct wire_programs *programs);
+    /* Begin or continue to compile a program, without blocking, and append the result's text. */
+    enum wire_check (*check_program)(void *context, struct wire_program program,
+                                     struct kv_buffer *ret);
     void *context;
 };
 

@@ -18,6 +18,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .directory = node->map,
         .users = node->users,
         .users_at = node->users_at,
+        .programs = node->programs,
         .members = raft_config(order_raft(member->order)),
         .silent = order_silent_groups(member->order),
         .failed = leads ? member->failed : (kv_group_set){0},

@@ -354,6 +354,7 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
         greet(node, frame->from);
         node_directory_tell(node, frame->from);
         node_users_on_greeting(node, frame->from);
+        node_programs_on_greeting(node, frame->from);
     }
 }
 

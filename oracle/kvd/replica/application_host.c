@@ -2,6 +2,10 @@
 /* application_host: answers a node's questions about the procedures that all its replicas share. */
 #include "oracle/kvd/replica/application.h"
 
+#include <string.h>
+
+#include "multicast/base/assert.h"
+
 static bool host_is_equipped(void *context, const struct wire_wanted *wanted)
 {
     return calls_host_has(context, &wanted->procedures);
@@ -25,8 +29,31 @@ static void host_notes(void *context, uint16_t level, struct kv_buffer *ret)
     calls_host_notes(context, level, node_note, ret);
 }
 
+static void host_set_programs(void *context, const struct wire_programs *programs)
+{
+    calls_host_set_programs(context, programs);
+}
+
+static enum wire_check host_check_program(void *context, struct wire_program program,
+                                          struct kv_buffer *ret)
+{
+    const struct calls_check check = calls_host_check(context, program);
+    kv_buffer_append(ret, check.text, strlen(check.text));
+    switch (check.phase) {
+    case CALLS_CHECK_RUNNING:
+        return WIRE_CHECK_RUNNING;
+    case CALLS_CHECK_GOOD:
+        return WIRE_CHECK_GOOD;
+    case CALLS_CHECK_FAULTY:
+        return WIRE_CHECK_FAULTY;
+    case CALLS_CHECK_REFUSED:
+        return WIRE_CHECK_REFUSED;
+    }
+    KV_UNREACHABLE();
+}
+
 struct node_host application_host(struct calls_host *calls)
 {
-    return (struct node_host){host_is_equipped, host_can_execute, host_why_unfit, host_notes,
-                              calls};
+    return (struct node_host){host_is_equipped,  host_can_execute,   host_why_unfit, host_notes,
+                              host_set_programs, host_check_program, calls};
 }

@@ -3,8 +3,10 @@
  * client, and words the audit entry. */
 #include "oracle/kvd/replica/permit.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
+#include "multicast/wire/programs.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/rights.h"
 
@@ -25,6 +27,20 @@ static kv_session_id concerned(const struct machine *oracle, const struct wire_c
                                     : (kv_session_id){0};
 }
 
+static void describe_program(struct wire_program program, char audit_entry[NODE_AUDIT_ENTRY_BYTES])
+{
+    /* An invalid name could have a line break. */
+    const kv_slice name =
+        wire_program_is_name(program.name) ? program.name : kv_slice_of_text("(invalid name)");
+    if (program.source.size == 0) {
+        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "procedures drop %.*s", (int)name.size,
+                 (const char *)name.data);
+    } else {
+        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "procedures load %.*s: %016" PRIx64,
+                 (int)name.size, (const char *)name.data, wire_program_hash(program.source));
+    }
+}
+
 static void describe_for_audit(const struct wire_command *command,
                                char audit_entry[NODE_AUDIT_ENTRY_BYTES])
 {
@@ -32,6 +48,8 @@ static void describe_for_audit(const struct wire_command *command,
     struct wire_user user;
     if (command->op == WIRE_OP_BACKED_UP) {
         snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "backup finished");
+    } else if (command->op == WIRE_OP_PROGRAM) {
+        describe_program((struct wire_program){command->keys[0], command->values[0]}, audit_entry);
     } else if (command->op != WIRE_OP_USER ||
                !wire_user_change_decode(command->values[0], &change, &user)) {
         snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "%s",

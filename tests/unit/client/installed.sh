@@ -20,7 +20,7 @@ run() {
 }
 
 run "install" cmake --install "$build" --prefix "$prefix"
-for file in bin/kvd bin/kvctl bin/kvbench include/kv.h include/kv_access.h include/kv_freeze.h include/kv_locks.h include/kv_operations.h include/kv_placement.h include/kv_watches.h; do
+for file in bin/kvd bin/kvctl bin/kvbench include/kv.h include/kv_access.h include/kv_freeze.h include/kv_locks.h include/kv_operations.h include/kv_placement.h include/kv_programs.h include/kv_watches.h; do
     [ -f "$prefix/$file" ] || fail "$file is not installed"
 done
 
