@@ -42,8 +42,9 @@ WITHOUT_DATA = """discard unwatch select reset quit subscribe psubscribe unsubsc
 ROUTES = """GET /; GET /v1/openapi.json; GET /livez; GET /readyz; GET /metrics; GET /v1/keys; DELETE /v1/keys; GET /v1/keys/{key}; PUT /v1/keys/{key};
     DELETE /v1/keys/{key}; GET /v1/key; PUT /v1/key; DELETE /v1/key; DELETE /v1/snapshots/{name}; GET /v1/watch; GET /v1/history; POST /v1/txn;
     POST /v1/pipe; GET /v1/locks; POST /v1/locks; PUT /v1/locks/{token}; DELETE /v1/locks/{token}; PUT /v1/leases/{id}; DELETE /v1/leases/{id};
-    GET /v1/tags; POST /v1/where"""
-ROUTES_THAT_ADD_OR_PLACE = "POST /v1/call; POST /v1/leases; POST /v1/create; POST /v1/move; PUT /v1/tags/{tag}; DELETE /v1/tags/{tag}"
+    GET /v1/tags; POST /v1/where; GET /v1/programs; GET /v1/programs/{name}; DELETE /v1/programs/{name}"""
+ROUTES_THAT_ADD_OR_PLACE = """POST /v1/call; POST /v1/leases; POST /v1/create; POST /v1/move; PUT /v1/tags/{tag}; DELETE /v1/tags/{tag};
+    PUT /v1/programs/{name}"""
 
 DUMPS = {b"+string": ("get",), b"+none": ("get",), b"+list": ("lrange", 0, -1), b"+hash": ("hlen",), b"+set": ("scard",), b"+zset": ("zrange", 0, -1),
          b"+stream": ("xrange", "-", "+")}
@@ -223,9 +224,11 @@ class FullDisk(FullCase):
         stored = f"/v1/key?key=web6&once={'2' * 32}.1"
         self.expect(200, "PUT", stored, 1)
         self.leave(FULL)
-        for path in "/", "/v1/openapi.json", "/v1/locks", "/v1/tags", "/livez", "/readyz", "/metrics":
+        for path in "/", "/v1/openapi.json", "/v1/locks", "/v1/tags", "/v1/programs", "/livez", "/readyz", "/metrics":
             routes.remove("GET " + path)
             until(lambda: self.send("GET", path).getresponse().status == 200)
+        ask("GET /v1/programs/{name}", 404, "/v1/programs/none")
+        ask("DELETE /v1/programs/{name}", 404, "/v1/programs/none")
         ask("GET /v1/keys/{key}", 200, "/v1/keys/web0")
         ask("GET /v1/keys", 200, "/v1/keys?prefix=web&count=true")
         snapshot = ask("GET /v1/keys", 200, "/v1/keys?prefix=web&snapshot=new")["snapshot"]

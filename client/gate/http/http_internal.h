@@ -229,6 +229,10 @@ void http_on_where(struct http_request *request);
 void http_on_list_tags(struct http_request *request);
 void http_on_place_tag(struct http_request *request);
 void http_on_forget_tag(struct http_request *request);
+void http_on_list_programs(struct http_request *request);
+void http_on_show_program(struct http_request *request);
+void http_on_load_program(struct http_request *request);
+void http_on_drop_program(struct http_request *request);
 void http_on_pipe(struct http_request *request);
 /* End the request's unsent_grant, if it has one. */
 void http_grant_close(struct http_request *request);
