@@ -286,7 +286,7 @@ static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **r
         mirror->position.facts.compared_us = asked_us;
     }
     close_sides(&sides);
-    return status;
+    return status == KV_OK ? mirror_copy_programs(mirror, ret_client) : status;
 }
 
 bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us)
@@ -306,7 +306,8 @@ bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us)
     }
     if (status != KV_OK && mirror->status == KV_OK) {
         mirror_say(mirror, MIRROR_WARNING,
-                   "cannot compare the two clusters' settings, and will try again in a minute: %s",
+                   "cannot compare the two clusters' settings or copy the Lua programs, and will "
+                   "try again in a minute: %s",
                    kv_client_error(client));
     }
     mirror->compare_at_us = kv_now_us() + (status == KV_OK ? COMPARE_US : COMPARE_AGAIN_US);

@@ -144,6 +144,10 @@ bool mirror_spares(const struct mirror *mirror, kv_slice key);
  * only between two transactions. `asked_us` is a Unix time before the call. */
 bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us);
 
+/* programs.c: make the Lua programs of a standby of all keys those of the source. After a failure,
+ * *ret_client is the one that has failed. */
+kv_status mirror_copy_programs(struct mirror *mirror, kv_client **ret_client);
+
 /* [MI12] If that is wanted and due, repeat the source's removals and revocations. Without `once`, a
  * failure is only a warning, because the next comparison reports what is left. */
 bool mirror_maybe_revoke(struct mirror *mirror);

@@ -12,9 +12,12 @@
 
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/admin/kv_inspect.h"
+#include "client/lib/admin/kv_program_table.h"
 #include "client/lib/admin/kv_users.h"
 #include "client/lib/history/kv_past.h"
 #include "client/lib/watch/kv_ordered.h"
+#include "multicast/base/assert.h"
+#include "multicast/wire/level.h"
 
 /* A fake ignores most of its arguments. NOLINTBEGIN(misc-unused-parameters) */
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -329,6 +332,28 @@ kv_status kv_users_fetch(kv_client *client, struct wire_users *ret)
         change_user(ret, WIRE_USER_ROTATE, "admin");
     }
     return draw(1u << FAULT_UNAVAILABLE) == FAULT_UNAVAILABLE ? KV_UNAVAILABLE : KV_OK;
+}
+
+/* The mirror has a prefix, and so copies no programs. */
+uint32_t kv_client_level(const kv_client *client)
+{
+    return WIRE_VERSION;
+}
+
+kv_status kv_programs_fetch(kv_client *client, struct wire_programs *ret)
+{
+    KV_UNREACHABLE();
+}
+
+kv_status kv_program_store(kv_client *client, struct wire_program program, uint64_t *ret)
+{
+    KV_UNREACHABLE();
+}
+
+void kv_programs_await(kv_client *client, uint64_t version, kv_unconfirmed_cb unconfirmed,
+                       void *context)
+{
+    KV_UNREACHABLE();
 }
 
 const char *kv_certified_user(const kv_client *client)
