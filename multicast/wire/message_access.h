@@ -36,7 +36,7 @@ enum wire_check {
     WIRE_CHECK_RUNNING, /* no text; ask again */
     WIRE_CHECK_GOOD,    /* the names of the program's procedures */
     WIRE_CHECK_FAULTY,  /* the error, with its file and line */
-    WIRE_CHECK_REFUSED  /* why this node cannot run programs */
+    WIRE_CHECK_REFUSED  /* the reason why this node cannot run programs */
 };
 
 struct wire_access_request {
