@@ -12,7 +12,7 @@ set -euo pipefail
 core="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
 libjansson-dev libbsd-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev
 libhiredis-dev zlib1g-dev"
-programs="$core libev-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev"
+programs="$core libev-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev liblua5.4-dev libseccomp-dev"
 runner="libnghttp2-dev jq libcmocka-dev python3"
 quick="python3-redis python3-jsonschema redis-tools curl iproute2"
 tests="$runner git

@@ -11,7 +11,6 @@ kv_library(gate_redis
   LIBS kv_collections kv_base kv_wire PkgConfig::XXHASH m)
 
 pkg_search_module(LUA51 IMPORTED_TARGET lua5.1 lua-5.1 lua51)
-pkg_check_modules(SECCOMP IMPORTED_TARGET libseccomp>=2.5)
 find_library(KV_EV_LIBRARY ev)
 set(results LUA51_FOUND SECCOMP_FOUND KV_EV_LIBRARY)
 set(names "Lua 5.1" "libseccomp 2.5 or later" libev)
@@ -84,7 +83,7 @@ kv_library(gate_servers
   http/http.c http/http_connections.c http/http_console.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   http/http_locks.c http/http_once.c http/http_programs.c http/http_tags.c http/http_watch.c http/hub.c http/outlet.c
   LIBS gate_admission gate_feeds gate_redis kv_endpoints kv_file kv_request kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
-  ${lua_modules} PkgConfig::LUA51 PkgConfig::SECCOMP kv_msgpack PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
+  ${lua_modules} PkgConfig::LUA51 kv_sandbox kv_msgpack PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_servers PUBLIC GATE_VERSION="${PROJECT_VERSION}")
 target_include_directories(gate_servers PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 if(MICROHTTPD_VERSION VERSION_LESS 0.9.74) # as in RHEL 9

@@ -77,8 +77,7 @@ static void *allocate(struct calls_task *task, size_t size)
     return memset(task->spare + task->spare_bytes, 0, taken);
 }
 
-/* With a NUL behind it. It is not charged, so it does not leave. */
-static kv_text copy_of(struct calls_task *task, kv_slice bytes)
+kv_text calls_inside_copy(struct calls_task *task, kv_slice bytes)
 {
     char *copy = allocate(task, bytes.size + 1);
     return (kv_text){bytes.size == 0 ? copy : memcpy(copy, bytes.data, bytes.size), bytes.size};
@@ -88,7 +87,7 @@ kv_text calls_inside_keep(struct calls_task *task, kv_text text)
 {
     require(task, text.size <= KV_VALUE_BYTES_MAX, "a value or an answer may have at most 1 MiB");
     charge(task, text.size);
-    return copy_of(task, kv_slice_of(text.data, text.size));
+    return calls_inside_copy(task, kv_slice_of(text.data, text.size));
 }
 
 /* ---- Rows ---- */
@@ -201,7 +200,8 @@ static kv_text read_stored(struct calls_task *task, const struct calls_row *row)
     const kv_slice key = kv_slice_of(row->key, row->hh.keylen);
     kv_slice stored;
     calls_inside_latch(task, key, /* page */ NULL);
-    const kv_text value = batch->read(batch, key, &stored) ? copy_of(task, stored) : (kv_text){0};
+    const kv_text value =
+        batch->read(batch, key, &stored) ? calls_inside_copy(task, stored) : (kv_text){0};
     pthread_mutex_unlock(task->attempt->setting->latch);
     return value;
 }
@@ -213,7 +213,8 @@ static kv_text read_row(struct calls_task *task, struct calls_row *row)
         calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
     const bool is_changed = row->changed;
-    const kv_text value = row->present ? copy_of(task, kv_buffer_slice(&row->value)) : (kv_text){0};
+    const kv_text value =
+        row->present ? calls_inside_copy(task, kv_buffer_slice(&row->value)) : (kv_text){0};
     if (is_ahead) {
         pthread_mutex_unlock(&task->attempt->mutex);
     }
@@ -383,7 +384,7 @@ void calls_inside_run(struct calls_task *task)
     task->verdict = WIRE_VERDICT_OK;
     task->memory = 0;
     task->depth = 0;
-    task->argument = copy_of(task, task->asked->asked.argument);
+    task->argument = calls_inside_copy(task, task->asked->asked.argument);
     kv_prng_init(&task->prng, task->asked->timestamp.clock.value * KV_GROUPS_MAX +
                                   task->asked->timestamp.group.value);
     if (setjmp(task->out) == 0) {

@@ -56,6 +56,7 @@ struct calls_task {
     struct kv_buffer page, changes; /* scratch of a listing, which may be left at any point */
     uint32_t depth;
     struct kv_prng prng;
+    struct calls_script *script; /* NULL unless it is a Lua call that uses a process */
 };
 
 struct calls_attempt {
@@ -76,6 +77,10 @@ struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key);
  * forget what it has touched. */
 void calls_inside_run(struct calls_task *task);
 void calls_inside_forget(struct calls_task *task);
+
+/* Return a copy with a NUL after it, which lasts as long as this run of the call. It is not charged,
+ * so this never ends the call. */
+kv_text calls_inside_copy(struct calls_task *task, kv_slice bytes);
 
 /* The next four are for a call that runs, and each may end it. */
 static inline struct calls_task *calls_task_of(kv_call *call)
@@ -100,6 +105,8 @@ uint32_t calls_list(kv_call *call, const char *from, const char *to, kv_call_ord
 
 /* Run a call, whose writes stay its own. */
 void calls_task_compute(struct calls_task *task);
+/* [Q6] Return whether its writes, signals and answer fit into an empty batch. */
+bool calls_task_fits(const struct calls_task *task);
 /* Make its writes part of the overlay, or put it off if the batch has no room for them. */
 void calls_task_end(struct calls_task *task);
 

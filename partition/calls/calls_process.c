@@ -20,6 +20,8 @@
 #define CALL_NS UINT64_C(20000000000)
 /* A wait for a process looks this often whether its batch is cancelled. */
 #define SLICE_US 50000
+/* A longer time between two looks means that the node was paused, or has waited for its disk. */
+#define STEP_NS_MAX UINT64_C(200000000)
 /* Starting a process takes a few milliseconds, so it is kept through a short pause. */
 #define IDLE_NS UINT64_C(10000000000)
 /* An idle process keeps buffers of at most this size at the node. */
@@ -126,7 +128,7 @@ static enum calls_exchange judge(ssize_t done, struct calls_patience *patience)
         return CALLS_EXCHANGE_BROKEN;
     }
     const uint64_t now_ns = kv_monotonic_ns();
-    patience->spent_ns += MIN(now_ns - patience->seen_ns, UINT64_C(4000) * SLICE_US);
+    patience->spent_ns += MIN(now_ns - patience->seen_ns, STEP_NS_MAX);
     patience->seen_ns = now_ns;
     if (patience->cancelled != NULL && *patience->cancelled) {
         return CALLS_EXCHANGE_CANCELLED;
@@ -143,7 +145,7 @@ enum calls_exchange calls_process_exchange(struct calls_process *process,
     lua_message_seal(out);
     for (size_t sent = 0; sent < out->size && result == CALLS_EXCHANGE_OK;) {
         const ssize_t done = send(process->fd, out->data + sent, out->size - sent, MSG_NOSIGNAL);
-        result = judge(done, patience);
+        result = done < 0 && errno == EPIPE ? CALLS_EXCHANGE_GONE : judge(done, patience);
         sent += (size_t)MAX(done, 0);
     }
     lua_message_begin(out);

@@ -22,7 +22,7 @@ struct calls_process {
     pid_t pid;
     int fd;
     struct kv_buffer in, out; /* one message each (lua/lua_frame.h) */
-    uint64_t idle_since_ns;
+    uint64_t idle_since_ns;   /* 0: it is new */
     struct calls_process *next;
 };
 
@@ -39,6 +39,7 @@ struct calls_patience {
 
 enum calls_exchange {
     CALLS_EXCHANGE_OK,
+    CALLS_EXCHANGE_GONE,   /* The process had ended before the message was sent. */
     CALLS_EXCHANGE_BROKEN, /* The process has ended, or has sent no valid message. */
     CALLS_EXCHANGE_LATE,
     CALLS_EXCHANGE_CANCELLED

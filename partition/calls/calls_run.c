@@ -11,6 +11,9 @@
 /* [RA5] Shorter calls gain less from threads than the handoffs cost. */
 #define AHEAD_NS_MIN 100000
 
+/* [LP13] No call of a Lua batch begins after this time, which is twice what the pace aims at. */
+#define LUA_BATCH_NS UINT64_C(200000000)
+
 struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key)
 {
     struct calls_row *row = NULL;
@@ -30,33 +33,56 @@ struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key)
 
 /* ---- The end of a call ---- */
 
+struct output {
+    size_t keys, bytes;
+};
+
+static struct output output_of(const struct calls_task *task)
+{
+    const bool ok = task->verdict == WIRE_VERDICT_OK;
+    /* By pass_signal_on. Other calls must count as they do in earlier versions. */
+    const size_t passed_on = task->asked->revoked ? task->asked->woken_by.size : 0;
+    struct output output = {0, task->answer.size + (ok ? task->signals.size : passed_on)};
+    for (const struct calls_touch *touch = task->touches; ok && touch != NULL;
+         touch = touch->hh.next) {
+        if (touch->changed) {
+            output.keys++;
+            output.bytes += touch->row->hh.keylen + touch->value.size + WIRE_BODY_ITEM_BYTES_MAX;
+        }
+    }
+    return output;
+}
+
+static size_t bytes_max_of(const struct calls_batch *batch)
+{
+    return batch->plan.mode == TURNS_VERIFY || batch->is_lua ? CALLS_VERIFIED_BYTES_MAX
+                                                             : CALLS_OUTCOME_BYTES_MAX;
+}
+
+static bool fits(struct output output, const struct calls_batch *batch)
+{
+    return output.keys <= KV_BATCH_KEYS_MAX && output.bytes <= bytes_max_of(batch);
+}
+
+bool calls_task_fits(const struct calls_task *task)
+{
+    return fits(output_of(task), task->attempt->batch);
+}
+
 /* [Q6] Check whether the call's output is too large for any batch, or for the rest of this one. */
 static void make_room(struct calls_task *task)
 {
     struct calls_attempt *attempt = task->attempt;
-    const size_t most = attempt->batch->plan.mode == TURNS_VERIFY ? CALLS_VERIFIED_BYTES_MAX
-                                                                  : CALLS_OUTCOME_BYTES_MAX;
-    const bool ok = task->verdict == WIRE_VERDICT_OK;
-    /* By pass_signal_on. Other calls must count as they do in earlier versions. */
-    const size_t passed_on = task->asked->revoked ? task->asked->woken_by.size : 0;
-    size_t bytes = task->answer.size + (ok ? task->signals.size : passed_on);
-    size_t keys = 0;
-    for (const struct calls_touch *touch = task->touches; ok && touch != NULL;
-         touch = touch->hh.next) {
-        keys += touch->changed;
-        bytes += touch->changed
-                     ? touch->row->hh.keylen + touch->value.size + WIRE_BODY_ITEM_BYTES_MAX
-                     : 0;
-    }
-    if (keys > KV_BATCH_KEYS_MAX || bytes > most) {
+    struct output output = output_of(task);
+    if (!fits(output, attempt->batch)) {
         task->verdict = WIRE_VERDICT_TOO_LARGE;
         task->answer =
             kv_text_of("a call may change at most 1024 keys and 4 MiB (1020 KiB in verify mode)");
-        keys = 0;
-        bytes = task->answer.size;
+        output = (struct output){0, task->answer.size};
     }
-    if (atomic_fetch_add(&attempt->keys, keys) + keys > KV_BATCH_KEYS_MAX ||
-        atomic_fetch_add(&attempt->bytes, bytes) + bytes > most) {
+    if (atomic_fetch_add(&attempt->keys, output.keys) + output.keys > KV_BATCH_KEYS_MAX ||
+        atomic_fetch_add(&attempt->bytes, output.bytes) + output.bytes >
+            bytes_max_of(attempt->batch)) {
         task->verdict = CALLS_PUT_OFF;
         task->answer = (kv_text){0};
     }
@@ -175,10 +201,15 @@ static bool run_on_threads(struct calls_attempt *attempt)
 /* Those behind one that is put off are, too. */
 static void run_in_order(struct calls_attempt *attempt)
 {
-    for (uint32_t i = 0; i < attempt->batch->plan.count && !attempt->batch->cancelled &&
-                         (i == 0 || attempt->tasks[i - 1].verdict != CALLS_PUT_OFF);
-         i++) {
-        run_task(&attempt->tasks[i].task);
+    const struct calls_batch *batch = attempt->batch;
+    uint64_t spent_ns = 0;
+    for (uint32_t i = 0; i < batch->plan.count && !batch->cancelled; i++) {
+        struct calls_task *task = &attempt->tasks[i];
+        run_task(&task->task);
+        spent_ns += task->own_ns;
+        if (task->verdict == CALLS_PUT_OFF || (batch->is_lua && spent_ns > LUA_BATCH_NS)) {
+            return;
+        }
     }
 }
 

@@ -1,26 +1,484 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_scripts: see the header. */
+/* calls_scripts: see the header.
+ *
+ * LP14 The node trusts nothing that a process sends. It bounds each message, checks each key as it
+ *      does for a C procedure, and keeps the writes until the call has ended. A process that dies,
+ *      is silent or breaks the protocol is killed, and its call has FAILED.
+ * LP15 A name that ends with '?' is a try. The node drops its writes and signals, and answers with
+ *      a report, whatever the procedure has done.
+ *
+ * Tests. tests/unit/calls/test_lua_calls.c, tests/unit/calls/test_lua_limits.c,
+ *        tests/fuzz/fuzz_lua_frames.c */
 #include "partition/calls/calls_scripts.h"
 
-#include "partition/calls/calls_internal.h"
+#include <errno.h>
+#include <sys/param.h>
 
-#define WHY "this kvd was built without Lua 5.4"
+#include "multicast/base/clock.h"
+#include "partition/calls/calls_internal.h"
+#include "partition/calls/calls_process.h"
+#include "partition/calls/lua/lua_frame.h"
+
+/* Borrowed and declared rows go with the call until its first message has this size. */
+#define SENT_AHEAD_BYTES ((size_t)64 * 1024)
+#define WHY_BYTES        512
+
+#define WHY_START                                                                                  \
+    "kvd cannot start a process for Lua: %s; check its limits on processes, memory and open files"
+#define WHY_BROKEN "the process that ran the program has crashed, or was killed"
+#define WHY_LATE   "the process that ran the program has not finished within 20 s"
+
+struct calls_script {
+    const struct wire_program *program;
+    kv_slice function;
+    bool is_try;
+    struct calls_process *process; /* NULL: none yet */
+    struct calls_patience patience;
+    bool is_spent;           /* The process cannot run another call. */
+    bool has_own_text;       /* The process has ended the call, with a text that needs no line. */
+    uint32_t line;           /* the line of the frame that is being served */
+    struct kv_buffer report; /* a try's answer so far */
+    bool is_report_cut;
+};
+
+static kv_slice slice_of(kv_text text)
+{
+    return kv_slice_of(text.data, text.size);
+}
+
+static kv_text text_of(kv_slice bytes)
+{
+    return (kv_text){bytes.size == 0 ? "" : (const char *)bytes.data, bytes.size};
+}
+
+static struct calls_processes *processes_of(const struct calls_task *task)
+{
+    return calls_programs_processes(task->attempt->setting->programs);
+}
+
+static _Noreturn void leave(struct calls_task *task, enum wire_verdict verdict, kv_slice text)
+{
+    task->script->has_own_text = true;
+    calls_inside_leave(task, verdict, calls_inside_copy(task, text));
+}
+
+/* [LP14] */
+static _Noreturn void fail(struct calls_task *task, const char *why)
+{
+    task->script->is_spent = true;
+    calls_inside_leave(task, WIRE_VERDICT_FAILED, kv_text_of(why));
+}
+
+/* [LP10] */
+static _Noreturn void leave_unable(struct calls_task *task, kv_slice cause)
+{
+    static const char subject[] = "the tag's leader cannot run Lua procedures: ";
+    char why[WHY_BYTES];
+    snprintf(why, sizeof why, "%s%.*s", subject, (int)cause.size, text_of(cause).data);
+    calls_programs_on_unable(task->attempt->setting->programs, why + sizeof subject - 1);
+    leave(task, WIRE_VERDICT_DECLINED, kv_slice_of_text(why));
+}
+
+/* ---- The report of a try ---- */
+
+static void append_text(struct kv_buffer *buffer, const char *text)
+{
+    kv_buffer_append(buffer, text, strlen(text));
+}
+
+static void append_value(struct kv_buffer *report, kv_slice value)
+{
+    size_t shown = MIN(value.size, LUA_SHOWN_VALUE_BYTES);
+    while (shown > 0 && shown < value.size && (value.data[shown] & 0xc0) == 0x80) {
+        shown--; /* Do not cut a UTF-8 character. */
+    }
+    kv_buffer_append(report, value.data, shown);
+    append_text(report, shown < value.size ? "..." : "");
+}
+
+/* Add a line such as "puts KEY = VALUE". The verb ends with a space. */
+static void report(struct calls_script *script, const char *verb, kv_slice key, kv_slice value)
+{
+    struct kv_buffer *lines = &script->report;
+    if (!script->is_try || script->is_report_cut) {
+        return;
+    }
+    if (lines->size > LUA_SHOWN_BYTES_MAX) {
+        script->is_report_cut = true;
+        append_text(lines, "... (a try shows only the first 64 KiB)\n");
+        return;
+    }
+    append_text(lines, verb);
+    kv_buffer_append(lines, key.data, key.size);
+    append_text(lines, key.size > 0 && value.size > 0 ? " = " : "");
+    append_value(lines, value);
+    append_text(lines, "\n");
+}
+
+/* [LP15] A call that is put off, or meets a lock, is sent again as a whole. */
+static void end_try(struct calls_task *task)
+{
+    struct calls_script *script = task->script;
+    const enum wire_verdict verdict = task->verdict;
+    if (verdict == CALLS_PUT_OFF || verdict == WIRE_VERDICT_LOCKED ||
+        verdict == WIRE_VERDICT_UNSUPPORTED) {
+        return;
+    }
+    append_text(&script->report, verdict == WIRE_VERDICT_OK ? "returns "
+                                 : verdict == CALLS_PARKED  ? "changes nothing, and waits for "
+                                 : verdict == WIRE_VERDICT_DECLINED
+                                     ? "changes nothing, and is declined: "
+                                     : "changes nothing, and fails: ");
+    append_value(&script->report, slice_of(task->answer));
+    for (struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
+        touch->changed = false;
+    }
+    kv_buffer_clear(&task->signals);
+    task->verdict = WIRE_VERDICT_OK;
+    task->answer = calls_inside_copy(task, kv_buffer_slice(&script->report));
+}
+
+/* ---- Requests ---- */
+
+/* Return a frame's key or name as a C string. */
+static const char *name_of(struct calls_task *task, kv_slice name, char room[KV_KEY_BYTES_MAX + 1])
+{
+    if (name.size > KV_KEY_BYTES_MAX || memchr(text_of(name).data, '\0', name.size) != NULL) {
+        fail(task, WHY_BROKEN);
+    }
+    memcpy(room, text_of(name).data, name.size);
+    room[name.size] = '\0';
+    return room;
+}
+
+static void send_row(struct calls_task *task, kv_slice key, kv_text value)
+{
+    struct kv_buffer *out = &task->script->process->out;
+    if (out->size + key.size + value.size > LUA_REPLY_BYTES_MAX) {
+        calls_inside_leave(task, WIRE_VERDICT_TOO_LARGE,
+                           kv_text_of("one kv.get or kv.list may return at most 4 MiB; ask for "
+                                      "fewer rows at a time"));
+    }
+    lua_message_add(
+        out, (struct lua_frame){LUA_FRAME_ROW, key, slice_of(value), .number = value.data != NULL});
+}
+
+static void serve_list(struct calls_task *task, const struct lua_frame *frame)
+{
+    char from[KV_KEY_BYTES_MAX + 1], to[KV_KEY_BYTES_MAX + 1];
+    kv_call_row rows[KV_SCAN_ROWS_MAX];
+    const uint32_t count = kv_call_list(
+        &task->call, name_of(task, frame->first, from), name_of(task, frame->second, to),
+        frame->kind == LUA_FRAME_LIST ? KV_CALL_ASCENDING : KV_CALL_DESCENDING, rows,
+        (uint32_t)MIN(frame->number, UINT32_MAX));
+    for (uint32_t i = 0; i < count; i++) {
+        send_row(task, slice_of(rows[i].name), rows[i].value);
+    }
+}
+
+/* Return whether the call has its answer. */
+static bool serve(struct calls_task *task, const struct lua_frame *frame)
+{
+    struct calls_script *script = task->script;
+    char room[KV_KEY_BYTES_MAX + 1];
+    script->line = frame->line;
+    switch (frame->kind) {
+    case LUA_FRAME_GET:
+        send_row(task, frame->first,
+                 kv_call_get_key(&task->call, name_of(task, frame->first, room)));
+        return false;
+    case LUA_FRAME_PUT:
+        kv_call_put_key(&task->call, name_of(task, frame->first, room),
+                        frame->number != 0 ? text_of(frame->second) : (kv_text){0});
+        report(script, frame->number != 0 ? "puts " : "removes ", frame->first, frame->second);
+        return false;
+    case LUA_FRAME_LIST:
+    case LUA_FRAME_LIST_BACK:
+        serve_list(task, frame);
+        return false;
+    case LUA_FRAME_SIGNAL:
+        kv_call_signal(&task->call, name_of(task, frame->first, room),
+                       (uint32_t)MIN(frame->number, UINT32_MAX));
+        report(script, "signals ", frame->first, (kv_slice){0});
+        return false;
+    case LUA_FRAME_PRINT:
+        report(script, "prints ", (kv_slice){0}, frame->second);
+        return false;
+    case LUA_FRAME_ANSWER:
+        kv_call_answer(&task->call, text_of(frame->second));
+        return true;
+    case LUA_FRAME_WAIT:
+        kv_call_again(&task->call, name_of(task, frame->second, room));
+    case LUA_FRAME_REFUSE:
+    case LUA_FRAME_ERROR:
+        leave(task, WIRE_VERDICT_DECLINED, frame->second);
+    case LUA_FRAME_LIMIT:
+        leave(task, WIRE_VERDICT_TOO_LARGE, frame->second);
+    case LUA_FRAME_UNKNOWN:
+        calls_inside_leave(task, WIRE_VERDICT_UNSUPPORTED, (kv_text){0});
+    case LUA_FRAME_UNABLE:
+        leave_unable(task, frame->second);
+    case LUA_FRAME_NO_SOURCE:
+    case LUA_FRAME_CHECK:
+    case LUA_FRAME_PROGRAM:
+    case LUA_FRAME_TAG:
+    case LUA_FRAME_RUN:
+    case LUA_FRAME_TRY:
+    case LUA_FRAME_ROW:
+        break;
+    }
+    fail(task, WHY_BROKEN);
+}
+
+/* [LP14] Return the kind of a message's last frame, or ROW if the message is malformed. A listing
+ * must be the last, because the time is looked at only between messages. */
+static enum lua_kind last_kind_of(kv_slice message)
+{
+    struct wire_reader frames = wire_reader_of(message);
+    struct lua_frame frame = {.kind = LUA_FRAME_ROW};
+    while (lua_frame_read(&frames, &frame)) {
+        const bool must_be_last = frame.kind >= LUA_FRAME_ANSWER || frame.kind == LUA_FRAME_LIST ||
+                                  frame.kind == LUA_FRAME_LIST_BACK;
+        wire_reader_require(&frames, !must_be_last || wire_reader_rest(&frames) == 0);
+    }
+    return frames.status == STATUS_OK ? frame.kind : LUA_FRAME_ROW;
+}
+
+/* Go on only if an exchange has brought a sound message, and return its last kind. */
+static enum lua_kind accept_message(struct calls_task *task, enum calls_exchange result,
+                                    kv_slice message)
+{
+    switch (result) {
+    case CALLS_EXCHANGE_OK:
+        break;
+    case CALLS_EXCHANGE_GONE:
+    case CALLS_EXCHANGE_BROKEN:
+        fail(task, WHY_BROKEN);
+    case CALLS_EXCHANGE_LATE:
+        fail(task, WHY_LATE);
+    case CALLS_EXCHANGE_CANCELLED:
+        task->script->is_spent = true;
+        calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
+    }
+    const enum lua_kind last = last_kind_of(message);
+    if (last < LUA_FRAME_GET) {
+        fail(task, WHY_BROKEN);
+    }
+    task->script->is_spent = last == LUA_FRAME_LIMIT || last == LUA_FRAME_UNABLE;
+    return last;
+}
+
+/* ---- The beginning of a call ---- */
+
+/* Save an exchange if the call reads this key. Reading it must not end a call that would not have.
+ * Return whether there is room for more. */
+static bool send_ahead(struct calls_task *task, kv_slice key)
+{
+    char room[KV_KEY_BYTES_MAX + 1];
+    const struct wire_spared *spared = &task->attempt->batch->spared;
+    if (memchr(key.data, '\0', key.size) != NULL || wire_spared_has(spared, key)) {
+        return true;
+    }
+    const kv_text value = kv_call_get_key(&task->call, name_of(task, key, room));
+    if (task->script->process->out.size + value.size > SENT_AHEAD_BYTES) {
+        return false;
+    }
+    send_row(task, key, value);
+    return true;
+}
+
+static void send_known_rows(struct calls_task *task)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    struct wire_reader names = wire_reader_of(task->asked->asked.names);
+    uint8_t key[KV_KEY_BYTES_MAX];
+    bool has_room = true;
+    for (uint32_t i = 0; i < batch->loan_count && has_room; i++) {
+        has_room = send_ahead(task, batch->loans[i].row.key);
+    }
+    memcpy(key, batch->tag.data, batch->tag.size);
+    for (uint32_t i = 0; i < KV_BATCH_KEYS_MAX && has_room && wire_reader_rest(&names) > 0; i++) {
+        (void)wire_read_bool(&names);
+        const kv_slice name = wire_read_bytes(&names, KV_KEY_BYTES_MAX - batch->tag.size);
+        memcpy(key + batch->tag.size, text_of(name).data, name.size);
+        has_room = send_ahead(task, kv_slice_of(key, batch->tag.size + name.size));
+    }
+}
+
+static enum calls_exchange send_call(struct calls_task *task, kv_slice source, kv_slice *ret)
+{
+    struct calls_script *script = task->script;
+    const struct wire_programs *table = task->attempt->setting->table;
+    const uint64_t id =
+        table->version * WIRE_PROGRAMS_MAX + (uint64_t)(script->program - table->of);
+    struct kv_buffer *out = &script->process->out;
+    lua_message_add(
+        out, (struct lua_frame){LUA_FRAME_PROGRAM, script->program->name, source, .number = id});
+    lua_message_add(out, (struct lua_frame){LUA_FRAME_TAG, task->attempt->batch->tag,
+                                            .number = kv_call_time_us(&task->call) / 1000});
+    lua_message_add(out, (struct lua_frame){script->is_try ? LUA_FRAME_TRY : LUA_FRAME_RUN,
+                                            script->function, slice_of(task->argument),
+                                            .number = kv_call_random(&task->call)});
+    send_known_rows(task);
+    return calls_process_exchange(script->process, &script->patience, ret);
+}
+
+/* An idle process may have been killed. The next one is then taken, and at last a new one. */
+static bool has_died_idle(const struct calls_process *process, enum calls_exchange result)
+{
+    return result == CALLS_EXCHANGE_GONE && process->idle_since_ns != 0;
+}
+
+/* Return the first message of the process. */
+static kv_slice begin(struct calls_task *task)
+{
+    struct calls_script *script = task->script;
+    enum calls_exchange result;
+    kv_slice message = {0};
+    for (;;) {
+        script->process = calls_process_take(processes_of(task));
+        if (script->process == NULL) {
+            char why[WHY_BYTES];
+            snprintf(why, sizeof why, WHY_START, strerror(errno));
+            leave_unable(task, kv_slice_of_text(why));
+        }
+        result = send_call(task, /* source */ (kv_slice){0}, &message);
+        if (!has_died_idle(script->process, result)) {
+            break;
+        }
+        calls_process_stop(script->process);
+    }
+    if (accept_message(task, result, message) == LUA_FRAME_NO_SOURCE) {
+        result = send_call(task, script->program->source, &message);
+        (void)accept_message(task, result, message);
+    }
+    return message;
+}
 
 void calls_scripts_run(struct calls_task *task, kv_slice name)
 {
-    (void)name;
-    calls_inside_leave(task, WIRE_VERDICT_DECLINED, kv_text_of(WHY));
+    const struct wire_program *program =
+        wire_programs_find(task->attempt->setting->table, wire_program_of(name));
+    if (program == NULL) { /* It was dropped after the plan was made. */
+        calls_inside_leave(task, WIRE_VERDICT_UNSUPPORTED, (kv_text){0});
+    }
+    const bool is_try = name.data[name.size - 1] == '?';
+    const size_t skipped = program->name.size + 1;
+    struct calls_script *script = task->script = kv_alloc(sizeof *script);
+    *script = (struct calls_script){
+        .program = program,
+        .function = kv_slice_of(name.data + skipped, name.size - skipped - is_try),
+        .is_try = is_try,
+        .patience = {.seen_ns = kv_monotonic_ns(), .cancelled = &task->attempt->batch->cancelled}};
+    kv_slice message = begin(task);
+    for (;;) {
+        struct lua_frame frame;
+        for (struct wire_reader frames = wire_reader_of(message);
+             lua_frame_read(&frames, &frame);) {
+            if (serve(task, &frame)) {
+                return;
+            }
+        }
+        const enum calls_exchange result =
+            calls_process_exchange(script->process, &script->patience, &message);
+        (void)accept_message(task, result, message);
+    }
+}
+
+/* ---- The end of a call ---- */
+
+/* Begin the text of an error that the node has found with the file, and the line if it is known. */
+static void add_place(struct calls_task *task)
+{
+    const struct calls_script *script = task->script;
+    char line[sizeof ":4294967295"] = "";
+    char why[WHY_BYTES];
+    if (script->line > 0 && task->verdict != WIRE_VERDICT_FAILED) {
+        snprintf(line, sizeof line, ":%u", script->line);
+    }
+    snprintf(why, sizeof why, "%.*s.lua%s: %.*s", (int)script->program->name.size,
+             (const char *)script->program->name.data, line, (int)task->answer.size,
+             task->answer.data);
+    task->answer = calls_inside_copy(task, kv_slice_of_text(why));
 }
 
 void calls_scripts_end(struct calls_task *task)
 {
-    (void)task;
+    struct calls_script *script = task->script;
+    if (script == NULL) {
+        return;
+    }
+    if (script->process != NULL && script->is_spent) {
+        calls_process_stop(script->process);
+    } else if (script->process != NULL) {
+        calls_process_give_back(processes_of(task), script->process);
+    }
+    if (!calls_task_fits(task)) {
+        task->verdict = WIRE_VERDICT_TOO_LARGE;
+        task->answer = kv_text_of("a Lua call may change at most 1024 keys, and its changes and "
+                                  "its result may have 1020 KiB together");
+        script->has_own_text = false;
+    }
+    const bool met_limit =
+        task->verdict == WIRE_VERDICT_TOO_LARGE || task->verdict == WIRE_VERDICT_FAILED;
+    if ((met_limit || task->verdict == WIRE_VERDICT_DECLINED) && !script->has_own_text) {
+        add_place(task);
+    }
+    if (script->is_try) {
+        end_try(task);
+    } else if (met_limit && script->is_spent) {
+        calls_programs_on_limit(task->attempt->setting->programs, task->asked->asked.procedure,
+                                slice_of(task->answer));
+    }
+    kv_buffer_close(&script->report);
+    kv_free(script);
+    task->script = NULL;
+}
+
+/* ---- Checks ---- */
+
+/* Return whether the process can go on. */
+static bool read_check(kv_slice message, struct calls_check *ret)
+{
+    struct wire_reader frames = wire_reader_of(message);
+    struct lua_frame frame;
+    if (!lua_frame_read(&frames, &frame) || frame.kind < LUA_FRAME_ANSWER) {
+        return false;
+    }
+    ret->phase = frame.kind == LUA_FRAME_ANSWER   ? CALLS_CHECK_GOOD
+                 : frame.kind == LUA_FRAME_UNABLE ? CALLS_CHECK_REFUSED
+                                                  : CALLS_CHECK_FAULTY;
+    snprintf(ret->text, sizeof ret->text, "%.*s", (int)frame.second.size,
+             text_of(frame.second).data);
+    kv_text_tame(ret->text);
+    return frame.kind == LUA_FRAME_ANSWER || frame.kind == LUA_FRAME_ERROR;
 }
 
 void calls_scripts_check(struct calls_programs *programs, struct wire_program program,
                          struct calls_check *ret)
 {
-    (void)programs;
-    (void)program;
-    *ret = (struct calls_check){CALLS_CHECK_REFUSED, WHY};
+    struct calls_processes *processes = calls_programs_processes(programs);
+    struct calls_patience patience = {.seen_ns = kv_monotonic_ns()};
+    for (bool goes_on = true; goes_on;) {
+        struct calls_process *process = calls_process_take(processes);
+        kv_slice message = {0};
+        if (process == NULL) {
+            ret->phase = CALLS_CHECK_REFUSED;
+            snprintf(ret->text, sizeof ret->text, WHY_START, strerror(errno));
+            return;
+        }
+        lua_message_add(&process->out, (struct lua_frame){LUA_FRAME_CHECK, program.name,
+                                                          .second = program.source});
+        const enum calls_exchange result = calls_process_exchange(process, &patience, &message);
+        goes_on = has_died_idle(process, result);
+        ret->phase = CALLS_CHECK_FAULTY;
+        snprintf(ret->text, sizeof ret->text, "%.*s.lua: %s", (int)program.name.size,
+                 (const char *)program.name.data,
+                 result == CALLS_EXCHANGE_LATE ? WHY_LATE : WHY_BROKEN);
+        if (result == CALLS_EXCHANGE_OK && read_check(message, ret)) {
+            calls_process_give_back(processes, process);
+        } else {
+            calls_process_stop(process);
+        }
+    }
 }

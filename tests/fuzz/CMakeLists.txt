@@ -20,3 +20,8 @@ kv_fuzzer(engine fuzz_engine.c LIBS kv_machine)
 kv_fuzzer(counter fuzz_counter.c LIBS kv_support kv_counter_process)
 kv_fuzzer(bft fuzz_bft.c LIBS kv_bft kv_counter_sodium)
 kv_fuzzer(bft_call fuzz_bft_call.c LIBS kv_bft_store)
+kv_fuzzer(lua_frames fuzz_lua_frames.c LIBS kv_calls_host
+  -Wl,--wrap=calls_process_take,--wrap=calls_process_give_back,--wrap=calls_process_stop,--wrap=calls_process_exchange)
+if(TARGET kv_lua_json)
+  kv_fuzzer(lua_json fuzz_lua_json.c LIBS kv_lua_json PkgConfig::JANSSON)
+endif()

@@ -22,8 +22,9 @@
  * and the keys of one kv.get. */
 #define LUA_BUFFERED_BYTES    ((size_t)256 * 1024)
 #define LUA_REQUEST_BYTES_MAX ((size_t)2 * 1024 * 1024)
-/* A try shows this much of what a call prints and writes. */
-#define LUA_SHOWN_BYTES_MAX ((size_t)64 * 1024)
+/* A try shows this much of what a call prints and writes, and this much of one value. */
+#define LUA_SHOWN_BYTES_MAX   ((size_t)64 * 1024)
+#define LUA_SHOWN_VALUE_BYTES ((size_t)4096)
 
 /* A call's Lua values; and all the memory of a process, with its compiled programs and buffers. */
 #define LUA_HEAP_BYTES    ((size_t)64 * 1024 * 1024)
@@ -32,18 +33,18 @@
 /* The comments give `first`, `second` and `number`. */
 enum lua_kind {
     /* The node sends these. */
-    LUA_FRAME_CHECK,   /* a program's name; its source */
-    LUA_FRAME_PROGRAM, /* its name; its source, or nothing; version * WIRE_PROGRAMS_MAX + place */
+    LUA_FRAME_CHECK,   /* a program's name; the source */
+    LUA_FRAME_PROGRAM, /* a name; the source, or nothing; version * WIRE_PROGRAMS_MAX + place */
     LUA_FRAME_TAG,     /* the tag; nothing; the call's time in ms */
     LUA_FRAME_RUN,     /* the function; the argument; a random seed */
-    LUA_FRAME_TRY,     /* the same */
+    LUA_FRAME_TRY,     /* as RUN */
     LUA_FRAME_ROW,     /* a key, or a name in a listing; the value; whether it exists */
 
     /* The process sends these during a call. */
     LUA_FRAME_GET,       /* a key */
     LUA_FRAME_PUT,       /* a key; the value; 0 removes the row */
     LUA_FRAME_LIST,      /* the first name; the name after the last; the limit */
-    LUA_FRAME_LIST_BACK, /* the same */
+    LUA_FRAME_LIST_BACK, /* as LIST */
     LUA_FRAME_SIGNAL,    /* the signal; nothing; how many calls it wakes */
     LUA_FRAME_PRINT,     /* nothing; a line */
 

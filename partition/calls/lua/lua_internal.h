@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lua_internal: the parts of a Lua process, which has one thread and runs one call at a time.
+ * lua_process.c talks to the node and keeps the time, lua_heap.c has the memory, lua_program.c
+ * compiles a program and calls its procedures, and lua_kv.c is the table `kv`.
+ *
+ * All of Lua's state lives in the heap, which each call begins anew. So a call can be left at any
+ * point by longjmp, and no pcall catches that. */
+#ifndef PARTITION_CALLS_LUA_LUA_INTERNAL_H
+#define PARTITION_CALLS_LUA_LUA_INTERNAL_H
+
+#include <lauxlib.h>
+
+#include "partition/calls/lua/lua_frame.h"
+
+/* What the node has sent with a call or a check. The slices last only until the next exchange. */
+struct child_request {
+    kv_slice program, function, argument, tag;
+    uint64_t now_ms, seed;
+    bool is_try;
+    struct wire_reader rows;
+};
+
+/* ---- lua_process.c ---- */
+
+/* An error names the innermost line of this thread, or else `line`. NULL: no Lua is running. */
+void child_watch(lua_State *thread, uint32_t line);
+/* Queue a frame. The caller asks, or calls child_maybe_flush, before it queues many more. */
+void child_tell(struct lua_frame frame);
+void child_maybe_flush(void);
+/* Send the queued frames, and return those of the reply. The node may end the call instead. */
+struct wire_reader child_ask(void);
+/* End the call with this text; or with an error, which gets its file and line. */
+_Noreturn void child_finish(enum lua_kind kind, kv_slice text);
+_Noreturn void child_fail(enum lua_kind kind, const char *why);
+
+/* ---- lua_heap.c ---- */
+
+/* False: there is no address space for it. */
+bool heap_open(void);
+/* Erase all that the last call has left, and give a large heap back to the system. False: the heap
+ * is lost, and the process must exit. */
+bool heap_erase(void);
+/* Return a new interpreter in the erased heap. */
+lua_State *heap_begin(void);
+/* Return whether the heap is small enough to be an image; and keep it as the image of a program
+ * (LUA_FRAME_PROGRAM), perhaps at the cost of others. */
+bool heap_fits_image(void);
+void heap_save(uint64_t id);
+/* Copy an image into the erased heap, and return its interpreter. NULL: there is none. */
+lua_State *heap_restore(uint64_t id);
+
+/* ---- lua_program.c ---- */
+
+/* Compile a program and run its top level, or end the call. */
+lua_State *program_compile(kv_slice name, kv_slice source);
+/* End the check with the names of its procedures. */
+_Noreturn void program_describe(lua_State *lua, kv_slice name);
+_Noreturn void program_call(lua_State *lua, const struct child_request *request);
+
+/* ---- lua_kv.c ---- */
+
+/* Set the globals `kv` and `print`. They refuse to use the store until library_begin_call. */
+void library_open(lua_State *lua);
+void library_begin_call(lua_State *lua, const struct child_request *request);
+
+#endif

@@ -1,0 +1,512 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lua_kv: the table `kv`, and `print` (docs/reference/lua.md).
+ *
+ * An exchange with the node costs more than most calls do. So writes are only queued, and a table
+ * keeps the bytes of each row that came with the call, or that it has read or written. */
+#include <string.h>
+#include <sys/param.h>
+
+#include "multicast/base/assert.h"
+#include "partition/calls/lua/lua_internal.h"
+#include "partition/calls/lua/lua_json.h"
+#include "partition/command/call.h"
+
+/* A function's upvalue says in which form it takes and gives values. */
+enum form { AS_JSON, AS_BYTES };
+
+/* The registry has the known rows under this variable's address: key -> bytes, or false. */
+static struct {
+    bool runs, is_try;
+    uint8_t tag[WIRE_TAG_BYTES_MAX];
+    size_t tag_size;
+    uint64_t now_ms;
+    size_t printed_bytes;
+} call;
+
+/* ---- Names ---- */
+
+static kv_slice string_at(lua_State *lua, int index)
+{
+    size_t size = 0;
+    const char *text = luaL_checklstring(lua, index, &size);
+    return kv_slice_of(text, size);
+}
+
+static void push_slice(lua_State *lua, kv_slice bytes)
+{
+    lua_pushlstring(lua, (const char *)bytes.data, bytes.size);
+}
+
+static void require_call(lua_State *lua)
+{
+    if (!call.runs) {
+        luaL_error(lua, "the file's top level cannot use the store; do that in a procedure");
+    }
+}
+
+/* A float is refused, because 7.0 would name another row than 7. */
+static kv_slice name_at(lua_State *lua, int index)
+{
+    require_call(lua);
+    if (lua_type(lua, index) != LUA_TSTRING && !lua_isinteger(lua, index)) {
+        luaL_error(lua, "a name must be a string or an integer, but this one is %s",
+                   lua_isnumber(lua, index) ? "a float" : luaL_typename(lua, index));
+    }
+    const kv_slice name = string_at(lua, index);
+    if (memchr(name.data, '\0', name.size) != NULL) {
+        luaL_error(lua, "a name cannot have a zero byte");
+    }
+    return name;
+}
+
+/* Push the key of the name at an index, and return it. */
+static kv_slice push_key(lua_State *lua, int index)
+{
+    char key[KV_KEY_BYTES_MAX];
+    const kv_slice name = name_at(lua, index);
+    const size_t added = name.data[0] == '{' ? 0 : call.tag_size;
+    if (added + name.size > KV_KEY_BYTES_MAX) {
+        luaL_error(lua, "a tag and a name together may have at most 480 bytes");
+    }
+    memcpy(mempcpy(key, call.tag, added), name.data, name.size);
+    lua_pushlstring(lua, key, added + name.size);
+    return string_at(lua, -1);
+}
+
+/* ---- Reading ---- */
+
+static enum form form_of(lua_State *lua)
+{
+    return (enum form)lua_tointeger(lua, lua_upvalueindex(1));
+}
+
+/* Push the table of known rows, and return its index. */
+static int push_known(lua_State *lua)
+{
+    require_call(lua);
+    lua_rawgetp(lua, LUA_REGISTRYINDEX, &call);
+    return lua_gettop(lua);
+}
+
+static void learn_rows(lua_State *lua, int known, struct wire_reader rows)
+{
+    for (struct lua_frame row; lua_frame_read(&rows, &row);) {
+        push_slice(lua, row.first);
+        if (row.number != 0) {
+            push_slice(lua, row.second);
+        } else {
+            lua_pushboolean(lua, false);
+        }
+        lua_rawset(lua, known);
+    }
+}
+
+static void push_value(lua_State *lua, const char *name, kv_slice bytes, enum form form)
+{
+    struct lua_json_error error;
+    if (form == AS_BYTES) {
+        push_slice(lua, bytes);
+    } else if (!lua_json_push(lua, bytes, &error)) {
+        luaL_error(lua,
+                   "the row '%s' is not valid JSON: %s; read it with kv.get_bytes, or list it with "
+                   "{bytes = true}",
+                   name, error.text);
+    }
+}
+
+/* Queue a request for the row of the name on top of the stack, unless it is known. */
+static bool maybe_request(lua_State *lua, int known)
+{
+    const kv_slice key = push_key(lua, -1);
+    lua_pushvalue(lua, -1);
+    const bool is_unknown = lua_rawget(lua, known) == LUA_TNIL;
+    if (is_unknown) {
+        child_tell((struct lua_frame){LUA_FRAME_GET, .first = key});
+    }
+    lua_pop(lua, 2);
+    return is_unknown;
+}
+
+/* Replace the name on top of the stack with the value of its known row. */
+static void to_value(lua_State *lua, int known)
+{
+    const int name = lua_gettop(lua);
+    (void)push_key(lua, name);
+    if (lua_rawget(lua, known) == LUA_TSTRING) {
+        push_value(lua, lua_tostring(lua, name), string_at(lua, -1), form_of(lua));
+    } else {
+        lua_pushnil(lua);
+    }
+    lua_replace(lua, name);
+    lua_settop(lua, name);
+}
+
+/* Return the length of the list of names at index 1. Its errors come before any request is queued,
+ * because a program may catch them. */
+static lua_Integer check_names(lua_State *lua)
+{
+    lua_Integer count = 0;
+    for (lua_pushnil(lua); count <= KV_SCAN_ROWS_MAX && lua_next(lua, 1) != 0; lua_pop(lua, 1)) {
+        count++;
+    }
+    luaL_argcheck(lua, count <= KV_SCAN_ROWS_MAX, 1, "a list may have at most 1000 names");
+    for (lua_Integer i = 1; i <= count; i++) {
+        luaL_argcheck(lua, lua_rawgeti(lua, 1, i) != LUA_TNIL, 1, "the list of names has a gap");
+        (void)push_key(lua, -1);
+        lua_pop(lua, 2);
+    }
+    return count;
+}
+
+static int get_many(lua_State *lua, int known)
+{
+    const lua_Integer count = check_names(lua);
+    bool asks = false;
+    for (lua_Integer i = 1; i <= count; i++) {
+        lua_rawgeti(lua, 1, i);
+        asks |= maybe_request(lua, known);
+        lua_pop(lua, 1);
+    }
+    if (asks) {
+        learn_rows(lua, known, child_ask());
+    }
+    lua_createtable(lua, 0, (int)count);
+    for (lua_Integer i = 1; i <= count; i++) {
+        lua_rawgeti(lua, 1, i);
+        lua_pushvalue(lua, -1);
+        to_value(lua, known);
+        lua_rawset(lua, -3);
+    }
+    return 1;
+}
+
+static int on_get(lua_State *lua)
+{
+    luaL_argcheck(lua, lua_gettop(lua) <= 1, 2, "several names must be in one list");
+    lua_settop(lua, 1);
+    const int known = push_known(lua);
+    if (lua_istable(lua, 1)) {
+        return get_many(lua, known);
+    }
+    lua_pushvalue(lua, 1);
+    if (maybe_request(lua, known)) {
+        learn_rows(lua, known, child_ask());
+    }
+    to_value(lua, known);
+    return 1;
+}
+
+/* ---- Writing ---- */
+
+/* The stack ends with the key, and its bytes or false. */
+static int write_row(lua_State *lua)
+{
+    const int key = lua_gettop(lua) - 1;
+    const bool exists = lua_toboolean(lua, key + 1);
+    const int known = push_known(lua);
+    lua_pushvalue(lua, key);
+    lua_pushvalue(lua, key + 1);
+    lua_rawset(lua, known);
+    child_tell((struct lua_frame){LUA_FRAME_PUT, string_at(lua, key),
+                                  exists ? string_at(lua, key + 1) : (kv_slice){0},
+                                  .number = exists});
+    child_maybe_flush();
+    return 0;
+}
+
+static int on_put(lua_State *lua)
+{
+    struct lua_json_error error;
+    kv_slice bytes;
+    lua_settop(lua, 2);
+    const char *key = (const char *)push_key(lua, 1).data;
+    luaL_argcheck(lua, !lua_isnil(lua, 2), 2, "the value is nil; use kv.remove to remove a row");
+    if (form_of(lua) == AS_BYTES) {
+        luaL_checktype(lua, 2, LUA_TSTRING);
+        if (lua_rawlen(lua, 2) > KV_VALUE_BYTES_MAX) {
+            child_fail(LUA_FRAME_LIMIT, "a value may have at most 1 MiB");
+        }
+        lua_pushvalue(lua, 2);
+    } else if (lua_json_write(lua, 2, &bytes, &error)) {
+        push_slice(lua, bytes);
+    } else if (error.is_too_large) {
+        child_fail(LUA_FRAME_LIMIT, "a value may have at most 1 MiB");
+    } else {
+        return luaL_error(lua, "the value for '%s' cannot be JSON: %s", key, error.text);
+    }
+    return write_row(lua);
+}
+
+static int on_remove(lua_State *lua)
+{
+    lua_settop(lua, 1);
+    (void)push_key(lua, 1);
+    lua_pushboolean(lua, false);
+    return write_row(lua);
+}
+
+/* ---- Listing ---- */
+
+struct listing {
+    kv_slice prefix, after; /* `after` has no data if it is not given */
+    lua_Integer limit;
+    bool is_reversed;
+    enum form form;
+};
+
+/* Return a name without the call's tag, if it is a whole key. */
+static kv_slice own_name_at(lua_State *lua, int index)
+{
+    const kv_slice key = push_key(lua, index);
+    if (key.size < call.tag_size || memcmp(key.data, call.tag, call.tag_size) != 0) {
+        luaL_error(lua, "kv.list lists only rows of the call's own tag, and not '%s'", key.data);
+    }
+    return kv_slice_of(key.data + call.tag_size, key.size - call.tag_size);
+}
+
+/* The stack ends with an option's name and its value. */
+static void read_option(lua_State *lua, struct listing *listing)
+{
+    const char *name = lua_type(lua, -2) == LUA_TSTRING ? lua_tostring(lua, -2) : "";
+    if (strcmp(name, "limit") == 0) {
+        int is_integer = 0;
+        listing->limit = lua_tointegerx(lua, -1, &is_integer);
+        luaL_argcheck(lua, is_integer && listing->limit >= 0 && listing->limit <= KV_SCAN_ROWS_MAX,
+                      2, "the limit must be an integer from 0 to 1000");
+    } else if (strcmp(name, "reverse") == 0) {
+        listing->is_reversed = lua_toboolean(lua, -1);
+    } else if (strcmp(name, "bytes") == 0) {
+        listing->form = lua_toboolean(lua, -1) ? AS_BYTES : AS_JSON;
+    } else if (strcmp(name, "after") == 0) {
+        listing->after = own_name_at(lua, -1);
+        lua_insert(lua, -3); /* The key stays on the stack. */
+    } else {
+        luaL_argerror(lua, 2, "the options are limit, reverse, after and bytes");
+    }
+}
+
+/* Return the first name after all that begin with a prefix, or nothing if there is none. */
+static kv_slice name_after_all(kv_slice prefix, uint8_t room[KV_KEY_BYTES_MAX])
+{
+    size_t size = prefix.size;
+    memcpy(room, prefix.data, size);
+    while (size > 0 && room[size - 1] == UINT8_MAX) {
+        size--;
+    }
+    if (size > 0) {
+        room[size - 1]++;
+    }
+    return kv_slice_of(room, size);
+}
+
+/* Queue the request for a listing, or return false if its range is empty. */
+static bool request_listing(const struct listing *listing, lua_Integer limit)
+{
+    uint8_t rooms[2][KV_KEY_BYTES_MAX];
+    kv_slice from = listing->prefix;
+    kv_slice to = name_after_all(listing->prefix, rooms[0]);
+    kv_slice bound = listing->after;
+    if (bound.data != NULL && listing->is_reversed) {
+        to = to.size == 0 || kv_slice_compare(bound, to) < 0 ? bound : to;
+        if (bound.size == 0) {
+            return false;
+        }
+    } else if (bound.data != NULL) {
+        if (call.tag_size + bound.size < KV_KEY_BYTES_MAX) {
+            *(uint8_t *)mempcpy(rooms[1], bound.data, bound.size) = 1;
+            bound = kv_slice_of(rooms[1], bound.size + 1);
+        } else {
+            bound = name_after_all(bound, rooms[1]);
+        }
+        from = kv_slice_compare(bound, from) > 0 ? bound : from;
+        if (bound.size == 0) {
+            return false;
+        }
+    }
+    child_tell((struct lua_frame){listing->is_reversed ? LUA_FRAME_LIST_BACK : LUA_FRAME_LIST, from,
+                                  to, .number = (uint64_t)limit});
+    return true;
+}
+
+/* Append a row to the list on top of the stack. A name that begins with a brace is given as a whole
+ * key, so that kv.get finds the same row. */
+static void add_listed(lua_State *lua, const struct lua_frame *row, enum form form)
+{
+    const bool needs_tag = row->first.size > 0 && row->first.data[0] == '{';
+    lua_createtable(lua, 0, 2);
+    push_slice(lua, row->first);
+    if (needs_tag) {
+        push_slice(lua, kv_slice_of(call.tag, call.tag_size));
+        lua_insert(lua, -2);
+        lua_concat(lua, 2);
+    }
+    push_value(lua, lua_tostring(lua, -1), row->second, form);
+    lua_setfield(lua, -3, "value");
+    lua_setfield(lua, -2, "name");
+    lua_rawseti(lua, -2, (lua_Integer)lua_rawlen(lua, -2) + 1);
+}
+
+/* Without a limit, a listing that may be incomplete is an error. */
+static int on_list(lua_State *lua)
+{
+    struct listing listing = {.limit = -1};
+    lua_settop(lua, 2);
+    if (lua_isnil(lua, 1)) {
+        lua_pushliteral(lua, "");
+        lua_replace(lua, 1);
+    }
+    listing.prefix = own_name_at(lua, 1);
+    if (!lua_isnil(lua, 2)) {
+        luaL_checktype(lua, 2, LUA_TTABLE);
+        for (lua_pushnil(lua); lua_next(lua, 2) != 0; lua_pop(lua, 1)) {
+            read_option(lua, &listing);
+        }
+    }
+    lua_newtable(lua);
+    if (!request_listing(&listing, listing.limit < 0 ? KV_SCAN_ROWS_MAX : listing.limit)) {
+        return 1;
+    }
+    struct wire_reader rows = child_ask();
+    for (struct lua_frame row; lua_frame_read(&rows, &row);) {
+        add_listed(lua, &row, listing.form);
+    }
+    if (listing.limit < 0 && lua_rawlen(lua, -1) == KV_SCAN_ROWS_MAX) {
+        return luaL_error(lua, "kv.list has found 1000 rows or more; give it a limit, and continue "
+                               "with the option 'after'");
+    }
+    return 1;
+}
+
+/* ---- The rest ---- */
+
+static int on_refuse(lua_State *lua)
+{
+    require_call(lua);
+    const kv_slice why = string_at(lua, 1);
+    if (why.size > KV_VALUE_BYTES_MAX) {
+        child_fail(LUA_FRAME_LIMIT, "a refusal may have at most 1 MiB");
+    }
+    child_finish(LUA_FRAME_REFUSE, why);
+}
+
+static kv_slice signal_at(lua_State *lua, int index)
+{
+    const kv_slice name = name_at(lua, index);
+    luaL_argcheck(lua, name.size > 0 && name.size <= WIRE_NAME_BYTES_MAX, index,
+                  "a signal's name must have 1 to 64 bytes");
+    return name;
+}
+
+static int on_wait(lua_State *lua)
+{
+    child_finish(LUA_FRAME_WAIT, signal_at(lua, 1));
+}
+
+static int on_signal(lua_State *lua)
+{
+    const kv_slice name = signal_at(lua, 1);
+    const lua_Integer count = luaL_optinteger(lua, 2, 1);
+    luaL_argcheck(lua, count >= 0, 2, "the number of calls to wake cannot be negative");
+    child_tell((struct lua_frame){LUA_FRAME_SIGNAL, name, .number = (uint64_t)count});
+    child_maybe_flush();
+    return 0;
+}
+
+static int on_now_ms(lua_State *lua)
+{
+    require_call(lua);
+    lua_pushinteger(lua, (lua_Integer)call.now_ms);
+    return 1;
+}
+
+static int on_tag(lua_State *lua)
+{
+    require_call(lua);
+    push_slice(lua, kv_slice_of(call.tag, call.tag_size));
+    return 1;
+}
+
+static int on_object(lua_State *lua)
+{
+    luaL_argcheck(lua, lua_gettop(lua) == 0, 1, "kv.object takes no argument");
+    lua_json_push_object(lua);
+    return 1;
+}
+
+/* A table is shown as JSON if it can be. */
+static int on_print(lua_State *lua)
+{
+    const int count = lua_gettop(lua);
+    luaL_Buffer line;
+    if (!call.runs || !call.is_try || call.printed_bytes > LUA_SHOWN_BYTES_MAX) {
+        return 0;
+    }
+    luaL_buffinit(lua, &line);
+    for (int i = 1; i <= count; i++) {
+        struct lua_json_error error;
+        kv_slice json;
+        luaL_addstring(&line, i == 1 ? "" : " ");
+        if (lua_istable(lua, i) && lua_json_write(lua, i, &json, &error)) {
+            push_slice(lua, json);
+        } else {
+            luaL_tolstring(lua, i, NULL);
+        }
+        luaL_addvalue(&line);
+    }
+    luaL_pushresult(&line);
+    kv_slice text = string_at(lua, -1);
+    text.size = MIN(text.size, LUA_SHOWN_BYTES_MAX);
+    call.printed_bytes += MIN(text.size, LUA_SHOWN_VALUE_BYTES) + 1;
+    child_tell((struct lua_frame){LUA_FRAME_PRINT, .second = text});
+    child_maybe_flush();
+    return 0;
+}
+
+static int on_unknown_field(lua_State *lua)
+{
+    return luaL_error(lua, "'kv.%s' is not defined", luaL_tolstring(lua, 2, NULL));
+}
+
+void library_open(lua_State *lua)
+{
+    static const struct {
+        const char *name;
+        lua_CFunction function;
+        enum form form;
+    } functions[] = {{"get", on_get, AS_JSON},       {"get_bytes", on_get, AS_BYTES},
+                     {"put", on_put, AS_JSON},       {"put_bytes", on_put, AS_BYTES},
+                     {"remove", on_remove, AS_JSON}, {"list", on_list, AS_JSON},
+                     {"refuse", on_refuse, AS_JSON}, {"wait", on_wait, AS_JSON},
+                     {"signal", on_signal, AS_JSON}, {"now_ms", on_now_ms, AS_JSON},
+                     {"tag", on_tag, AS_JSON},       {"object", on_object, AS_JSON}};
+    call.runs = false;
+    lua_register(lua, "print", on_print);
+    lua_newtable(lua);
+    for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
+        lua_pushinteger(lua, functions[i].form);
+        lua_pushcclosure(lua, functions[i].function, 1);
+        lua_setfield(lua, -2, functions[i].name);
+    }
+    lua_json_push_null(lua);
+    lua_setfield(lua, -2, "null");
+    lua_newtable(lua);
+    lua_pushcfunction(lua, on_unknown_field);
+    lua_setfield(lua, -2, "__index");
+    lua_setmetatable(lua, -2);
+    lua_setglobal(lua, "kv");
+    lua_newtable(lua);
+    lua_rawsetp(lua, LUA_REGISTRYINDEX, &call);
+}
+
+void library_begin_call(lua_State *lua, const struct child_request *request)
+{
+    KV_ASSERT(request->tag.size <= sizeof call.tag);
+    memcpy(call.tag, request->tag.data, request->tag.size);
+    call.tag_size = request->tag.size;
+    call.now_ms = request->now_ms;
+    call.is_try = request->is_try;
+    call.printed_bytes = 0;
+    call.runs = true;
+    learn_rows(lua, push_known(lua), request->rows);
+    lua_pop(lua, 1);
+}

@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lua_process: see the header.
+ *
+ * LP17 The process is confined before it reads a program. If it cannot be, it runs none.
+ * LP18 A call ends after CALL_TICKS of CPU time. A hook stops Lua's own code. No hook runs inside a
+ *      library function, such as a slow pattern, so at the next tick the signal handler reports the
+ *      line itself. The process exits after either.
+ *
+ * Tests. tests/unit/calls/test_lua_limits.c, tests/unit/calls/test_lua_host.c */
+#include "partition/calls/lua/lua_process.h"
+
+#include <errno.h>
+#include <setjmp.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+#include "multicast/base/assert.h"
+#include "multicast/file/sandbox.h"
+#include "multicast/wire/programs.h"
+#include "partition/calls/lua/lua_internal.h"
+
+#define TICK_US    50000
+#define CALL_TICKS 20
+#define WHY_TIME                                                                                   \
+    "a call may use at most 1 s of CPU time; look for an endless loop or a slow pattern"
+
+/* The reply's last frame may pass its limit by a frame's head. */
+#define IN_BYTES (LUA_REPLY_BYTES_MAX + 64)
+/* After its start, a process allocates only images, and scratch for the C library. */
+#define MORE_BYTES  ((size_t)14 * 1024 * 1024)
+#define ERROR_BYTES 1024
+
+#ifdef __SANITIZE_THREAD__
+/* ThreadSanitizer would hold a signal back until the loop has ended. */
+int __sigaction(int number, const struct sigaction *action, struct sigaction *before);
+#define sigaction(number, action, before) __sigaction(number, action, before)
+#endif
+
+static struct {
+    struct kv_buffer in, out; /* Neither ever grows. */
+    char file[WIRE_PROGRAM_NAME_BYTES_MAX + sizeof ".lua"];
+    lua_State *volatile thread;
+    uint32_t line;
+    volatile sig_atomic_t ticks;
+    volatile sig_atomic_t is_talking; /* `out` is not whole, so the handler must leave it alone */
+    jmp_buf next;                     /* for a call that begins, whose message is in `in` */
+} child;
+
+/* ---- The node ---- */
+
+static void set_talking(bool is_talking)
+{
+    atomic_signal_fence(memory_order_seq_cst);
+    child.is_talking = is_talking;
+    atomic_signal_fence(memory_order_seq_cst);
+}
+
+static void send_message(void)
+{
+    lua_message_seal(&child.out);
+    for (size_t sent = 0; sent < child.out.size;) {
+        const ssize_t done = write(STDIN_FILENO, child.out.data + sent, child.out.size - sent);
+        if (done < 0 && errno != EINTR) {
+            _exit(EXIT_SUCCESS);
+        }
+        sent += (size_t)MAX(done, 0);
+    }
+    memset(child.out.data, 0, child.out.size);
+    lua_message_begin(&child.out);
+}
+
+static struct wire_reader receive_message(void)
+{
+    struct kv_buffer *in = &child.in;
+    memset(in->data, 0, in->size);
+    kv_buffer_clear(in);
+    for (;;) {
+        const size_t size = lua_message_size(kv_buffer_slice(in), IN_BYTES);
+        if (size == in->size && size > 0) {
+            return wire_reader_of(lua_message_frames(in));
+        }
+        const ssize_t done = read(STDIN_FILENO, in->data + in->size, IN_BYTES - in->size);
+        if (size == 0 || done == 0 || (done < 0 && errno != EINTR)) {
+            _exit(EXIT_SUCCESS);
+        }
+        in->size += (size_t)MAX(done, 0);
+    }
+}
+
+static uint32_t current_line(void)
+{
+    lua_Debug place;
+    for (int level = 0; child.thread != NULL && lua_getstack(child.thread, level, &place);
+         level++) {
+        if (lua_getinfo(child.thread, "l", &place) && place.currentline > 0) {
+            return (uint32_t)place.currentline;
+        }
+    }
+    return child.line;
+}
+
+void child_watch(lua_State *thread, uint32_t line)
+{
+    child.line = line;
+    child.thread = thread;
+}
+
+void child_tell(struct lua_frame frame)
+{
+    frame.line = current_line();
+    set_talking(true);
+    lua_message_add(&child.out, frame);
+    KV_ASSERT(child.out.size <= LUA_REQUEST_BYTES_MAX);
+    set_talking(false);
+}
+
+struct wire_reader child_ask(void)
+{
+    struct lua_frame first;
+    set_talking(true);
+    send_message();
+    const struct wire_reader reply = receive_message();
+    struct wire_reader ahead = reply;
+    if (lua_frame_read(&ahead, &first) && first.kind != LUA_FRAME_ROW) {
+        _longjmp(child.next, 1);
+    }
+    set_talking(false);
+    return reply;
+}
+
+void child_maybe_flush(void)
+{
+    if (child.out.size > LUA_BUFFERED_BYTES) {
+        (void)child_ask();
+    }
+}
+
+/* Forget the call that has ended. */
+static void erase(void)
+{
+    child_watch(NULL, 0);
+    if (!heap_erase()) {
+        _exit(EXIT_FAILURE);
+    }
+}
+
+_Noreturn void child_finish(enum lua_kind kind, kv_slice text)
+{
+    const struct lua_frame frame = {kind, .second = text, .line = current_line()};
+    set_talking(true);
+    lua_message_add(&child.out, frame);
+    send_message();
+    if (kind == LUA_FRAME_LIMIT || kind == LUA_FRAME_UNABLE) {
+        _exit(EXIT_SUCCESS);
+    }
+    erase();
+    (void)receive_message();
+    _longjmp(child.next, 1);
+}
+
+_Noreturn void child_fail(enum lua_kind kind, const char *why)
+{
+    char text[ERROR_BYTES];
+    const size_t size = strlen(child.file);
+    const uint32_t line = current_line();
+    if (strncmp(why, child.file, size) == 0 && why[size] == ':') {
+        snprintf(text, sizeof text, "%s", why);
+    } else if (line > 0) {
+        snprintf(text, sizeof text, "%s:%u: %s", child.file, line, why);
+    } else {
+        snprintf(text, sizeof text, "%s: %s", child.file, why);
+    }
+    child_finish(kind, kv_slice_of_text(text));
+}
+
+/* ---- Time ---- */
+
+static void on_hook(lua_State *lua, lua_Debug *place)
+{
+    (void)lua;
+    (void)place;
+    child_fail(LUA_FRAME_LIMIT, WHY_TIME);
+}
+
+/* [LP18] The first tick may come at once. Lua allows lua_sethook in a handler. The rest is not safe
+ * there, but the process never returns from it, and if it crashes the call has FAILED. */
+static void on_tick(int number)
+{
+    (void)number;
+    child.ticks++;
+    if (child.ticks <= CALL_TICKS || child.is_talking) {
+        return;
+    }
+    if (child.ticks > CALL_TICKS + 1) {
+        child_fail(LUA_FRAME_LIMIT, WHY_TIME);
+    }
+    if (child.thread != NULL) {
+        lua_sethook(child.thread, on_hook, LUA_MASKCOUNT, 1);
+    }
+}
+
+static bool start_ticks(void)
+{
+    static const int unblocked[] = {SIGPROF, SIGABRT, SIGSEGV, SIGBUS};
+    const struct itimerval ticks = {{0, TICK_US}, {0, TICK_US}};
+    const struct sigaction action = {.sa_handler = on_tick, .sa_flags = SA_RESTART};
+    sigset_t signals;
+    sigemptyset(&signals);
+    for (size_t i = 0; i < sizeof unblocked / sizeof *unblocked; i++) {
+        sigaddset(&signals, unblocked[i]);
+    }
+    return sigaction(SIGPROF, &action, NULL) == 0 &&
+           sigprocmask(SIG_UNBLOCK, &signals, NULL) == 0 &&
+           setitimer(ITIMER_PROF, &ticks, NULL) == 0;
+}
+
+/* ---- Calls ---- */
+
+static struct lua_frame next_frame(struct wire_reader *frames)
+{
+    struct lua_frame frame;
+    const bool has_frame = lua_frame_read(frames, &frame);
+    KV_ASSERT(has_frame);
+    return frame;
+}
+
+/* Return the interpreter of a program, which is compiled if this process has no image of it. */
+static lua_State *interpreter_of(const struct lua_frame *program)
+{
+    lua_State *lua = heap_restore(program->number);
+    if (lua != NULL) {
+        return lua;
+    }
+    if (program->second.size == 0) {
+        child_finish(LUA_FRAME_NO_SOURCE, (kv_slice){0});
+    }
+    lua = program_compile(program->first, program->second);
+    child.ticks = 0;
+    heap_save(program->number);
+    return lua;
+}
+
+static _Noreturn void serve(void)
+{
+    struct wire_reader frames = wire_reader_of(lua_message_frames(&child.in));
+    const struct lua_frame program = next_frame(&frames);
+    KV_ASSERT(program.first.size <= WIRE_PROGRAM_NAME_BYTES_MAX);
+    erase();
+    memcpy(mempcpy(child.file, program.first.data, program.first.size), ".lua", sizeof ".lua");
+    child.ticks = 0;
+    set_talking(false);
+    if (program.kind == LUA_FRAME_CHECK) {
+        program_describe(program_compile(program.first, program.second), program.first);
+    }
+    KV_ASSERT(program.kind == LUA_FRAME_PROGRAM);
+    const struct lua_frame tag = next_frame(&frames);
+    const struct lua_frame run = next_frame(&frames);
+    const struct child_request request = {.program = program.first,
+                                          .function = run.first,
+                                          .argument = run.second,
+                                          .tag = tag.first,
+                                          .now_ms = tag.number,
+                                          .seed = run.number,
+                                          .is_try = run.kind == LUA_FRAME_TRY,
+                                          .rows = frames};
+    program_call(interpreter_of(&program), &request);
+}
+
+/* When memory runs out after all, the kernel should end this process and not the node. */
+static void offer_to_oom_killer(void)
+{
+    FILE *file = fopen("/proc/self/oom_score_adj", "we");
+    if (file != NULL) {
+        (void)fputs("1000", file);
+        (void)fclose(file);
+    }
+}
+
+/* [LP17] Return NULL, or why the process cannot run programs. */
+static const char *prepare(void)
+{
+    (void)prctl(PR_SET_NAME, "kvd-lua");
+    offer_to_oom_killer();
+    if (!heap_open() || !start_ticks()) {
+        return "its process cannot get memory or a timer; check the limits of kvd";
+    }
+    if (!sandbox_enter(MORE_BYTES)) {
+        return "its process cannot be confined; use a kernel with seccomp, and allow kvd to use it";
+    }
+    return NULL;
+}
+
+void lua_process_maybe_run(int argc, char **argv)
+{
+    if (argc != 2 || strcmp(argv[1], LUA_PROCESS_OPTION) != 0) {
+        return;
+    }
+    set_talking(true);
+    child.in = (struct kv_buffer){.data = kv_alloc(IN_BYTES), .capacity = IN_BYTES};
+    kv_buffer_reserve(&child.out, LUA_REQUEST_BYTES_MAX);
+    lua_message_begin(&child.out);
+    const char *why = prepare();
+    (void)receive_message();
+    if (why != NULL) {
+        child_finish(LUA_FRAME_UNABLE, kv_slice_of_text(why));
+    }
+    (void)_setjmp(child.next);
+    serve();
+}

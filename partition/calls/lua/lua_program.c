@@ -1,0 +1,325 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lua_program: compiles a program, finds its procedures, and calls one. They are the functions of
+ * the table that the file returns, or else its global functions.
+ *
+ * LP19 A program gets only libraries that compute. It cannot load code, and has no finalizers,
+ *      which could run in the middle of a function of `kv`.
+ *
+ * Tests. tests/unit/calls/test_lua_calls.c, tests/unit/calls/test_lua_host.c */
+#include <ctype.h>
+#include <lualib.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "partition/calls/calls_programs.h"
+#include "partition/calls/lua/lua_internal.h"
+#include "partition/calls/lua/lua_json.h"
+#include "partition/command/call.h"
+
+/* The first collection of a call comes when the heap has grown to this percentage of its image, so
+ * that a short call never collects. Later ones have Lua's usual pause. */
+#define FIRST_PAUSE 1000
+#define USUAL_PAUSE 200
+#define WHY_BYTES   256
+
+/* The main thread's stack keeps these. The program's own globals table stays empty in calls, so
+ * that every assignment to a global meets its metatable. THREAD runs all of the program's code, and
+ * keeps its stack after an error. */
+enum { LIBRARY = 1, GLOBALS, RANDOMSEED, THREAD, PROCEDURES };
+
+/* ---- What a program sees ---- */
+
+static const char *const withheld[] = {
+    "collectgarbage", "coroutine", "debug",   "dofile",  "io",  "load",
+    "loadfile",       "os",        "package", "require", "warn"};
+
+static int on_unknown_global(lua_State *lua)
+{
+    const char *name = luaL_tolstring(lua, 2, NULL);
+    for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
+        if (strcmp(name, withheld[i]) == 0) {
+            return luaL_error(lua,
+                              "'%s' is not available; a program is one file, and has kv, string, "
+                              "table, math and utf8",
+                              name);
+        }
+    }
+    return luaL_error(lua, "'%s' is not defined", name);
+}
+
+static int on_set_global(lua_State *lua)
+{
+    return luaL_error(lua,
+                      "a procedure cannot set the global '%s', because nothing outlives a call; "
+                      "use 'local', or kv.put",
+                      luaL_tolstring(lua, 2, NULL));
+}
+
+/* [LP19] Lua looks for a finalizer only when a metatable is set. The upvalue is Lua's function. */
+static int on_setmetatable(lua_State *lua)
+{
+    if (lua_istable(lua, 2)) {
+        lua_pushliteral(lua, "__gc");
+        luaL_argcheck(lua, lua_rawget(lua, 2) == LUA_TNIL, 2,
+                      "a program cannot have finalizers (__gc); use __close");
+        lua_pop(lua, 1);
+    }
+    return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+}
+
+/* Pop a value, and make it a metamethod of a table. */
+static void set_metamethod(lua_State *lua, int table, const char *name)
+{
+    if (lua_getmetatable(lua, table) == 0) {
+        lua_newtable(lua);
+        lua_pushvalue(lua, -1);
+        lua_setmetatable(lua, table);
+    }
+    lua_insert(lua, -2);
+    lua_setfield(lua, -2, name);
+    lua_pop(lua, 1);
+}
+
+/* Leave LIBRARY, GLOBALS and RANDOMSEED on the stack. */
+static void open_libraries(lua_State *lua)
+{
+    static const luaL_Reg libraries[] = {{LUA_GNAME, luaopen_base},
+                                         {LUA_TABLIBNAME, luaopen_table},
+                                         {LUA_UTF8LIBNAME, luaopen_utf8},
+                                         {LUA_MATHLIBNAME, luaopen_math},
+                                         {LUA_STRLIBNAME, luaopen_string}};
+    for (size_t i = 0; i < sizeof libraries / sizeof *libraries; i++) {
+        luaL_requiref(lua, libraries[i].name, libraries[i].func, true);
+    }
+    lua_pushnil(lua);
+    lua_setfield(lua, -2, "dump");
+    lua_settop(lua, LIBRARY);
+    for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
+        lua_pushnil(lua);
+        lua_setfield(lua, LIBRARY, withheld[i]);
+    }
+    lua_getglobal(lua, "setmetatable");
+    lua_pushcclosure(lua, on_setmetatable, 1);
+    lua_setglobal(lua, "setmetatable");
+    lua_json_open(lua);
+    library_open(lua);
+    lua_newtable(lua);
+    lua_pushvalue(lua, GLOBALS);
+    lua_setglobal(lua, LUA_GNAME);
+    lua_pushcfunction(lua, on_unknown_global);
+    set_metamethod(lua, LIBRARY, "__index");
+    lua_pushvalue(lua, LIBRARY);
+    set_metamethod(lua, GLOBALS, "__index");
+    lua_getglobal(lua, LUA_MATHLIBNAME);
+    lua_getfield(lua, -1, "randomseed");
+    lua_remove(lua, -2);
+}
+
+/* ---- Running ---- */
+
+/* Run the function that is on the thread's stack, or end the call. */
+static void resume(lua_State *thread, int arguments)
+{
+    int results = 0;
+    const int status = lua_resume(thread, NULL, arguments, &results);
+    if (status == LUA_ERRMEM) {
+        child_fail(LUA_FRAME_LIMIT, "a call may use at most 64 MiB of memory");
+    }
+    if (status != LUA_OK) {
+        child_fail(LUA_FRAME_ERROR, lua_type(thread, -1) == LUA_TSTRING
+                                        ? lua_tostring(thread, -1)
+                                        : "the procedure has raised an error that is not a string");
+    }
+}
+
+/* An error outside of `resume` can only be a lack of memory. */
+static int on_panic(lua_State *lua)
+{
+    (void)lua;
+    child_fail(LUA_FRAME_LIMIT, "a call may use at most 64 MiB of memory");
+}
+
+/* Skip a byte order mark and a first line "#!...", as Lua does for a file. Lines keep their numbers. */
+static kv_slice code_of(kv_slice source)
+{
+    static const char mark[] = "\xef\xbb\xbf";
+    size_t at = 0;
+    if (source.size >= strlen(mark) && memcmp(source.data, mark, strlen(mark)) == 0) {
+        at = strlen(mark);
+    }
+    if (at < source.size && source.data[at] == '#') {
+        while (at < source.size && source.data[at] != '\n') {
+            at++;
+        }
+    }
+    return kv_slice_of(at == 0 ? source.data : source.data + at, source.size - at);
+}
+
+/* Push a table of the functions in a table that have a string as their key. */
+static void push_functions(lua_State *lua, int table)
+{
+    lua_newtable(lua);
+    for (lua_pushnil(lua); lua_next(lua, table) != 0; lua_pop(lua, 1)) {
+        if (lua_type(lua, -2) == LUA_TSTRING && lua_isfunction(lua, -1)) {
+            lua_pushvalue(lua, -2);
+            lua_pushvalue(lua, -2);
+            lua_rawset(lua, -5);
+        }
+    }
+}
+
+/* Move the program's globals behind its empty table. */
+static void freeze_globals(lua_State *lua)
+{
+    for (lua_pushnil(lua); lua_next(lua, GLOBALS) != 0;) {
+        lua_pushvalue(lua, -2);
+        lua_insert(lua, -2);
+        lua_rawset(lua, LIBRARY);
+        lua_pushvalue(lua, -1);
+        lua_pushnil(lua);
+        lua_rawset(lua, GLOBALS);
+    }
+    lua_pushnil(lua);
+    lua_setmetatable(lua, GLOBALS);
+    lua_pushvalue(lua, LIBRARY);
+    set_metamethod(lua, GLOBALS, "__index");
+    lua_pushcfunction(lua, on_set_global);
+    set_metamethod(lua, GLOBALS, "__newindex");
+}
+
+lua_State *program_compile(kv_slice name, kv_slice source)
+{
+    char file[WIRE_PROGRAM_NAME_BYTES_MAX + sizeof "@.lua"];
+    const kv_slice code = code_of(source);
+    lua_State *lua = heap_begin();
+    lua_atpanic(lua, on_panic);
+    open_libraries(lua);
+    lua_State *thread = lua_newthread(lua);
+    snprintf(file, sizeof file, "@%.*s.lua", (int)name.size, (const char *)name.data);
+    if (luaL_loadbufferx(lua, (const char *)code.data, code.size, file, "t") != LUA_OK) {
+        child_fail(LUA_FRAME_ERROR, lua_tostring(lua, -1));
+    }
+    lua_pushvalue(lua, GLOBALS);
+    lua_setupvalue(lua, -2, 1);
+    lua_xmove(lua, thread, 1);
+    child_watch(thread, 0);
+    resume(thread, 0);
+    lua_settop(thread, 1);
+    lua_xmove(thread, lua, 1);
+    push_functions(lua, lua_istable(lua, PROCEDURES) ? PROCEDURES : GLOBALS);
+    lua_replace(lua, PROCEDURES);
+    freeze_globals(lua);
+    lua_gc(lua, LUA_GCINC, FIRST_PAUSE, 0, 0);
+    lua_gc(lua, LUA_GCCOLLECT);
+    lua_gc(lua, LUA_GCINC, USUAL_PAUSE, 0, 0);
+    if (!heap_fits_image()) {
+        child_fail(LUA_FRAME_LIMIT, "a program's code and its top level may use at most 4 MiB of "
+                                    "memory; keep large data in rows");
+    }
+    child_watch(NULL, 0);
+    lua_sethook(thread, NULL, 0, 0);
+    return lua;
+}
+
+/* Return the line at which the function on top of the stack is defined, or 0. */
+static uint32_t line_of_function(lua_State *lua)
+{
+    lua_Debug place;
+    lua_pushvalue(lua, -1);
+    lua_getinfo(lua, ">S", &place);
+    return place.linedefined > 0 ? (uint32_t)place.linedefined : 0;
+}
+
+/* The stack has a procedure's name and its function. A try adds '?' to the whole name. */
+static void check_name(lua_State *lua, kv_slice program)
+{
+    char why[WHY_BYTES];
+    size_t size = 0;
+    const char *name = lua_tolstring(lua, -2, &size);
+    const size_t size_max = WIRE_NAME_BYTES_MAX - program.size - strlen(".?");
+    bool is_valid = size > 0 && size <= size_max;
+    for (size_t i = 0; i < size && is_valid; i++) {
+        is_valid = isalnum((unsigned char)name[i]) || name[i] == '_' || name[i] == '-';
+    }
+    if (!is_valid) {
+        snprintf(why, sizeof why,
+                 "'%.80s' cannot be the name of a procedure; use at most %zu letters, digits, '_' "
+                 "and '-', or make the function local",
+                 name, size_max);
+        child_watch(NULL, line_of_function(lua));
+        child_fail(LUA_FRAME_ERROR, why);
+    }
+}
+
+static int compare_names(const void *left, const void *right)
+{
+    return strcmp(*(const char *const *)left, *(const char *const *)right);
+}
+
+_Noreturn void program_describe(lua_State *lua, kv_slice name)
+{
+    const char *names[CALLS_CHECK_TEXT_BYTES / 2];
+    char text[CALLS_CHECK_TEXT_BYTES + 1];
+    size_t count = 0;
+    size_t bytes = 0;
+    for (lua_pushnil(lua); lua_next(lua, PROCEDURES) != 0; lua_pop(lua, 1)) {
+        check_name(lua, name);
+        bytes += lua_rawlen(lua, -2) + 1;
+        if (bytes > CALLS_CHECK_TEXT_BYTES) {
+            child_fail(LUA_FRAME_ERROR, "the names of a program's procedures may have 4 KiB "
+                                        "together; make helper functions local");
+        }
+        names[count++] = lua_tostring(lua, -2);
+    }
+    if (count == 0) {
+        child_fail(LUA_FRAME_ERROR, "the file has no procedure; define a global function, or "
+                                    "return a table of functions");
+    }
+    qsort(names, count, sizeof *names, compare_names);
+    char *end = text;
+    for (size_t i = 0; i < count; i++) {
+        end = stpcpy(stpcpy(end, names[i]), " ");
+    }
+    child_finish(LUA_FRAME_ANSWER, kv_slice_of(text, bytes - 1));
+}
+
+/* The stack has the request, the procedure and math.randomseed. */
+static int call_procedure(lua_State *lua)
+{
+    const struct child_request *request = lua_touserdata(lua, 1);
+    struct lua_json_error error;
+    kv_slice result;
+    lua_pushinteger(lua, (lua_Integer)request->seed);
+    lua_call(lua, 1, 0);
+    library_begin_call(lua, request);
+    if (request->argument.size == 0) {
+        lua_pushnil(lua);
+    } else if (!lua_json_push(lua, request->argument, &error)) {
+        return luaL_error(lua,
+                          "the argument is not valid JSON: %s; write a string in double quotes, as "
+                          "in {\"name\":\"ann\"} or \"ann\"",
+                          error.text);
+    }
+    lua_call(lua, 1, 1);
+    if (!lua_json_write(lua, -1, &result, &error)) {
+        child_fail(error.is_too_large ? LUA_FRAME_LIMIT : LUA_FRAME_ERROR,
+                   lua_pushfstring(lua, "the result cannot be JSON: %s", error.text));
+    }
+    child_finish(LUA_FRAME_ANSWER, result);
+}
+
+_Noreturn void program_call(lua_State *lua, const struct child_request *request)
+{
+    lua_State *thread = lua_tothread(lua, THREAD);
+    lua_pushcfunction(lua, call_procedure);
+    lua_pushlightuserdata(lua, (void *)request);
+    lua_pushlstring(lua, (const char *)request->function.data, request->function.size);
+    if (lua_rawget(lua, PROCEDURES) != LUA_TFUNCTION) {
+        child_finish(LUA_FRAME_UNKNOWN, (kv_slice){0});
+    }
+    child_watch(thread, line_of_function(lua));
+    lua_pushvalue(lua, RANDOMSEED);
+    lua_xmove(lua, thread, 4);
+    resume(thread, 3);
+    abort(); /* call_procedure ends the call. */
+}

@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a Lua procedure can do, and what its mistakes are told, in real processes. */
+#include "tests/unit/calls/lua_fixture.h"
+
+struct example {
+    const char *body, *argument, *part;
+};
+
+#define assert_examples(examples) assert_all(examples, sizeof(examples) / sizeof *(examples))
+
+static void assert_all(const struct example *examples, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        assert_has(fixture_run(examples[i].body, examples[i].argument), examples[i].part);
+    }
+}
+
+static void borrow(struct calls_batch *batch, const char *key, bool is_writable)
+{
+    batch->loans = kv_alloc(sizeof *batch->loans);
+    batch->loans[0] =
+        (struct calls_loan){.row.key = kv_slice_of_text(key), .is_writable = is_writable};
+    batch->loan_count = 1;
+}
+
+CASE(a_call_sees_the_writes_of_earlier_calls_and_its_own)
+{
+    fixture_put("{t}n", "9007199254740993");
+    fixture_load("function f() kv.put('n', kv.get('n') + 1) return kv.get('{t}n') end");
+    fixture_start(fixture_batch("p.f", "", 3));
+    assert_string_equal(fixture_finish(), "OK 9007199254740994");
+    assert_string_equal(fixture_get("{t}n"), "9007199254740996");
+    assert_string_equal(fixture_run("kv.remove('n') return kv.get('n')", ""), "OK null");
+    assert_null(fixture_get("{t}n"));
+}
+
+CASE(json_values_come_back_unchanged)
+{
+    static const char *const texts[] = {"9223372036854775807",
+                                        "-9223372036854775808",
+                                        "2.0",
+                                        "-0.0",
+                                        "0.1",
+                                        "1e+100",
+                                        "0.30000000000000004",
+                                        "[]",
+                                        "{}",
+                                        "[null,1,null]",
+                                        "{\"\":false,\"a\":{},\"b\":[true,[]]}",
+                                        "\"\\\"\\\\\\n\\u0000\xc3\xa9\xf0\x9f\x98\x80\""};
+    fixture_load("function f(a) kv.put('x', a) return kv.get('x') end");
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        assert_string_equal(fixture_call("p.f", texts[i]) + strlen("OK "), texts[i]);
+        assert_string_equal(fixture_get("{t}x"), texts[i]);
+    }
+    assert_string_equal(
+        fixture_call("p.f", " {\"b\":\"\\ud83d\\ude00\\/\", \"a\":1E2,\"c\":null}\r\n"),
+        "OK {\"a\":100.0,\"b\":\"\xf0\x9f\x98\x80/\"}");
+}
+
+CASE(what_json_cannot_express_is_an_error)
+{
+    static const struct example examples[] = {
+        {"return {x = 0/0}", "",
+         "DECLINED p.lua:1: the result cannot be JSON: its field 'x' has NaN"},
+        {"\nkv.put('k', 1/0)", "",
+         "p.lua:2: the value for '{t}k' cannot be JSON: it has an infinite"},
+        {"return {1, nil, 3}", "", "an array with gaps"},
+        {"return {1, x = 2}", "", "mixes"},
+        {"a[1] = 1 return a", "{}", "mixes"},
+        {"return {[1.5] = 1}", "", "neither a string nor a position"},
+        {"return {[0] = 1}", "", "neither a string nor a position"},
+        {"return '\\xff'", "", "not UTF-8; store bytes with kv.put_bytes"},
+        {"return {f}", "", "a function"},
+        {"local t = {} t[1] = t return t", "", "contains itself"},
+        {"return kv.object()", "", "OK {}"},
+        {"kv.put(7.0, 1)", "", "a float"},
+        {"", "ann",
+         "DECLINED p.lua:1: the argument is not valid JSON: unexpected character at byte 1"},
+        {"", "[1,]", "at byte 4"},
+        {"", "01", "at byte 2"},
+        {"", "{\"a\":", "ends too early"},
+        {"", "9223372036854775808", "more than 64 bits"},
+        {"", "1e999", "too large"},
+        {"", "\"\\ud800\"", "surrogate"},
+        {"", "\"\xc0\x80\"", "not UTF-8"},
+        {"return kv.get('raw')", "", "the row 'raw' is not valid JSON"},
+        {"return kv.list('r')", "", "{bytes = true}"},
+        {"return kv.get_bytes('raw')", "", "OK \"plain\""}};
+    fixture_put("{t}raw", "plain");
+    assert_examples(examples);
+}
+
+CASE(a_mistake_names_its_line_and_changes_nothing)
+{
+    static const struct example examples[] = {
+        {"kv.put('x', 1)\nreturn a.b", "", "DECLINED p.lua:2: attempt to index a nil value"},
+        {"kv.put('x', 1)\nassert(false, 'no')", "", "DECLINED p.lua:2: no"},
+        {"kv.put('x', 1)\nerror({})", "", "DECLINED p.lua:2: the procedure has raised"},
+        {"kv.put('x', 1) pcall(kv.refuse, 'no') return 1", "", "DECLINED no"},
+        {"kv.put('x', 1) pcall(kv.wait, 'job') return 1", "", "PARKED job"},
+        {"\nkv.put('{u}x', 1)\nkv.put('x', 1)", "",
+         "DECLINED p.lua:2: the procedure writes the key"},
+        {"\n\npcall(kv.get, '{u}x')", "", "DECLINED p.lua:3: the procedure reads the key '{u}x'"},
+        {"return amuont", "", "p.lua:1: 'amuont' is not defined"},
+        {"total = 1", "", "cannot set the global 'total'"},
+        {"f = 1", "", "cannot set the global 'f'"},
+        {"kv.set('x', 1)", "", "'kv.set' is not defined"},
+        {"kv.put('x')", "", "use kv.remove"},
+        {"kv.get(nil)", "", "a name must be a string or an integer, but this one is nil"},
+        {"kv.get('a', 'b')", "", "one list"},
+        {"kv.get('a\\0b')", "", "zero byte"},
+        {"kv.get(('x'):rep(478))", "", "at most 480 bytes"},
+        {"kv.list('', {limt = 1})", "", "the options are"},
+        {"kv.list('{u}')", "", "own tag"}};
+    assert_examples(examples);
+    assert_null(fixture_get("{t}x"));
+    assert_string_equal(fixture_call("p.g", ""), "UNSUPPORTED");
+    assert_string_equal(fixture_call("p.print", ""), "UNSUPPORTED");
+    assert_string_equal(fixture_call("dropped.f", ""), "UNSUPPORTED");
+}
+
+CASE(a_program_has_no_way_out_of_its_call)
+{
+    static const struct example examples[] = {
+        {"return os.time()", "", "'os' is not available"},
+        {"return io", "", "'io' is not available"},
+        {"return load('return 1')", "", "'load' is not available"},
+        {"return require('x')", "", "'require' is not available"},
+        {"return debug", "", "'debug' is not available"},
+        {"return ('').dump == nil and string.dump == nil", "", "OK true"},
+        {"setmetatable({}, {__gc = f})", "", "cannot have finalizers"},
+        {"return setmetatable({}, {__index = {x = 1}}).x", "", "OK 1"}};
+    assert_examples(examples);
+}
+
+CASE(nothing_outlives_a_call)
+{
+    fixture_load("local n, seen = 0, {}\n"
+                 "function f(a) n = n + 1 seen[#seen + 1] = a\n"
+                 "  local before = {n, seen, rawget(_G, 'g') or 0, string.s or 0, ('a'):upper()}\n"
+                 "  rawset(_G, 'g', a) string.s = a getmetatable('').__index = {}\n"
+                 "  return before end");
+    assert_string_equal(fixture_call("p.f", "7"), "OK [1,[7],0,0,\"A\"]");
+    assert_string_equal(fixture_call("p.f", "8"), "OK [1,[8],0,0,\"A\"]");
+}
+
+CASE(each_call_has_its_own_random_numbers_and_the_time_of_its_batch)
+{
+    fixture_load("function f() return math.random(0) end");
+    fixture_start(fixture_batch("p.f", "", 2));
+    assert_has(fixture_finish(), "OK ");
+    assert_false(kv_slice_equal(fixture.outcome.ends[0].text, fixture.outcome.ends[1].text));
+    assert_string_equal(fixture_run("return {kv.now_ms(), kv.tag()}", ""),
+                        "OK [1700000000123,\"{t}\"]");
+}
+
+CASE(lists_and_listings_give_the_rows_that_were_asked_for)
+{
+    static const char *const program =
+        "local names = {} for i, row in ipairs(kv.list(a[1], a[2])) do\n"
+        "names[i] = row.name assert(kv.get(row.name) == row.value) end return table.concat(names, "
+        "' ')";
+    static const char *const listings[][2] = {
+        {"[\"j/\"]", "OK \"j/1 j/2 j/3\""},
+        {"[\"{t}j/\",{\"limit\":1}]", "OK \"j/1\""},
+        {"[\"j/\",{\"reverse\":true,\"limit\":2}]", "OK \"j/3 j/2\""},
+        {"[\"j/\",{\"after\":\"j/1\"}]", "OK \"j/2 j/3\""},
+        {"[\"j/\",{\"after\":\"\"}]", "OK \"j/1 j/2 j/3\""},
+        {"[\"j/\",{\"after\":\"j/2\",\"reverse\":true}]", "OK \"j/1\""},
+        {"[\"j/\",{\"after\":\"z\",\"reverse\":true}]", "OK \"j/3 j/2 j/1\""},
+        {"[\"j/\",{\"after\":\"\",\"reverse\":true}]", "OK \"\""},
+        {"[\"\",{\"after\":\"j/3\"}]", "OK \"k {t}{x}\""}};
+    static const char *const keys[] = {"{t}a", "{t}j/1", "{t}j/2", "{t}j/3",
+                                       "{t}k", "{t}{x}", "{u}a"};
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        fixture_put(keys[i], "1");
+    }
+    for (size_t i = 0; i < sizeof listings / sizeof *listings; i++) {
+        assert_string_equal(fixture_run(program, listings[i][0]), listings[i][1]);
+    }
+    assert_string_equal(fixture_run("kv.put('b', 2) return kv.get({'a', 'b', 'c', '{t}k'})", ""),
+                        "OK {\"a\":1,\"b\":2,\"{t}k\":1}");
+    assert_has(fixture_run("for i = 1, 1000 do kv.put(i, i) end return #kv.list()", ""),
+               "1000 rows or more; give it a limit");
+}
+
+CASE(a_borrowed_key_is_written_only_if_it_was_borrowed_for_that)
+{
+    fixture_put("{u}x", "1");
+    fixture_load("function f() kv.put('{u}x', kv.get('{u}x') + 1) end");
+    for (int is_writable = 0; is_writable <= 1; is_writable++) {
+        struct calls_batch *batch = fixture_batch("p.f", "", 1);
+        borrow(batch, "{u}x", is_writable);
+        fixture_start(batch);
+        assert_has(fixture_finish(), is_writable ? "OK" : "borrowed only for reading");
+        assert_string_equal(fixture_get("{u}x"), is_writable ? "2" : "1");
+    }
+}
+
+CASE(a_declared_row_that_is_locked_stops_only_a_call_that_uses_it)
+{
+    struct kv_buffer names = {0};
+    wire_call_add_name(&names, kv_slice_of_text("locked"), false);
+    wire_call_add_name(&names, kv_slice_of_text("free"), false);
+    fixture_put("{t}free", "1");
+    fixture_load("function f(a) return kv.get(a) end");
+    for (int uses = 0; uses <= 1; uses++) {
+        struct calls_batch *batch = fixture_batch("p.f", uses ? "\"locked\"" : "\"free\"", 1);
+        batch->calls[0].asked.names = kv_buffer_slice(&names);
+        batch->spared = wire_spared_copy(
+            &(struct wire_spared){.count = 1, .keys = (kv_slice[]){kv_slice_of_text("{t}locked")}});
+        fixture_start(batch);
+        assert_string_equal(fixture_finish(), uses ? "LOCKED" : "OK 1");
+    }
+    kv_buffer_close(&names);
+}
+
+CASE(a_try_reports_what_would_happen_and_changes_nothing)
+{
+    fixture_load("function f(a) print('got', a) kv.put('x', {1}) kv.remove('y') kv.signal('s')\n"
+                 "if a.waits then kv.wait('s') end return 1 // a.n end\n"
+                 "function loud() for i = 1, 1e6 do print(i) end return 1 end");
+    assert_string_equal(
+        fixture_call("p.f?", "{\"n\":1}"),
+        "OK prints got {\"n\":1}\nputs {t}x = [1]\nremoves {t}y\nsignals s\nreturns 1");
+    assert_int_equal(fixture.changed_rows + fixture.outcome.ends[0].signals.size, 0);
+    assert_has(fixture_call("p.f?", "{\"n\":0}"), "s\nchanges nothing, and is declined: p.lua:2: ");
+    assert_has(fixture_call("p.f?", "{\"waits\":true}"), "s\nchanges nothing, and waits for s");
+    assert_has(fixture_call("p.loud?", ""), "only the first 64 KiB)\nreturns 1");
+    assert_string_equal(fixture_call("p.f", "{\"n\":1}"), "OK 1");
+    assert_int_equal(fixture.changed_rows, 2);
+    assert_int_not_equal(fixture.outcome.ends[0].signals.size, 0);
+}
+
+CASE(the_mode_verify_declines_a_call_and_names_the_remedy)
+{
+    fixture_load("function f() end");
+    struct calls_batch *batch = fixture_batch("p.f", "", 1);
+    batch->plan.programs.are_refused = true;
+    fixture_start(batch);
+    const char *answer = fixture_finish();
+    assert_has(answer, "DECLINED a Lua procedure cannot run in the mode verify");
+    assert_has(answer, "kvctl procedures mode");
+}
+
+FIXTURE_MAIN
