@@ -75,6 +75,7 @@ runs_version 3
 say "a backup has the programs"
 expect 0 kvctl backup all.kvb --timeout 60s
 expect 0 kvctl cluster destroy
+rm -rf "$KV_CLUSTER"
 expect 0 kvctl restore all.kvb --dir "$KV_CLUSTER" --nodes 2 --replicas 1 --timeout 60s
 runs_version 3
 

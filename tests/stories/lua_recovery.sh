@@ -36,6 +36,7 @@ expect 0 load --name later
 expect 0 kvctl cluster stop
 expect 0 kvctl salvage "$work/salvaged" "$KV_CLUSTER"/node-*/data </dev/null
 expect 0 kvctl cluster destroy
+rm -rf "$KV_CLUSTER"
 expect 0 kvctl restore "$work/salvaged" --dir "$KV_CLUSTER" --nodes 1 --timeout 60s
 answers
 same "the programs" "app later" "$(kvctl procedures list -o json | jq -r '.programs[].name' | xargs)"

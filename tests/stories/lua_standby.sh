@@ -9,6 +9,7 @@ load() { expect 0 kvctl procedures load - --name "$1" --timeout 60s <<<"function
 
 start --nodes 1 --partitions 1
 for each in whole part; do start --dir "$work/$each" --nodes 1 --partitions 1; done
+expect 0 kvctl keep-history '' --for 1h
 load kept 1
 load replaced 2
 load dropped 3
