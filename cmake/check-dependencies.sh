@@ -71,6 +71,8 @@ fi
 need header ev.h libev libev-devel libev
 need module libseccomp libseccomp libseccomp-devel libseccomp
 need module "lua5.1|lua-5.1|lua51" "Lua 5.1" compat-lua-devel lua51
+only_for="Lua procedures"
+need module "lua5.4|lua-5.4|lua54|lua>=5.4" "Lua 5.4" lua-devel lua54
 only_for="Redis scripts that use it"
 need file lua/5.1/bit.so "Lua BitOp (luabitop in LuaRocks)" lua5.1-bitop -
 need file lua/5.1/cjson.so "Lua CJSON (lua-cjson in LuaRocks)" - -

@@ -13,6 +13,7 @@
 
 #include "multicast/base/clock.h"
 #include "multicast/file/file_facts.h"
+#include "multicast/file/resources.h"
 #include "partition/calls/calls_run.h"
 #include "partition/calls/lua/lua_frame.h"
 
@@ -26,16 +27,21 @@
 #define IDLE_NS UINT64_C(10000000000)
 /* An idle process keeps buffers of at most this size at the node. */
 #define KEPT_BYTES ((size_t)256 * 1024)
-#define READ_BYTES ((size_t)16 * 1024)
+/* The earlier calls of a batch leave about this much (LP13). */
+#define BATCH_BYTES ((size_t)2 * 1024 * 1024)
+#define READ_BYTES  ((size_t)16 * 1024)
 
 /* [LP12] The processes get this part of a memory limit, but there is always one. They take half of
  * the threads at most, so that C procedures never wait for them. */
 #define MEMORY_SHARE 8
 #define THREAD_SHARE 2
+/* With a full write buffer, a node leaves a quarter of this limit free, which is one process. */
+#define MEMORY_MIB_MIN 512
 
 uint64_t calls_processes_bytes(uint32_t count)
 {
-    const uint64_t at_node = CALLS_MEMORY_BYTES_MAX + LUA_REPLY_BYTES_MAX + LUA_REQUEST_BYTES_MAX;
+    const uint64_t at_node =
+        CALLS_MEMORY_BYTES_MAX + LUA_REPLY_BYTES_MAX + LUA_REQUEST_BYTES_MAX + BATCH_BYTES;
     return count * (LUA_PROCESS_BYTES + at_node);
 }
 
@@ -85,13 +91,30 @@ static int spawn(int fd, pid_t *ret)
     return failure;
 }
 
-static struct calls_process *start(void)
+static struct calls_process *fail_to_start(struct file_error *why, int number)
 {
+    (void)file_fail(why, STATUS_IO,
+                    "kvd cannot start a process for Lua: %s; check its limits on processes, memory "
+                    "and open files",
+                    strerror(number));
+    return NULL;
+}
+
+static struct calls_process *start(struct file_error *why)
+{
+    const unsigned long long limit_mib = resources_memory_bytes() >> 20;
     const struct timeval slice = {.tv_usec = SLICE_US};
     int ends[2];
     pid_t pid = 0;
-    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
+    if (limit_mib != 0 && limit_mib < MEMORY_MIB_MIN) {
+        (void)file_fail(why, STATUS_FULL,
+                        "its memory limit of %llu MiB has no room for a Lua process; give the node "
+                        "at least %d MiB",
+                        limit_mib, MEMORY_MIB_MIN);
         return NULL;
+    }
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
+        return fail_to_start(why, errno);
     }
     const bool has_timeouts =
         setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &slice, sizeof slice) == 0 &&
@@ -100,8 +123,7 @@ static struct calls_process *start(void)
     close(ends[1]);
     if (failure != 0) {
         close(ends[0]);
-        errno = failure;
-        return NULL;
+        return fail_to_start(why, failure);
     }
     struct calls_process *process = kv_alloc(sizeof *process);
     *process = (struct calls_process){.pid = pid, .fd = ends[0]};
@@ -197,14 +219,14 @@ void calls_processes_tick(struct calls_processes *processes, uint64_t now_ns)
     }
 }
 
-struct calls_process *calls_process_take(struct calls_processes *processes)
+struct calls_process *calls_process_take(struct calls_processes *processes, struct file_error *why)
 {
     pthread_mutex_lock(&processes->mutex);
     struct calls_process *process = processes->idle;
     processes->idle = process == NULL ? NULL : process->next;
     pthread_mutex_unlock(&processes->mutex);
     if (process == NULL) {
-        process = start();
+        process = start(why);
     }
     if (process != NULL) {
         lua_message_begin(&process->out);

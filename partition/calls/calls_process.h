@@ -3,8 +3,9 @@
  * each, with a socket as its standard input and no other file.
  *
  * LP12 A host has at most calls_processes_max of them, which their users ensure, and they count
- *      towards the node's memory limit. One that stays idle is ended. A process also exits when
- *      its socket closes, so none outlives its node for longer than one call.
+ *      towards the node's memory limit. A node without room for one starts none. One that stays
+ *      idle is ended. A process also exits when its socket closes, so none outlives its node for
+ *      longer than one call.
  *
  * Threads. Any; a process has one user at a time.
  *
@@ -17,6 +18,7 @@
 #include <sys/types.h>
 
 #include "multicast/base/bytes.h"
+#include "multicast/file/file.h"
 
 struct calls_process {
     pid_t pid;
@@ -56,8 +58,8 @@ void calls_processes_close(struct calls_processes *processes);
 void calls_processes_tick(struct calls_processes *processes, uint64_t now_ns);
 
 /* Return an idle process or a new one, with an empty message begun in `out`. NULL: none can be
- * started, and errno says why. */
-struct calls_process *calls_process_take(struct calls_processes *processes);
+ * started. */
+struct calls_process *calls_process_take(struct calls_processes *processes, struct file_error *why);
 void calls_process_give_back(struct calls_processes *processes, struct calls_process *process);
 /* Kill and free it. */
 void calls_process_stop(struct calls_process *process);

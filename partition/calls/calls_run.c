@@ -11,8 +11,10 @@
 /* [RA5] Shorter calls gain less from threads than the handoffs cost. */
 #define AHEAD_NS_MIN 100000
 
-/* [LP13] No call of a Lua batch begins after this time, which is twice what the pace aims at. */
-#define LUA_BATCH_NS UINT64_C(200000000)
+/* [LP13] No call of a Lua batch begins after this time, which is twice what the pace aims at, or
+ * after its calls have touched this many rows, which stay in memory until its end. */
+#define LUA_BATCH_NS   UINT64_C(200000000)
+#define LUA_BATCH_ROWS 4096
 
 struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key)
 {
@@ -207,7 +209,8 @@ static void run_in_order(struct calls_attempt *attempt)
         struct calls_task *task = &attempt->tasks[i];
         run_task(&task->task);
         spent_ns += task->own_ns;
-        if (task->verdict == CALLS_PUT_OFF || (batch->is_lua && spent_ns > LUA_BATCH_NS)) {
+        const bool is_long = spent_ns > LUA_BATCH_NS || HASH_COUNT(attempt->rows) > LUA_BATCH_ROWS;
+        if (task->verdict == CALLS_PUT_OFF || (batch->is_lua && is_long)) {
             return;
         }
     }

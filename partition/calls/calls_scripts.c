@@ -11,7 +11,6 @@
  *        tests/fuzz/fuzz_lua_frames.c */
 #include "partition/calls/calls_scripts.h"
 
-#include <errno.h>
 #include <sys/param.h>
 
 #include "multicast/base/clock.h"
@@ -23,10 +22,8 @@
 #define SENT_AHEAD_BYTES ((size_t)64 * 1024)
 #define WHY_BYTES        512
 
-#define WHY_START                                                                                  \
-    "kvd cannot start a process for Lua: %s; check its limits on processes, memory and open files"
-#define WHY_BROKEN "the process that ran the program has crashed, or was killed"
-#define WHY_LATE   "the process that ran the program has not finished within 20 s"
+#define WHY_BROKEN       "the process that ran the program has crashed, or was killed"
+#define WHY_LATE         "the process that ran the program has not finished within 20 s"
 
 struct calls_script {
     const struct wire_program *program;
@@ -336,11 +333,10 @@ static kv_slice begin(struct calls_task *task)
     enum calls_exchange result;
     kv_slice message = {0};
     for (;;) {
-        script->process = calls_process_take(processes_of(task));
+        struct file_error why;
+        script->process = calls_process_take(processes_of(task), &why);
         if (script->process == NULL) {
-            char why[WHY_BYTES];
-            snprintf(why, sizeof why, WHY_START, strerror(errno));
-            leave_unable(task, kv_slice_of_text(why));
+            leave_unable(task, kv_slice_of_text(why.text));
         }
         result = send_call(task, /* source */ (kv_slice){0}, &message);
         if (!has_died_idle(script->process, result)) {
@@ -359,7 +355,7 @@ void calls_scripts_run(struct calls_task *task, kv_slice name)
 {
     const struct wire_program *program =
         wire_programs_find(task->attempt->setting->table, wire_program_of(name));
-    if (program == NULL) { /* It was dropped after the plan was made. */
+    if (program == NULL) { /* The program was dropped after the plan was made. */
         calls_inside_leave(task, WIRE_VERDICT_UNSUPPORTED, (kv_text){0});
     }
     const bool is_try = name.data[name.size - 1] == '?';
@@ -460,11 +456,12 @@ void calls_scripts_check(struct calls_programs *programs, struct wire_program pr
     struct calls_processes *processes = calls_programs_processes(programs);
     struct calls_patience patience = {.seen_ns = kv_monotonic_ns()};
     for (bool goes_on = true; goes_on;) {
-        struct calls_process *process = calls_process_take(processes);
+        struct file_error why;
+        struct calls_process *process = calls_process_take(processes, &why);
         kv_slice message = {0};
         if (process == NULL) {
             ret->phase = CALLS_CHECK_REFUSED;
-            snprintf(ret->text, sizeof ret->text, WHY_START, strerror(errno));
+            snprintf(ret->text, sizeof ret->text, "%s", why.text);
             return;
         }
         lua_message_add(&process->out, (struct lua_frame){LUA_FRAME_CHECK, program.name,

@@ -13,7 +13,8 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
-struct calls_process *__wrap_calls_process_take(struct calls_processes *processes);
+struct calls_process *__wrap_calls_process_take(struct calls_processes *processes,
+                                                struct file_error *why);
 void __wrap_calls_process_give_back(struct calls_processes *processes,
                                     struct calls_process *process);
 void __wrap_calls_process_stop(struct calls_process *process);
@@ -22,10 +23,12 @@ enum calls_exchange __wrap_calls_process_exchange(struct calls_process *process,
 
 static kv_slice input;
 
-struct calls_process *__wrap_calls_process_take(struct calls_processes *processes)
+struct calls_process *__wrap_calls_process_take(struct calls_processes *processes,
+                                                struct file_error *why)
 {
     struct calls_process *process = kv_alloc_zero(1, sizeof *process);
     (void)processes;
+    (void)why;
     lua_message_begin(&process->out);
     return process;
 }

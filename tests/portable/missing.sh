@@ -17,15 +17,18 @@ programs() { ninja -C build -t query kv_installed | sed -n 's,^ *bin/,,p' | sort
 
 say "without Lua and a static LMDB"
 mv modules/lua5.1.pc lua.pc
+mv modules/lua5.4.pc .
 rm modules/lua*
 expect 0 configure -DKV_LMDB_ARCHIVE=OFF
 has "the notice" "(kvgate). To get it, install the development files of Lua 5.1," "$err"
+has "the notice" "Leaving out Lua procedures. To get it, install the development files of Lua 5.4" "$err"
 same "the programs" "kvbench kvcounter kvctl kvd" "$(programs)"
 KV_COMPLETE=ON expect 1 configure
 has "the error" "must be complete" "$err"
 
 say "with Fedora's name for Lua, and without cjson"
 mv lua.pc modules/lua-5.1.pc
+mv lua5.4.pc modules/lua-5.4.pc
 expect 0 configure -DKV_LUA_CJSON=OFF
 has "the notice" "Leaving out 'cjson'" "$err"
 same "the programs" "kvbench kvcounter kvctl kvd kvgate" "$(programs)"

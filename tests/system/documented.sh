@@ -14,6 +14,7 @@ source "$(dirname "$0")/lib.sh"
 root="$(realpath "$(dirname "$0")/../..")"
 KV_BIN="$(realpath "$KV_BIN")" PATH="$KV_BIN:$PATH" KV_CLUSTER="$work/kv-cluster"
 cd "$work" || exit 1
+ln -s "$root/docs" docs
 # shellcheck disable=SC2119 # no options: the default cluster
 start
 
@@ -129,6 +130,9 @@ command="" wanted="" code=0 said_before=""
 for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/*.md "$root/README.md"; do
     expect 0 kvctl txn --timeout 60s <<<$'then\ndelete-range "" ""'
     check_page "$page"
+    for program in $(kvctl procedures list -o json --timeout 60s | jq -r '.programs[].name'); do
+        expect 0 kvctl procedures drop "$program" --timeout 60s
+    done
 done
 
 say "the README's procedure"

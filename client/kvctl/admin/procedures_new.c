@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* procedures_new: a first file of procedures, and the header beside it, so that nothing has to be
- * installed. */
+/* procedures_new: a first file of procedures, and the header or the annotations beside it, so that
+ * nothing has to be installed. */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -9,12 +9,22 @@
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/admin/elastic.h"
+#include "multicast/wire/programs.h"
 
 static const char header[] = {
 #include "kv_procedure.inc"
     0};
 
-#define HEADER_NAME "kv_procedure.h"
+static const char lua_sample[] = {
+#include "sample.inc"
+    0};
+static const char lua_annotations[] = {
+#include "kv.meta.inc"
+    0};
+
+#define ANNOTATIONS_NAME "kv.meta.lua"
+
+#define HEADER_NAME      "kv_procedure.h"
 /* An existing header is never overwritten. If it lacks this function, which the example needs, the
  * current one is written under another name. */
 #define NEWEST_FUNCTION   "kv_call_sum"
@@ -68,6 +78,44 @@ static bool has_older_header(void)
     return is_older;
 }
 
+static enum kvctl_exit fail_to_write(const struct kvctl_options *options, enum status status,
+                                     const struct file_error *error)
+{
+    return kvctl_fail(options, status == STATUS_EXISTS ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_FAILURE,
+                      "procedures new: %s", error->text);
+}
+
+/* `name` is the beginning of `file`, without ".lua". */
+static enum kvctl_exit new_program(const struct kvctl_options *options, const char *file,
+                                   kv_slice name)
+{
+    struct file_error error;
+    if (!wire_program_is_name(name) || file[0] == '-') {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "procedures new: a program's name must have 1 to %d letters, digits, '_' "
+                          "or '-' before .lua",
+                          WIRE_PROGRAM_NAME_BYTES_MAX);
+    }
+    enum status status = write_new(ANNOTATIONS_NAME, lua_annotations, &error);
+    const bool has_annotated = status == STATUS_OK;
+    if (status == STATUS_OK || status == STATUS_EXISTS) {
+        status = write_new(file, lua_sample, &error);
+    }
+    if (status != STATUS_OK) {
+        return fail_to_write(options, status, &error);
+    }
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{ss}", "file", file));
+    } else {
+        kvctl_note(options, "wrote %s%s; to try it, run:", file,
+                   has_annotated ? ", and " ANNOTATIONS_NAME " for your editor" : "");
+        printf("kvctl procedures load %s\n"
+               "kvctl call '{demo}' %.*s.add 5\n",
+               file, (int)name.size, file);
+    }
+    return kvctl_flush(options, KVCTL_EXIT_OK);
+}
+
 enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
                                          const struct kvctl_options *options)
 {
@@ -76,6 +124,10 @@ enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
         strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-");
     char source[WIRE_NAME_BYTES_MAX + sizeof ".c"];
     char text[sizeof EXAMPLE + sizeof HEADER_NAME_NEWER + WIRE_NAME_BYTES_MAX];
+    const char *dot = strrchr(name, '.');
+    if (dot != NULL && strcmp(dot, ".lua") == 0) {
+        return new_program(options, name, kv_slice_of(name, (size_t)(dot - name)));
+    }
     if (size == 0 || size > WIRE_NAME_BYTES_MAX || name[size] != '\0' || name[0] == '-') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "procedures new: a name must have 1 to %d letters, digits, '_' or '-'",
@@ -90,9 +142,7 @@ enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
         status = write_new(source, text, &error);
     }
     if (status != STATUS_OK) {
-        return kvctl_fail(options,
-                          status == STATUS_EXISTS ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_FAILURE,
-                          "procedures new: %s", error.text);
+        return fail_to_write(options, status, &error);
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss}", "file", source));

@@ -12,7 +12,7 @@
 
 #include "partition/calls/lua/lua_frame.h"
 
-/* What the node has sent with a call or a check. The slices last only until the next exchange. */
+/* A call as the node has sent it. The slices last only until the next exchange. */
 struct child_request {
     kv_slice program, function, argument, tag;
     uint64_t now_ms, seed;

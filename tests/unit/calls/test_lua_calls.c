@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a Lua procedure can do, and what its mistakes are told, in real processes. */
+/* Lua procedures in real processes: the functions of `kv`, JSON, and the errors for mistakes. */
 #include "tests/unit/calls/lua_fixture.h"
 
 struct example {

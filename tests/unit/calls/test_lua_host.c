@@ -115,7 +115,7 @@ CASE(an_idle_process_is_ended)
 {
     struct calls_processes processes;
     calls_processes_init(&processes);
-    struct calls_process *process = calls_process_take(&processes);
+    struct calls_process *process = calls_process_take(&processes, &(struct file_error){""});
     assert_soon(fixture_processes(&(pid_t){0}) == 1);
     calls_process_give_back(&processes, process);
     const uint64_t since_ns = process->idle_since_ns;

@@ -71,6 +71,15 @@ CASE(calls_that_do_not_fit_into_one_settle_are_put_off)
     assert_int_equal(fixture.outcome.ends[1].verdict, CALLS_PUT_OFF);
 }
 
+CASE(a_batch_ends_when_its_calls_have_touched_many_rows)
+{
+    fixture_load("function f() for i = 0, 4 do local names = {}\n"
+                 "for j = 1, 1000 do names[j] = 1000 * i + j end kv.get(names) end end");
+    fixture_start(fixture_batch("p.f", "", 2));
+    assert_string_equal(fixture_finish(), "OK null");
+    assert_int_equal(fixture.outcome.ends[1].verdict, CALLS_PUT_OFF);
+}
+
 CASE(a_procedure_that_keeps_meeting_a_limit_is_reported_until_it_is_replaced)
 {
     fixture_load("function f() return #('x'):rep(1 << 30) end");
