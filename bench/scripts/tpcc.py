@@ -20,8 +20,10 @@ from pathlib import Path
 from typing import Any
 
 TOP = Path(__file__).resolve().parents[2]
-SYSTEMS = {"procedures": "kv, procedures", "kv": "kv, interactive", "other": "kv, other nodes",
+SYSTEMS = {"procedures": "kv, procedures", "lua": "kv, Lua", "kv": "kv, interactive",
+           "other": "kv, other nodes",
            "locks": "PostgreSQL, row locks", "serializable": "PostgreSQL, serializable"}
+CALLS = "procedures", "lua"
 KV_ONLY = "store_kv.c", "procedures.c"
 LIBRARY = ["bench/load/histogram.c", "bench/load/interrupt.c", "bench/load/option_table.c",
            "bench/load/parse.c", "multicast/base/assert.c", "multicast/base/bytes.c",
@@ -87,7 +89,7 @@ def loaded_kv(system: str, options: argparse.Namespace) -> Iterator[list[object]
     with tempfile.TemporaryDirectory(prefix="kv-tpcc-") as work:
         os.environ["KV_CLUSTER"] = work + "/cluster"
         nodes = options.other if system == "other" else options.bin
-        client = [options.bin / "kvbench", "tpcc", *["--procedures"] * (system == "procedures")]
+        client = [options.bin / "kvbench", "tpcc", *["--" + system] * (system in CALLS)]
         try:
             run(nodes / "kvctl", "cluster", "start", "--nodes", 3, "--tags",
                 "--partitions", options.warehouses)
@@ -127,7 +129,7 @@ def loaded_postgres(client: list[object], options: argparse.Namespace) -> Iterat
 
 
 def measure(system: str, program: Path, options: argparse.Namespace, results: Results) -> None:
-    if system in ("procedures", "kv", "other"):
+    if system in (*CALLS, "kv", "other"):
         loaded = loaded_kv(system, options)
     else:
         loaded = loaded_postgres([program, system], options)
@@ -193,7 +195,7 @@ def read_options() -> argparse.Namespace:
         help="for each warehouse; default: 1 10 40")
     add("--by-district", action="store_true", help="a delivery takes ten transactions")
     add("--local", action="store_true", help="no transaction uses a second warehouse")
-    usual = ["procedures", "kv", "locks", "serializable"]
+    usual = [*CALLS, "kv", "locks", "serializable"]
     add("--systems", nargs="+", choices=usual, default=usual, help="default: all")
     add("--other", type=Path, metavar="BIN", help="also run this kvbench on another build's nodes")
     add("--reports", type=argparse.FileType("w"), metavar="FILE", help="keep each run's JSON")

@@ -23,8 +23,10 @@ enum option {
     TERMINALS,
     SECONDS,
     LOCAL,
+    LOCAL_ABBREVIATED,
     BY_DISTRICT,
     PROCEDURES,
+    LUA,
     NO_CHECK,
     ONLY,
     SEED,
@@ -44,8 +46,10 @@ static const struct bench_option_text TEXTS[OPTIONS] = {
     {"terminals", 't', "N", 1, "for each warehouse; default: 1"},
     {"seconds", 's', "N", 1, "length of the run; 0 only loads and checks; default: 10"},
     {"local", 0, NULL, 1, "no transaction uses a second warehouse"},
+    {"l", 0, NULL, 1, NULL},
     {"by-district", 0, NULL, 1, "a delivery takes one transaction for each district"},
     {"procedures", 0, NULL, 1, "each transaction is one call; installs tpcc.so in a local cluster"},
+    {"lua", 0, NULL, 1, "each transaction is one call of the Lua program tpcc, which it loads"},
     {"no-check", 0, NULL, 1, "do not read and check the data afterwards"},
     {"only", 0, "KIND", 1, "new-order, payment, order-status, delivery or stock-level"},
     {"seed", 0, "N", 1, "seed of the requests; default: 1"},
@@ -98,13 +102,15 @@ static const char *set_option(void *context, int option, const char *text)
     case SECONDS:
         return set_number(text, 0, BENCH_SECONDS_MAX, &settings->seconds);
     case LOCAL:
+    case LOCAL_ABBREVIATED:
         settings->is_local = true;
         return NULL;
     case BY_DISTRICT:
         settings->is_by_district = true;
         return NULL;
     case PROCEDURES:
-        settings->uses_procedures = true;
+    case LUA:
+        settings->runs_as = option == LUA ? TPCC_AS_LUA : TPCC_AS_C;
         return NULL;
     case NO_CHECK:
         settings->skips_check = true;
@@ -141,7 +147,7 @@ static const char *set_option(void *context, int option, const char *text)
 static enum bench_end run_phases(struct tpcc_run *run)
 {
     enum bench_end end = tpcc_load(run);
-    if (end == BENCH_END_OK && run->settings.uses_procedures) {
+    if (end == BENCH_END_OK && run->settings.runs_as != TPCC_INTERACTIVE) {
         end = run->store->install(run->tx, &run->settings);
     }
     if (end == BENCH_END_OK && run->settings.seconds > 0) {
@@ -180,8 +186,8 @@ int tpcc_main(const struct tpcc_store *store, int argc, char **argv)
         bench_option_table_help(&TABLE, stdout);
         return BENCH_END_OK;
     }
-    if (settings.uses_procedures && store->call == NULL) {
-        fputs("kvbench: this store has no procedures; leave out --procedures\n", stderr);
+    if (settings.runs_as != TPCC_INTERACTIVE && store->call == NULL) {
+        fputs("kvbench: this store has no procedures; leave out --procedures and --lua\n", stderr);
         return BENCH_END_USAGE;
     }
     struct tpcc_run *run = kv_alloc_zero(1, sizeof *run);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* store_kv: runs the application on kv_transact or as calls of procedures.c, with each warehouse's
- * tag in its own partition. */
+/* store_kv: runs the application on kv_transact or as calls of procedures.c or tpcc.lua, with each
+ * warehouse's tag in its own partition. */
 #include <inttypes.h>
 #include <spawn.h>
 #include <string.h>
@@ -24,6 +24,12 @@
 
 #define PROCEDURES_FILE       "tpcc.so"
 #define PROCEDURES_BYTES_MAX  ((size_t)16 * 1024 * 1024)
+
+/* A request as JSON has about 200 bytes, and 50 for each line. */
+#define JSON_BYTES 2048
+
+/* tpcc.lua refuses a call with this text if the application rolls it back. */
+#define LUA_ROLLED_BACK "rolled back"
 
 struct connection {
     struct tpcc_tx base;
@@ -192,8 +198,43 @@ static kv_bytes tag_of(int64_t warehouse, char room[TPCC_KEY_BYTES])
     return bytes_of(room);
 }
 
+static kv_bytes json_of(const struct tpcc_request *request, char room[JSON_BYTES])
+{
+    const struct tpcc_customer *customer = &request->customer;
+    int size = snprintf(room, JSON_BYTES,
+                        "{\"id\":%" PRId64 ",\"time\":%" PRId64 ",\"w\":%" PRId64 ",\"d\":%" PRId64
+                        ",\"customer_w\":%" PRId64 ",\"customer_d\":%" PRId64 ",\"c\":%" PRId64
+                        ",\"last_name\":%" PRId64 ",\"amount\":%" PRId64 ",\"carrier\":%" PRId64
+                        ",\"threshold\":%" PRId64 ",\"by_district\":%s,\"lines\":[",
+                        request->id, request->time, request->warehouse, request->district,
+                        customer->warehouse, customer->district, customer->id, customer->last_name,
+                        request->amount, request->carrier, request->threshold,
+                        request->is_by_district ? "true" : "false");
+    for (uint32_t i = 0; i < request->line_count; i++) {
+        const struct tpcc_line *line = &request->lines[i];
+        size +=
+            snprintf(room + size, JSON_BYTES - (size_t)size,
+                     "%s{\"item\":%" PRId64 ",\"supplier\":%" PRId64 ",\"quantity\":%" PRId64 "}",
+                     i == 0 ? "" : ",", line->item, line->supplier, line->quantity);
+        KV_ASSERT(size < JSON_BYTES - (int)sizeof "]}");
+    }
+    return kv_bytes_of(room, (size_t)(stpcpy(room + size, "]}") - room));
+}
+
+static kv_bytes procedure_of(enum tpcc_form form, enum tpcc_kind kind, char room[TPCC_KEY_BYTES])
+{
+    static const char *const in_lua[TPCC_KINDS] = {"orders.new_order", "orders.payment",
+                                                   "orders.order_status", "orders.delivery",
+                                                   "orders.stock_level"};
+    if (form == TPCC_AS_LUA) {
+        return bytes_of(in_lua[kind]);
+    }
+    snprintf(room, TPCC_KEY_BYTES, "tpcc-%s", tpcc_kind_names[kind]);
+    return bytes_of(room);
+}
+
 /* The caller must name the keys that it borrows, so it looks a remote customer's name up first. */
-static enum tpcc_outcome call(struct tpcc_tx *tx, struct tpcc_request *request)
+static enum tpcc_outcome call(struct tpcc_tx *tx, enum tpcc_form form, struct tpcc_request *request)
 {
     struct connection *connection = connection_of(tx);
     struct tpcc_customer *customer = &request->customer;
@@ -210,16 +251,20 @@ static enum tpcc_outcome call(struct tpcc_tx *tx, struct tpcc_request *request)
             (kv_step){foreign[i].intent == TPCC_FOR_UPDATE ? KV_STEP_BORROW : KV_STEP_BORROW_READ,
                       .key = kv_bytes_of(keys[i], tpcc_encode_key(foreign[i].key, keys[i]))};
     }
-    snprintf(procedure, sizeof procedure, "tpcc-%s", tpcc_kind_names[request->kind]);
+    char json[JSON_BYTES];
     const kv_op op = {KV_OP_CALL,
                       .key = tag_of(request->warehouse, tag),
-                      .expect = bytes_of(procedure),
-                      .value = kv_bytes_of(request, tpcc_request_size(request)),
+                      .expect = procedure_of(form, request->kind, procedure),
+                      .value = form == TPCC_AS_LUA
+                                   ? json_of(request, json)
+                                   : kv_bytes_of(request, tpcc_request_size(request)),
                       .steps = borrowed,
                       .step_count = count};
     kv_result *result = NULL;
     const kv_status status = kv_execute(connection->client, &op, &result);
-    if (status == KV_DECLINED && kv_result_value(result, 0).size > 0) {
+    const kv_bytes why = kv_result_value(result, 0);
+    const kv_slice rolled_back = kv_slice_of_text(form == TPCC_AS_LUA ? LUA_ROLLED_BACK : "");
+    if (status == KV_DECLINED && !kv_slice_equal(kv_slice_of(why.data, why.size), rolled_back)) {
         snprintf(tx->error, sizeof tx->error, "%s", kv_client_error(connection->client));
         tx->met_damage = true;
     }
@@ -286,7 +331,7 @@ static bool use_locally(const struct file_path *bin, char *cluster_file, kv_slic
     return error == 0 && waitpid(child, &status, 0) == child && status == 0;
 }
 
-static enum bench_end install(struct tpcc_tx *tx, const struct tpcc_settings *settings)
+static enum bench_end install_file(struct tpcc_tx *tx, const struct tpcc_settings *settings)
 {
     const struct kv_endpoints_options given = {settings->endpoints, settings->cluster};
     struct kv_endpoints endpoints = {0};
@@ -313,6 +358,23 @@ static enum bench_end install(struct tpcc_tx *tx, const struct tpcc_settings *se
     kv_endpoints_close(&endpoints);
     kv_buffer_close(&file);
     return is_ready ? BENCH_END_OK : BENCH_END_UNAVAILABLE;
+}
+
+static enum bench_end install(struct tpcc_tx *tx, const struct tpcc_settings *settings)
+{
+    static const uint8_t source[] = {
+#include "tpcc.inc"
+    };
+    kv_client *client = connection_of(tx)->client;
+    if (settings->runs_as != TPCC_AS_LUA) {
+        return install_file(tx, settings);
+    }
+    if (kv_program_load(client, "orders", kv_bytes_of(source, sizeof source), NULL, NULL) !=
+        KV_OK) {
+        fprintf(stderr, "kvbench: cannot load the program orders: %s\n", kv_client_error(client));
+        return BENCH_END_UNAVAILABLE;
+    }
+    return BENCH_END_OK;
 }
 
 /* ---- The cluster ---- */

@@ -57,9 +57,9 @@ static enum tpcc_outcome transact(struct terminal *terminal)
     const struct tpcc_run *run = terminal->shared->run;
     const enum tpcc_kind kind = terminal->request.kind;
     const bool reads = kind == TPCC_ORDER_STATUS || kind == TPCC_STOCK_LEVEL;
-    if (run->settings.uses_procedures) {
+    if (run->settings.runs_as != TPCC_INTERACTIVE) {
         terminal->attempts++;
-        return run->store->call(terminal->tx, &terminal->request);
+        return run->store->call(terminal->tx, run->settings.runs_as, &terminal->request);
     }
     return run->store->transact(terminal->tx, reads ? TPCC_READ_ONLY : TPCC_READ_WRITE, attempt,
                                 terminal);

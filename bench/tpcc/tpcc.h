@@ -40,8 +40,9 @@ struct tpcc_settings {
     uint64_t seed, timeout_ms;
     const char *endpoints, *cluster; /* NULL: not given */
     bool skips_check;
-    bool is_by_district;  /* a delivery takes one transaction for each district */
-    bool uses_procedures; /* the store runs the transactions itself */
+    bool is_by_district; /* a delivery takes one transaction for each district */
+    /* With procedures, the store runs the transactions itself. */
+    enum tpcc_form { TPCC_INTERACTIVE, TPCC_AS_C, TPCC_AS_LUA } runs_as;
     bool is_local, wants_json, wants_progress, wants_help;
 };
 
@@ -68,7 +69,8 @@ struct tpcc_store {
     /* A store without procedures has neither of these. `install` comes before the terminals. `call`
      * runs one transaction, and may fill in the id of the request's customer. */
     enum bench_end (*install)(struct tpcc_tx *tx, const struct tpcc_settings *settings);
-    enum tpcc_outcome (*call)(struct tpcc_tx *tx, struct tpcc_request *request);
+    enum tpcc_outcome (*call)(struct tpcc_tx *tx, enum tpcc_form form,
+                              struct tpcc_request *request);
 };
 
 struct tpcc_figures {

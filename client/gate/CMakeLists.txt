@@ -44,13 +44,7 @@ foreach(module cjson bit)
 endforeach()
 
 # The program contains its own description, and the Lua that prepares for scripts.
-foreach(path http/openapi.json redis/scripts/prelude.lua)
-  get_filename_component(name ${path} NAME_WE)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
-  file(READ ${path} bytes HEX)
-  string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
-  file(GENERATE OUTPUT ${name}.inc CONTENT "${bytes}\n")
-endforeach()
+kv_embed(http/openapi.json redis/scripts/prelude.lua)
 
 # The program also contains the console, as the rows of a table in http_console.c.
 file(GLOB console_files CONFIGURE_DEPENDS http/console/*.html http/console/*.css http/console/*.js)

@@ -62,6 +62,12 @@ same "calls never abort" true "$(strict_jq -c '.correct and .by_kind.all.failed 
     and .by_kind["payment-remote"].committed > 0' <<<"$out")"
 expect 4 kvctl call "$w" tpcc-payment nonsense
 
+say "and with the Lua program"
+run_until "$(printf '%sorder/10/%09d' "$w" $(($(kvctl get "${w}next-order/10") + 3)))" --lua --terminals 2
+interrupt 130
+same "Lua calls never abort" true "$(strict_jq -c '.correct and .by_kind.all.failed == 0
+    and .by_kind["payment-remote"].committed > 0' <<<"$out")"
+
 say "a later run finds a lost and a doubled order and payment, although all sums are right"
 run_until "$(printf '%sorder/10/%09d' "$w" "$(kvctl get "${w}next-order/10")")"
 await 60 repeat_request order

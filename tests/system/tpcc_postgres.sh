@@ -11,7 +11,7 @@ TMPDIR="$data" expect 0 "$(dirname "$0")/../../bench/scripts/tpcc.py" "$KV_BIN" 
     --rounds 1 --seconds 1 --warehouses 2 --terminals 1 8 --customers 30 --items 100 \
     --reports "$work/reports"
 echo "$out"
-same "a row for each of five systems and two loads" 10 "$(grep -cE '^\| [18] \|' <<<"$out")"
+same "a row for each of six systems and two loads" 12 "$(grep -cE '^\| [18] \|' <<<"$out")"
 expect 0 rmdir "$data"
 
 retries() {
