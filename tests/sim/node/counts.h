@@ -95,6 +95,8 @@ enum count_scope {
     X(BORROWING_CALLS, WITH_CALLS, "calls that have borrowed keys")                                \
     X(LISTING_CALLS, WITH_CALLS, "listings by calls")                                              \
     X(LOCKED_CALLS, WITH_CALLS, "calls that have met a locked key")                                \
+    X(LUA_RUNS, WITH_CALLS, "runs of a Lua procedure")                                             \
+    X(REPLACED_PROGRAMS, WITH_CALLS, "loads that have replaced the Lua program")                   \
     X(TAKEN_LOANS, WITH_CALLS, "outcomes of borrowing calls that a replica took from the log")     \
     X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
     X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \

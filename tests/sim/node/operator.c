@@ -12,6 +12,7 @@
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/programs.h"
 #include "tests/sim/node/provoked.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/splits.h"
@@ -632,6 +633,8 @@ int operator_run(void *unused)
             static const char *const modes[] = {"verify", "verify", "verify", "order", "turns"};
             operator_insist(
                 world_format("procedures mode " PROCEDURES_TAG " %s", modes[os_between(0, 4)]).of);
+        } else {
+            programs_maybe_load();
         }
         clients_allow_calls();
     }

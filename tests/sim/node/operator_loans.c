@@ -19,6 +19,7 @@
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/outage.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/programs.h"
 #include "tests/support/node_layers.h"
 
 #define CALLERS_MAX 16
@@ -64,7 +65,8 @@ static kv_status call_once(kv_client *client)
     }
     const kv_op op = {KV_OP_CALL,
                       .key = bytes_of(run.tag.of),
-                      .expect = bytes_of(PROCEDURES_LOAN),
+                      .expect = run.is_over ? bytes_of(PROCEDURES_LOAN)
+                                            : programs_draw_name(PROCEDURES_LOAN),
                       .value = kv_bytes_of(loan, size),
                       .steps = steps,
                       .step_count = loan->key_count};

@@ -5,6 +5,8 @@
 
 #include "tests/sim/node/disk.h"
 
+#define PROCEDURES_PROGRAM   "lua" /* The program of programs.h has this name. */
+
 #define PROCEDURES_DIRECTORY "procedures"
 #define PROCEDURES_FILE      "counters"
 
@@ -34,8 +36,9 @@ struct script {
         uint32_t number; /* PUT: the value, or 0 to remove the key; LIST: the limit */
         uint32_t is_descending;
     } steps[SCRIPT_STEPS_MAX];
-    uint32_t sleep_us; /* after each step, and longer on a slow machine */
-    uint32_t pause_us; /* at the end */
+    uint32_t sleep_us;    /* after each step, and longer on a slow machine */
+    uint32_t pause_us;    /* at the end */
+    uint32_t version_min; /* see programs.h */
 };
 
 struct script_reads {

@@ -6,6 +6,7 @@
 #include "tests/sim/node/contenders.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/programs.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/values.h"
 
@@ -85,6 +86,7 @@ void scripts_begin(void)
     if (os_one_in(2)) {
         draw_mode();
     }
+    programs_maybe_load();
 }
 
 static uint64_t draw_pause_us(void)
@@ -194,7 +196,9 @@ void scripts_run(kv_client *client)
 {
     struct call calls[CALLS_AT_ONCE_MAX] = {0};
     const struct tag tag = any_tag();
-    const bool borrows = os_one_in(2) && !kv_slice_equal(tag.name, verified_tag);
+    const bool is_verified = kv_slice_equal(tag.name, verified_tag);
+    const bool borrows = os_one_in(2) && !is_verified;
+    programs_maybe_replace(client);
     for (uint64_t c = os_between(0, CALLS_AT_ONCE_MAX - 1); c < CALLS_AT_ONCE_MAX; c++) {
         struct call *call = &calls[c];
         const uint32_t count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX);
@@ -202,6 +206,7 @@ void scripts_run(kv_client *client)
         call->refuses = count < SCRIPT_STEPS_MAX && os_one_in(12);
         call->script.sleep_us = (uint32_t)os_spread(1, 1000);
         call->script.pause_us = (uint32_t)draw_pause_us();
+        call->script.version_min = programs_version();
         for (uint32_t i = 0; i < count; i++) {
             draw_step(call, i, tag);
         }
@@ -211,7 +216,9 @@ void scripts_run(kv_client *client)
         call->operation = (struct serial_operation){.what = "call", .began = record_moment()};
         const kv_op op = {KV_OP_CALL,
                           .key = kv_bytes_of(tag.name.data, tag.name.size),
-                          .expect = kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT)),
+                          .expect = is_verified
+                                        ? kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT))
+                                        : programs_draw_name(PROCEDURES_SCRIPT),
                           .value = kv_bytes_of(&call->script, sizeof call->script),
                           .steps = call->borrowed,
                           .step_count = call->borrowed_count};

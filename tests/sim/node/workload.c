@@ -13,6 +13,7 @@
 #include "partition/command/trim.h"
 #include "tests/sim/node/expiry.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/programs.h"
 #include "tests/sim/node/large.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/overload.h"
@@ -282,7 +283,7 @@ static void run_call(kv_client *client)
     const struct name key = key_of(workload.era, 'p');
     const kv_op op = {.code = KV_OP_CALL,
                       .key = bytes_of(TAG),
-                      .expect = bytes_of(PROCEDURES_COUNT),
+                      .expect = programs_draw_name(PROCEDURES_COUNT),
                       .value = bytes_of(key.of + strlen(TAG))};
     struct call calls[4];
     if (!workload.calls) {

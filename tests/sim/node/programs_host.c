@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* programs_host: the nodes' side of programs.h, which stands in for their Lua processes. */
+#include "partition/calls/calls_internal.h"
+#include "partition/calls/calls_scripts.h"
+#include "tests/sim/node/counts.h"
+#include "tests/sim/node/procedures.h"
+#include "tests/sim/node/os.h"
+
+#define VOID_ONE_IN 8
+
+extern const kv_procedure kv_procedures_1[]; /* of procedures.c */
+
+static void check_version(struct calls_task *task, kv_slice source)
+{
+    struct script script;
+    const int64_t version = kv_text_number((kv_text){(const char *)source.data, source.size});
+    memcpy(&script, task->argument.data, sizeof script);
+    if (version < script.version_min) {
+        os_fail("programs", "a call runs version %d after the load of version %u", (int)version,
+                script.version_min);
+    }
+}
+
+OS_WRAP(calls_scripts_run, void, (struct calls_task * task, kv_slice name), (task, name))
+{
+    const struct wire_program *program =
+        wire_programs_find(task->attempt->setting->table, wire_program_of(name));
+    const kv_slice function =
+        kv_slice_of(name.data + sizeof PROCEDURES_PROGRAM, name.size - sizeof PROCEDURES_PROGRAM);
+    if (program == NULL) {
+        os_fail("programs", "a batch runs with a table that lacks its program");
+    }
+    if (kv_slice_equal(function, kv_slice_of_text(PROCEDURES_SCRIPT))) {
+        check_version(task, program->source);
+    }
+    os_count(COUNT_LUA_RUNS);
+    for (const kv_procedure *procedure = kv_procedures_1; procedure->name != NULL; procedure++) {
+        if (kv_slice_equal(kv_slice_of_text(procedure->name), function)) {
+            procedure->run(&task->call);
+        }
+    }
+    if (os_one_in(VOID_ONE_IN)) { /* Every caller takes this verdict for "not executed". */
+        calls_inside_leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
+    }
+}
+
+OS_WRAP(calls_scripts_check, void,
+        (struct calls_programs * programs, struct wire_program program, struct calls_check *ret),
+        (programs, program, ret))
+{
+    (void)programs, (void)program;
+    *ret = (struct calls_check){CALLS_CHECK_GOOD, PROCEDURES_COUNT " " PROCEDURES_SCRIPT};
+}
