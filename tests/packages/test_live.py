@@ -1,7 +1,9 @@
 """The live application finds no broken rule under faults, and finds those that release 0.8 broke."""
 import concurrent.futures
+import json
 import os
 import pathlib
+import tempfile
 import unittest.mock
 
 from harness import ROOT, drivers_of_checkout
@@ -102,9 +104,19 @@ class BesideBorrowingCalls(Live):
         procedures = pathlib.Path(os.environ["KV_BIN"], "procedures")
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, KVD_PROCEDURES=str(procedures)))
         super().setUpClass()
-        kvctl("procedures", "use", "lending", "--timeout=60s")
+        cls.install()
         for partition, tag in enumerate(["{live}", "{teller}"], 1):
             kvctl("move", "--tag", tag, "--to", partition, "--timeout=60s")
+
+    @staticmethod
+    def install():
+        kvctl("procedures", "use", "lending", "--timeout=60s")
+
+    def shift(self, card, keys):
+        return card.ask("borrow", keys=keys, procedure="shift", value=" ".join(keys[:2]))
+
+    def keep_replacing(self, app):
+        """C procedures stay as they are."""
 
     def test_no_rule_is_broken_and_each_call_counts_once(self):
         def keep_calling(language):
@@ -112,7 +124,7 @@ class BesideBorrowingCalls(Live):
             while not app.stopping.wait(app.rest_s):
                 card = Card(app, language, random, f"{language}-borrow", set())
                 try:
-                    numbers.append(int(card.ask("borrow", keys=random.sample(card.accounts, 3))))
+                    numbers.append(int(self.shift(card, random.sample(card.accounts, 3))))
                 except Failed as failure:
                     doubts += not failure.args[0]["not_executed"]
             self.assertTrue(numbers, language)
@@ -122,14 +134,36 @@ class BesideBorrowingCalls(Live):
         app.has_tags = True
         with concurrent.futures.ThreadPoolExecutor() as threads, app:
             callers = [threads.submit(keep_calling, language) for language in app.clients]
+            replacer = threads.submit(self.keep_replacing, app)
             # A call has no receipt, so a proxy that repeats requests would run it twice.
             faults.disturb(app, [fault for fault in proxy.ODDS if fault != "repeat"])
             app.stopping.set()
             results = [caller.result() for caller in callers]
+            replacer.result()
         numbers, doubts = [number for each, _ in results for number in each], sum(each for _, each in results)
         self.assertEqual(app.violations, {})
         self.assertEqual(len(set(numbers)), len(numbers))
         self.assertIn(int(app.store.get("{teller}shifts").value) - len(numbers), range(doubts + 1))
+
+
+class BesideLuaCalls(BesideBorrowingCalls):
+    """The same with a Lua program, which is replaced all the time."""
+
+    @staticmethod
+    def install(version=0, **options):
+        source = (ROOT / "tests/packages/live/teller.lua").read_text() + f"-- {version}\n"
+        with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
+            print(source, file=file, flush=True)
+            return kvctl("procedures", "load", file.name, "--name=teller", "--timeout=60s", **options)
+
+    def shift(self, card, keys):
+        return card.ask("borrow", keys=keys, procedure="teller.shift", value=json.dumps(keys[:2]))
+
+    def keep_replacing(self, app):
+        loads = 0
+        while not app.stopping.wait(app.rest_s):
+            loads += bool(self.install(loads + 1, check=False))  # A load may meet a fault.
+        self.assertGreater(loads, 0)
 
 
 class OnRelease(Live):

@@ -22,6 +22,7 @@ type object = map[string]any
 type command struct {
 	At, Since                         float64
 	Op, Key, Value, Prefix, By, After string
+	Procedure                         string
 	Lock, Lease, Leader               string
 	IfVersion                         string `json:"if_version"`
 	IfAbsent                          bool   `json:"if_absent"`
@@ -390,7 +391,7 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		borrowed.FieldByName("Keys").Set(reflect.ValueOf(c.Keys[:2]))
 		borrowed.FieldByName("ReadOnly").Set(reflect.ValueOf(c.Keys[2:]))
 		results := method.Call([]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf("{teller}"),
-			reflect.ValueOf("shift"), reflect.ValueOf([]byte(c.Keys[0] + " " + c.Keys[1])), borrowed})
+			reflect.ValueOf(c.Procedure), reflect.ValueOf([]byte(c.Value)), borrowed})
 		err, _ := results[1].Interface().(error)
 		return text(results[0].Bytes()), err
 	case "lock":

@@ -117,8 +117,8 @@ const COMMANDS = {
   close: () => client.close(),
   shutdown: (_, options) => client.shutdown(options),
   call: ({ value }) => client.call('{tag}', 'procedure', raw(value)).then(text),
-  borrow: ({ keys: [from, to, ...borrowRead] }) =>
-    client.call('{teller}', 'shift', `${from} ${to}`, { borrow: [from, to], borrowRead }).then(text),
+  borrow: ({ keys: [from, to, ...borrowRead], procedure, value }) =>
+    client.call('{teller}', procedure, value, { borrow: [from, to], borrowRead }).then(text),
   lock: ({ keys }, options) => client.lock(keys, options).then(keep),
   lease: (_, options) => client.lease(options).then(keep),
   elect: ({ key, value }, options) => client.elect(key, value, options).then(keep),

@@ -198,7 +198,7 @@ COMMANDS = {
     "txn": txn,
     "add": lambda keys, amounts, **fields: transact(lambda tx: add(tx, keys, amounts), **fields),
     "call": lambda value: client.call("{tag}", "procedure", value),
-    "borrow": lambda keys: client.call("{teller}", "shift", " ".join(keys[:2]), borrow=keys[:2], borrow_read=keys[2:]),
+    "borrow": lambda keys, procedure, value: client.call("{teller}", procedure, value, borrow=keys[:2], borrow_read=keys[2:]),
     "lock": lambda keys, **fields: keep(client.lock(*keys, **fields)),
     "lease": lambda **fields: keep(client.lease(**fields)),
     "elect": lambda key, value, **fields: keep(client.elect(key, value, **fields)),
