@@ -77,6 +77,7 @@ expect 0 kvctl backup all.kvb --timeout 60s
 expect 0 kvctl cluster destroy
 rm -rf "$KV_CLUSTER"
 expect 0 kvctl restore all.kvb --dir "$KV_CLUSTER" --nodes 2 --replicas 1 --timeout 60s
+await 60 cmp "$KV_CLUSTER"/node-{1,2}/data/PROGRAMS
 runs_version 3
 
 say "a node that restarts without the oracle still has them"
