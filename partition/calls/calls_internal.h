@@ -67,6 +67,7 @@ struct calls_attempt {
     struct calls_row *rows;    /* uthash: the overlay */
     atomic_size_t keys, bytes; /* totals of the calls that have ended */
     struct calls_ahead *ahead; /* NULL: no call runs ahead */
+    bool guesses_rows;         /* [LP21] */
     struct calls_task tasks[];
 };
 

@@ -6,6 +6,9 @@
  *      is silent or breaks the protocol is killed, and its call has FAILED.
  * LP15 A name that ends with '?' is a try. The node drops its writes and signals, and answers with
  *      a report, whatever the procedure has done.
+ * LP21 Rows that a call is likely to read go with it, which saves an exchange for each: those that
+ *      it borrows or declares, and those that its argument names if an earlier call of the batch
+ *      has read such a row. A wrong guess costs only time.
  *
  * Tests. tests/unit/calls/test_lua_calls.c, tests/unit/calls/test_lua_limits.c,
  *        tests/fuzz/fuzz_lua_frames.c */
@@ -18,12 +21,15 @@
 #include "partition/calls/calls_process.h"
 #include "partition/calls/lua/lua_frame.h"
 
-/* Borrowed and declared rows go with the call until its first message has this size. */
+/* [LP21] Rows go with the call until its first message has this size. */
 #define SENT_AHEAD_BYTES ((size_t)64 * 1024)
-#define WHY_BYTES        512
+/* [LP21] Only an argument of at most this size is searched, and gives at most this many guesses. */
+#define GUESSED_BYTES_MAX 512
+#define GUESSES_MAX       8
+#define WHY_BYTES         512
 
-#define WHY_BROKEN       "the process that ran the program has crashed, or was killed"
-#define WHY_LATE         "the process that ran the program has not finished within 20 s"
+#define WHY_BROKEN        "the process that ran the program has crashed, or was killed"
+#define WHY_LATE          "the process that ran the program has not finished within 20 s"
 
 struct calls_script {
     const struct wire_program *program;
@@ -160,6 +166,49 @@ static void send_row(struct calls_task *task, kv_slice key, kv_text value)
         out, (struct lua_frame){LUA_FRAME_ROW, key, slice_of(value), .number = value.data != NULL});
 }
 
+/* [LP21] Take the next string of a JSON text that is not the key of a member. Escapes are not
+ * understood, which can only spoil a guess. */
+static bool take_string(kv_slice *rest, kv_slice *ret)
+{
+    const uint8_t *end = rest->data + rest->size;
+    for (const uint8_t *at = rest->data; at < end;) {
+        const uint8_t *open = memchr(at, '"', (size_t)(end - at));
+        const uint8_t *close =
+            open == NULL ? NULL : memchr(open + 1, '"', (size_t)(end - open - 1));
+        if (close == NULL) {
+            break;
+        }
+        at = close + 1;
+        if (at == end || *at != ':') {
+            *ret = kv_slice_of(open + 1, (size_t)(close - open - 1));
+            *rest = kv_slice_of(at, (size_t)(end - at));
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_named_by_argument(const struct calls_task *task, kv_slice key)
+{
+    const size_t skipped = wire_tag_of(key).size;
+    kv_slice rest = slice_of(task->argument);
+    kv_slice string;
+    while (task->argument.size <= GUESSED_BYTES_MAX && take_string(&rest, &string)) {
+        if (kv_slice_equal(string, kv_slice_of(key.data + skipped, key.size - skipped))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void serve_get(struct calls_task *task, kv_slice key)
+{
+    struct calls_attempt *attempt = task->attempt;
+    char room[KV_KEY_BYTES_MAX + 1];
+    send_row(task, key, kv_call_get_key(&task->call, name_of(task, key, room)));
+    attempt->guesses_rows = attempt->guesses_rows || is_named_by_argument(task, key);
+}
+
 static void serve_list(struct calls_task *task, const struct lua_frame *frame)
 {
     char from[KV_KEY_BYTES_MAX + 1], to[KV_KEY_BYTES_MAX + 1];
@@ -181,8 +230,7 @@ static bool serve(struct calls_task *task, const struct lua_frame *frame)
     script->line = frame->line;
     switch (frame->kind) {
     case LUA_FRAME_GET:
-        send_row(task, frame->first,
-                 kv_call_get_key(&task->call, name_of(task, frame->first, room)));
+        serve_get(task, frame->first);
         return false;
     case LUA_FRAME_PUT:
         kv_call_put_key(&task->call, name_of(task, frame->first, room),
@@ -284,21 +332,38 @@ static bool send_ahead(struct calls_task *task, kv_slice key)
     return true;
 }
 
-static void send_known_rows(struct calls_task *task)
+static bool send_name_ahead(struct calls_task *task, kv_slice name)
+{
+    const kv_slice tag = task->attempt->batch->tag;
+    uint8_t key[KV_KEY_BYTES_MAX];
+    if (tag.size + name.size > sizeof key) {
+        return true;
+    }
+    memcpy(key, tag.data, tag.size);
+    memcpy(key + tag.size, text_of(name).data, name.size);
+    return send_ahead(task, kv_slice_of(key, tag.size + name.size));
+}
+
+/* [LP21] */
+static void send_likely_rows(struct calls_task *task)
 {
     const struct calls_batch *batch = task->attempt->batch;
     struct wire_reader names = wire_reader_of(task->asked->asked.names);
-    uint8_t key[KV_KEY_BYTES_MAX];
+    kv_slice argument = slice_of(task->argument);
+    kv_slice name;
     bool has_room = true;
     for (uint32_t i = 0; i < batch->loan_count && has_room; i++) {
         has_room = send_ahead(task, batch->loans[i].row.key);
     }
-    memcpy(key, batch->tag.data, batch->tag.size);
     for (uint32_t i = 0; i < KV_BATCH_KEYS_MAX && has_room && wire_reader_rest(&names) > 0; i++) {
         (void)wire_read_bool(&names);
-        const kv_slice name = wire_read_bytes(&names, KV_KEY_BYTES_MAX - batch->tag.size);
-        memcpy(key + batch->tag.size, text_of(name).data, name.size);
-        has_room = send_ahead(task, kv_slice_of(key, batch->tag.size + name.size));
+        has_room = send_name_ahead(task, wire_read_bytes(&names, KV_KEY_BYTES_MAX));
+    }
+    if (!task->attempt->guesses_rows || argument.size > GUESSED_BYTES_MAX) {
+        return;
+    }
+    for (uint32_t i = 0; i < GUESSES_MAX && has_room && take_string(&argument, &name); i++) {
+        has_room = send_name_ahead(task, name);
     }
 }
 
@@ -316,7 +381,7 @@ static enum calls_exchange send_call(struct calls_task *task, kv_slice source, k
     lua_message_add(out, (struct lua_frame){script->is_try ? LUA_FRAME_TRY : LUA_FRAME_RUN,
                                             script->function, slice_of(task->argument),
                                             .number = kv_call_random(&task->call)});
-    send_known_rows(task);
+    send_likely_rows(task);
     return calls_process_exchange(script->process, &script->patience, ret);
 }
 

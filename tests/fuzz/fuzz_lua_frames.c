@@ -94,6 +94,7 @@ static void run(const char *procedure, bool may_change)
     batch->read = read_row;
     batch->list = list_rows;
     batch->calls[0].asked.procedure = batch->calls[1].asked.procedure = kv_slice_of_text(procedure);
+    batch->calls[0].asked.argument = batch->calls[1].asked.argument = input;
     calls_run(batch,
               &(struct calls_setting){.programs = programs, .table = &table, .latch = &latch});
     const bool is_sound =

@@ -17,6 +17,7 @@ enum form { AS_JSON, AS_BYTES };
 /* The registry has the known rows under this variable's address: key -> bytes, or false. */
 static struct {
     bool runs, is_try;
+    bool has_requests; /* Requests for rows are queued. */
     uint8_t tag[WIRE_TAG_BYTES_MAX];
     size_t tag_size;
     uint64_t now_ms;
@@ -115,16 +116,23 @@ static void push_value(lua_State *lua, const char *name, kv_slice bytes, enum fo
 }
 
 /* Queue a request for the row of the name on top of the stack, unless it is known. */
-static bool maybe_request(lua_State *lua, int known)
+static void maybe_request(lua_State *lua, int known)
 {
     const kv_slice key = push_key(lua, -1);
     lua_pushvalue(lua, -1);
-    const bool is_unknown = lua_rawget(lua, known) == LUA_TNIL;
-    if (is_unknown) {
+    if (lua_rawget(lua, known) == LUA_TNIL) {
+        call.has_requests = true;
         child_tell((struct lua_frame){LUA_FRAME_GET, .first = key});
     }
     lua_pop(lua, 2);
-    return is_unknown;
+}
+
+static void fetch_requested(lua_State *lua, int known)
+{
+    if (call.has_requests) {
+        call.has_requests = false;
+        learn_rows(lua, known, child_ask());
+    }
 }
 
 /* Replace the name on top of the stack with the value of its known row. */
@@ -141,8 +149,7 @@ static void to_value(lua_State *lua, int known)
     lua_settop(lua, name);
 }
 
-/* Return the length of the list of names at index 1. Its errors come before any request is queued,
- * because a program may catch them. */
+/* Return the length of the list of names at index 1. */
 static lua_Integer check_names(lua_State *lua)
 {
     lua_Integer count = 0;
@@ -161,15 +168,12 @@ static lua_Integer check_names(lua_State *lua)
 static int get_many(lua_State *lua, int known)
 {
     const lua_Integer count = check_names(lua);
-    bool asks = false;
     for (lua_Integer i = 1; i <= count; i++) {
         lua_rawgeti(lua, 1, i);
-        asks |= maybe_request(lua, known);
+        maybe_request(lua, known);
         lua_pop(lua, 1);
     }
-    if (asks) {
-        learn_rows(lua, known, child_ask());
-    }
+    fetch_requested(lua, known);
     lua_createtable(lua, 0, (int)count);
     for (lua_Integer i = 1; i <= count; i++) {
         lua_rawgeti(lua, 1, i);
@@ -189,9 +193,8 @@ static int on_get(lua_State *lua)
         return get_many(lua, known);
     }
     lua_pushvalue(lua, 1);
-    if (maybe_request(lua, known)) {
-        learn_rows(lua, known, child_ask());
-    }
+    maybe_request(lua, known);
+    fetch_requested(lua, known);
     to_value(lua, known);
     return 1;
 }
@@ -362,6 +365,8 @@ static int on_list(lua_State *lua)
             read_option(lua, &listing);
         }
     }
+    /* A kv.get that ran out of memory may have left requests, whose rows are not the listing's. */
+    fetch_requested(lua, push_known(lua));
     lua_newtable(lua);
     if (!request_listing(&listing, listing.limit < 0 ? KV_SCAN_ROWS_MAX : listing.limit)) {
         return 1;
@@ -506,6 +511,7 @@ void library_begin_call(lua_State *lua, const struct child_request *request)
     call.now_ms = request->now_ms;
     call.is_try = request->is_try;
     call.printed_bytes = 0;
+    call.has_requests = false;
     call.runs = true;
     learn_rows(lua, push_known(lua), request->rows);
     lua_pop(lua, 1);

@@ -220,6 +220,15 @@ const char *fixture_finish(void)
     return (const char *)own.text.data;
 }
 
+uint32_t fixture_count_run(void)
+{
+    uint32_t count = 0;
+    while (count < own.done->plan.count && fixture.outcome.ends[count].verdict != CALLS_PUT_OFF) {
+        count++;
+    }
+    return count;
+}
+
 const char *fixture_call(const char *procedure, const char *argument)
 {
     fixture_start(fixture_batch(procedure, argument, 1));

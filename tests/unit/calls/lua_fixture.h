@@ -45,6 +45,8 @@ void fixture_start(struct calls_batch *batch);
 /* Wait for the next batch that is done, and apply its rows. Return its first call as "VERDICT text",
  * such as "OK 5", which is valid until the next batch. */
 const char *fixture_finish(void);
+/* Return how many calls of that batch have run. On a slow machine, it may have put some off. */
+uint32_t fixture_count_run(void);
 const char *fixture_call(const char *procedure, const char *argument);
 /* Load "function f(a) BODY end", whose body begins in line 1, and call it. */
 const char *fixture_run(const char *body, const char *argument);

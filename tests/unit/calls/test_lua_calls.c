@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lua procedures in real processes: the functions of `kv`, JSON, and the errors for mistakes. */
+#include <stdlib.h>
+
 #include "tests/unit/calls/lua_fixture.h"
 
 struct example {
@@ -29,7 +31,8 @@ CASE(a_call_sees_the_writes_of_earlier_calls_and_its_own)
     fixture_load("function f() kv.put('n', kv.get('n') + 1) return kv.get('{t}n') end");
     fixture_start(fixture_batch("p.f", "", 3));
     assert_string_equal(fixture_finish(), "OK 9007199254740994");
-    assert_string_equal(fixture_get("{t}n"), "9007199254740996");
+    assert_int_equal(strtoll(fixture_get("{t}n"), NULL, 10),
+                     9007199254740993 + fixture_count_run());
     assert_string_equal(fixture_run("kv.remove('n') return kv.get('n')", ""), "OK null");
     assert_null(fixture_get("{t}n"));
 }
@@ -214,6 +217,33 @@ CASE(a_declared_row_that_is_locked_stops_only_a_call_that_uses_it)
         assert_string_equal(fixture_finish(), uses ? "LOCKED" : "OK 1");
     }
     kv_buffer_close(&names);
+}
+
+static struct {
+    bool (*read)(const struct calls_batch *batch, kv_slice key, kv_slice *ret);
+    uint32_t unused_reads;
+} spy;
+
+static bool count_and_read(const struct calls_batch *batch, kv_slice key, kv_slice *ret)
+{
+    spy.unused_reads += kv_slice_equal(key, kv_slice_of_text("{t}unused"));
+    return spy.read(batch, key, ret);
+}
+
+CASE(rows_that_the_argument_names_go_with_later_calls_and_change_no_result)
+{
+    static const char *const argument =
+        "{\"row\":\"n\",\"more\":[\"locked\",\"{u}x\",\"unused\",\"\\\"\"]}";
+    fixture_load("function f(a) kv.put(a.row, (kv.get(a.row) or 0) + 1) end");
+    struct calls_batch *batch = fixture_batch("p.f", argument, 3);
+    batch->spared = wire_spared_copy(
+        &(struct wire_spared){.count = 1, .keys = (kv_slice[]){kv_slice_of_text("{t}locked")}});
+    spy.read = batch->read;
+    batch->read = count_and_read;
+    fixture_start(batch);
+    assert_string_equal(fixture_finish(), "OK null");
+    assert_int_equal(fixture_count_run(), strtol(fixture_get("{t}n"), NULL, 10));
+    assert_int_equal(spy.unused_reads, fixture_count_run() - 1);
 }
 
 CASE(a_try_reports_what_would_happen_and_changes_nothing)
