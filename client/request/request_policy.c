@@ -42,7 +42,8 @@ json_t *request_reason_json(const struct request_reason *reason, kv_status statu
     /* The client knows no more than the status about the other answers. */
     const bool explains = reason->error[0] != '\0' &&
                           strcmp(reason->error, kv_status_text(status)) != 0 &&
-                          (status < 0 || status == KV_TOO_LARGE || status == KV_SNAPSHOT_TOO_OLD);
+                          (status < 0 || status == KV_TOO_LARGE || status == KV_FAILED ||
+                           status == KV_SNAPSHOT_TOO_OLD);
     return format_text_json("%s%s%s%s", kv_status_text(status), explains ? ": " : "",
                             explains ? reason->error : "", reason->reserved);
 }

@@ -78,13 +78,16 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
     const char *specific = locked[0] != '\0' ? locked
                            : client == NULL  ? ""
                                              : kv_client_error(client);
-    const char *hint = format_hint_after(status, specific);
+    /* A Lua call says itself why it has failed. */
+    const bool has_cause = status == KV_FAILED && result != NULL && kv_result_count(result) > 0 &&
+                           kv_result_value(result, 0).size > 0;
+    const char *hint = has_cause ? specific : format_hint_after(status, specific);
     /* For these statuses, the client's text says more than the status does. */
     const bool has_details = status == KV_DECLINED || status == KV_SNAPSHOT_TOO_OLD ||
                              status == KV_TOO_LARGE || (status == KV_UNSUPPORTED && result == NULL);
     const bool definitive = status > 0 && !has_details;
     struct kv_buffer present = {0};
-    if (definitive && result != NULL && kv_result_count(result) > 0 &&
+    if (definitive && !has_cause && result != NULL && kv_result_count(result) > 0 &&
         kv_result_present(result, 0)) {
         kv_buffer_append(&present, "; current value: ", 17);
         format_show_encoded(request->options->encoding, kv_result_value(result, 0), &present);
