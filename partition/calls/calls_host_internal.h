@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_host_internal: the state of a host. calls_host.c runs its batches, and calls_notes.c reports
- * on them. */
+/* calls_host_internal: the state of a host. calls_host.c runs its batches, and calls_notes.c
+ * reports on them. */
 #ifndef PARTITION_CALLS_CALLS_HOST_INTERNAL_H
 #define PARTITION_CALLS_CALLS_HOST_INTERNAL_H
 

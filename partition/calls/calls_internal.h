@@ -79,8 +79,8 @@ struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key);
 void calls_inside_run(struct calls_task *task);
 void calls_inside_forget(struct calls_task *task);
 
-/* Return a copy with a NUL after it, which lasts as long as this run of the call. It is not charged,
- * so this never ends the call. */
+/* Return a copy with a NUL after it, which lasts as long as this run of the call. It is not
+ * charged, so this never ends the call. */
 kv_text calls_inside_copy(struct calls_task *task, kv_slice bytes);
 
 /* The next four are for a call that runs, and each may end it. */

@@ -24,4 +24,7 @@ kv_fuzzer(lua_frames fuzz_lua_frames.c LIBS kv_calls_host
   -Wl,--wrap=calls_process_take,--wrap=calls_process_give_back,--wrap=calls_process_stop,--wrap=calls_process_exchange)
 if(TARGET kv_lua_json)
   kv_fuzzer(lua_json fuzz_lua_json.c LIBS kv_lua_json PkgConfig::JANSSON)
+  # This is never built. It tells clang-tidy where Lua's headers are.
+  add_library(kv_fuzz_lua_json OBJECT EXCLUDE_FROM_ALL fuzz_lua_json.c)
+  target_link_libraries(kv_fuzz_lua_json PRIVATE kv_lua_json)
 endif()

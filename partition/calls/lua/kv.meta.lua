@@ -2,7 +2,7 @@
 -- The functions of Lua procedures, for the Lua language server. Do not load this file.
 -- luacheck: globals kv, no unused args
 
----A row of the call's tag, such as "ann"; or a whole key that begins with "{", such as "{shop}till".
+---A row of the call's tag, such as "ann"; or a whole key, such as "{shop}till".
 ---@alias kv.Name string|integer
 
 ---@class kv.ListOptions

@@ -14,7 +14,7 @@
 #include "multicast/wire/programs.h"
 #include "partition/calls/lua/lua_internal.h"
 
-/* Each call copies its image, so that is small. All images together are part of LUA_PROCESS_BYTES. */
+/* Each call copies its image, so that is small. All images count towards LUA_PROCESS_BYTES. */
 #define IMAGE_BYTES_MAX  ((size_t)4 * 1024 * 1024)
 #define IMAGES_BYTES_MAX (2 * IMAGE_BYTES_MAX)
 /* The pages of a larger heap go back to the system after a call. */

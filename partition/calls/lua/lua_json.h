@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lua_json: JSON as Lua values, and back. It works directly on Lua's stack, because a tree in between
- * would double the time of a call.
+/* lua_json: JSON as Lua values, and back. It works directly on Lua's stack, because a tree in
+ * between would double the time of a call.
  *
- * LP20 No value becomes another in silence. An integer keeps its 64 bits, a float stays a float, and
- *      an empty object stays an object. What the other side cannot express is an error. The one
+ * LP20 No value becomes another in silence. An integer keeps its 64 bits, a float stays a float,
+ *      and an empty object stays an object. What the other side cannot express is an error. The one
  *      exception is null, which is nil outside of an array.
  *
  * Errors. Bad input gives false and a reason, and leaves the stack as it was. A lack of memory is

@@ -6,7 +6,7 @@
 
 #include "partition/calls/lua/lua_json.h"
 
-/* A number has at most this many bytes. The smallest double has about 770 digits when written out. */
+/* A number has at most this many bytes. Any double can be written out exactly within that. */
 #define NUMBER_BYTES_MAX 1100
 /* One level of nesting has a table, a key and a string's buffer on the stack. */
 #define LEVEL_SLOTS    8

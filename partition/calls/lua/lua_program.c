@@ -139,7 +139,7 @@ static int on_panic(lua_State *lua)
     child_fail(LUA_FRAME_LIMIT, "a call may use at most 64 MiB of memory");
 }
 
-/* Skip a byte order mark and a first line "#!...", as Lua does for a file. Lines keep their numbers. */
+/* Skip a byte order mark and a first line "#!...", as Lua does for a file, but no line end. */
 static kv_slice code_of(kv_slice source)
 {
     static const char mark[] = "\xef\xbb\xbf";

@@ -42,8 +42,8 @@ const char *fixture_get(const char *key);
 /* Return a batch of `count` equal calls, which the caller may change and then starts. */
 struct calls_batch *fixture_batch(const char *procedure, const char *argument, uint32_t count);
 void fixture_start(struct calls_batch *batch);
-/* Wait for the next batch that is done, and apply its rows. Return its first call as "VERDICT text",
- * such as "OK 5", which is valid until the next batch. */
+/* Wait for the next batch that is done, and apply its rows. Return its first call as "VERDICT
+ * text", such as "OK 5", which is valid until the next batch. */
 const char *fixture_finish(void);
 /* Return how many calls of that batch have run. On a slow machine, it may have put some off. */
 uint32_t fixture_count_run(void);

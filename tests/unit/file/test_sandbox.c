@@ -24,7 +24,7 @@ static long map(size_t bytes, long protection, long flags)
     return syscall(SYS_mmap, 0L, bytes, protection, flags | MAP_ANONYMOUS, -1L, 0L);
 }
 
-/* Return 0, or the number of the first thing that is wrong. `other` is a socket that it had before. */
+/* Return 0, or the number of the first thing that is wrong. `other` is an open socket. */
 static int try_everything(int other)
 {
     const long self = getpid();
