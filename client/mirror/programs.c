@@ -12,7 +12,7 @@
 struct copying {
     struct mirror *mirror;
     struct wire_programs source, target; /* as they were before the first change */
-    uint64_t version;                    /* of the target's table; 0: nothing was changed */
+    uint64_t version;                    /* the target's new version; 0: nothing was changed */
 };
 
 /* No position guards this write, so a mirror that was paused must first look for a promotion. */
@@ -39,7 +39,7 @@ static kv_slice source_in(const struct wire_programs *programs, kv_slice name)
     return program == NULL ? kv_slice_of(NULL, 0) : program->source;
 }
 
-/* What frees room comes first, so that no step exceeds the table's limits. */
+/* Changes that free room come first, so that no step exceeds the table's limits. */
 static kv_status store_differences(struct copying *copying)
 {
     kv_status status = KV_OK;

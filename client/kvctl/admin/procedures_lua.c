@@ -199,7 +199,8 @@ json_t *kvctl_programs_list(const struct kvctl_elastic *elastic, struct kvctl_ta
     json_t *list = json_array();
     kv_programs_reported(elastic->status, &programs);
     if (programs.count > 0) {
-        (void)kv_programs_fetch(elastic->client, &sources); /* Else the list lacks procedures. */
+        /* After a failure, the list only lacks the procedures. */
+        (void)kv_programs_fetch(elastic->client, &sources);
     }
     for (uint32_t i = 0; i < programs.count; i++) {
         const struct kv_program_summary *program = &programs.of[i];

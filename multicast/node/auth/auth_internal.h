@@ -57,7 +57,7 @@ struct node_auth {
 
     struct node_programs {
         struct wire_programs table;
-        uint64_t hashes[WIRE_PROGRAMS_MAX]; /* of its sources */
+        uint64_t hashes[WIRE_PROGRAMS_MAX]; /* one for each source */
         bool is_unsaved;
         kv_instant ask_at; /* The node does not ask for a newer table before this time. */
     } programs;
