@@ -8,7 +8,7 @@
 
 #define VOID_ONE_IN 8
 
-extern const kv_procedure kv_procedures_1[]; /* of procedures.c */
+extern const kv_procedure kv_procedures_1[]; /* procedures.c defines it. */
 
 static void check_version(struct calls_task *task, kv_slice source)
 {
