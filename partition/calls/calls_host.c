@@ -196,6 +196,16 @@ static uint32_t lanes_for(const struct calls_host *host, const struct job *job)
     return job->strikes > 0 ? 1 : MAX(host->cores, MIN(2 * host->cores, TURNS_WIDTH_MAX));
 }
 
+static bool calls_offender(const struct calls_host *host, const struct calls_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->plan.count; i++) {
+        if (calls_programs_is_offender(host->programs, batch->calls[i].asked.procedure)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Run a batch of Lua procedures, as serve does. It cannot harm the node, so it needs no strikes,
  * and it need not give the same result twice. */
 static bool serve_lua(struct calls_host *host, struct job *job)
@@ -218,13 +228,22 @@ static bool serve_lua(struct calls_host *host, struct job *job)
     if (setting.table == NULL) {
         return batch->cancelled;
     }
+    const bool was_offending = calls_offender(host, batch);
+    const uint64_t began_ns = kv_monotonic_ns();
     host->lua_threads++;
+    host->offending_threads += was_offending;
     pthread_mutex_unlock(&host->mutex);
     batch->cores = host->cores;
     calls_run(batch, &setting);
     calls_programs_release(host->programs, setting.table);
     pthread_mutex_lock(&host->mutex);
     host->lua_threads--;
+    host->offending_threads -= was_offending;
+    if (calls_offender(host, batch)) {
+        const uint64_t now_ns = kv_monotonic_ns();
+        host->offenders_rest_until_ns =
+            MAX(host->offenders_rest_until_ns, now_ns + (now_ns - began_ns));
+    }
     host->calls += batch->plan.count;
     host->batches[TURNS_ORDER]++;
     return true;
@@ -257,14 +276,25 @@ static bool has_free_process(const struct calls_host *host)
     return host->lua_threads < host->lua_threads_max;
 }
 
-/* Under the mutex. [LP12] A Lua batch waits for a process without taking a thread. */
+/* Under the mutex. [LP12] A Lua batch waits for a process without taking a thread. [LP11] A resting
+ * offender's batch runs only if no other can, so no timer has to end the rest. */
 static struct job *next_job(const struct calls_host *host)
 {
-    struct job *job = TAILQ_FIRST(&host->queued);
-    while (job != NULL && job->batch->is_lua && !has_free_process(host)) {
-        job = TAILQ_NEXT(job, link);
+    const bool may_offend = host->offending_threads < MAX(1, host->lua_threads_max / 2);
+    struct job *resting = NULL;
+    struct job *job;
+    TAILQ_FOREACH(job, &host->queued, link)
+    {
+        if (job->batch->is_lua && !has_free_process(host)) {
+            continue;
+        }
+        if (!job->batch->is_lua || !calls_offender(host, job->batch) ||
+            (may_offend && kv_monotonic_ns() >= host->offenders_rest_until_ns)) {
+            return job;
+        }
+        resting = resting == NULL && may_offend ? job : resting;
     }
-    return job;
+    return resting;
 }
 
 static bool can_check(const struct calls_host *host)

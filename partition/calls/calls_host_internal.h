@@ -35,6 +35,8 @@ struct calls_host {
     struct jobs queued, running, held, done;
     uint32_t threads;
     uint32_t lua_threads, lua_threads_max; /* [LP12] Each of them may use one process. */
+    uint32_t offending_threads;            /* [LP11] These of them run an offender's batch. */
+    uint64_t offenders_rest_until_ns;
     bool keeps, closing, ending;
     bool suspect_runs; /* one with a strike: a second end must be known to be its doing */
     uint64_t calls, redone, batches[TURNS_VERIFY + 1];

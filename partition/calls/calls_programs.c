@@ -53,7 +53,7 @@ struct calls_programs {
     bool is_working, wants_test;
     uint64_t tested_ns;
     char unable[WHY_BYTES]; /* "": the node can run programs, or has not tried */
-    atomic_bool has_work, is_unfit;
+    atomic_bool has_work, is_unfit, has_offenders;
     struct offender offenders[OFFENDERS_MAX];
 };
 
@@ -74,6 +74,11 @@ static void publish(struct calls_programs *programs)
 {
     programs->has_work =
         !programs->is_working && (programs->wants_test || waiting_check(programs) != NULL);
+    bool has_offenders = false;
+    for (uint32_t i = 0; i < OFFENDERS_MAX; i++) {
+        has_offenders = has_offenders || programs->offenders[i].count > 0;
+    }
+    programs->has_offenders = has_offenders;
     programs->is_unfit = programs->current->table.count > 0 && programs->unable[0] != '\0';
     pthread_mutex_unlock(&programs->mutex);
 }
@@ -299,8 +304,16 @@ static struct offender *offender_of(struct calls_programs *programs, const char 
     return oldest;
 }
 
+/* [LP15] A try counts for its procedure. */
+static kv_slice without_try(kv_slice procedure)
+{
+    const bool is_try = procedure.size > 0 && procedure.data[procedure.size - 1] == '?';
+    return kv_slice_of(procedure.data, procedure.size - is_try);
+}
+
 void calls_programs_on_limit(struct calls_programs *programs, kv_slice procedure, kv_slice why)
 {
+    procedure = without_try(procedure);
     char name[WIRE_NAME_BYTES_MAX + 1];
     snprintf(name, sizeof name, "%.*s", (int)procedure.size, (const char *)procedure.data);
     kv_text_tame(name);
@@ -311,7 +324,22 @@ void calls_programs_on_limit(struct calls_programs *programs, kv_slice procedure
     snprintf(offender->why, sizeof offender->why, "%.*s", (int)MIN(why.size, WHY_BYTES - 1),
              (const char *)why.data);
     kv_text_tame(offender->why);
+    publish(programs);
+}
+
+bool calls_programs_is_offender(struct calls_programs *programs, kv_slice procedure)
+{
+    if (!programs->has_offenders) {
+        return false;
+    }
+    bool is_found = false;
+    procedure = without_try(procedure);
+    pthread_mutex_lock(&programs->mutex);
+    for (uint32_t i = 0; i < OFFENDERS_MAX && !is_found; i++) {
+        is_found = kv_slice_equal(kv_slice_of_text(programs->offenders[i].name), procedure);
+    }
     pthread_mutex_unlock(&programs->mutex);
+    return is_found;
 }
 
 void calls_programs_notes(struct calls_programs *programs,

@@ -5,8 +5,10 @@
  *
  * LP10 A node that has programs tests whether it can run one. If it cannot, it is unfit (Q11),
  *      reports the reason, and tests again until it can.
- * LP11 A procedure that keeps meeting a limit is reported, until it has stopped doing so for a
- *      while or the table changes.
+ * LP11 A procedure whose call has met a limit, and has cost a process or much time, is an
+ *      *offender*, until it has stopped doing so for a while or the table changes. One that keeps
+ *      doing so is reported. Batches that call an offender get at most half of the processes, and
+ *      after each, other batches go first for as long as it took.
  *
  * Threads. Any. Only calls_programs_work blocks.
  *
@@ -65,6 +67,7 @@ void calls_programs_on_unable(struct calls_programs *programs, const char *why);
 
 /* [LP11] `why` is the call's error. */
 void calls_programs_on_limit(struct calls_programs *programs, kv_slice procedure, kv_slice why);
+bool calls_programs_is_offender(struct calls_programs *programs, kv_slice procedure);
 
 /* Append the problems of LP10 and LP11. */
 void calls_programs_notes(struct calls_programs *programs,

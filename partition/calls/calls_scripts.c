@@ -31,12 +31,16 @@
 #define WHY_BROKEN        "the process that ran the program has crashed, or was killed"
 #define WHY_LATE          "the process that ran the program has not finished within 20 s"
 
+/* [LP11] A call that meets a limit sooner, and spares its process, has delayed nobody. */
+#define OFFENCE_NS_MIN UINT64_C(100000000)
+
 struct calls_script {
     const struct wire_program *program;
     kv_slice function;
     bool is_try;
     struct calls_process *process; /* NULL: none yet */
     struct calls_patience patience;
+    uint64_t began_ns;
     bool is_spent;           /* The process cannot run another call. */
     bool has_own_text;       /* The process has ended the call, with a text that needs no line. */
     uint32_t line;           /* the line of the frame that is being served */
@@ -426,11 +430,13 @@ void calls_scripts_run(struct calls_task *task, kv_slice name)
     const bool is_try = name.data[name.size - 1] == '?';
     const size_t skipped = program->name.size + 1;
     struct calls_script *script = task->script = kv_alloc(sizeof *script);
+    const uint64_t now_ns = kv_monotonic_ns();
     *script = (struct calls_script){
         .program = program,
+        .began_ns = now_ns,
         .function = kv_slice_of(name.data + skipped, name.size - skipped - is_try),
         .is_try = is_try,
-        .patience = {.seen_ns = kv_monotonic_ns(), .cancelled = &task->attempt->batch->cancelled}};
+        .patience = {.seen_ns = now_ns, .cancelled = &task->attempt->batch->cancelled}};
     kv_slice message = begin(task);
     for (;;) {
         struct lua_frame frame;
@@ -485,11 +491,12 @@ void calls_scripts_end(struct calls_task *task)
     if ((met_limit || task->verdict == WIRE_VERDICT_DECLINED) && !script->has_own_text) {
         add_place(task);
     }
-    if (script->is_try) {
-        end_try(task);
-    } else if (met_limit && script->is_spent) {
+    if (met_limit && (script->is_spent || kv_monotonic_ns() - script->began_ns > OFFENCE_NS_MIN)) {
         calls_programs_on_limit(task->attempt->setting->programs, task->asked->asked.procedure,
                                 slice_of(task->answer));
+    }
+    if (script->is_try) {
+        end_try(task);
     }
     kv_buffer_close(&script->report);
     kv_free(script);

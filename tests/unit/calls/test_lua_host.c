@@ -102,6 +102,31 @@ CASE(many_batches_share_a_bounded_number_of_processes)
     assert_in_range(fixture_processes(&(pid_t){0}), 1, 2 * resources_cores());
 }
 
+CASE(endless_calls_on_many_tags_let_another_procedure_pass)
+{
+    enum { BATCHES = 40 };
+    fixture_load("function bad() return #('x'):rep(1 << 30) end function loop() while 1 do end end "
+                 "function mixed(a) if a then loop() end bad() end function good() return 1 end");
+    assert_has(fixture_call("p.mixed", ""), "TOO_LARGE");
+    struct calls_batch *endless[BATCHES];
+    for (int i = 0; i < BATCHES; i++) {
+        endless[i] = fixture_batch("p.mixed", "1", 1);
+        fixture_start(endless[i]);
+    }
+    fixture_start(fixture_batch("p.good", "", 1));
+    int before = 0;
+    while (strcmp(fixture_finish(), "OK 1") != 0) {
+        before++;
+    }
+    assert_in_range(before, 0, 1); /* A node with a single process ends one loop first. */
+    for (int i = 0; i < BATCHES; i++) {
+        endless[i]->cancelled = true;
+    }
+    for (int i = 0; i < BATCHES; i++) {
+        (void)fixture_finish();
+    }
+}
+
 CASE(processes_take_an_eighth_of_a_memory_limit_or_one_is_left)
 {
     for (uint64_t limit = UINT64_C(1) << 27; limit < UINT64_C(1) << 40; limit += limit / 3) {
