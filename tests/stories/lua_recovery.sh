@@ -36,8 +36,24 @@ expect 0 load --name later
 expect 0 kvctl cluster stop
 expect 0 kvctl salvage "$work/salvaged" "$KV_CLUSTER"/node-*/data </dev/null
 expect 0 kvctl cluster destroy
-rm -rf "$KV_CLUSTER"
+expect 1 test -e "$KV_CLUSTER/node-1"
 expect 0 kvctl restore "$work/salvaged" --dir "$KV_CLUSTER" --nodes 1 --timeout 60s
 answers
 same "the programs" "app later" "$(kvctl procedures list -o json | jq -r '.programs[].name' | xargs)"
+
+say "a salvage ends a call that was running, and keeps the commands behind it"
+expect 0 kvctl partition add --yes --timeout 60s
+echo 'function loop() kv.put("k", 1) while true do end end' >>"$work/app.lua"
+expect 0 load
+for partition in 1 2; do expect 0 kvctl move --tag "{t$partition}" --to $partition --timeout 60s; done
+node="$(cat "$KV_CLUSTER/node-1/pid")"
+answers
+expect 0 pkill -STOP -P "$node" kvd-lua # The next call takes this process, and stays in it.
+expect 6 kvctl call '{t1}' app.loop --timeout 500ms
+expect 6 kvctl mput '{t1}k' new '{t2}k' new --timeout 500ms
+expect 0 kvctl cluster kill 1
+expect 0 kvctl salvage "$work/in-call" "$KV_CLUSTER/node-1/data" </dev/null
+expect 0 kvctl cluster destroy
+expect 0 kvctl restore "$work/in-call" --dir "$KV_CLUSTER" --nodes 1 --timeout 60s
+same "the keys" "new new" "$(kvctl get '{t1}k' --timeout 60s) $(kvctl get '{t2}k' --timeout 60s)"
 done_

@@ -8,6 +8,7 @@
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "partition/calls/calls_modules.h"
 #include "partition/calls/calls_run.h"
+#include "partition/command/command.h"
 
 /* Settling ends after this long without progress, which is longer than any retry waits or any mark
  * holds commands back. */
@@ -21,6 +22,7 @@ struct settling {
     struct engine_effects done;
     struct kv_buffer post; /* messages for the next round */
     struct kv_buffer body;
+    struct wire_command command;
     struct kv_buffer batches;      /* pointers to the outstanding batches */
     struct calls_modules *modules; /* one for each directory */
 
@@ -53,6 +55,22 @@ static void post(struct settling *settling, struct wire_message message)
     }
 }
 
+/* [programs.md, LP2] Only a SETTLE ends a Lua batch. Its calls have FAILED here, because a salvage
+ * runs no programs. Whatever else a leader would order is new work. */
+static void submit_if_outcome(struct settling *settling, uint32_t g,
+                              const struct machine_dispatch *wanted)
+{
+    if (wire_command_decode(wanted->body, &settling->command) != STATUS_OK ||
+        settling->command.op != WIRE_OP_SETTLE) {
+        return;
+    }
+    const struct order_submit submit = {.id = wanted->id,
+                                        .destinations = wanted->destinations,
+                                        .body = wanted->body,
+                                        .by_application = true};
+    step_order(settling, g, (struct order_event){.kind = ORDER_EVENT_SUBMIT, .submit = submit});
+}
+
 static void step_engine(struct settling *settling, uint32_t g, struct engine_event event)
 {
     const struct salvage_member *member = &settling->salvage->members[g];
@@ -76,6 +94,9 @@ static void step_engine(struct settling *settling, uint32_t g, struct engine_eve
         const struct order_remote remote = {append->id, append->source, append->timestamp,
                                             kv_buffer_slice(&settling->body), append->awaits};
         step_order(settling, g, (struct order_event){.kind = ORDER_EVENT_REMOTE, .remote = remote});
+    }
+    for (uint32_t i = 0; i < settling->done.submit_count; i++) {
+        submit_if_outcome(settling, g, &settling->done.submits[i]);
     }
 }
 
