@@ -75,7 +75,8 @@ runs_version 3
 say "a backup has the programs"
 expect 0 kvctl backup all.kvb --timeout 60s
 expect 0 kvctl cluster destroy
-rm -rf "$KV_CLUSTER"
+expect 1 test -e "$KV_CLUSTER/node-1"
+rm -rf "$KV_CLUSTER" # The identities of its users are left.
 expect 0 kvctl restore all.kvb --dir "$KV_CLUSTER" --nodes 2 --replicas 1 --timeout 60s
 await 60 cmp "$KV_CLUSTER"/node-{1,2}/data/PROGRAMS
 runs_version 3

@@ -121,8 +121,8 @@ json_t *kvctl_tell_last_differences(const struct kvctl_options *options, kv_clie
                    options->arguments[0]);
     } else if (differences != NULL && facts->compared_us < facts->complete_us) {
         kvctl_warn(options,
-                   "%s: users and settings were last compared at %s; repeat the source's "
-                   "later changes here, above all revocations",
+                   "%s: users, settings and Lua programs were last compared at %s; repeat the "
+                   "source's later changes here, above all revocations",
                    options->arguments[0], kv_time_text(facts->compared_us).text);
     }
     kvctl_print_differences(options, differences);
