@@ -9,4 +9,9 @@ if(TARGET kv_lua_json)
   foreach(name lua_calls lua_host lua_limits)
     kv_test(unit calls_${name} test_${name}.c lua_fixture.c LIBS kv_calls_host kv_lua_process)
   endforeach()
+  if(NOT KV_SANITIZE AND CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo) # other builds have other counts
+    kv_program(lua_transfers lua_transfers.c lua_fixture.c LIBS kv_calls_host kv_lua_process kv_support
+      -Wl,--wrap=sandbox_enter,--wrap=kill,--wrap=file_own_program)
+    kv_script(system lua_instructions lua_instructions.sh)
+  endif()
 endif()
