@@ -18,12 +18,19 @@
 /* A nearby node that is silent for this long counts as down. */
 #define SILENT_MS 1000
 
-static kv_status begin(kv_client *client)
+bool kv_programs_maybe_refuse(kv_client *client)
 {
-    const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
     if (client->sealed != NULL) {
         kv_refuse_call(client, "a Byzantine fault-tolerant service runs no Lua programs, because "
                                "it cannot trust one leader's result; write the procedure in C");
+    }
+    return client->sealed != NULL;
+}
+
+static kv_status begin(kv_client *client)
+{
+    const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
+    if (kv_programs_maybe_refuse(client)) {
         return KV_REFUSED;
     }
     if (!kv_find_cluster(client, until_us)) {

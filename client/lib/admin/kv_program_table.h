@@ -48,4 +48,7 @@ bool kv_programs_include(const struct kv_program_summaries *programs, kv_slice n
  * taken for a procedure of this program. It is empty if there is none. */
 kv_slice kv_program_clash(kv_slice name, const char *procedures);
 
+/* Return true, and set the client's error, if it talks to a service that runs no programs. */
+bool kv_programs_maybe_refuse(kv_client *client);
+
 #endif
