@@ -88,6 +88,11 @@ touch upgraded
 wait $counter
 same "each count once" "$(seq "$(wc -l <counts)")" "$(cat counts)"
 
+say "a Lua program on the installed nodes"
+expect 0 kvctl procedures load "$examples/bank.lua" --timeout 60s
+expect 0 kvctl call '{bank}' bank.deposit '{"to":"ann","amount":5}' --timeout 60s
+same "the result" '{"has":5}' "$out"
+
 expect 0 kvctl put day thursday --timeout 60s
 manual backup-key
 manual backup
