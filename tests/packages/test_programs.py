@@ -27,6 +27,7 @@ const value = {{ list: [1, -{LARGE}n, 0.5, 1e300], text: '"{LARGE}\\\\', none: {
 assert.deepEqual(await kv.callJson('{{a}}', 'js.echo', value), value);
 assert.equal(await kv.callJson('{{a}}', 'js.nothing'), null);
 for (const inexact of [NaN, 2 ** 60]) await assert.rejects(kv.callJson('{{a}}', 'js.echo', inexact), Invalid);
+for (const lossy of [new Map([[1, 2]]), new Set([1]), [1, , 3]]) await assert.rejects(kv.callJson('{{a}}', 'js.echo', {{ lossy }}), Invalid);
 assert.deepEqual(await kv.dropProgram('js'), []);
 await assert.rejects(kv.dropProgram('js'), Conflict);
 assert.equal(await kv.showProgram('js'), undefined);
@@ -116,6 +117,7 @@ class Packages(Programs):
         self.assertEqual(kv.call_json("{a}", "py.next_of", {"n": LARGE}), LARGE + 1)
         self.assertIsNone(kv.call_json("{a}", "py.nothing"))
         self.assertRaises(ValueError, kv.call_json, "{a}", "py.echo", float("nan"))
+        self.assertRaises(TypeError, kv.call_json, "{a}", "py.echo", {"in": [{1: "a", "1": "b"}]})
         value = {"list": [1, 2.0, "ä"]}
         self.assertEqual(repr(asyncio.run(kvclient.AsyncClient(self.gate.http).call_json("{a}", "py.echo", value))), repr(value))
         self.assertEqual(kv.drop_program("py"), [])

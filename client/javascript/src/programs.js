@@ -31,6 +31,12 @@ export async function changeProgram(http, name, body, call) {
 /** @param {unknown} argument */
 export function stringifyExactly(argument) {
   const text = JSON.stringify(argument, (_, value) => {
+    if (value instanceof Map || value instanceof Set) {
+      throw new Invalid('INVALID', 'JSON has no Map or Set; pass an object or an array');
+    }
+    if (Array.isArray(value) && value.includes(undefined)) {
+      throw new Invalid('INVALID', 'JSON has no array with a gap or undefined; use null');
+    }
     if (typeof value === 'number' && !Number.isFinite(value)) {
       throw new Invalid('INVALID', `JSON has no ${value}; pass it as a string`);
     }

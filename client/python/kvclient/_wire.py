@@ -90,3 +90,17 @@ def met_lock(error: Error) -> bool:
     """A read that has waited for a lock is UNAVAILABLE, and only its text names the lock."""
     phrases = ("has been locked for", "reserved by a waiting lock")
     return error.code == "LOCKED" or any(phrase in error.text for phrase in phrases)
+
+
+def check_json_keys(value: object) -> None:
+    """Refuse the keys that `json.dumps` turns into strings. The value must have no cycle."""
+    left = [value]
+    while left:
+        item = left.pop()
+        if isinstance(item, dict):
+            for key in item:
+                if not isinstance(key, str):
+                    raise TypeError(f"JSON has only strings as keys; convert {key!r} with str()")
+            left.extend(item.values())
+        elif isinstance(item, (list, tuple)):
+            left.extend(item)
