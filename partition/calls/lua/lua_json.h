@@ -25,7 +25,7 @@
 
 struct lua_json_error {
     char text[LUA_JSON_ERROR_BYTES]; /* a clause, such as "it ends too early" */
-    bool is_too_large;
+    bool is_too_large;               /* the text to write, or a number that was read */
 };
 
 /* Prepare an interpreter for the functions below. */

@@ -18,6 +18,9 @@
 /* The registry has the metatable of objects under this address. */
 static const char object_mark;
 
+static const char large_integer[] = "an integer has more than 64 bits";
+static const char large_float[] = "a number is too large";
+
 struct parser {
     lua_State *lua;
     const uint8_t *at, *end;
@@ -129,7 +132,7 @@ static bool push_integer(struct parser *parser, const uint8_t *first)
         if (__builtin_mul_overflow(number, 10, &number) ||
             __builtin_add_overflow(number, is_negative ? -digit : digit, &number)) {
             parser->at = first;
-            return refuse(parser, "an integer has more than 64 bits");
+            return refuse(parser, large_integer);
         }
     }
     lua_pushinteger(parser->lua, number);
@@ -147,7 +150,7 @@ static bool push_float(struct parser *parser, const uint8_t *first)
     }
     if (!isfinite(number)) {
         parser->at = first;
-        return refuse(parser, "a number is too large");
+        return refuse(parser, large_float);
     }
     lua_pushnumber(parser->lua, number);
     return true;
@@ -341,7 +344,8 @@ bool lua_json_push(lua_State *lua, kv_slice text, struct lua_json_error *error)
         }
     }
     lua_settop(lua, top);
-    *error = (struct lua_json_error){"it ends too early", false};
+    *error = (struct lua_json_error){"it ends too early",
+                                     parser.why == large_integer || parser.why == large_float};
     /* The text may be a row that the caller is not meant to see, so it is not quoted. */
     if (parser.why != NULL || parser.at < parser.end) {
         snprintf(error->text, sizeof error->text, "%s at byte %td",

@@ -11,7 +11,7 @@
 #include "partition/calls/lua/lua_json.h"
 #include "partition/command/call.h"
 
-/* A function's upvalue says in which form it takes and gives values. */
+/* A function's first upvalue says in which form it takes and gives values. */
 enum form { AS_JSON, AS_BYTES };
 
 /* The registry has the known rows under this variable's address: key -> bytes, or false. */
@@ -186,7 +186,6 @@ static int get_many(lua_State *lua, int known)
 
 static int on_get(lua_State *lua)
 {
-    luaL_argcheck(lua, lua_gettop(lua) <= 1, 2, "several names must be in one list");
     lua_settop(lua, 1);
     const int known = push_known(lua);
     if (lua_istable(lua, 1)) {
@@ -433,7 +432,6 @@ static int on_tag(lua_State *lua)
 
 static int on_object(lua_State *lua)
 {
-    luaL_argcheck(lua, lua_gettop(lua) == 0, 1, "kv.object takes no argument");
     lua_json_push_object(lua);
     return 1;
 }
@@ -472,24 +470,50 @@ static int on_unknown_field(lua_State *lua)
     return luaL_error(lua, "'kv.%s' is not defined", luaL_tolstring(lua, 2, NULL));
 }
 
+static const struct function {
+    const char *name;
+    lua_CFunction run;
+    enum form form;
+    int arguments_max;
+    const char *takes;
+} functions[] = {
+    {"get", on_get, AS_JSON, 1, "one name, or one list of names"},
+    {"get_bytes", on_get, AS_BYTES, 1, "one name, or one list of names"},
+    {"put", on_put, AS_JSON, 2, "a name and a value"},
+    {"put_bytes", on_put, AS_BYTES, 2, "a name and a value"},
+    {"remove", on_remove, AS_JSON, 1, "one name"},
+    {"list", on_list, AS_JSON, 2, "a prefix and a table of options"},
+    {"refuse", on_refuse, AS_JSON, 1, "one text"},
+    {"wait", on_wait, AS_JSON, 1, "a signal's name"},
+    {"signal", on_signal, AS_JSON, 2, "a signal's name and a count"},
+    {"now_ms", on_now_ms, AS_JSON, 0, "no argument"},
+    {"tag", on_tag, AS_JSON, 0, "no argument"},
+    {"object", on_object, AS_JSON, 0, "no argument"},
+};
+
+/* An extra argument is refused, because its author expects an effect, such as a TTL. The second
+ * upvalue is the function's index. */
+static int on_function(lua_State *lua)
+{
+    const struct function *function = &functions[lua_tointeger(lua, lua_upvalueindex(2))];
+    if (lua_gettop(lua) > function->arguments_max) {
+        return luaL_error(lua,
+                          "too many arguments: kv.%s takes %s, but got %d; remove the rest, or put "
+                          "parentheses around a call with several results, as in (s:gsub(...))",
+                          function->name, function->takes, lua_gettop(lua));
+    }
+    return function->run(lua);
+}
+
 void library_open(lua_State *lua)
 {
-    static const struct {
-        const char *name;
-        lua_CFunction function;
-        enum form form;
-    } functions[] = {{"get", on_get, AS_JSON},       {"get_bytes", on_get, AS_BYTES},
-                     {"put", on_put, AS_JSON},       {"put_bytes", on_put, AS_BYTES},
-                     {"remove", on_remove, AS_JSON}, {"list", on_list, AS_JSON},
-                     {"refuse", on_refuse, AS_JSON}, {"wait", on_wait, AS_JSON},
-                     {"signal", on_signal, AS_JSON}, {"now_ms", on_now_ms, AS_JSON},
-                     {"tag", on_tag, AS_JSON},       {"object", on_object, AS_JSON}};
     call.runs = false;
     lua_register(lua, "print", on_print);
     lua_newtable(lua);
     for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
         lua_pushinteger(lua, functions[i].form);
-        lua_pushcclosure(lua, functions[i].function, 1);
+        lua_pushinteger(lua, (lua_Integer)i);
+        lua_pushcclosure(lua, on_function, 2);
         lua_setfield(lua, -2, functions[i].name);
     }
     lua_json_push_null(lua);

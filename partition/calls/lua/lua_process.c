@@ -24,6 +24,7 @@
 #include "multicast/file/sandbox.h"
 #include "multicast/wire/programs.h"
 #include "partition/calls/lua/lua_internal.h"
+#include "partition/calls/lua/lua_json.h"
 
 #define TICK_US    50000
 #define CALL_TICKS 20
@@ -164,9 +165,24 @@ _Noreturn void child_finish(enum lua_kind kind, kv_slice text)
     _longjmp(child.next, 1);
 }
 
+/* Replace the bytes that are not UTF-8, and return the whole characters within ERROR_BYTES. */
+static kv_slice make_readable(uint8_t *text, size_t size)
+{
+    size_t at = 0;
+    while (at < size) {
+        const size_t step = lua_json_character_size(text + at, text + size);
+        if (at + MAX(step, 1) > ERROR_BYTES) {
+            break;
+        }
+        text[at] = step == 0 ? '?' : text[at];
+        at += MAX(step, 1);
+    }
+    return kv_slice_of(text, at);
+}
+
 _Noreturn void child_fail(enum lua_kind kind, const char *why)
 {
-    char text[ERROR_BYTES];
+    char text[ERROR_BYTES + 4]; /* with the rest of a character that is cut, and a zero */
     const size_t size = strlen(child.file);
     const uint32_t line = current_line();
     if (strncmp(why, child.file, size) == 0 && why[size] == ':') {
@@ -176,7 +192,7 @@ _Noreturn void child_fail(enum lua_kind kind, const char *why)
     } else {
         snprintf(text, sizeof text, "%s: %s", child.file, why);
     }
-    child_finish(kind, kv_slice_of_text(text));
+    child_finish(kind, make_readable((uint8_t *)text, strlen(text)));
 }
 
 /* ---- Time ---- */

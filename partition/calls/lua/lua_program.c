@@ -10,6 +10,7 @@
 #include <lualib.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "partition/calls/calls_programs.h"
 #include "partition/calls/lua/lua_internal.h"
@@ -21,6 +22,9 @@
 #define FIRST_PAUSE 1000
 #define USUAL_PAUSE 200
 #define WHY_BYTES   256
+#define WHY_MEMORY                                                                                 \
+    "a call may use at most 64 MiB of memory, and temporary values can count too; look for "       \
+    "endless recursion, or use less data"
 
 /* The main thread's stack keeps these. The program's own globals table stays empty in calls, so
  * that every assignment to a global meets its metatable. THREAD runs all of the program's code, and
@@ -117,18 +121,31 @@ static void open_libraries(lua_State *lua)
 
 /* ---- Running ---- */
 
+/* Return the text of the error on top of the stack. */
+static const char *text_of_error(lua_State *thread)
+{
+    struct lua_json_error error;
+    kv_slice json;
+    if (lua_isstring(thread, -1)) {
+        return lua_tostring(thread, -1);
+    }
+    if (lua_istable(thread, -1) && lua_json_write(thread, -1, &json, &error)) {
+        luaL_checkstack(thread, 1, NULL);
+        return lua_pushlstring(thread, (const char *)json.data, json.size);
+    }
+    return "the procedure has raised an error that cannot be shown; give 'error' a string";
+}
+
 /* Run the function that is on the thread's stack, or end the call. */
 static void resume(lua_State *thread, int arguments)
 {
     int results = 0;
     const int status = lua_resume(thread, NULL, arguments, &results);
     if (status == LUA_ERRMEM) {
-        child_fail(LUA_FRAME_LIMIT, "a call may use at most 64 MiB of memory");
+        child_fail(LUA_FRAME_LIMIT, WHY_MEMORY);
     }
     if (status != LUA_OK) {
-        child_fail(LUA_FRAME_ERROR, lua_type(thread, -1) == LUA_TSTRING
-                                        ? lua_tostring(thread, -1)
-                                        : "the procedure has raised an error that is not a string");
+        child_fail(LUA_FRAME_ERROR, text_of_error(thread));
     }
 }
 
@@ -136,7 +153,7 @@ static void resume(lua_State *thread, int arguments)
 static int on_panic(lua_State *lua)
 {
     (void)lua;
-    child_fail(LUA_FRAME_LIMIT, "a call may use at most 64 MiB of memory");
+    child_fail(LUA_FRAME_LIMIT, WHY_MEMORY);
 }
 
 /* Skip a byte order mark and a first line "#!...", as Lua does for a file, but no line end. */
@@ -155,12 +172,49 @@ static kv_slice code_of(kv_slice source)
     return kv_slice_of(at == 0 ? source.data : source.data + at, source.size - at);
 }
 
-/* Push a table of the functions in a table that have a string as their key. */
+static bool is_utf16(kv_slice source)
+{
+    return source.size >= 2 &&
+           (memcmp(source.data, "\xff\xfe", 2) == 0 || memcmp(source.data, "\xfe\xff", 2) == 0 ||
+            memchr(source.data, 0, 2) != NULL);
+}
+
+/* Return the line at which the function on top of the stack is defined, or 0. */
+static uint32_t line_of_function(lua_State *lua)
+{
+    lua_Debug place;
+    lua_pushvalue(lua, -1);
+    lua_getinfo(lua, ">S", &place);
+    return place.linedefined > 0 ? (uint32_t)place.linedefined : 0;
+}
+
+/* The function on top of the stack would get nil for each parameter after its first. */
+static void check_parameters(lua_State *lua, kv_slice name)
+{
+    lua_Debug place;
+    lua_pushvalue(lua, -1);
+    lua_getinfo(lua, ">u", &place);
+    if (place.nparams > 1) {
+        char why[2 * WHY_BYTES];
+        snprintf(why, sizeof why,
+                 "'%.*s' has %d parameters, but a procedure gets one argument; take one table, "
+                 "define it with '.' instead of ':', or make a helper function local",
+                 (int)MIN(name.size, WIRE_NAME_BYTES_MAX), (const char *)name.data, place.nparams);
+        child_watch(NULL, line_of_function(lua));
+        child_fail(LUA_FRAME_ERROR, why);
+    }
+}
+
+/* Push a table of the functions in a table that have a string as their key. A global function
+ * may be a helper, so its parameters are checked only when it is called as a procedure. */
 static void push_functions(lua_State *lua, int table)
 {
     lua_newtable(lua);
     for (lua_pushnil(lua); lua_next(lua, table) != 0; lua_pop(lua, 1)) {
         if (lua_type(lua, -2) == LUA_TSTRING && lua_isfunction(lua, -1)) {
+            if (table != GLOBALS) {
+                check_parameters(lua, kv_slice_of_text(lua_tostring(lua, -2)));
+            }
             lua_pushvalue(lua, -2);
             lua_pushvalue(lua, -2);
             lua_rawset(lua, -5);
@@ -191,6 +245,9 @@ lua_State *program_compile(kv_slice name, kv_slice source)
 {
     char file[WIRE_PROGRAM_NAME_BYTES_MAX + sizeof "@.lua"];
     const kv_slice code = code_of(source);
+    if (is_utf16(source)) {
+        child_fail(LUA_FRAME_ERROR, "the file seems to be UTF-16; save it as UTF-8");
+    }
     lua_State *lua = heap_begin();
     lua_atpanic(lua, on_panic);
     open_libraries(lua);
@@ -214,20 +271,11 @@ lua_State *program_compile(kv_slice name, kv_slice source)
     lua_gc(lua, LUA_GCINC, USUAL_PAUSE, 0, 0);
     if (!heap_fits_image()) {
         child_fail(LUA_FRAME_LIMIT, "a program's code and its top level may use at most 4 MiB of "
-                                    "memory; keep large data in rows");
+                                    "memory, with their temporary values; keep large data in rows");
     }
     child_watch(NULL, 0);
     lua_sethook(thread, NULL, 0, 0);
     return lua;
-}
-
-/* Return the line at which the function on top of the stack is defined, or 0. */
-static uint32_t line_of_function(lua_State *lua)
-{
-    lua_Debug place;
-    lua_pushvalue(lua, -1);
-    lua_getinfo(lua, ">S", &place);
-    return place.linedefined > 0 ? (uint32_t)place.linedefined : 0;
 }
 
 /* The stack has a procedure's name and its function. A try adds '?' to the whole name. */
@@ -295,12 +343,23 @@ static int call_procedure(lua_State *lua)
     if (request->argument.size == 0) {
         lua_pushnil(lua);
     } else if (!lua_json_push(lua, request->argument, &error)) {
-        return luaL_error(lua,
-                          "the argument is not valid JSON: %s; write a string in double quotes, as "
-                          "in {\"name\":\"ann\"} or \"ann\"",
-                          error.text);
+        return luaL_error(
+            lua,
+            error.is_too_large
+                ? "the argument does not fit Lua's numbers: %s; use a smaller number"
+                : "the argument is not valid JSON: %s; write a string in double quotes, as "
+                  "in {\"name\":\"ann\"} or \"ann\"",
+            error.text);
     }
-    lua_call(lua, 1, 1);
+    lua_call(lua, 1, 2);
+    /* Lua's usual way to report a failure must not commit the call's writes. */
+    if (!lua_toboolean(lua, -2) && !lua_isnil(lua, -1)) {
+        return luaL_error(lua,
+                          "the procedure has returned %s and a second value; to decline a call, "
+                          "use kv.refuse(text)",
+                          lua_isnil(lua, -2) ? "nil" : "false");
+    }
+    lua_pop(lua, 1);
     if (!lua_json_write(lua, -1, &result, &error)) {
         child_fail(error.is_too_large ? LUA_FRAME_LIMIT : LUA_FRAME_ERROR,
                    lua_pushfstring(lua, "the result cannot be JSON: %s", error.text));
@@ -317,6 +376,7 @@ _Noreturn void program_call(lua_State *lua, const struct child_request *request)
     if (lua_rawget(lua, PROCEDURES) != LUA_TFUNCTION) {
         child_finish(LUA_FRAME_UNKNOWN, (kv_slice){0});
     }
+    check_parameters(lua, request->function);
     child_watch(thread, line_of_function(lua));
     lua_pushvalue(lua, RANDOMSEED);
     lua_xmove(lua, thread, 4);

@@ -83,7 +83,7 @@ CASE(what_json_cannot_express_is_an_error)
         {"", "[1,]", "at byte 4"},
         {"", "01", "at byte 2"},
         {"", "{\"a\":", "ends too early"},
-        {"", "9223372036854775808", "more than 64 bits"},
+        {"", "9223372036854775808", "more than 64 bits at byte 1; use a smaller number"},
         {"", "1e999", "too large"},
         {"", "\"\\ud800\"", "surrogate"},
         {"", "\"\xc0\x80\"", "not UTF-8"},
@@ -99,7 +99,15 @@ CASE(a_mistake_names_its_line_and_changes_nothing)
     static const struct example examples[] = {
         {"kv.put('x', 1)\nreturn a.b", "", "DECLINED p.lua:2: attempt to index a nil value"},
         {"kv.put('x', 1)\nassert(false, 'no')", "", "DECLINED p.lua:2: no"},
-        {"kv.put('x', 1)\nerror({})", "", "DECLINED p.lua:2: the procedure has raised"},
+        {"kv.put('x', 1)\nerror({f})", "", "DECLINED p.lua:2: the procedure has raised"},
+        {"kv.put('x', 1)\nerror({code = 7})", "", "DECLINED p.lua:2: {\"code\":7}"},
+        {"kv.put('x', 1)\nerror(42)", "", "DECLINED p.lua:2: 42"},
+        {"kv.put('x', 1) return nil, 'no'", "", "DECLINED p.lua:1: the procedure has returned nil"},
+        {"kv.put('x', 1) return false, 7", "", "use kv.refuse"},
+        {"kv.put('x', 1, {ttl = 60})", "", "kv.put takes a name and a value, but got 3"},
+        {"kv.put('x', ('a'):gsub('a', 'b'))", "", "put parentheses around"},
+        {"kv.remove('a', 'b')", "", "kv.remove takes one name, but got 2"},
+        {"kv.wait('a', 100)", "", "DECLINED p.lua:1: too many arguments"},
         {"kv.put('x', 1) pcall(kv.refuse, 'no') return 1", "", "DECLINED no"},
         {"kv.put('x', 1) pcall(kv.wait, 'job') return 1", "", "PARKED job"},
         {"\nkv.put('{u}x', 1)\nkv.put('x', 1)", "",
@@ -121,6 +129,30 @@ CASE(a_mistake_names_its_line_and_changes_nothing)
     assert_string_equal(fixture_call("p.g", ""), "UNSUPPORTED");
     assert_string_equal(fixture_call("p.print", ""), "UNSUPPORTED");
     assert_string_equal(fixture_call("dropped.f", ""), "UNSUPPORTED");
+}
+
+CASE(a_second_result_that_reports_no_failure_is_dropped)
+{
+    assert_string_equal(fixture_run("return ('a'):gsub('a', 'b')", ""), "OK \"b\"");
+    assert_string_equal(fixture_run("return false, nil", ""), "OK false");
+}
+
+CASE(an_error_is_whole_characters_of_utf8)
+{
+    assert_string_equal(fixture_run("error('a\\xff\\u{e9}\\xc3')", ""),
+                        "DECLINED p.lua:1: a?\xc3\xa9?");
+    const char *text = strstr(fixture_run("error(('\\u{1f600}'):rep(999))", ""), "p.lua:1: ");
+    assert_int_equal(strlen(text), 1021);
+    assert_null(strchr(text, '?'));
+}
+
+CASE(a_global_function_with_two_parameters_is_only_a_helper)
+{
+    const char *source = "function f(a) return sum(a, 1) end\nfunction sum(a, b) return a + b end";
+    assert_int_equal(fixture_check(source).phase, CALLS_CHECK_GOOD);
+    fixture_load(source);
+    assert_string_equal(fixture_call("p.f", "1"), "OK 2");
+    assert_has(fixture_call("p.sum", "1"), "DECLINED p.lua:2: 'sum' has 2 parameters");
 }
 
 CASE(a_program_has_no_way_out_of_its_call)

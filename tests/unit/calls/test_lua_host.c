@@ -47,7 +47,10 @@ CASE(a_faulty_file_gets_its_error_with_the_line)
         {"\x1bLuaT", "attempt to load a binary chunk"},
         {"return {\n['f?'] = function() end}", "p.lua:2: 'f?' cannot be the name of a procedure"},
         {"for i = 1, 2000 do _G['f' .. i] = print end", "4 KiB together"},
+        {"local M = {}\nfunction M:add(n) end return M", "p.lua:2: 'add' has 2 parameters"},
+        {"\xff\xfe-", "p.lua: the file seems to be UTF-16; save it as UTF-8"},
         {"s = ('x'):rep(5e6) function f() end", "at most 4 MiB"},
+        {"local n = #('x'):rep(5e6) function f() end", "with their temporary values"},
         {"\nwhile true do end", "p.lua:2: a call may use at most 1 s"}};
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         const struct calls_check check = fixture_check(files[i][0]);

@@ -31,6 +31,7 @@ CASE(recursion_and_large_values_end_with_their_line)
 {
     static const char *const examples[][2] = {
         {"\nreturn 1 + f()", "p.lua:2: "},
+        {"local s = ('x'):rep(1e4) return s .. f()", "look for endless recursion"},
         {"\nreturn (('x'):gsub('x', f))", "DECLINED p.lua:2: C stack overflow"},
         {"\nreturn #('x'):rep(1 << 30)", "TOO_LARGE p.lua:2: a call may use at most 64 MiB"},
         {"local t = {}\nfor i = 1, 99 do t[i] = ('x'):rep(1000):rep(1000) end",
