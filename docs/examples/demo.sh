@@ -15,7 +15,15 @@ finish() {
 trap finish EXIT
 
 step() { printf '\n\033[1m== %s\033[0m\n' "$*"; }
-run() { printf '$ %s\n' "$(printf '%q ' "$@")"; "$@"; }
+run() {
+    local word line='$'
+    for word; do
+        [[ "$word" =~ ^[-[:alnum:]_./:]+$ ]] || word="${word@Q}"
+        line+=" $word"
+    done
+    printf '%s\n' "$line"
+    "$@"
+}
 # brief PATTERN COMMAND...: shows only the lines that match, or all of them if the command fails.
 brief() {
     local pattern="$1" status=0
@@ -61,6 +69,18 @@ run kvctl txn "$work/transfer"
 run kvctl txn "$work/transfer"
 run kvctl mget account:1 account:2 greeting visits
 run kvctl scan "" "" --limit 10
+
+step "A Lua program runs inside the store, atomically over two partitions"
+run kvctl tags enable --yes
+run kvctl move --tag '{bank}' --to 1
+run kvctl move --tag '{shop}' --to 2
+if run kvctl procedures load "$(dirname "$0")/bank.lua"; then
+    run kvctl incr '{bank}ann' 100
+    run kvctl call '{bank}' bank.transfer '{"from":"ann","to":"{shop}till","amount":5}' --borrow '{shop}till'
+    run kvctl get '{shop}till'
+else
+    [ "$?" = 7 ] # A build without Lua refuses programs.
+fi
 
 step "A lock: its holder may write the key, and all others wait"
 run kvctl lock account:2 --strict -- sh -c 'kvctl locks && kvctl incr account:2 5'
