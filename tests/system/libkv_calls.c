@@ -185,6 +185,10 @@ static void block_on_all(void *context, kv_status status, kv_result *result)
     BLOCKS(kv_placed_tags(client, &(kv_result *){NULL}));
     BLOCKS(kv_history_keep(client, key, 1, 0, 0));
     BLOCKS(kv_history_describe(client, key, &(kv_history_facts){0}));
+    BLOCKS(kv_program_load(client, "name", key, NULL, NULL));
+    BLOCKS(kv_program_drop(client, "name", NULL, NULL));
+    BLOCKS(kv_program_list(client, NULL, NULL));
+    BLOCKS(kv_program_get(client, "name", NULL, NULL));
     note(context, status, result);
 }
 
