@@ -122,10 +122,10 @@ CASE(endless_calls_on_many_tags_let_another_procedure_pass)
         before++;
     }
     assert_in_range(before, 0, 1); /* A node with a single process ends one loop first. */
-    for (int i = 0; i < BATCHES; i++) {
+    for (int i = before; i < BATCHES; i++) {
         endless[i]->cancelled = true;
     }
-    for (int i = 0; i < BATCHES; i++) {
+    for (int i = before; i < BATCHES; i++) {
         (void)fixture_finish();
     }
 }
