@@ -116,7 +116,8 @@ class Languages(Case):
         script = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
             const kv = new Client('{self.started["http"]}');""" + """
             const given = { close: [], shutdown: [], release: [], lease: [], mget: [['odd']], mput: [{ odd: '1' }], put: ['odd', '1'], incr: ['odd', 1],
-                            create: ['odd2', '', 1], move: ['odd', 1], txn: [[]], transact: [() => {}], call: ['{t}', 'p', ''], elect: ['odd3', ''] };
+                            create: ['odd2', '', 1], move: ['odd', 1], txn: [[]], transact: [() => {}], call: ['{t}', 'p', ''], elect: ['odd3', ''],
+                            callJson: ['{t}', 'p', null], loadProgram: ['odd', ''], listPrograms: [] };
             async function tryAll(front, object) {
                 for (const name of Object.getOwnPropertyNames(Object.getPrototypeOf(object))) {
                     if (['constructor', 'held', 'start', 'renew'].includes(name)) continue;
