@@ -22,10 +22,10 @@ interrupt() {
 # set_column KEY COLUMN NUMBER
 set_column() { expect 0 kvctl put -- "$1" "$(kvctl get "$1" | sed -E "s/[^ ]+/$3/$2")"; }
 
-# repeat_request TABLE: one row of the third run gets the request id of another.
+# repeat_request TABLE: one row of the fourth run gets the request id of another.
 repeat_request() {
     local rows
-    mapfile -t rows < <(kvctl scan --prefix "$w$1/" | awk '$2 > 3e12 { print $1, $2 }')
+    mapfile -t rows < <(kvctl scan --prefix "$w$1/" | awk '$2 > 4e12 { print $1, $2 }')
     [ "${#rows[@]}" -ge 2 ] || return 1
     set_column "${rows[-1]% *}" 1 "${rows[0]#* }"
 }
