@@ -16,7 +16,7 @@ static struct {
 
 void programs_maybe_load(void)
 {
-    if (os_one_in(2)) {
+    if (os_one_in(2) || world.old_waits) { /* The latter keeps the feature level low. */
         return;
     }
     operator_raise_level();
