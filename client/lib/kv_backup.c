@@ -271,9 +271,10 @@ static void explain_unprepared(kv_client *client, uint32_t group, kv_status stat
     if (status == KV_LOCKED || status == KV_FAILED) {
         kv_set_error(client,
                      "group %u is not ready for a backup: a call on the tag %.*s is still running, "
-                     "and the backup cannot leave it out; try again when it has ended, or with a "
-                     "longer --timeout, and see 'kvctl status' if it does not end",
-                     group, (int)tag.size, (const char *)tag.data);
+                     "and the backup cannot leave it out; try again when it has ended%s, and "
+                     "see 'kvctl status' if it does not end",
+                     group, (int)tag.size, (const char *)tag.data,
+                     status == KV_LOCKED ? ", or with a longer --timeout" : "");
     } else if (status == KV_BUSY || status == KV_UNAVAILABLE) {
         kv_set_error(client, "group %u is not ready for a backup: %s", group,
                      status == KV_BUSY ? "its node is writing a checkpoint" : "it has no leader");
