@@ -498,8 +498,9 @@ static int on_function(lua_State *lua)
     const struct function *function = &functions[lua_tointeger(lua, lua_upvalueindex(2))];
     if (lua_gettop(lua) > function->arguments_max) {
         return luaL_error(lua,
-                          "too many arguments: kv.%s takes %s, but got %d; remove the rest, or put "
-                          "parentheses around a call with several results, as in (s:gsub(...))",
+                          "too many arguments: kv.%s takes %s, but got %d; write 'kv.' and not "
+                          "'kv:', remove the rest, or put parentheses around a call with several "
+                          "results, as in (s:gsub(...))",
                           function->name, function->takes, lua_gettop(lua));
     }
     return function->run(lua);

@@ -129,8 +129,10 @@ static const char *text_of_error(lua_State *thread)
     if (lua_isstring(thread, -1)) {
         return lua_tostring(thread, -1);
     }
-    if (lua_istable(thread, -1) && lua_json_write(thread, -1, &json, &error)) {
-        luaL_checkstack(thread, 1, NULL);
+    luaL_checkstack(thread, 2, NULL);
+    /* JSON would not show what such an object means, and its method cannot run any more. */
+    if (luaL_getmetafield(thread, -1, "__tostring") == LUA_TNIL && lua_istable(thread, -1) &&
+        lua_json_write(thread, -1, &json, &error)) {
         return lua_pushlstring(thread, (const char *)json.data, json.size);
     }
     return "the procedure has raised an error that cannot be shown; give 'error' a string";

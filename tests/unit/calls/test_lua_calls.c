@@ -101,6 +101,8 @@ CASE(a_mistake_names_its_line_and_changes_nothing)
         {"kv.put('x', 1)\nassert(false, 'no')", "", "DECLINED p.lua:2: no"},
         {"kv.put('x', 1)\nerror({f})", "", "DECLINED p.lua:2: the procedure has raised"},
         {"kv.put('x', 1)\nerror({code = 7})", "", "DECLINED p.lua:2: {\"code\":7}"},
+        {"error(setmetatable({}, {__tostring = print}))", "", "give 'error' a string"},
+        {"kv:put('x', 1)", "", "write 'kv.' and not 'kv:'"},
         {"kv.put('x', 1)\nerror(42)", "", "DECLINED p.lua:2: 42"},
         {"kv.put('x', 1) return nil, 'no'", "", "DECLINED p.lua:1: the procedure has returned nil"},
         {"kv.put('x', 1) return false, 7", "", "use kv.refuse"},
