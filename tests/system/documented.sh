@@ -21,8 +21,17 @@ start
 GATE="$(sed -n 's/^http //p' "$work/out")"
 endpoints="$(status_of '[.nodes[].endpoint] | join(",")')"
 export GATE CURL_HOME="$work"
-echo 'noproxy = "*"' >.curlrc
-[ -z "${KV_SECURE:-}" ] || echo "user = \"gate:$(cat "$KV_CLUSTER/gate/password")\"" >>.curlrc
+[ -z "${KV_SECURE:-}" ] || expect 0 kvctl user add keeper --role admin --password -q <<<sesame
+
+# log_in_for PAGE: curl is a writer, except on the page that manages programs, which needs an admin.
+log_in_for() {
+    echo 'noproxy = "*"'
+    [ -n "${KV_SECURE:-}" ] || return 0
+    case "$1" in
+        */lua-managing.md) echo 'user = "keeper:sesame"' ;;
+        *) echo "user = \"gate:$(cat "$KV_CLUSTER/gate/password")\"" ;;
+    esac
+} >"$work/.curlrc"
 
 # ---- Commands ----
 
@@ -129,6 +138,7 @@ check_page() {
 command="" wanted="" code=0 said_before=""
 for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/*.md "$root/README.md"; do
     expect 0 kvctl txn --timeout 60s <<<$'then\ndelete-range "" ""'
+    log_in_for "$page"
     check_page "$page"
     for program in $(kvctl procedures list -o json --timeout 60s | jq -r '.programs[].name'); do
         expect 0 kvctl procedures drop "$program" --timeout 60s
