@@ -97,14 +97,14 @@ struct client_submit {
     bool is_accepted;  /* its callers were promised room before, so it is never FULL */
     bool is_kept_back; /* it is not sent before its LET_GO [bundles.md, BU4] */
     uint64_t patience_us;         /* its timeout, for client_renew_kept; 0: the deadline is fixed */
+    uint64_t turn;                /* as in wire_request */
     const struct client_aim *aim; /* NULL, unless it is for a snapshot, a bundle or an unlock */
     void *context;                /* given back with the completion */
 };
 
-/* `why` of an operation that was accepted, and whose target turns out to be no partition. */
+/* `why` of an accepted operation whose target turns out to be no partition, and of one that a node
+ * does not know. */
 #define CLIENT_WHY_NO_PARTITION "there is no such partition"
-
-/* `why` of an operation that a node does not know. */
 #define CLIENT_WHY_MALFORMED                                                                       \
     "the cluster could not decode the operation; its nodes may need an upgrade"
 

@@ -119,6 +119,7 @@ struct client_operation {
     bool read_only; /* changes no value: never in doubt for its caller */
     bool stale_ok, shared, checks_ends, skips_count, leaves_early;
     uint32_t budget_ms_max;
+    uint64_t turn;
     uint8_t apart_tries; /* that an MGET has left to take each group's part from any member */
     uint8_t bundled;     /* the members of a bundle; 0: it is none */
     bool never_ordered;  /* not by the oracle either; a TXN with ranges: only not by the oracle */

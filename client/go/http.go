@@ -50,6 +50,7 @@ type Client struct {
 	mutex        sync.Mutex           // This guards the fields below.
 	slots        []slot               // These are free.
 	refusedUntil map[string]time.Time // A parameter that was refused is not sent before this.
+	busy         map[line]uses        // These are the lines that turns.go remembers.
 	warnedAt     map[string]time.Time
 	readyAt      map[int32]time.Time
 }

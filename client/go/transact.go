@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"reflect"
 	"sort"
 	"strconv"
 	"strings"
@@ -49,6 +50,7 @@ type plan struct {
 	fences   []Option
 	outdated int
 	cause    error
+	turns    turns
 
 	wantsSnapshot, snapshotDenied bool
 	snapshotAfter                 time.Time // None is tried before this.
@@ -77,6 +79,9 @@ type Tx struct {
 	values   map[string][]byte
 	writes   map[string]write
 	err      error // A failed read or sum prevents the commit, even if it is ignored.
+
+	scans       []Step // A turn also covers the rows beyond their limits.
+	hasFallback bool   // A snapshot can still keep its reads from becoming outdated.
 }
 
 // Transact runs a function and commits its writes, and repeats that on a conflict.
@@ -88,45 +93,48 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 	if scope.Lock != nil {
 		p.fences = append(p.fences, WithLock(scope.Lock))
 	}
-	for began, tries := time.Now(), 0; ; {
-		hasFallback := !p.wantsSnapshot
+	began := time.Now()
+	p.turns.line.function = reflect.ValueOf(function).Pointer()
+	p.turns.end = began.Add(c.timeout())
+	for {
 		tx := &Tx{plan: p, ranges: map[[3]string]bool{}, values: map[string][]byte{},
 			writes: map[string]write{}}
-		done, err := tx.attempt(function, tries > 1)
+		done, err := tx.attempt(function)
 		if done || err != nil && !hasCode(err, errRerun.Code) {
 			return err
 		}
-		if hasFallback && tx.err != nil { // A function that only reads never conflicts.
+		if tx.hasFallback && tx.err != nil { // A function that only reads never conflicts.
 			continue
 		}
-		e := fail(ErrConflict, "CONFLICT",
-			"other clients kept changing what was read; not executed; "+
-				"add to totals with tx.Incr instead of reading them, or run the logic as a "+
-				"procedure; if all its keys are known beforehand, "+
-				"lock the keys and run it under that lock")
-		if time.Since(began) >= c.timeout() {
+		p.turns.conflicts++
+		tx.noteUses()
+		isLast := !time.Now().Before(p.turns.end)
+		e := tx.explain(isLast)
+		if isLast {
 			return e
 		}
 		p.cause = e
 		c.warn(began, e.Code, e.Text)
-		pause(ctx, backoff(tries))
-		tries++
 	}
 }
 
-// With more reruns at once, each commit would queue until its reads were outdated. If the
-// context ends in the lane, the first request reports that.
-func (tx *Tx) attempt(function func(*Tx) error, queues bool) (bool, error) {
-	if queues {
-		reruns := lane{"transact " + laneOf(tx.fences), tx.client.sideWidth(), true}
-		if leave := tx.client.lanes.enter(tx.ctx, reruns, time.Now().Add(repeatMax)); leave != nil {
-			defer leave()
+func (tx *Tx) attempt(function func(*Tx) error) (bool, error) {
+	defer tx.endTurn()
+	if tx.turns.conflicts > 0 {
+		if tx.takeTurn(); tx.turns.name == "" {
+			pause(tx.ctx, shorter(backoff(tx.turns.conflicts-1), time.Until(tx.turns.end)))
 		}
 	}
+	hasFallback := !tx.wantsSnapshot
 	if err := tx.run(function); err != nil {
+		tx.hasFallback = hasFallback && tx.turns.name == ""
 		return false, err
 	}
-	return tx.commit()
+	done, err := tx.commit()
+	if done {
+		tx.noteCommit()
+	}
+	return done, err
 }
 
 func (tx *Tx) run(function func(*Tx) error) error {
@@ -165,8 +173,13 @@ func (tx *Tx) commit() (bool, error) {
 	if keeps {
 		options = append([]Option{KeepTTL()}, options...)
 	}
-	result, err := tx.client.Txn(tx.ctx, txn, options...)
-	return result.Held, err
+	r := txnRequest
+	r.write, r.lane = true, tx.lane()
+	if tx.turns.name != "" { // The gateway ends the turn after this commit.
+		r.headers, tx.turns.name = params{"Kv-Turn": tx.turns.name}, ""
+	}
+	answer, err := tx.client.txn(tx.ctx, r, txn, options)
+	return answer.Held, err
 }
 
 // Get reads a key, and returns nil if it does not exist.
@@ -321,7 +334,7 @@ func (tx *Tx) reading(read func() error) error {
 }
 
 func (tx *Tx) send(r request, result any) error {
-	r.lane, r.cause = laneOf(tx.fences), tx.cause
+	r.lane, r.cause = tx.lane(), tx.cause
 	_, err := tx.client.send(tx.ctx, r, result)
 	return err
 }
@@ -393,6 +406,7 @@ func (tx *Tx) read(wanted []string) (err error) {
 	if err != nil || keys == nil {
 		return err
 	}
+	tx.beforeRead(keys...)
 	read := tx.check
 	if tx.snapshot != "" {
 		read = tx.readSnapshot
@@ -409,7 +423,7 @@ func (tx *Tx) read(wanted []string) (err error) {
 }
 
 func (tx *Tx) readSnapshot(keys []string) (entries []*Entry, err error) {
-	r := request{method: "GET", query: params{"snapshot": tx.snapshot}, lane: laneOf(tx.fences)}
+	r := request{method: "GET", query: params{"snapshot": tx.snapshot}, lane: tx.lane()}
 	for _, r.key = range keys {
 		entry, err := tx.client.onKey(tx.ctx, r, nil)
 		if err != nil {
@@ -494,6 +508,8 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 			"tx.List cannot run under a lock, which covers no range; list the keys "+
 				"beforehand and read them with tx.MGet, or leave out the lock")
 	}
+	from, to := keys.Start, keys.End
+	tx.beforeRead(from, to, strconv.FormatBool(keys.Reverse))
 	replaced := 0
 	for _, w := range tx.writes {
 		if !w.adds {
@@ -511,6 +527,7 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 				entries = append(entries, entry)
 			}
 		}
+		tx.scans = append(tx.scans, Step{"range", from, to, p.Digest})
 		low, high := keys.Start, keys.End
 		edge, _ := url.PathUnescape(p.Next)
 		more = edge != ""

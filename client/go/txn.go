@@ -173,13 +173,15 @@ func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) 
 	if leader != nil && len(txn.Else) > 0 {
 		return answer, fail(ErrInvalid, "INVALID", "a deposed leader would run Else; use Transact")
 	}
-	r.lane = laneOf(options)
+	if r.lane == "" {
+		r.lane = laneOf(options)
+	}
 	r.takesSlot = true
 	r.keys = txn.keys()
 	if err := c.post(ctx, r, fields, &answer); err != nil || answer.Held || leader == nil {
 		return answer, err
 	}
-	r.write = false
+	r.write, r.headers = false, nil
 	err := c.post(ctx, r, object{"guards": []Step{leader.Guard}}, &leads)
 	if err != nil || leads.Held {
 		return answer, err

@@ -625,7 +625,7 @@ kv_status kv_tx_commit(kv_tx *tx);
 void kv_tx_free(kv_tx **tx);
 
 /* Run `body` in a transaction, and commit if it returns KV_OK; otherwise return its status. If the transaction fails with KV_CONFLICT,
- * KV_LOCKED or KV_UNAVAILABLE, run it again after a random pause, for up to timeout_ms (0: the client's; UINT64_MAX: for ever). So the
+ * KV_LOCKED or KV_UNAVAILABLE, run it again, in its turn or after a pause, for up to timeout_ms (0: the client's; UINT64_MAX: for ever). So the
  * body must bear being repeated. KV_IN_DOUBT is never retried. */
 kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
                       uint64_t timeout_ms);

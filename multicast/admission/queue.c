@@ -340,8 +340,9 @@ static struct admit_share *first_with_credit(struct admit_queue *queue, struct a
 /* These waits collect whole backlogs, and promise no order among clients, as a lock's wait does. */
 static bool is_of_backlog(const struct admit_request *queued)
 {
-    const uint32_t others = queued->reasons & ~(UINT32_C(1) << ADMIT_SNAPSHOT);
-    return others == UINT32_C(1) << ADMIT_PAGES || queued->last_reason == ADMIT_SNAPSHOT;
+    const uint32_t pauses = UINT32_C(1) << ADMIT_SNAPSHOT | UINT32_C(1) << ADMIT_TRANSACTION;
+    return (queued->reasons & ~pauses) == UINT32_C(1) << ADMIT_PAGES ||
+           (pauses & UINT32_C(1) << queued->last_reason) != 0;
 }
 
 /* [A6] An earlier write of the same client, perhaps of the same key, may have rejoined. */

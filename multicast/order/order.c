@@ -7,6 +7,7 @@
 #include "multicast/order/order.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "multicast/order/order_internal.h"
 
@@ -439,6 +440,14 @@ uint32_t order_undelivered(const struct order *order)
 uint32_t order_records(const struct order *order)
 {
     return order->messages.count;
+}
+
+kv_index order_delivered_through(const struct order *order)
+{
+    const struct order_message *earliest = order->candidates.earliest;
+    const uint64_t looked_at = order->scanned.value;
+    const uint64_t before = earliest == NULL ? looked_at : earliest->entry->index.value - 1;
+    return (kv_index){MAX(order->settled.value, MIN(looked_at, before))};
 }
 
 bool order_has_delivered(const struct order *order, kv_index index)

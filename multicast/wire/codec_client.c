@@ -154,6 +154,7 @@ void wire_read_request(struct wire_reader *reader, struct wire_request *ret)
     ret->budget_ms = wire_read_u32(reader);
     ret->confirmers = (struct wire_confirmers){0};
     ret->after = (kv_clock){0};
+    ret->turn = 0;
     ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
 }
 
@@ -178,6 +179,16 @@ void wire_pack_request_clock(struct kv_buffer *packer, const struct wire_request
 void wire_read_request_clock(struct wire_reader *reader, struct wire_request *ret)
 {
     ret->after.value = wire_read_u64(reader);
+}
+
+void wire_pack_request_turn(struct kv_buffer *packer, const struct wire_request *message)
+{
+    wire_pack_uint(packer, message->turn);
+}
+
+void wire_read_request_turn(struct wire_reader *reader, struct wire_request *ret)
+{
+    ret->turn = wire_read_u64(reader);
 }
 
 void wire_pack_reply(struct kv_buffer *packer, const struct wire_reply *message)

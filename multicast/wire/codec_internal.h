@@ -86,6 +86,7 @@ WIRE_MESSAGE_MAP(X)
     X(WELCOME, welcome, distance, WIRE_LEVEL_ZONES, 1)                                             \
     X(REQUEST, request, tail, WIRE_LEVEL_CONFIRMERS, 1)                                            \
     X(REQUEST, request, clock, WIRE_LEVEL_ORDERED, 1)                                              \
+    X(REQUEST, request, turn, WIRE_LEVEL_TURNS, 1)                                                 \
     X(REPLY, reply, tail, WIRE_LEVEL_CONFIRMERS, 1)                                                \
     X(REPLY, reply, clock, WIRE_LEVEL_ORDERED, 1)                                                  \
     X(WATCH_REQUEST, watch_request, tail, WIRE_LEVEL_TRUST, 1)                                     \

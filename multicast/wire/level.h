@@ -117,11 +117,13 @@ enum {
     WIRE_LEVEL_LENT_DATES = 40,
     /* The oracle keeps Lua programs, and the plan of a batch names them. */
     WIRE_LEVEL_PROGRAMS = 41,
+    /* A transaction may ask a leader for a turn, and a request may name that turn. */
+    WIRE_LEVEL_TURNS = 42,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_PROGRAMS
+#define WIRE_VERSION     WIRE_LEVEL_TURNS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

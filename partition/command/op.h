@@ -129,6 +129,8 @@
       OWN, "by a partition to itself: delete the oldest records of a history")                     \
     X(WEIGH, weigh, 74, 2, 2, 0, OTHER, NONE, READ, ADMIN, WEIGHTS, NO, ONE,                       \
       READS | UNORDERED | WHOLE, "keys as for SCAN: the bytes of a page, by bucket (weigh.h)")     \
+    X(TURN, turn, 75, 1, 1, 1, OTHER, NONE, NONE, WRITER, TURNS, NO, NONE,                         \
+      READS | UNORDERED | COUNTS, "ask for a transaction's turn, or end it (turn.h)")              \
     X(FREEZE, freeze, 80, 1, 1, 1, OTHER, NONE, NONE, NODE, FROZEN, NO, NEVER,                     \
       OWN, "by a partition to itself: obey the frozen prefixes in the value, if they are newer")   \
     X(FROZEN, frozen, 81, 0, 0, 0, OTHER, NONE, NONE, READER, FROZEN, NO, NONE,                    \

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "partition/command/frozen.h"
+#include "partition/command/turn.h"
 
 /* These are the bytes in front of the user's key. */
 enum { GATE_DATABASE_BYTES = 10, GATE_RECORD_BYTES = 18, GATE_PAGE_BYTES = 38 };
@@ -99,6 +100,19 @@ bool wire_user_reaches_range(const struct wire_user *user, struct wire_range ran
     return reaches;
 }
 
+/* [turns.md] A writer may write all that it reaches, so it holds only writers of its own keys. */
+static bool reaches_uses(const struct wire_user *user, kv_slice list)
+{
+    struct wire_turn_use use;
+    for (struct wire_reader uses = wire_reader_of(list); wire_turn_next_use(&uses, &use);) {
+        if (!(use.is_range ? wire_user_reaches_range(user, use.range)
+                           : wire_user_reaches_key(user, use.range.from))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)
 {
     const enum wire_user_role needs = wire_command_needs(command);
@@ -112,6 +126,10 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
     }
     if (command->op == WIRE_OP_VIEW && command->number == WIRE_VIEW_POSITION) {
         return NULL; /* [watches.md, OW2] A position reveals nothing about keys. */
+    }
+    if (command->op == WIRE_OP_TURN) {
+        return reaches_uses(user, command->values[0]) ? NULL
+                                                      : "a key is outside the user's prefixes";
     }
     const bool ranged =
         command->op == WIRE_OP_VIEW || command->op == WIRE_OP_PAST || wire_command_is_page(command);

@@ -5,6 +5,7 @@ import unittest.mock
 
 import increments
 import scenarios
+import turns
 from harness import Stage, drivers_of_checkout
 from rig import Case
 
@@ -33,7 +34,7 @@ class Languages(Case):
                     outcome.result()
 
 
-class Quick(Languages, table=scenarios.QUICK + increments.QUICK):
+class Quick(Languages, table=scenarios.QUICK + increments.QUICK + turns.QUICK):
     pass
 
 

@@ -193,6 +193,7 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_VIEW:
     case WIRE_OP_PAST:
     case WIRE_OP_WEIGH:
+    case WIRE_OP_TURN:
     case WIRE_OP_KEEP_HISTORY:
     case WIRE_OP_TRIM_HISTORY:
     case WIRE_OP_FREEZE:

@@ -26,15 +26,17 @@ kv_program(bundles bundles.c LIBS kv_client)
 kv_program(placed placed.c LIBS kv_client)
 kv_program(forks forks.c LIBS kv_client)
 
-# The clients of libkv_calls.sh and increments.sh.
+# The clients of libkv_calls.sh, increments.sh and turns.sh.
 if(KV_TESTS)
   kv_program(increments increments.c LIBS kv_client PkgConfig::CMOCKA)
   kv_program(libkv_calls libkv_calls.c LIBS kv_client PkgConfig::CMOCKA)
+  kv_program(turns turns.c LIBS kv_client PkgConfig::CMOCKA)
 endif()
 kv_program(event_loop ${PROJECT_SOURCE_DIR}/docs/examples/event_loop.c LIBS kv_client)
 target_include_directories(event_loop PRIVATE ${PROJECT_SOURCE_DIR}/client/lib)
 kv_script(system increments increments.sh)
 kv_script(system libkv_calls libkv_calls.sh)
+kv_script(system turns turns.sh)
 
 # Scripts that run real processes on the loopback network.
 foreach(test addresses backup backup_leases

@@ -206,6 +206,12 @@ bool http_token(struct http_request *request, const char *name, kv_token *ret);
 /* Read the header Kv-Queue. False: there is none, or it is invalid and gets a warning. */
 bool http_queue_ms(struct http_request *request, uint64_t *ret);
 
+/* ---- http_turns.c ---- */
+
+/* Run the handler in the turn that the header Kv-Turn names, if any, and then end that turn. */
+void http_commit_in_turn(struct http_request *request,
+                         void (*commit)(struct http_request *request));
+
 /* ---- http_watch.c ---- */
 
 void http_watch_close(struct http_request *request);
@@ -222,6 +228,8 @@ void http_on_list(struct http_request *request);
 void http_on_delete_range(struct http_request *request);
 void http_on_close_snapshot(struct http_request *request);
 void http_on_txn(struct http_request *request);
+void http_on_take_turn(struct http_request *request);
+void http_on_end_turn(struct http_request *request);
 void http_on_call(struct http_request *request);
 void http_on_create(struct http_request *request);
 void http_on_move(struct http_request *request);

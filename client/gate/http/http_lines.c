@@ -109,11 +109,12 @@ static void on_operation(struct http_request *request, const char *name, const c
     format_operation_close(&operation);
 }
 
-void http_on_txn(struct http_request *request)
+static void on_txn(struct http_request *request)
 {
-    const kv_status status = request->body.size > SHARED_BODY_BYTES_MAX
-                                 ? gate_caller_take_client(&request->caller, /* lasts */ false)
-                                 : KV_OK;
+    const kv_status status =
+        request->body.size > SHARED_BODY_BYTES_MAX && request->caller.base.client == NULL
+            ? gate_caller_take_client(&request->caller, /* lasts */ false)
+            : KV_OK;
     if (status != KV_OK) {
         http_send_failure(request, status, /* wrote */ false);
         return;
@@ -122,6 +123,11 @@ void http_on_txn(struct http_request *request)
                  "a transaction has \"guards\", \"ops\" and \"else\", and this one has an unknown "
                  "field or another \"op\"; \"lock_token\" and \"lease\" are strings such as "
                  "\"1732700000000.1\"");
+}
+
+void http_on_txn(struct http_request *request)
+{
+    http_commit_in_turn(request, on_txn);
 }
 
 void http_on_call(struct http_request *request)

@@ -74,7 +74,10 @@ export class Gateways {
      * @type {[string, number][]} */
     this.slots = [];
     /** A parameter that a gateway has refused is not sent before this time. */
-    this.refusedUntil = { once: 0, key: 0 };
+    this.refusedUntil = { once: 0, key: 0, turn: 0 };
+    /** These are the lines that turns.js remembers.
+     * @type {Map<string, {until: number, reads: Map<string, any>, writes: Set<string>}>} */
+    this.busy = new Map();
     /** Whether the gateway that answered last is of version 0.8 or later.
      * @type {boolean | undefined} */
     this.named = undefined;

@@ -21,7 +21,7 @@ const STORED_FAILURES = ['EXISTS', 'MISMATCH', 'NOT_FOUND', 'NOT_A_NUMBER', 'OVE
 // After these, no repeat at the same gateway can succeed.
 const UNFIT = ['CERTIFICATE', 'NOT_A_GATEWAY', 'OLD_GATEWAY'];
 // A parameter that a gateway has refused is tried again after this time.
-const REFUSED_MS = 60000;
+export const REFUSED_MS = 60000;
 // A lane other than the main one has this fraction of the connections.
 export const SIDE_LANE = 1 / 4;
 // After an attempt of this length, the repeats of an ordinary request have a lane of their own.
@@ -29,7 +29,7 @@ const SLOW_MS = 1000;
 // After this many different holders of its key, a write queues for its turn.
 const HOLDERS_MAX = 3;
 // A gateway may use this part of the time that is left; its answer needs the rest.
-const QUEUE_PART = 0.9;
+export const QUEUE_PART = 0.9;
 // A waiter that gets no connection asks this often whether its lock is free.
 const LOCK_POLL_MS = 2000;
 // A proxy that normalizes paths leaves such a key alone.

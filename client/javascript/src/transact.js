@@ -28,7 +28,7 @@ import { flag, fromHex, hasCode, hex, metLock, parse, toBytes, toJson, toKeys } 
 
 // Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
 const CHECKED_READS_MAX = 64;
-const OUTDATED_MAX = 4;
+export const OUTDATED_MAX = 4;
 // A read waits so long before the gateway says whether a lock is the cause.
 const LOCK_NOTICE_MS = 250;
 // The attempt after that brief one begins within this time, whatever the client's timeout is.
@@ -173,9 +173,10 @@ export class Transaction {
 }
 
 export class Attempt {
-  /** @param {Plan} plan */
-  constructor(plan) {
+  /** @param {Plan} plan @param {(read: string) => Promise<void>} beforeRead */
+  constructor(plan, beforeRead) {
     this.plan = plan;
+    this.beforeRead = beforeRead;
     this.checks = 0;
     this.ended = false;
     /** @type {string | undefined} */
@@ -187,6 +188,9 @@ export class Attempt {
     this.turn = Promise.resolve();
     /** @type {Map<string, Step>} */
     this.guards = new Map();
+    /** A turn also covers the rows beyond their limits.
+     * @type {Map<string, Step>} */
+    this.scans = new Map();
     /** @type {Map<string, Uint8Array | undefined>} */
     this.values = new Map();
     /** @type {Map<string, {value?: Uint8Array, ttl?: number, keepTtl?: boolean}>} */
@@ -327,6 +331,7 @@ export class Attempt {
     const names = [...new Set(wanted)].filter((name) => !this.values.has(name));
     if (!names.length) return;
     for (const name of names) this.requireInside(name);
+    await this.beforeRead(String(names));
     const keys = names.map(fromHex);
     const present = this.snapshot ? undefined : await this.check(keys);
     const query = { snapshot: this.snapshot };
@@ -383,11 +388,14 @@ export class Attempt {
     const query = { reverse: flag(reverse), versions: 'true', snapshot };
     /** @type {Entry[]} */
     const entries = [];
+    const asked = [low, high];
+    await this.beforeRead(`${asked} ${reverse}`);
     for (let more = !high || low < high; more && entries.length < limit;) {
       const rows = String(Math.min(limit - entries.length, PAGE_ROWS));
       const range = { from: fromHex(low), to: fromHex(high), limit: rows };
       const page = await readPage(plan.http, { ...query, ...range }, plan.call);
       entries.push(...entriesOfPage(page));
+      this.scans.set(String(asked), ['range', ...asked.map(fromHex), page.digest]);
       let covered = [low, high];
       more = Boolean(page.next);
       if (more) {

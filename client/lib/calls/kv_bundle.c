@@ -255,7 +255,7 @@ static enum kv_bundle_kind kind_of(const kv_client *client, const struct client_
 {
     const struct wire_command *command = wanted->command;
     if (wanted->stale_ok || wanted->shared || wanted->aim != NULL || wanted->target.value != 0 ||
-        wanted->least_loaded || wanted->leaves_early || command->no_wait ||
+        wanted->least_loaded || wanted->leaves_early || wanted->turn != 0 || command->no_wait ||
         wire_command_has_token(command) || wire_command_has_session(command) ||
         command->ttl_ms != 0) {
         return KV_BUNDLE_KINDS;

@@ -1,17 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_transact: repeats a transaction until it commits. The body may throw a C++ exception, so this
- * file is compiled with -fexceptions, and cleans up by attributes. */
-#include "client/lib/kv_internal.h"
+/* kv_transact: repeats a transaction until it commits. After a conflict, each attempt waits for a
+ * turn (kv_tx_turns.c). The body may throw a C++ exception, so this file is compiled with -fexceptions,
+ * and cleans up by attributes. */
 #include "client/lib/tx/kv_tx.h"
+#include "client/lib/tx/kv_tx_internal.h"
 
 /* The longest pause before the first retry of kv_transact; it doubles until it passes the limit. */
 #define RETRY_US     1000
 #define RETRY_US_MAX 200000
 
+static void attempts_close(struct tx_attempts *attempts)
+{
+    kv_turn_end(attempts->client, &attempts->turn);
+    kv_tx_free(&attempts->tx);
+    kv_buffer_close(&attempts->uses);
+}
+
 /* Nothing was written, and another attempt may succeed. */
 static bool is_transient(kv_status status)
 {
     return status == KV_CONFLICT || status == KV_LOCKED || status == KV_UNAVAILABLE;
+}
+
+/* Wait until the next attempt may begin. False: no time is left for it. */
+static bool await_next(struct tx_attempts *attempts)
+{
+    kv_client *client = attempts->client;
+    kv_turn_end(client, &attempts->turn);
+    if (attempts->tx->failure == KV_CONFLICT) {
+        attempts->conflicts++;
+        kv_tx_take_turn(attempts);
+    }
+    if (attempts->turn.id != 0 || client->interrupted) {
+        return true;
+    }
+    const uint64_t delay_us = kv_random() % attempts->pause_us;
+    if (kv_now_us() + delay_us >= attempts->until_us) {
+        return false;
+    }
+    kv_run_for(client, delay_us);
+    if (attempts->pause_us < RETRY_US_MAX) {
+        attempts->pause_us *= 2;
+    }
+    return true;
 }
 
 kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
@@ -25,37 +56,31 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
     if (timeout_ms == 0) {
         timeout_ms = client->timeout_ms;
     }
-    const uint64_t until_us =
-        timeout_ms > UINT32_MAX ? UINT64_MAX : kv_now_us() + timeout_ms * 1000;
-    uint64_t pause_us = RETRY_US;
+    __attribute__((cleanup(attempts_close))) struct tx_attempts attempts = {
+        .client = client,
+        .until_us = timeout_ms > UINT32_MAX ? UINT64_MAX : kv_now_us() + timeout_ms * 1000,
+        .pause_us = RETRY_US,
+        .first_read = (uintptr_t)body};
     for (;;) {
-        __attribute__((cleanup(kv_tx_free))) kv_tx *tx = NULL;
-        kv_status status = kv_tx_begin(client, &tx);
+        kv_tx_free(&attempts.tx);
+        kv_status status = kv_tx_begin(client, &attempts.tx);
         if (status != KV_OK) {
             return status;
         }
+        attempts.tx->attempts = &attempts;
         kv_status failure = KV_OK;
-        status = kv_tx_conclude(tx, body(tx, context), &failure);
-        const bool again = is_transient(failure);
-        const uint64_t delay_us = again ? kv_random() % pause_us : 0;
-        if (!again || kv_now_us() + delay_us >= until_us) {
-            if (failure == KV_CONFLICT) {
-                kv_set_error(
-                    client,
-                    "another client has changed what the transaction read, and no time is left to "
-                    "retry; add to totals with KV_OP_INCR instead of reading them, or run the "
-                    "logic as a "
-                    "procedure; if all its keys are known beforehand, lock them and call "
-                    "kv_tx_use_lock");
-            }
+        status = kv_tx_conclude(attempts.tx, body(attempts.tx, context), &failure);
+        if (status == KV_OK) {
+            kv_tx_note_commit(&attempts);
+        }
+        if (!is_transient(failure)) {
             return status;
         }
-        kv_run_for(client, delay_us);
+        if (!await_next(&attempts)) {
+            return failure == KV_CONFLICT ? kv_tx_give_up(attempts.tx) : status;
+        }
         if (client->interrupted) {
             return KV_INTERRUPTED;
-        }
-        if (pause_us < RETRY_US_MAX) {
-            pause_us *= 2;
         }
     }
 }

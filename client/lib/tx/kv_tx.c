@@ -135,9 +135,11 @@ static kv_status note_read(kv_tx *tx, kv_slice key, kv_bytes version, size_t val
 {
     struct tx_key *known = kv_tx_find(tx, key);
     if (known != NULL && known->read) {
-        return kv_slice_equal(slice_of(version), kv_slice_of(known->version, known->version_size))
-                   ? KV_OK
-                   : kv_tx_conflict(tx);
+        if (kv_slice_equal(slice_of(version), kv_slice_of(known->version, known->version_size))) {
+            return KV_OK;
+        }
+        tx->changed = (struct wire_turn_use){.writes = true, .range.from = name_of(known)};
+        return kv_tx_conflict(tx);
     }
     if (is_full(tx)) {
         return kv_tx_too_large(tx);
@@ -258,13 +260,14 @@ static bool begin_reread(kv_tx *tx, uint32_t count)
 }
 
 /* [SN24] `digest` is the first of the answer's rows for the ranges. */
-static bool ranges_hold(const kv_tx *tx, const struct wire_row *digest)
+static bool ranges_hold(kv_tx *tx, const struct wire_row *digest)
 {
     for (const struct tx_range *kept = tx->ranges; kept < tx->ranges + tx->range_count; kept++) {
         if (kept->deletes) {
             continue;
         }
         if (!kv_slice_equal(digest->value, kv_slice_of(kept->digest, sizeof kept->digest))) {
+            tx->changed = (struct wire_turn_use){true, /* is_range */ true, kept->range};
             return false;
         }
         digest++;
@@ -278,6 +281,9 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
 {
     kv_client *client = tx->client;
     const kv_result *found = NULL;
+    if (client->sealed == NULL && client->discovery.welcomes == 0) {
+        (void)kv_find_cluster(client, tx->until_us); /* The feature level is not known yet. */
+    }
     if (client->sealed != NULL || tx->lock.clock != 0 || tx->read_bytes > REREAD_BYTES_MAX ||
         tx->guards + count > kv_client_steps_max(client) || !begin_reread(tx, count)) {
         return false;
@@ -339,6 +345,15 @@ kv_status kv_tx_check(kv_tx *tx)
         return status;
     }
     return run_guarded(tx, (kv_op){0}, WIRE_FORM_PLAIN, &checked);
+}
+
+void kv_tx_find_cause(kv_tx *tx)
+{
+    if (!tx->changed.writes) {
+        tx->until_us = kv_now_us() + TX_QUESTION_US;
+        (void)read_unordered(tx, /* count */ 0, &(kv_status){KV_OK});
+    }
+    (void)kv_tx_conflict(tx);
 }
 
 /* Do to the row what an INCR does. Its new value is in `room`. */
@@ -503,7 +518,15 @@ static kv_status execute(kv_tx *tx)
                     "a lock covers no range; list the keys beforehand, or leave out the lock")) {
         return KV_INVALID;
     }
-    if (op->code == KV_OP_GET || op->code == KV_OP_MGET) {
+    const bool gets = op->code == KV_OP_GET || op->code == KV_OP_MGET;
+    if (tx->attempts != NULL && !tx->attempts->has_read && (gets || kv_reads_range(op->code))) {
+        kv_tx_before_read(tx->attempts);
+        if (tx->client->interrupted) {
+            return KV_INTERRUPTED;
+        }
+        (void)kv_read_op(tx->client, op);
+    }
+    if (gets) {
         return op->code == KV_OP_GET ? get(tx, &op->key, 1) : get(tx, op->keys, op->count);
     }
     if (op->code == KV_OP_PUT || op->code == KV_OP_MPUT || op->code == KV_OP_DELETE) {
@@ -550,6 +573,9 @@ static kv_status commit(kv_tx *tx)
                       .no_wait = tx->lock.clock == 0,
                       .ttl_ms = tx->ttl_ms,
                       .session = tx->session};
+    if (tx->attempts != NULL && tx->attempts->turn.id != 0) {
+        kv_turn_name(tx->client, tx->attempts->turn.id | WIRE_TURN_COMMITS);
+    }
     return tx->writes == 0 ? KV_OK : run_guarded(tx, op, form, &done);
 }
 
@@ -560,6 +586,9 @@ static void work(kv_client *client, void *context)
     KV_ASSERT(tx->fetched_count == 0 && tx->guards + tx->writes <= KV_TXN_STEPS_MAX);
     tx->until_us = kv_deadline_of(client, tx->op != NULL ? tx->op : &(kv_op){0});
     tx->status = tx->op != NULL ? execute(tx) : commit(tx);
+    if (tx->status == KV_CONFLICT && tx->attempts == NULL) { /* kv_transact does so at its end. */
+        kv_tx_find_cause(tx);
+    }
 }
 
 /* Run an operation of the transaction, or with `op` NULL its commit. */
@@ -631,6 +660,9 @@ void kv_tx_free(kv_tx **tx)
     for (uint32_t i = 0; *tx != NULL && i < (*tx)->key_count; i++) {
         kv_buffer_close(&(*tx)->keys[i]->value);
         kv_free((*tx)->keys[i]);
+    }
+    if (*tx != NULL) {
+        kv_buffer_close(&(*tx)->asked);
     }
     kv_free(*tx);
     *tx = NULL;

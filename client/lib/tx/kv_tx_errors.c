@@ -7,19 +7,19 @@
 /* An error shows this many characters of a key, which leaves room for its advice. */
 #define SHOWN_BYTES_MAX 200
 
-/* The search for a cause must not hold up the caller for a whole timeout. */
-#define QUESTION_US 1000000
-
 struct shown_key {
     char text[SHOWN_BYTES_MAX + sizeof "\\xff..."];
 };
 
-static struct shown_key show(kv_slice key)
+/* A conflict's advice is long, and a range has two bounds. */
+#define SHOWN_CAUSE_BYTES_MAX 64
+
+static struct shown_key show_up_to(kv_slice key, size_t bytes_max)
 {
     struct shown_key shown;
     size_t at = 0;
     size_t i = 0;
-    for (; i < key.size && at < SHOWN_BYTES_MAX; i++) {
+    for (; i < key.size && at < bytes_max; i++) {
         const uint8_t byte = key.data[i];
         const bool is_plain = byte >= ' ' && byte <= '~' && byte != '\\';
         at += (size_t)snprintf(shown.text + at, sizeof shown.text - at, is_plain ? "%c" : "\\x%02x",
@@ -27,6 +27,11 @@ static struct shown_key show(kv_slice key)
     }
     (void)snprintf(shown.text + at, sizeof shown.text - at, "%s", i < key.size ? "..." : "");
     return shown;
+}
+
+static struct shown_key show(kv_slice key)
+{
+    return show_up_to(key, SHOWN_BYTES_MAX);
 }
 
 kv_status kv_tx_too_large(kv_tx *tx)
@@ -38,9 +43,42 @@ kv_status kv_tx_too_large(kv_tx *tx)
     return KV_TOO_LARGE;
 }
 
+static void set_conflict(kv_tx *tx, const char *advice)
+{
+    const char *const what = "another client has changed what the transaction read";
+    const struct shown_key from = show_up_to(tx->changed.range.from, SHOWN_CAUSE_BYTES_MAX);
+    if (!tx->changed.writes) {
+        kv_set_error(tx->client, "%s%s", what, advice);
+    } else if (!tx->changed.is_range) {
+        kv_set_error(tx->client, "%s (the key '%s')%s", what, from.text, advice);
+    } else {
+        kv_set_error(tx->client, "%s (the range from '%s' to '%s')%s", what, from.text,
+                     show_up_to(tx->changed.range.to, SHOWN_CAUSE_BYTES_MAX).text, advice);
+    }
+}
+
 kv_status kv_tx_conflict(kv_tx *tx)
 {
-    kv_set_error(tx->client, "another client has changed what the transaction read");
+    set_conflict(tx, "");
+    return KV_CONFLICT;
+}
+
+static void give_up_work(kv_client *client, void *context)
+{
+    (void)client;
+    kv_tx_find_cause(context);
+    set_conflict(context,
+                 ", and no time is left to retry; use a guarded kv_txn if the store can test the "
+                 "condition, add to totals with KV_OP_INCR instead of reading them, or run the "
+                 "logic as a procedure; if all its keys are known beforehand, lock them and call "
+                 "kv_tx_use_lock");
+}
+
+kv_status kv_tx_give_up(kv_tx *tx)
+{
+    KV_ASSERT(tx->failure == KV_CONFLICT);
+    (void)kv_try(tx->client, give_up_work, tx);
+    kv_tx_forget_fetched(tx);
     return KV_CONFLICT;
 }
 
@@ -85,7 +123,7 @@ static bool lists(const kv_result *locks, kv_bytes key)
 static const kv_step *find_unlocked(kv_tx *tx, const kv_op *txn)
 {
     KV_ASSERT(txn->steps == txn->guards + txn->guard_count);
-    const kv_op question = {.code = KV_OP_LOCKS, .deadline_us = kv_now_us() + QUESTION_US};
+    const kv_op question = {.code = KV_OP_LOCKS, .deadline_us = kv_now_us() + TX_QUESTION_US};
     const struct kv_variant variant = {.locks_number = -(int64_t)(tx->lock.clock & INT64_MAX),
                                        .locks_of = &question};
     const kv_result *locks = NULL;

@@ -8,6 +8,9 @@
 #include "client/lib/kv_variant.h"
 #include "partition/command/kv_number.h"
 
+/* The search for a failure's cause must not hold up the caller for a whole timeout. */
+#define TX_QUESTION_US 1000000
+
 enum tx_write { TX_UNWRITTEN, TX_PUT, TX_DELETE, TX_INCR };
 
 struct tx_key {
@@ -29,6 +32,18 @@ struct tx_range {
     uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
 };
 
+/* The attempts of one kv_transact share this. */
+struct tx_attempts {
+    kv_client *client;
+    uint64_t until_us, pause_us;
+    uint32_t conflicts;
+    uint64_t first_read; /* a hash of the body's address, and then of its first read too */
+    bool has_read;
+    struct kv_buffer uses;
+    struct kv_turn_grant turn;
+    kv_tx *tx; /* the last attempt */
+};
+
 struct kv_tx {
     kv_client *client;
     kv_status failure; /* the first one, which every later call returns */
@@ -40,7 +55,10 @@ struct kv_tx {
     bool has_life; /* a PUT or INCR has fixed the next two */
     uint32_t ttl_ms;
     kv_token session;
-    kv_token lock; /* zero: none */
+    kv_token lock;                /* zero: none */
+    struct tx_attempts *attempts; /* NULL, unless kv_transact runs it */
+    struct kv_buffer asked;       /* the whole range of each scan, as in wire_turn_add_use */
+    struct wire_turn_use changed; /* the cause of the conflict, if `writes` is set */
 
     /* The state of the kv_tx_execute or kv_tx_commit that is running. */
     const kv_op *op;
@@ -48,7 +66,7 @@ struct kv_tx {
     kv_status status;
     uint64_t until_us;
     uint32_t fetched_count;
-    kv_result *fetched[KV_TXN_STEPS_MAX + 3]; /* that `rows` borrow from */
+    kv_result *fetched[KV_TXN_STEPS_MAX + 4]; /* that `rows` borrow from */
 
     /* These arrays are not cleared: only the elements below their counts are ever set. */
     struct tx_key *keys[KV_TXN_STEPS_MAX]; /* ascending */
@@ -108,6 +126,18 @@ void kv_tx_forget_fetched(kv_tx *tx);
 /* [SN12] Check that all reads so far hold at one moment. */
 kv_status kv_tx_check(kv_tx *tx);
 
+/* After a conflict whose cause is unknown, read everything again to find it. */
+void kv_tx_find_cause(kv_tx *tx);
+
+/* ---- kv_tx_turns.c: for the attempts of kv_transact ---- */
+
+/* client->command is a read that the transaction is about to make. This may overwrite it. */
+void kv_tx_before_read(struct tx_attempts *attempts);
+
+/* Call these outside of kv_try, after the last attempt has had a conflict or has committed. */
+void kv_tx_take_turn(struct tx_attempts *attempts);
+void kv_tx_note_commit(struct tx_attempts *attempts);
+
 /* ---- kv_tx_scan.c ---- */
 
 /* Run a SCAN, SCAN_REVERSE, KEYS or COUNT, which kv_read_op has just accepted. */
@@ -117,6 +147,9 @@ kv_status kv_tx_scan(kv_tx *tx, const kv_op *op);
 
 kv_status kv_tx_conflict(kv_tx *tx);
 kv_status kv_tx_too_large(kv_tx *tx);
+
+/* The attempt has had a conflict, and is the last. Call this outside of kv_try. */
+kv_status kv_tx_give_up(kv_tx *tx);
 
 /* An increment of this key has failed with KV_NOT_A_NUMBER or KV_OVERFLOW. */
 kv_status kv_tx_bad_increment(kv_tx *tx, kv_status status, kv_slice key);

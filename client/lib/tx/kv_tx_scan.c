@@ -143,6 +143,8 @@ kv_status kv_tx_scan(kv_tx *tx, const kv_op *op)
     int64_t total = 0;
     if (wire_range_is_empty(page.rest)) {
         page.more = false;
+    } else if (tx->attempts != NULL && tx->asked.size < WIRE_TURN_BYTES_MAX) {
+        wire_turn_add_use(&tx->asked, (struct wire_turn_use){.is_range = true, .range = page.rest});
     }
     while (page.more && (counts || page.count == 0)) {
         const kv_status status = read_page(tx, &page);

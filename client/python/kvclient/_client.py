@@ -69,7 +69,7 @@ class Client(Operations):
                 raise TypeError("transact cannot run a generator; return a list instead")
             return value
 
-        return block(self._transact(run, prefix, lock, leader, timeout))
+        return block(self._transact(run, function, prefix, lock, leader, timeout))
 
 
 class AsyncClient:
@@ -139,4 +139,4 @@ class AsyncClient:
                 raise TypeError("the function of transact has returned work instead of awaiting it")
             return value
 
-        return await self._inner._transact(run, prefix, lock, leader, timeout)
+        return await self._inner._transact(run, function, prefix, lock, leader, timeout)

@@ -71,6 +71,7 @@ class Process:
         self.idle: dict[int, deque[socket.socket]] = defaultdict(deque)
         self.lanes = Lanes()
         self.slots: list[tuple[str, int]] = []  # The free ones, with their next numbers.
+        self.busy: dict[Hashable, Any] = {}  # The lines that _turns.py remembers.
         self.shutdown = Signal()
         self.releases: set[Callable[[], None]] = set()  # One for each living lock and lease.
         self.granting: set[Exchange] = set()  # These may still bring a lock.
@@ -107,7 +108,7 @@ class Gateways:
         ]
         self.current = 0
         # A parameter that a gateway has refused is not sent before this time.
-        self.refused_until = {"once": -math.inf, "key": -math.inf}
+        self.refused_until = {"once": -math.inf, "key": -math.inf, "turn": -math.inf}
         # Whether the gateway that answered last is of version 0.8 or later.
         self.named: bool | None = None
         self.ready_at = [-math.inf] * len(urls)

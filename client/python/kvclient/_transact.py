@@ -18,7 +18,7 @@ import operator
 import re
 import sys
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
@@ -92,11 +92,13 @@ def bounds(prefix: bytes, start: bytes, end: bytes) -> tuple[bytes, bytes]:
 class Transaction:
     """One attempt of `transact`. Its reads see one moment, and its own writes."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, before_read: Callable[[Hashable], Awaitable[None]]) -> None:
+        self._before_read = before_read
         self._plan, self._snapshot, self._checks, self._ended = plan, "", 0, False
         self._blocks = plan.call.blocks
         self._failure: Error | None = None
         self._guards: list[Step] = []
+        self._scans: dict[Hashable, Step] = {}  # A turn also covers the rows beyond their limits.
         self._values: dict[bytes, bytes | None] = {}
         self._writes: dict[bytes, Write] = {}
         self._addends: dict[bytes, int] = {}  # These keys are not in _writes.
@@ -300,6 +302,7 @@ class Transaction:
     async def _read(self, keys: Sequence[bytes]) -> list[Entry | None]:
         for key in keys:
             self._require_inside(key)
+        await self._before_read(tuple(keys))
         if not await self._has_snapshot() and (entries := await self._check(keys)):
             return entries
         query = {"snapshot": self._snapshot}
@@ -350,8 +353,9 @@ class Transaction:
 
     async def _scan(self, low: bytes, high: bytes, limit: int, reverse: bool) -> list[Entry]:
         entries: list[Entry] = []
+        await self._before_read((low, high, reverse))
         snapshot = self._snapshot if await self._has_snapshot() else None
-        more = not high or low < high
+        more, asked = not high or low < high, (low, high)
         while more and len(entries) < limit:
             rows = str(min(limit - len(entries), PAGE_ROWS))
             page = await read_page(
@@ -373,6 +377,7 @@ class Transaction:
                 covered = (edge, high) if reverse else (low, edge)
                 low, high = (low, edge) if reverse else (edge, high)
             guard = ("range", *covered, page["digest"])
+            self._scans[asked] = ("range", *asked, page["digest"])
             if guard not in self._guards:
                 self._guards.append(guard)
         # A single page in ascending order comes from a snapshot of its own.

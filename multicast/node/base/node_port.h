@@ -94,6 +94,12 @@ void node_port_count_keys(const struct node_port *port, uint64_t keys);
  * longer. */
 uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token);
 
+struct node_log_marks {
+    kv_index last;      /* including uncommitted entries */
+    kv_index delivered; /* All messages up to here are delivered. */
+};
+struct node_log_marks node_port_log_marks(const struct node_port *port);
+
 /* Send a SIGNAL, SIGNAL_REQUEST, SIGNAL_ACK or FORWARD to `to` if that is set, or else to the
  * leader or all replicas of its group. Sender and speaker are filled in. The message may be
  * lost. */

@@ -240,6 +240,12 @@ uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t tok
     return client_us > node->round_trip_us ? client_us : node->round_trip_us;
 }
 
+struct node_log_marks node_port_log_marks(const struct node_port *port)
+{
+    const struct order *order = port->member->order;
+    return (struct node_log_marks){raft_last(order_raft(order)), order_delivered_through(order)};
+}
+
 void node_port_refuse_read(const struct node_port *port, uint64_t token)
 {
     struct node_member *member = port->member;

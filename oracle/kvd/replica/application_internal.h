@@ -13,6 +13,7 @@
 #include "partition/kv/kv_barriers.h"
 #include "partition/kv/kv_machine.h"
 #include "partition/kv/writers/kv_pause.h"
+#include "partition/kv/writers/kv_turns.h"
 
 struct application {
     kv_group_id group;
@@ -26,6 +27,7 @@ struct application {
     struct kv_barriers barriers;
     const struct wire_directory *map; /* the node's; NULL before the first delivery */
     struct kv_pause pause;
+    struct kv_turns turns;
     const struct wire_freezes *freezes; /* the machine's; never NULL */
     struct application_hold {
         uint64_t revision; /* the revision of `freezes` at the last tick */
@@ -109,6 +111,19 @@ void application_drop_read(void *state, uint64_t token);
 bool application_stale_read(void *state, kv_slice body, struct node_read_answer *ret);
 bool application_changes(const void *state, uint64_t position, const struct node_watching *watching,
                          struct kv_buffer *ret_bytes, struct node_changes *ret);
+
+/* ---- turns.c ---- */
+
+/* Step the line, and carry out its effects. */
+void application_follow_turns(struct application *application, const struct node_port *port);
+
+/* Take the TURN that was just decoded. */
+void application_ask_turn(struct application *application, const struct node_port *port,
+                          uint64_t token);
+
+/* Return ADMIT, PAUSED if a turn holds the request, or STUCK if that is a bundle. */
+enum node_admission application_admit_beside_turns(struct application *application,
+                                                   const struct wire_request *request);
 
 /* ---- report.c ---- */
 

@@ -66,6 +66,10 @@ uint64_t application_read(void *state, const struct node_port *port, uint64_t to
     kv_slice key;
     if (!is_read(application, body)) {
         node_port_refuse_read(port, token);
+    } else if (application->command.op == WIRE_OP_TURN) {
+        const uint64_t work = application->command.values[0].size;
+        application_ask_turn(application, port, token);
+        return work;
     } else if (asks_position(application)) {
         answer_position(application, port, token);
         return 0;
@@ -92,12 +96,14 @@ void application_drop_read(void *state, uint64_t token)
 {
     struct application *application = state;
     engine_drop_read(application->engine, token);
+    kv_turns_drop_read(&application->turns, token);
 }
 
 bool application_stale_read(void *state, kv_slice body, struct node_read_answer *ret)
 {
     struct application *application = state;
-    if (!is_read(application, body) || asks_position(application)) {
+    if (!is_read(application, body) || asks_position(application) ||
+        application->command.op == WIRE_OP_TURN) {
         return false;
     }
     ret->timestamp = engine_cursor(application->engine);

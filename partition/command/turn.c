@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* turn: see the header. A use is packed as its flags and its two bounds. */
+#include "partition/command/turn.h"
+
+#include "multicast/base/assert.h"
+#include "multicast/base/little_endian.h"
+#include "multicast/wire/packer.h"
+
+enum { USE_WRITES = 1, USE_IS_RANGE = 2 };
+
+void wire_turn_add_use(struct kv_buffer *uses, struct wire_turn_use use)
+{
+    KV_ASSERT(use.range.from.size <= KV_KEY_BYTES_MAX && use.range.to.size <= KV_KEY_BYTES_MAX);
+    wire_pack_uint(uses, (use.writes ? USE_WRITES : 0) | (use.is_range ? USE_IS_RANGE : 0));
+    wire_pack_bytes(uses, use.range.from);
+    wire_pack_bytes(uses, use.range.to);
+}
+
+bool wire_turn_next_use(struct wire_reader *uses, struct wire_turn_use *ret)
+{
+    if (uses->status != STATUS_OK || uses->at == uses->end) {
+        return false;
+    }
+    const uint64_t flags = wire_read_uint(uses, USE_WRITES | USE_IS_RANGE);
+    ret->writes = (flags & USE_WRITES) != 0;
+    ret->is_range = (flags & USE_IS_RANGE) != 0;
+    ret->range.from = wire_read_bytes(uses, KV_KEY_BYTES_MAX);
+    ret->range.to = wire_read_bytes(uses, ret->is_range ? KV_KEY_BYTES_MAX : 0);
+    return uses->status == STATUS_OK;
+}
+
+void wire_turn_begin(struct wire_command *command, uint64_t id, uint32_t attempt, kv_slice uses,
+                     uint8_t room[sizeof(uint64_t)])
+{
+    kv_le_put_u64(room, id);
+    wire_command_begin(command, WIRE_OP_TURN);
+    command->keys[command->key_count++] = kv_slice_of(room, sizeof id);
+    command->values[command->value_count++] = uses;
+    command->number = attempt;
+}
+
+uint64_t wire_turn_id(const struct wire_command *command)
+{
+    KV_ASSERT(command->op == WIRE_OP_TURN);
+    if (command->keys[0].size != sizeof(uint64_t) ||
+        command->values[0].size > WIRE_TURN_BYTES_MAX) {
+        return 0;
+    }
+    const uint64_t id = kv_le_get_u64(command->keys[0].data);
+    struct wire_reader uses = wire_reader_of(command->values[0]);
+    struct wire_turn_use use;
+    uint32_t count = 0;
+    while (wire_turn_next_use(&uses, &use)) {
+        count++;
+    }
+    const bool is_valid = uses.status == STATUS_OK && count <= WIRE_TURN_USES_MAX;
+    return is_valid && (id & WIRE_TURN_COMMITS) == 0 ? id : 0;
+}
