@@ -381,6 +381,8 @@ enum status file_publish(const char *path, kv_slice bytes, struct file_error *er
     return status;
 }
 
+#define FILE_LOAD_FIRST_BYTES ((size_t)2 * 1024 * 1024)
+
 enum status file_load(struct file_io *io, const char *path, size_t most, struct kv_buffer *ret,
                       struct file_error *error)
 {
@@ -390,9 +392,17 @@ enum status file_load(struct file_io *io, const char *path, size_t most, struct 
         const enum status status = file_fail_call(error, handle, path, "cannot open");
         return handle == -ENOENT ? STATUS_NOT_FOUND : status;
     }
-    kv_buffer_reserve(ret, most + 1);
-    const enum status status =
-        file_read(io, handle, path, ret->data + ret->size, most + 1, 0, &size, error);
+    enum status status = STATUS_OK;
+    /* Memory follows the file's size, which may be far below the limit. */
+    for (size_t room = 0; status == STATUS_OK && size == room && size <= most;) {
+        size_t got = 0;
+        room = room == 0 ? FILE_LOAD_FIRST_BYTES : 2 * room;
+        room = room > most ? most + 1 : room;
+        kv_buffer_reserve(ret, room);
+        status = file_read(io, handle, path, ret->data + ret->size + size, room - size, size, &got,
+                           error);
+        size += got;
+    }
     file_close(io, &handle);
     if (status == STATUS_OK && size > most) {
         return file_fail(error, STATUS_TOO_LARGE, "%s: larger than %zu bytes", path, most);
