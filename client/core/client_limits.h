@@ -150,6 +150,8 @@ static inline bool client_limits_are_large(struct client_limits limits)
 #define CLIENT_WHY_BORROWING                                                                       \
     "a call that borrows keys requires feature level 38; upgrade all nodes to 0.11"
 
+#define CLIENT_WHY_RECEIPT "a call's receipt requires feature level 43; upgrade all nodes to 0.12"
+
 #define CLIENT_WHY_TTL                                                                             \
     "keeping a TTL, and a TTL of over 49 days, require feature level 27; upgrade all nodes"
 

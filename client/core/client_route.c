@@ -280,6 +280,9 @@ static const char *client_refusal_of(const struct client *client,
     if (operation->sendings > 0) {
         return NULL;
     }
+    if (command->receipt.size > 0 && client->level.number < WIRE_LEVEL_RECEIPTS) {
+        return CLIENT_WHY_RECEIPT;
+    }
     if (operation->borrows && client->level.number < WIRE_LEVEL_BORROWING) {
         return CLIENT_WHY_BORROWING;
     }

@@ -105,7 +105,7 @@ func New(config Config) (*Client, error) {
 // Close closes the idle connections. Calls, watches, locks and leases go on.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
-// A write is repeated under one receipt, and a call only while it was not executed.
+// A request is repeated under one receipt, or else only while it was not executed.
 type request struct {
 	method, path, key   string
 	query, headers      params

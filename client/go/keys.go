@@ -4,6 +4,7 @@ package kv
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -167,8 +168,8 @@ func (c *Client) Where(ctx context.Context, key string) (int, error) {
 	return answer.Result[0].Partition, err
 }
 
-// Call calls a procedure, which may wait for so long. A call that may have been executed is not
-// repeated.
+// Call calls a procedure exactly once, and may fail with ErrResultsLost. The procedure may wait for
+// so long; with a wait, a call that may have been executed is not repeated.
 func (c *Client) Call(
 	ctx context.Context, tag, procedure string, argument []byte, wait time.Duration,
 ) ([]byte, error) {
@@ -191,8 +192,8 @@ func (c *Client) CallBorrowing(
 func (c *Client) call(
 	ctx context.Context, tag, procedure string, argument []byte, wait time.Duration, keys Borrowed,
 ) ([]byte, error) {
-	var answer struct{ Result data }
-	r := request{path: "/v1/call", call: true, expects: "result", quiet: wait}
+	var answer map[string]json.RawMessage
+	r := request{path: "/v1/call", call: true, takesSlot: wait == 0, expects: "result", quiet: wait}
 	r.patience = c.config.AttemptTimeout + wait
 	fields := object{"tag": encode(tag), "procedure": procedure, "argument": encode(argument),
 		"wait_ms": milliseconds(wait)}
@@ -206,6 +207,13 @@ func (c *Client) call(
 			fields[field] = encoded
 		}
 	}
-	err := c.post(ctx, r, fields, &answer)
-	return answer.Result, err
+	if err := c.post(ctx, r, fields, &answer); err != nil {
+		return nil, err
+	}
+	var result data
+	if json.Unmarshal(answer["result"], &result) != nil {
+		const text = "executed once, but the result was too large to keep"
+		return nil, fail(ErrResultsLost, "RESULTS_LOST", text)
+	}
+	return result, nil
 }

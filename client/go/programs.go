@@ -86,7 +86,7 @@ func (c *Client) ShowProgram(ctx context.Context, name string) ([]byte, error) {
 
 func programPath(name string) string { return "/v1/programs/" + url.QueryEscape(name) }
 
-// Like a call, a change is not repeated once it may have been executed.
+// A change is not repeated once it may have been executed.
 func (c *Client) changeProgram(ctx context.Context, r request, name string) ([]int, error) {
 	var answer struct{ Result struct{ Unconfirmed []int } }
 	r.path, r.call, r.expects = programPath(name), true, "result"

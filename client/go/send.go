@@ -56,6 +56,7 @@ type sending struct {
 	slot           slot
 	idempotencyKey string
 	gateway        int32
+	hasReceipt     bool // For a call, each attempt decides this.
 	inDoubt        bool
 	holders        map[string]bool
 	unfit          map[int32]bool // No repeat at these gateways can succeed.
@@ -78,11 +79,11 @@ func (c *Client) send(ctx context.Context, r request, result any) (*answer, erro
 	if r.timeout == 0 {
 		r.timeout = c.timeout()
 	}
-	if r.write {
+	if r.write || r.call && r.takesSlot {
 		r.timeout = shorter(r.timeout, repeatMax)
 	}
 	s := &sending{request: r, client: c, began: time.Now(), gateway: -1, unfit: map[int32]bool{}}
-	s.holders = map[string]bool{}
+	s.holders, s.hasReceipt = map[string]bool{}, r.write
 	defer s.freeSlot()
 	for tries := 0; ; tries++ {
 		a, e := s.attempt(ctx, result)
@@ -94,8 +95,8 @@ func (c *Client) send(ctx context.Context, r request, result any) (*answer, erro
 			if holder := a.Header.Get("Kv-Holder"); holder != "" && len(s.holders) < holdersMax {
 				s.holders[holder] = true
 			}
-			replayed := a.Header.Get("Idempotent-Replayed") != ""
-			if a.StatusCode == 412 || storedFailures[e.Code] || replayed {
+			marked := a.Header.Get("Idempotent-Replayed") != "" || a.Header.Get("Kv-Receipt") != ""
+			if a.StatusCode == 412 || storedFailures[e.Code] || marked {
 				return nil, e
 			}
 		}
@@ -141,7 +142,8 @@ func (s *sending) movesOn(e *Error) bool {
 		return false
 	}
 	if e.Kind != ErrInDoubt && e.Kind != ErrUnavailable {
-		return s.write && e.Code == "LOCKED"
+		// A call waits for a lock only to learn what has become of an earlier attempt.
+		return s.hasReceipt && (s.write || s.inDoubt) && e.Code == "LOCKED"
 	}
 	s.client.leave(s.gateway)
 	if e.Code == "CERTIFICATE" || e.Code == "NOT_A_GATEWAY" || e.Code == "OLD_GATEWAY" {
@@ -152,7 +154,7 @@ func (s *sending) movesOn(e *Error) bool {
 		// The time in line for a lock was no failure.
 		s.began = time.Now().Add(shorter(0, time.Until(trustedUntil)))
 	}
-	return !(s.inDoubt && s.call) && len(s.unfit) < len(s.client.config.Gateways)
+	return (s.hasReceipt || !s.inDoubt) && len(s.unfit) < len(s.client.config.Gateways)
 }
 
 func (s *sending) aborted(ctx context.Context, waiting string) *Error {
@@ -243,6 +245,7 @@ func (s *sending) exchange(ctx context.Context, result any) (*answer, *Error) {
 		case lacks == "once" && s.inDoubt: // A receipt of the other kind would not find it.
 			return nil, fail(ErrInDoubt, "OLD_GATEWAY",
 				"this gateway cannot look up an earlier attempt")
+		case lacks == "once" && s.call:
 		case lacks == "once":
 			s.idempotencyKey = hex.EncodeToString(random(16))
 		case lacks == "key":
@@ -273,6 +276,19 @@ func (s *sending) networkError(ctx context.Context, a *answer, err error) *Error
 	return &Error{ErrUnavailable, code, address + ": " + err.Error(), err}
 }
 
+// The caller holds the client's mutex.
+func (s *sending) takeSlot() {
+	c := s.client
+	if last := len(c.slots) - 1; last >= 0 {
+		s.slot, c.slots = c.slots[last], c.slots[:last]
+	} else {
+		s.slot = slot{hex.EncodeToString(random(16)), 1}
+	}
+}
+
+// callsAt names the slots of a gateway's calls among the refused parameters.
+func callsAt(gateway int32) string { return fmt.Sprint("calls at ", gateway) }
+
 // A write takes its slot only now, so that those in the queue need none.
 func (s *sending) form(ctx context.Context) request {
 	c, r := s.client, s.request
@@ -282,14 +298,18 @@ func (s *sending) form(ctx context.Context) request {
 	if unsafeInPath && time.Now().After(c.refusedUntil["key"]) {
 		r.path, r.key, r.query = "/v1/key", "", r.query.with("key", r.key)
 	}
-	switch last := len(c.slots) - 1; {
+	switch {
+	case r.call && r.takesSlot:
+		// An older gateway would ignore an Idempotency-Key here, but refuses a slot.
+		s.hasReceipt = s.inDoubt || time.Now().After(c.refusedUntil[callsAt(s.gateway)])
+		if s.hasReceipt && s.slot.name == "" {
+			s.takeSlot()
+		}
 	case !r.write || s.slot.name != "" || s.idempotencyKey != "":
 	case !r.takesSlot || !c.named.Load() || time.Now().Before(c.refusedUntil["once"]):
 		s.idempotencyKey = hex.EncodeToString(random(16))
-	case last < 0:
-		s.slot = slot{hex.EncodeToString(random(16)), 1}
 	default:
-		s.slot, c.slots = c.slots[last], c.slots[:last]
+		s.takeSlot()
 	}
 	if len(s.holders) == holdersMax || r.path == "/v1/locks" {
 		left := shorter(r.timeout-time.Since(s.began), r.patience)
@@ -301,7 +321,7 @@ func (s *sending) form(ctx context.Context) request {
 	}
 	if s.idempotencyKey != "" {
 		r.headers = r.headers.with("Idempotency-Key", s.idempotencyKey)
-	} else if r.write {
+	} else if s.hasReceipt {
 		r.query = r.query.with("once", fmt.Sprint(s.slot.name, ".", s.slot.number))
 	}
 	r.path = target(r.path, r.key, r.query)
@@ -319,9 +339,13 @@ func (c *Client) noteRefusal(r request, a *answer) (lacks string) {
 		lacks = "once"
 	}
 	if lacks != "" {
+		refused := lacks
+		if r.call {
+			refused = callsAt(a.gateway)
+		}
 		c.mutex.Lock()
 		defer c.mutex.Unlock()
-		c.refusedUntil[lacks] = time.Now().Add(refusedFor)
+		c.refusedUntil[refused] = time.Now().Add(refusedFor)
 	}
 	return lacks
 }

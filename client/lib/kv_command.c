@@ -563,7 +563,7 @@ static kv_status kv_add_call(kv_client *client, const kv_op *op)
         }
     }
     const struct wire_call call = {kv_slice_of_bytes(op->expect), kv_slice_of_bytes(op->value),
-                                   kv_buffer_slice(&client->names)};
+                                   .names = kv_buffer_slice(&client->names)};
     wire_command_begin_call(client->command, kv_slice_of_bytes(op->key), call,
                             (uint32_t)op->number);
     if (status != KV_OK || !kv_borrows(op)) {

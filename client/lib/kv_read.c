@@ -414,3 +414,11 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
         .form = form_for(client, op)};
     return kv_submit_variant(client, op, variant, done, context);
 }
+
+kv_status kv_submit_once(kv_client *client, const kv_op *op, const struct wire_receipt *receipt,
+                         kv_done done, void *context)
+{
+    KV_ASSERT(op->code == KV_OP_CALL && op->number == 0);
+    const struct kv_variant variant = {.apart = true, .receipt = wire_receipt_slice(receipt)};
+    return client == NULL ? KV_INVALID : kv_submit_variant(client, op, variant, done, context);
+}

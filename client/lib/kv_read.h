@@ -12,6 +12,7 @@
 
 #include "client/lib/kv.h"
 #include "partition/command/op.h"
+#include "partition/command/receipt.h"
 
 /* The step RECORD of op.h. Below feature level 27 it is an APPEND, except after an ADVANCE. */
 #define KV_STEP_RECORD ((kv_step_code)WIRE_STEP_RECORD)
@@ -95,6 +96,13 @@ static inline bool kv_is_plain_read(const kv_op *op)
  * The number of a KV_OP_KEYS within one tag may count only the keys of that tag's partition. */
 kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_done done,
                          void *context);
+
+/* As kv_submit, for a KV_OP_CALL without a wait limit that takes a receipt (receipt.h). The
+ * result's number has the bits of that header. A refusal that the receipt keeps is KV_DECLINED as
+ * always, and KV_MISMATCH is WIRE_RECEIPT_ANOTHER. Below WIRE_LEVEL_RECEIPTS the call ends as
+ * KV_UNSUPPORTED without a result. */
+kv_status kv_submit_once(kv_client *client, const kv_op *op, const struct wire_receipt *receipt,
+                         kv_done done, void *context);
 
 /* Return whether kv_result_ttl knows the row of a STAT step. It does not if the TXN was ordered. */
 bool kv_result_tells_ttl(const kv_result *result, uint32_t row);

@@ -12,6 +12,7 @@
 #include "client/core/client_distance.h"
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/kv_internal.h"
+#include "partition/command/receipt.h"
 
 static kv_status kv_status_of_verdict(enum wire_verdict verdict)
 {
@@ -70,7 +71,8 @@ static kv_status kv_status_of(const struct client_completion *completion)
         return KV_IN_DOUBT;
     case CLIENT_REFUSED:
         if (strcmp(completion->why, CLIENT_WHY_STEP) == 0 ||
-            strcmp(completion->why, CLIENT_WHY_BORROWING) == 0) {
+            strcmp(completion->why, CLIENT_WHY_BORROWING) == 0 ||
+            strcmp(completion->why, CLIENT_WHY_RECEIPT) == 0) {
             return KV_UNSUPPORTED;
         }
         return strcmp(completion->why, CLIENT_WHY_LARGE) == 0 ? KV_TOO_LARGE : KV_REFUSED;
@@ -82,6 +84,15 @@ static kv_status kv_status_of(const struct client_completion *completion)
         return KV_PROTOCOL;
     }
     KV_UNREACHABLE();
+}
+
+/* A call that has used its receipt has the verdict OK, whatever its procedure has said. */
+static kv_status kv_status_of_receipt(const struct wire_answer *answer)
+{
+    if ((answer->number & WIRE_RECEIPT_ANOTHER) != 0) {
+        return KV_MISMATCH;
+    }
+    return (answer->number & WIRE_RECEIPT_DECLINED) != 0 ? KV_DECLINED : KV_OK;
 }
 
 /* One for each key, in the caller's order. */
@@ -260,6 +271,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         kv_make_places(client, call, answer);
         kv_make_rows(client, call, answer);
         status = call->each ? kv_status_of_each(client, status) : status;
+        status = call->of_procedure && status == KV_OK ? kv_status_of_receipt(answer) : status;
         if (call->of_procedure && status != KV_OK) {
             const kv_slice why = answer->row_count > 0 ? answer->rows[0].value
                                                        : kv_slice_of_text(kv_status_text(status));

@@ -21,6 +21,19 @@ bool request_submit(kv_client *client, enum request_front front, struct kvctl_op
 void request_run(struct request_caller *caller, const struct kvctl_operation *operation,
                  struct request_outcome *ret);
 
+/* As request_run, for a call without a wait limit that takes a receipt. */
+enum request_call_end {
+    REQUEST_CALL_FAILED,   /* The outcome says nothing about other copies. */
+    REQUEST_CALL_FIRST,    /* The procedure has run, and the receipt keeps its answer or refusal. */
+    REQUEST_CALL_REPEATED, /* The outcome is an earlier copy's, and may lack its "result". */
+    REQUEST_CALL_ANOTHER,  /* The slot or key has another request. */
+    REQUEST_CALL_TOO_NEW   /* The cluster has no receipts for calls, so nothing was sent. */
+};
+enum request_call_end request_call_once(struct request_caller *caller,
+                                        const struct kvctl_operation *operation,
+                                        const struct wire_receipt *receipt,
+                                        struct request_outcome *ret);
+
 /* For an outcome without an answer: one that has no rows. */
 json_t *request_outcome_json(const struct kvctl_operation *operation,
                              const struct request_outcome *outcome,

@@ -60,6 +60,8 @@ struct request_caller {
     bool (*pause)(struct request_caller *caller, uint64_t ms); /* false: the caller has gone */
     kv_client *client;               /* the caller's own client, which snapshots need, or NULL */
     struct request_receipt *receipt; /* set within request_once; otherwise NULL */
+    /* Set within request_call_once; `execute` then submits with kv_submit_once. */
+    const struct wire_receipt *call_receipt;
 
     /* As of the last failure. */
     struct request_reason reason;

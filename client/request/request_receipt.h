@@ -14,12 +14,11 @@
 
 #include "client/request/request_key.h"
 #include "client/request/request_slot.h"
+#include "partition/command/receipt.h"
 
-#define REQUEST_RECEIPT_MS (INT64_C(24) * 60 * 60 * 1000)
-#define REQUEST_HASH_BYTES 16
-
-/* A larger answer is not kept. */
-#define REQUEST_ANSWER_BYTES_MAX ((size_t)64 * 1024)
+#define REQUEST_RECEIPT_MS       WIRE_RECEIPT_MS
+#define REQUEST_ANSWER_BYTES_MAX WIRE_RECEIPT_ANSWER_BYTES
+#define REQUEST_HASH_BYTES       WIRE_RECEIPT_SLOT_BYTES
 
 struct request_outcome {
     kv_status status;

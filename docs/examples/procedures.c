@@ -44,7 +44,7 @@ static void take(kv_call *call)
 }
 
 /* "WHO N": N times in an hour, also all at once. The row says until when WHO has spent his
- * share. */
+ * share, and expires then. */
 static void limit(kv_call *call)
 {
     const int64_t hour = INT64_C(3600000000);
@@ -55,7 +55,12 @@ static void limit(kv_call *call)
     if (times <= 0 || spent > now + hour - hour / times) {
         kv_call_refuse(call, "too often");
     }
-    kv_call_put(call, who, kv_call_decimal(call, (spent > now ? spent : now) + hour / times));
+    const int64_t until = (spent > now ? spent : now) + hour / times;
+#ifdef WITHOUT_TTL /* for a Byzantine service, and for versions before 0.12 */
+    kv_call_put(call, who, kv_call_decimal(call, until));
+#else
+    kv_call_put_ttl(call, who, kv_call_decimal(call, until), (until - now) / 1000 + 1);
+#endif
 }
 
 KV_PROCEDURES({"transfer", transfer}, {"give", give}, {"take", take}, {"limit", limit});

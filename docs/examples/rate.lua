@@ -1,11 +1,10 @@
 -- rate.lua: allows each user a number of requests in a minute. See docs/use/lua.md.
 
+-- A user's first request begins the minute, and the row expires at its end.
 function allow(a)
-  local minute = kv.now_ms() // 60000
-  local seen = kv.get(a.user)
-  if not seen or seen.minute ~= minute then seen = {minute = minute, count = 0} end
-  if seen.count >= a.limit then return false end
-  seen.count = seen.count + 1
-  kv.put(a.user, seen)
+  local count = kv.get(a.user) or 0
+  local options = count == 0 and {ttl_ms = 60000} or {keep_ttl = true}
+  if count >= a.limit then return false end
+  kv.put(a.user, count + 1, options)
   return true
 end

@@ -119,11 +119,13 @@ enum {
     WIRE_LEVEL_PROGRAMS = 41,
     /* A transaction may ask a leader for a turn, and a request may name that turn. */
     WIRE_LEVEL_TURNS = 42,
+    /* A call may take a receipt, and a procedure may give a row an expiry date. */
+    WIRE_LEVEL_RECEIPTS = 43,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_TURNS
+#define WIRE_VERSION     WIRE_LEVEL_RECEIPTS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -3,8 +3,9 @@ kv_core(kv_calls calls_batch.c calls_closer.c calls_pace.c calls_table.c calls_w
 kv_core(kv_calls_imports calls_imports.c LIBS kv_base)
 kv_core(kv_lua_frame lua/lua_frame.c LIBS kv_wire)
 kv_library(kv_calls_host calls_ahead.c calls_crash.c calls_host.c calls_inside.c calls_list.c calls_modules.c
-  calls_notes.c calls_probe.c calls_process.c calls_programs.c calls_run.c calls_scripts.c calls_strikes.c
-  LIBS kv_calls kv_lua_frame kv_calls_imports kv_turns_runner kv_file kv_resources ${CMAKE_DL_LIBS})
+  calls_notes.c calls_probe.c calls_process.c calls_programs.c calls_receipt.c calls_run.c calls_scripts.c
+  calls_strikes.c
+  LIBS kv_calls kv_lua_frame kv_calls_imports kv_turns_runner kv_file kv_resources PkgConfig::SODIUM ${CMAKE_DL_LIBS})
 
 # Only kvd's main links this, because kvgate has Lua 5.1, with the same names.
 pkg_search_module(LUA54 IMPORTED_TARGET GLOBAL lua5.4 lua-5.4 lua54)
@@ -22,8 +23,9 @@ else()
   kv_library(kv_lua_process lua/lua_absent.c LIBS kv_lua_frame)
 endif()
 
-# Files of procedures find this table in the program that loads them (kv_procedure.h).
-target_link_options(kv_calls_host INTERFACE LINKER:--export-dynamic-symbol=kv_needs_version_0_11)
+# Files of procedures find these tables in the program that loads them (kv_procedure.h).
+target_link_options(kv_calls_host INTERFACE LINKER:--export-dynamic-symbol=kv_needs_version_0_11
+  LINKER:--export-dynamic-symbol=kv_needs_version_0_12)
 if(KV_SANITIZE)
   set_source_files_properties(calls_modules.c PROPERTIES COMPILE_DEFINITIONS KV_SANITIZED)
 endif()

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
+#include "multicast/base/assert.h"
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/packer.h"
 
@@ -54,15 +55,20 @@ void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, ui
     wire_pack_uint(ret, count);
     for (uint32_t i = 0; i < count; i++) {
         wire_pack_uint(ret, ends[i].call);
-        wire_pack_uint(ret, ends[i].verdict);
+        wire_pack_uint(ret, ends[i].verdict | (unsigned)ends[i].receipt << 8);
         wire_pack_bytes(ret, ends[i].text);
         wire_pack_bytes(ret, ends[i].signals);
     }
 }
 
-void calls_outcome_add_row(struct kv_buffer *ret, struct wire_row row)
+void calls_outcome_add_row(struct kv_buffer *ret, struct calls_change row)
 {
+    KV_ASSERT(row.present || row.end_ms == 0);
     wire_pack_bytes(ret, row.key);
+    if (row.end_ms != 0) {
+        wire_pack_bool(ret, true);
+        wire_pack_uint(ret, row.end_ms);
+    }
     if (row.present) {
         wire_pack_bytes(ret, row.value);
     } else {
@@ -75,13 +81,23 @@ void calls_outcome_seal(struct kv_buffer *ret)
     kv_le_write_u64(ret, XXH3_64bits(ret->data, ret->size));
 }
 
-bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret)
+/* Take a `true`, if that comes next. */
+static bool take_true(struct wire_reader *reader)
+{
+    struct wire_reader ahead = *reader;
+    const bool is_true = wire_read_bool(&ahead);
+    *reader = is_true ? ahead : *reader;
+    return is_true;
+}
+
+bool calls_outcome_next_row(struct wire_reader *rows, struct calls_change *ret)
 {
     if (wire_reader_rest(rows) == 0) {
         return false;
     }
     ret->key = wire_read_bytes(rows, KV_KEY_BYTES_MAX);
     ret->present = !wire_read_nil(rows);
+    ret->end_ms = ret->present && take_true(rows) ? wire_read_uint(rows, UINT64_MAX) : 0;
     ret->value = ret->present ? wire_read_bytes(rows, KV_VALUE_BYTES_MAX) : (kv_slice){0};
     return rows->status == STATUS_OK;
 }
@@ -89,7 +105,7 @@ bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret)
 bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct calls_outcome *ret)
 {
     bool seen[TURNS_CALLS_MAX] = {false};
-    struct wire_row row;
+    struct calls_change row;
     if (bytes.size <= sizeof(uint64_t)) {
         return false;
     }
@@ -100,16 +116,19 @@ bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct cal
     wire_reader_require(&reader, wire_read_uint(&reader, count) == count);
     for (struct calls_end *end = ret->ends; end < ret->ends + count; end++) {
         end->call = (uint32_t)wire_read_uint(&reader, count - 1);
-        end->verdict = (enum wire_verdict)wire_read_uint(&reader, UINT8_MAX);
+        const uint64_t verdict = wire_read_uint(&reader, UINT16_MAX);
+        end->verdict = (enum wire_verdict)(verdict & UINT8_MAX);
+        end->receipt = (uint8_t)(verdict >> 8);
         end->text = wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
         end->signals = wire_read_bytes(&reader, bytes.size);
         wire_reader_require(&reader, !seen[end->call] && wire_is_verdict(end->verdict));
         seen[end->call] = true;
     }
     ret->rows = reader;
-    for (uint32_t rows = 0; calls_outcome_next_row(&reader, &row); rows++) {
+    for (uint32_t rows = 0; calls_outcome_next_row(&reader, &row);) {
         const bool is_allowed = tag.size == 0 || kv_slice_equal(wire_tag_of(row.key), tag);
-        wire_reader_require(&reader, rows < KV_BATCH_KEYS_MAX && is_allowed);
+        rows += !wire_is_receipt(row.key);
+        wire_reader_require(&reader, rows <= KV_BATCH_KEYS_MAX && is_allowed);
     }
     return reader.status == STATUS_OK;
 }

@@ -5,8 +5,8 @@
  * An outcome is msgpack, with a checksum behind it. Equal results give equal bytes.
  *
  *     count, then for each call, in an order in which they could have run one by one:
- *         its place in the batch, verdict, text, signals as bytes: name, how many ...
- *     for each changed row, ascending: key, value or nil */
+ *         its place in the batch, verdict + 256 * receipt, text, signals as bytes: name, how many ...
+ *     for each changed row, ascending: key, value or nil; or key, true, expiry date, value */
 #ifndef PARTITION_CALLS_CALLS_BATCH_H
 #define PARTITION_CALLS_CALLS_BATCH_H
 
@@ -20,6 +20,11 @@
  * in the next batch. */
 #define CALLS_PARKED  WIRE_VERDICT_PINNED
 #define CALLS_PUT_OFF WIRE_VERDICT_DEFERRED
+
+/* In place of a row's expiry date: the row keeps its TTL or lease, if it has one. */
+#define CALLS_END_KEPT UINT64_MAX
+/* A date takes at most this much of an outcome. */
+#define CALLS_END_BYTES 10
 
 /* A key that a call borrows. */
 struct calls_loan {
@@ -46,6 +51,7 @@ struct calls_batch {
     /* [programs.md, LP2] The calls are Lua procedures, so only a leader runs them. The plan has
      * the mode `order`, one thread and no files. */
     bool is_lua;
+    uint16_t level; /* the cluster's feature level */
     struct wire_spared spared;
     struct calls_call {
         kv_timestamp timestamp;
@@ -96,6 +102,13 @@ struct calls_end {
     uint32_t call;
     enum wire_verdict verdict;
     kv_slice text, signals;
+    uint8_t receipt; /* the bits of receipt.h */
+};
+
+struct calls_change {
+    kv_slice key, value;
+    bool present;
+    uint64_t end_ms; /* Unix time at which a present row expires; 0: never; or CALLS_END_KEPT */
 };
 
 struct calls_outcome {
@@ -105,12 +118,12 @@ struct calls_outcome {
 
 /* Append the parts, in this order. */
 void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, uint32_t count);
-void calls_outcome_add_row(struct kv_buffer *ret, struct wire_row row);
+void calls_outcome_add_row(struct kv_buffer *ret, struct calls_change row);
 void calls_outcome_seal(struct kv_buffer *ret);
 
 /* False: it is no outcome of a batch of this tag with so many calls. An empty tag allows all. */
 bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct calls_outcome *ret);
 /* False: there is none left. */
-bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret);
+bool calls_outcome_next_row(struct wire_reader *rows, struct calls_change *ret);
 
 #endif

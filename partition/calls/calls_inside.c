@@ -37,6 +37,12 @@ _Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict ver
     longjmp(task->out, 1);
 }
 
+_Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char *why)
+{
+    task->refusal_may_pass = true;
+    calls_inside_leave(task, WIRE_VERDICT_DECLINED, calls_inside_copy(task, kv_slice_of_text(why)));
+}
+
 static void require(struct calls_task *task, bool fits, const char *limit)
 {
     if (!fits) {
@@ -62,8 +68,7 @@ static void *add_block(struct calls_task *task, size_t size)
     return block->bytes;
 }
 
-/* Return zeros that last as long as this run of the call. */
-static void *allocate(struct calls_task *task, size_t size)
+void *calls_inside_allocate(struct calls_task *task, size_t size)
 {
     const size_t taken = roundup(MAX(size, 1), _Alignof(max_align_t));
     if (taken > SHARED_BLOCK_BYTES / 4) {
@@ -79,7 +84,7 @@ static void *allocate(struct calls_task *task, size_t size)
 
 kv_text calls_inside_copy(struct calls_task *task, kv_slice bytes)
 {
-    char *copy = allocate(task, bytes.size + 1);
+    char *copy = calls_inside_allocate(task, bytes.size + 1);
     return (kv_text){bytes.size == 0 ? copy : memcpy(copy, bytes.data, bytes.size), bytes.size};
 }
 
@@ -156,7 +161,7 @@ static struct calls_touch *touch_of(struct calls_task *task, kv_slice key, bool 
             calls_inside_leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
         }
         lock(task, row, alone);
-        touch = allocate(task, sizeof *touch);
+        touch = calls_inside_allocate(task, sizeof *touch);
         touch->row = row;
         HASH_ADD_KEYPTR(hh, task->touches, row->key, key.size, touch);
         turns_row_behind(&task->row);
@@ -221,7 +226,7 @@ static kv_text read_row(struct calls_task *task, struct calls_row *row)
     return is_changed ? value : read_stored(task, row);
 }
 
-static kv_text value_of(struct calls_task *task, kv_slice key, bool alone)
+static struct calls_touch *known_touch_of(struct calls_task *task, kv_slice key, bool alone)
 {
     struct calls_touch *touch = touch_of(task, key, alone);
     if (!touch->known) {
@@ -230,14 +235,43 @@ static kv_text value_of(struct calls_task *task, kv_slice key, bool alone)
         charge(task, touch->value.size);
         turns_row_behind(&task->row);
     }
-    return touch->value;
+    return touch;
 }
 
-static void put(struct calls_task *task, kv_slice key, kv_text value)
+static kv_text value_of(struct calls_task *task, kv_slice key, bool alone)
+{
+    return known_touch_of(task, key, alone)->value;
+}
+
+struct calls_touch *calls_inside_read(struct calls_task *task, kv_slice key)
+{
+    return known_touch_of(task, key, /* alone */ true);
+}
+
+/* `end_ms` is as in calls_change. A row keeps the expiry that this call has given it. */
+static void put(struct calls_task *task, kv_slice key, kv_text value, uint64_t end_ms)
 {
     struct calls_touch *touch = touch_of(task, key, true);
     touch->value = value.data == NULL ? (kv_text){0} : calls_inside_keep(task, value);
+    if (value.data == NULL) {
+        touch->end_ms = 0;
+    } else if (end_ms != CALLS_END_KEPT || !touch->changed) {
+        touch->end_ms = end_ms;
+    }
     touch->known = touch->changed = true;
+}
+
+void calls_inside_drop_changes(struct calls_task *task)
+{
+    for (struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
+        touch->changed = false;
+    }
+    kv_buffer_clear(&task->signals);
+}
+
+uint64_t calls_inside_date(const struct calls_task *task, uint64_t ttl_ms)
+{
+    return task->attempt->batch->timestamp.clock.value / 1000 + ttl_ms;
 }
 
 static kv_text on_get(kv_call *call, const char *name)
@@ -255,7 +289,8 @@ static kv_text on_look(kv_call *call, const char *name)
 static void on_put(kv_call *call, const char *name, kv_text value)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
-    put(calls_task_of(call), calls_inside_key(calls_task_of(call), name, room), value);
+    put(calls_task_of(call), calls_inside_key(calls_task_of(call), name, room), value,
+        /* end_ms */ 0);
 }
 
 static kv_text on_get_key(kv_call *call, const char *key)
@@ -266,10 +301,27 @@ static kv_text on_get_key(kv_call *call, const char *key)
 
 static void on_put_key(kv_call *call, const char *key, kv_text value)
 {
-    put(calls_task_of(call), allowed_key(calls_task_of(call), key, /* writes */ true), value);
+    put(calls_task_of(call), allowed_key(calls_task_of(call), key, /* writes */ true), value,
+        /* end_ms */ 0);
 }
 
 const struct kv_call_functions_0_11 kv_needs_version_0_11 = {on_get_key, on_put_key, calls_list};
+
+static void on_put_expiring(kv_call *call, const char *name, int is_key, kv_text value,
+                            const int64_t *ttl_ms)
+{
+    struct calls_task *task = calls_task_of(call);
+    uint8_t room[KV_KEY_BYTES_MAX];
+    if (ttl_ms != NULL && (*ttl_ms < 1 || (uint64_t)*ttl_ms > WIRE_TTL_MS_MAX)) {
+        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
+                           kv_text_of("a row's TTL must be from 1 ms to 136 years"));
+    }
+    put(task,
+        is_key ? allowed_key(task, name, /* writes */ true) : calls_inside_key(task, name, room),
+        value, ttl_ms == NULL ? CALLS_END_KEPT : calls_inside_date(task, (uint64_t)*ttl_ms));
+}
+
+const struct kv_call_functions_0_12 kv_needs_version_0_12 = {on_put_expiring};
 
 /* ---- The rest ---- */
 
@@ -347,7 +399,7 @@ static kv_text on_run(kv_call *call, const char *procedure, kv_text argument)
 static void *on_memory(kv_call *call, size_t size)
 {
     charge(calls_task_of(call), size);
-    return allocate(calls_task_of(call), size);
+    return calls_inside_allocate(calls_task_of(call), size);
 }
 
 static uint64_t on_time_us(kv_call *call)
@@ -363,16 +415,27 @@ static uint64_t on_random(kv_call *call)
 static void run_lua(struct calls_task *task)
 {
     if (task->attempt->batch->plan.programs.are_refused) { /* [LP4] */
-        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
-                           kv_text_of("a Lua procedure cannot run in the mode verify, because only "
-                                      "the leader runs it; choose another with: "
-                                      "kvctl procedures mode TAG auto"));
+        calls_inside_decline_for_now(task, "a Lua procedure cannot run in the mode verify, because "
+                                           "only the leader runs it; choose another with: "
+                                           "kvctl procedures mode TAG auto");
     }
     if (task->attempt->setting->programs == NULL) {
         calls_inside_leave(task, WIRE_VERDICT_FAILED, (kv_text){0});
     }
     task->answer = kv_text_of("");
     calls_scripts_run(task, task->asked->asked.procedure);
+}
+
+static void run_procedure(struct calls_task *task)
+{
+    if (task->asked->asked.receipt.size > 0 && calls_receipt_answers(task)) {
+        return;
+    }
+    if (task->attempt->batch->is_lua) {
+        run_lua(task);
+    } else {
+        run_named(task, task->asked->asked.procedure);
+    }
 }
 
 void calls_inside_run(struct calls_task *task)
@@ -384,18 +447,19 @@ void calls_inside_run(struct calls_task *task)
     task->verdict = WIRE_VERDICT_OK;
     task->memory = 0;
     task->depth = 0;
+    task->refusal_may_pass = false;
+    task->receipt.bits = 0;
     task->argument = calls_inside_copy(task, task->asked->asked.argument);
     kv_prng_init(&task->prng, task->asked->timestamp.clock.value * KV_GROUPS_MAX +
                                   task->asked->timestamp.group.value);
     if (setjmp(task->out) == 0) {
-        if (task->attempt->batch->is_lua) {
-            run_lua(task);
-        } else {
-            run_named(task, task->asked->asked.procedure);
-        }
+        run_procedure(task);
     }
     if (task->attempt->batch->is_lua) {
         calls_scripts_end(task);
+    }
+    if (task->asked->asked.receipt.size > 0) {
+        calls_receipt_write(task);
     }
     calls_suspect.file = NULL; /* also if it has left by longjmp */
 }
@@ -403,6 +467,7 @@ void calls_inside_run(struct calls_task *task)
 void calls_inside_forget(struct calls_task *task)
 {
     HASH_CLEAR(hh, task->touches);
+    task->receipt.touch = NULL;
     task->spare_bytes = 0;
     kv_buffer_close(&task->page);
     kv_buffer_close(&task->changes);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome,
- * calls_inside.c what a procedure can do, calls_list.c its listings, and calls_ahead.c the threads
- * of the mode `auto`. */
+ * calls_inside.c what a procedure can do, calls_list.c its listings, calls_receipt.c its
+ * receipt, and calls_ahead.c the threads of the mode `auto`. */
 #ifndef PARTITION_CALLS_CALLS_INTERNAL_H
 #define PARTITION_CALLS_CALLS_INTERNAL_H
 
@@ -19,6 +19,7 @@ struct calls_row {
     struct turns_lock lock;
     bool changed, present;
     struct kv_buffer value;
+    uint64_t end_ms;                   /* as in calls_change */
     const struct calls_task *named_by; /* the last one, before any has begun */
     uint64_t readers, writers; /* sets of the calls that run ahead; a writer may only intend to */
     UT_hash_handle hh;
@@ -30,7 +31,21 @@ struct calls_touch {
     struct calls_row *row;
     bool alone, known, changed;
     kv_text value;
+    uint64_t end_ms; /* as in calls_change, if the row is changed */
     UT_hash_handle hh;
+};
+
+/* The value of a receipt begins so. The procedure's text follows. */
+struct calls_receipt_head {
+    uint8_t number[sizeof(uint64_t)]; /* big endian */
+    uint8_t hash[16];
+    uint8_t bits; /* WIRE_RECEIPT_DECLINED and WIRE_RECEIPT_NO_TEXT */
+};
+
+struct calls_receipt {
+    struct calls_receipt_head head; /* as this call would write it */
+    struct calls_touch *touch;      /* NULL: it has not been read */
+    uint8_t bits;                   /* those of the answer, if its verdict is OK */
 };
 
 struct calls_task {
@@ -42,6 +57,7 @@ struct calls_task {
     enum wire_verdict verdict;
     struct kv_buffer text, signals;
     struct turns_row row;
+    struct calls_receipt receipt;
     uint64_t own_ns; /* the time of its last run, without its waits for calls that run ahead */
 
     /* While it runs. */
@@ -55,6 +71,7 @@ struct calls_task {
     kv_text argument, answer;
     struct kv_buffer page, changes; /* scratch of a listing, which may be left at any point */
     uint32_t depth;
+    bool refusal_may_pass; /* DECLINED comes from the cluster's state, not from the procedure */
     struct kv_prng prng;
     struct calls_script *script; /* NULL unless it is a Lua call that uses a process */
 };
@@ -83,12 +100,23 @@ void calls_inside_forget(struct calls_task *task);
  * charged, so this never ends the call. */
 kv_text calls_inside_copy(struct calls_task *task, kv_slice bytes);
 
-/* The next four are for a call that runs, and each may end it. */
+/* Return zeros that last as long, and are not charged either. */
+void *calls_inside_allocate(struct calls_task *task, size_t size);
+/* Forget the call's writes and signals. */
+void calls_inside_drop_changes(struct calls_task *task);
+/* Return the Unix time in milliseconds that is this long after the call's time. */
+uint64_t calls_inside_date(const struct calls_task *task, uint64_t ttl_ms);
+
+/* The following functions are for a call that runs, and each may end it. */
 static inline struct calls_task *calls_task_of(kv_call *call)
 {
     return (struct calls_task *)(void *)((char *)call - offsetof(struct calls_task, call));
 }
 _Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict, kv_text text);
+/* [RC3] End the call as DECLINED, for a reason that its receipt must not keep. */
+_Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char *why);
+/* Read a row that the call may then change. */
+struct calls_touch *calls_inside_read(struct calls_task *task, kv_slice key);
 /* Return a copy with a NUL after it, which counts towards the call's memory. */
 kv_text calls_inside_keep(struct calls_task *task, kv_text text);
 /* Return the key of a name in the call's tag. */
@@ -102,12 +130,20 @@ void calls_inside_latch(struct calls_task *task, kv_slice key, const struct call
 uint32_t calls_list(kv_call *call, const char *from, const char *to, kv_call_order order,
                     kv_call_row *rows, uint32_t limit);
 
+/* ---- calls_receipt.c, for a call that takes a receipt ---- */
+
+/* Read the receipt, which may end the call. Return true if it has given the call's answer. */
+bool calls_receipt_answers(struct calls_task *task);
+/* Store what has come of the procedure, unless that may pass. This never ends the call. */
+void calls_receipt_write(struct calls_task *task);
+
 /* ---- calls_run.c ---- */
 
 /* Run a call, whose writes stay its own. */
 void calls_task_compute(struct calls_task *task);
-/* [Q6] Return whether its writes, signals and answer fit into an empty batch. */
-bool calls_task_fits(const struct calls_task *task);
+/* [Q6] Return whether its writes, signals and answer fit into an empty batch, beside this many
+ * further bytes. */
+bool calls_task_fits(const struct calls_task *task, size_t more_bytes);
 /* Make its writes part of the overlay, or put it off if the batch has no room for them. */
 void calls_task_end(struct calls_task *task);
 

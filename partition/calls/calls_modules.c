@@ -145,8 +145,9 @@ const kv_procedure *calls_modules_load(const char *path, uint16_t *ret_level,
         (void)file_fail(error, STATUS_INVALID, "it does not define KV_PROCEDURES");
         return NULL;
     }
-    *ret_level =
-        imports(library, "kv_needs_version_0_11") ? WIRE_LEVEL_BORROWING : WIRE_LEVEL_FIRST;
+    *ret_level = imports(library, "kv_needs_version_0_12")   ? WIRE_LEVEL_RECEIPTS
+                 : imports(library, "kv_needs_version_0_11") ? WIRE_LEVEL_BORROWING
+                                                             : WIRE_LEVEL_FIRST;
     return procedures;
 }
 

@@ -88,8 +88,9 @@ static void note_files(struct calls_host *host, uint16_t level, note_function *n
         if (file->hash != 0 && file->level > MAX(level, WIRE_LEVEL_FIRST)) {
             file->hash = 0;
             (void)file_fail(&file->text, STATUS_INVALID,
-                            "it uses " CALLS_NEWER_FUNCTIONS ", which requires feature level %u; "
-                            "upgrade all nodes first",
+                            "it uses %s, which requires feature level %u; upgrade all nodes first",
+                            file->level >= WIRE_LEVEL_RECEIPTS ? CALLS_TTL_FUNCTIONS
+                                                               : CALLS_NEWER_FUNCTIONS,
                             (unsigned)file->level);
         }
         note(ret, NOTE_MODULE "%s=%" PRIu64 " %s", file->name, file->hash,

@@ -37,6 +37,7 @@ struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key)
 
 struct output {
     size_t keys, bytes;
+    size_t receipt_bytes; /* [RC4] the receipt's size without its copy of the answer */
 };
 
 static struct output output_of(const struct calls_task *task)
@@ -44,12 +45,17 @@ static struct output output_of(const struct calls_task *task)
     const bool ok = task->verdict == WIRE_VERDICT_OK;
     /* By pass_signal_on. Other calls must count as they do in earlier versions. */
     const size_t passed_on = task->asked->revoked ? task->asked->woken_by.size : 0;
-    struct output output = {0, task->answer.size + (ok ? task->signals.size : passed_on)};
+    struct output output = {.bytes = task->answer.size + (ok ? task->signals.size : passed_on)};
     for (const struct calls_touch *touch = task->touches; ok && touch != NULL;
          touch = touch->hh.next) {
-        if (touch->changed) {
+        const size_t beside_value = touch->row->hh.keylen + WIRE_BODY_ITEM_BYTES_MAX +
+                                    (touch->end_ms != 0 ? CALLS_END_BYTES : 0);
+        if (touch->changed && touch == task->receipt.touch) {
+            output.receipt_bytes = beside_value + sizeof task->receipt.head;
+            output.bytes += touch->value.size - sizeof task->receipt.head;
+        } else if (touch->changed) {
             output.keys++;
-            output.bytes += touch->row->hh.keylen + touch->value.size + WIRE_BODY_ITEM_BYTES_MAX;
+            output.bytes += beside_value + touch->value.size;
         }
     }
     return output;
@@ -66,12 +72,15 @@ static bool fits(struct output output, const struct calls_batch *batch)
     return output.keys <= KV_BATCH_KEYS_MAX && output.bytes <= bytes_max_of(batch);
 }
 
-bool calls_task_fits(const struct calls_task *task)
+bool calls_task_fits(const struct calls_task *task, size_t more_bytes)
 {
-    return fits(output_of(task), task->attempt->batch);
+    struct output output = output_of(task);
+    output.bytes += more_bytes;
+    return fits(output, task->attempt->batch);
 }
 
-/* [Q6] Check whether the call's output is too large for any batch, or for the rest of this one. */
+/* [Q6] Check whether the call's output is too large for any batch, or for the rest of this one.
+ * A receipt counts only against later calls, so an outcome exceeds its limit by at most one. */
 static void make_room(struct calls_task *task)
 {
     struct calls_attempt *attempt = task->attempt;
@@ -80,10 +89,10 @@ static void make_room(struct calls_task *task)
         task->verdict = WIRE_VERDICT_TOO_LARGE;
         task->answer =
             kv_text_of("a call may change at most 1024 keys and 4 MiB (1020 KiB in verify mode)");
-        output = (struct output){0, task->answer.size};
+        output = (struct output){.bytes = task->answer.size};
     }
     if (atomic_fetch_add(&attempt->keys, output.keys) + output.keys > KV_BATCH_KEYS_MAX ||
-        atomic_fetch_add(&attempt->bytes, output.bytes) + output.bytes >
+        atomic_fetch_add(&attempt->bytes, output.bytes + output.receipt_bytes) + output.bytes >
             bytes_max_of(attempt->batch)) {
         task->verdict = CALLS_PUT_OFF;
         task->answer = (kv_text){0};
@@ -94,6 +103,9 @@ static void join_overlay(const struct calls_task *task)
 {
     for (const struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
         if (touch->changed) {
+            if (touch->end_ms != CALLS_END_KEPT || !touch->row->changed) {
+                touch->row->end_ms = touch->end_ms;
+            }
             touch->row->changed = true;
             touch->row->present = touch->value.data != NULL;
             kv_buffer_clear(&touch->row->value);
@@ -132,6 +144,7 @@ void calls_task_end(struct calls_task *task)
         join_overlay(task);
     } else {
         kv_buffer_clear(&task->signals);
+        task->receipt.bits = 0;
     }
     if (task->asked->revoked && task->verdict == WIRE_VERDICT_DECLINED) {
         pass_signal_on(task);
@@ -156,6 +169,15 @@ static void run_task(struct turns_task *base)
 
 /* ---- An attempt ---- */
 
+static void name_row(struct calls_task *task, kv_slice key, bool looks)
+{
+    struct calls_row *row = calls_row_of(task->attempt, key);
+    if (row->named_by != task) {
+        row->named_by = task;
+        task->names[task->task.call.name_count++] = (struct turns_name){&row->lock, looks};
+    }
+}
+
 /* Names that make no sense are left out: then the call has not named that row. */
 static void read_names(struct calls_task *task)
 {
@@ -173,11 +195,10 @@ static void read_names(struct calls_task *task)
         if (name.size > 0) {
             memcpy(key + tag.size, name.data, name.size);
         }
-        struct calls_row *row = calls_row_of(task->attempt, kv_slice_of(key, tag.size + name.size));
-        if (row->named_by != task) {
-            row->named_by = task;
-            task->names[call->name_count++] = (struct turns_name){&row->lock, looks};
-        }
+        name_row(task, kv_slice_of(key, tag.size + name.size), looks);
+    }
+    if (task->asked->asked.receipt.size > 0) {
+        name_row(task, wire_receipt_key(tag, task->asked->asked.receipt, key), /* looks */ false);
     }
 }
 
@@ -225,15 +246,15 @@ static bool may_run_ahead(const struct calls_batch *batch, const struct calls_se
 
 static int compare_rows(const void *left, const void *right)
 {
-    return kv_slice_compare(((const struct wire_row *)left)->key,
-                            ((const struct wire_row *)right)->key);
+    return kv_slice_compare(((const struct calls_change *)left)->key,
+                            ((const struct calls_change *)right)->key);
 }
 
 static void write_outcome(const struct calls_attempt *attempt)
 {
     struct calls_batch *batch = attempt->batch;
     struct calls_end ends[TURNS_CALLS_MAX];
-    struct wire_row rows[KV_BATCH_KEYS_MAX];
+    struct calls_change rows[KV_BATCH_KEYS_MAX + TURNS_CALLS_MAX]; /* with the receipts */
     size_t changed = 0;
     batch->work_ns = 0;
     batch->longest_ns = 0;
@@ -246,15 +267,16 @@ static void write_outcome(const struct calls_attempt *attempt)
             ends[at] = ends[at - 1];
         }
         ends[at] = (struct calls_end){i, task->verdict, kv_buffer_slice(&task->text),
-                                      kv_buffer_slice(&task->signals)};
+                                      kv_buffer_slice(&task->signals), task->receipt.bits};
         *steps = (uint8_t)MIN(MAX(*steps, task->row.longest), UINT8_MAX);
         batch->work_ns += task->own_ns;
         batch->longest_ns = MAX(batch->longest_ns, task->own_ns);
     }
     for (const struct calls_row *row = attempt->rows; row != NULL; row = row->hh.next) {
         if (row->changed) {
-            rows[changed++] = (struct wire_row){kv_slice_of(row->key, row->hh.keylen),
-                                                kv_buffer_slice(&row->value), row->present, NULL};
+            rows[changed++] =
+                (struct calls_change){kv_slice_of(row->key, row->hh.keylen),
+                                      kv_buffer_slice(&row->value), row->present, row->end_ms};
         }
     }
     qsort(rows, changed, sizeof rows[0], compare_rows);

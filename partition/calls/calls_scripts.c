@@ -17,6 +17,7 @@
 #include <sys/param.h>
 
 #include "multicast/base/clock.h"
+#include "multicast/wire/level.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_process.h"
 #include "partition/calls/lua/lua_frame.h"
@@ -83,7 +84,8 @@ static _Noreturn void leave_unable(struct calls_task *task, kv_slice cause)
     char why[WHY_BYTES];
     snprintf(why, sizeof why, "%s%.*s", subject, (int)cause.size, text_of(cause).data);
     calls_programs_on_unable(task->attempt->setting->programs, why + sizeof subject - 1);
-    leave(task, WIRE_VERDICT_DECLINED, kv_slice_of_text(why));
+    task->script->has_own_text = true;
+    calls_inside_decline_for_now(task, why);
 }
 
 /* ---- The report of a try ---- */
@@ -137,10 +139,7 @@ static void end_try(struct calls_task *task)
                                      ? "changes nothing, and is declined: "
                                      : "changes nothing, and fails: ");
     append_value(&script->report, slice_of(task->answer));
-    for (struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
-        touch->changed = false;
-    }
-    kv_buffer_clear(&task->signals);
+    calls_inside_drop_changes(task);
     task->verdict = WIRE_VERDICT_OK;
     task->answer = calls_inside_copy(task, kv_buffer_slice(&script->report));
 }
@@ -226,6 +225,25 @@ static void serve_list(struct calls_task *task, const struct lua_frame *frame)
     }
 }
 
+static void serve_put_expiring(struct calls_task *task, const struct lua_frame *frame)
+{
+    char room[KV_KEY_BYTES_MAX + 1];
+    char verb[sizeof "puts, for 18446744073709551615 ms, "] = "puts, keeping its TTL, ";
+    const char *key = name_of(task, frame->first, room);
+    if (task->attempt->batch->level < WIRE_LEVEL_RECEIPTS) {
+        calls_inside_decline_for_now(task, "ttl_ms and keep_ttl require feature level 43; release "
+                                           "the level with 'kvctl upgrade'");
+    }
+    if (frame->number == 0) {
+        kv_call_put_key_keep_ttl(&task->call, key, text_of(frame->second));
+    } else {
+        kv_call_put_key_ttl(&task->call, key, text_of(frame->second),
+                            (int64_t)MIN(frame->number, INT64_MAX));
+        snprintf(verb, sizeof verb, "puts, for %" PRIu64 " ms, ", frame->number);
+    }
+    report(task->script, verb, frame->first, frame->second);
+}
+
 /* Return whether the call has its answer. */
 static bool serve(struct calls_task *task, const struct lua_frame *frame)
 {
@@ -240,6 +258,9 @@ static bool serve(struct calls_task *task, const struct lua_frame *frame)
         kv_call_put_key(&task->call, name_of(task, frame->first, room),
                         frame->number != 0 ? text_of(frame->second) : (kv_text){0});
         report(script, frame->number != 0 ? "puts " : "removes ", frame->first, frame->second);
+        return false;
+    case LUA_FRAME_PUT_EXPIRING:
+        serve_put_expiring(task, frame);
         return false;
     case LUA_FRAME_LIST:
     case LUA_FRAME_LIST_BACK:
@@ -480,7 +501,7 @@ void calls_scripts_end(struct calls_task *task)
     } else if (script->process != NULL) {
         calls_process_give_back(processes_of(task), script->process);
     }
-    if (!calls_task_fits(task)) {
+    if (!calls_task_fits(task, /* more_bytes */ 0)) {
         task->verdict = WIRE_VERDICT_TOO_LARGE;
         task->answer = kv_text_of("a Lua call may change at most 1024 keys, and its changes and "
                                   "its result may have 1020 KiB together");

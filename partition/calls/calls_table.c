@@ -2,12 +2,16 @@
 /* calls_table: see the header. Saved as u32 calls, then for each, by tag and timestamp:
  *
  *     u64+u16 session  u64 sequence  u32 attempt  u64+u16 timestamp  u64 until  u8 parked
- *     tag, procedure, argument, names, signal: each as u32 size and bytes */
+ *     tag, procedure, argument, names, signal: each as u32 size and bytes
+ *
+ * If the call takes a receipt, `parked` has the bit SAVED_RECEIPT, and that field comes last. */
 #include "partition/calls/calls_table.h"
 
 #include "multicast/wire/users.h"
 
 #include <stdlib.h>
+
+enum { SAVED_PARKED = 1, SAVED_RECEIPT = 2 };
 
 void calls_table_init(struct calls_table *table)
 {
@@ -73,12 +77,14 @@ static void keep(struct calls_entry *entry, kv_slice *bytes)
 struct calls_entry *calls_table_add(struct calls_table *table, struct calls_tag *tag,
                                     kv_message_id id, struct calls_call call, uint64_t until_us)
 {
-    struct calls_entry *entry = kv_alloc(sizeof *entry + call.asked.procedure.size +
-                                         call.asked.argument.size + call.asked.names.size);
+    struct calls_entry *entry =
+        kv_alloc(sizeof *entry + call.asked.procedure.size + call.asked.argument.size +
+                 call.asked.names.size + call.asked.receipt.size);
     *entry = (struct calls_entry){.id = id, .call = call, .until_us = until_us};
     keep(entry, &entry->call.asked.procedure);
     keep(entry, &entry->call.asked.argument);
     keep(entry, &entry->call.asked.names);
+    keep(entry, &entry->call.asked.receipt);
     TAILQ_INSERT_TAIL(&tag->entries, entry, link);
     count(table, tag, entry, 1);
     return entry;
@@ -146,6 +152,7 @@ void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct 
                        const struct calls_end *end)
 {
     change(table, tag, entry, end->verdict, end->text);
+    entry->receipt = end->receipt;
     calls_table_signal(table, tag, end->signals);
 }
 
@@ -271,11 +278,13 @@ static void save_entry(kv_slice tag, const struct calls_entry *entry, struct kv_
     kv_le_write_u32(ret, entry->id.attempt);
     kv_le_write_timestamp(ret, entry->call.timestamp);
     kv_le_write_u64(ret, entry->until_us);
-    kv_le_write_u8(ret, entry->parked);
+    kv_le_write_u8(ret, (entry->parked ? SAVED_PARKED : 0) |
+                            (asked->receipt.size > 0 ? SAVED_RECEIPT : 0));
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         kv_le_write_u32(ret, (uint32_t)texts[i].size);
         kv_buffer_append(ret, texts[i].data, texts[i].size);
     }
+    kv_buffer_append(ret, asked->receipt.data, asked->receipt.size);
 }
 
 static int compare_tags(const void *left, const void *right)
@@ -319,18 +328,22 @@ bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader)
         id.attempt = kv_le_read_u32(reader);
         struct calls_call call = {.timestamp = kv_le_read_timestamp(reader)};
         const uint64_t until_us = kv_le_read_u64(reader);
-        const bool parked = kv_le_read_u8(reader) != 0;
+        const uint8_t flags = kv_le_read_u8(reader);
         const kv_slice name = load_text(reader, WIRE_TAG_BYTES_MAX);
         call.asked.procedure = load_text(reader, WIRE_NAME_BYTES_MAX);
         call.asked.argument = load_text(reader, KV_VALUE_BYTES_MAX);
         call.asked.names = load_text(reader, KV_VALUE_BYTES_MAX);
         const kv_slice signal = load_text(reader, KV_VALUE_BYTES_MAX);
+        if ((flags & SAVED_RECEIPT) != 0) {
+            call.asked.receipt =
+                kv_slice_of(kv_le_read_bytes(reader, WIRE_RECEIPT_BYTES), WIRE_RECEIPT_BYTES);
+        }
         if (reader->failed || !wire_is_tag(name)) {
             return false;
         }
         struct calls_tag *tag = calls_table_tag(table, name);
         change(table, tag, calls_table_add(table, tag, id, call, until_us),
-               parked ? CALLS_PARKED : CALLS_PUT_OFF, signal);
+               (flags & SAVED_PARKED) != 0 ? CALLS_PARKED : CALLS_PUT_OFF, signal);
     }
     return !reader->failed;
 }

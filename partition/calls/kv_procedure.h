@@ -140,6 +140,36 @@ static inline uint32_t kv_call_list(kv_call *call, const char *from, const char 
     return kv_needs_version_0_11.list(call, from, to, order, rows, limit);
 }
 
+/* For the four functions below. kvd defines this from version 0.12 on. `ttl_ms` NULL keeps the
+ * row's expiry. */
+struct kv_call_functions_0_12 {
+    void (*put)(kv_call *call, const char *name, int is_key, kv_text value, const int64_t *ttl_ms);
+};
+__attribute__((
+    visibility("default"))) extern const struct kv_call_functions_0_12 kv_needs_version_0_12;
+
+/* As kv_call_put and kv_call_put_key, but the row expires this long after kv_call_time_us. A TTL
+ * below 1 ms or above 136 years declines the call. */
+static inline void kv_call_put_ttl(kv_call *call, const char *name, kv_text value, int64_t ttl_ms)
+{
+    kv_needs_version_0_12.put(call, name, 0, value, &ttl_ms);
+}
+static inline void kv_call_put_key_ttl(kv_call *call, const char *key, kv_text value,
+                                       int64_t ttl_ms)
+{
+    kv_needs_version_0_12.put(call, key, 1, value, &ttl_ms);
+}
+
+/* As kv_call_put and kv_call_put_key, but a row that exists keeps its TTL or lease. */
+static inline void kv_call_put_keep_ttl(kv_call *call, const char *name, kv_text value)
+{
+    kv_needs_version_0_12.put(call, name, 0, value, NULL);
+}
+static inline void kv_call_put_key_keep_ttl(kv_call *call, const char *key, kv_text value)
+{
+    kv_needs_version_0_12.put(call, key, 1, value, NULL);
+}
+
 /* Set the answer that the client receives. The default is empty. */
 static inline void kv_call_answer(kv_call *call, kv_text answer)
 {

@@ -15,6 +15,7 @@
 #include "multicast/wire/programs.h"
 #include "multicast/wire/reader.h"
 #include "partition/command/command.h"
+#include "partition/command/receipt.h"
 
 /* A call holds a record of its session, and memory at every member. */
 #define WIRE_CALL_WAIT_MS_MAX 60000
@@ -49,6 +50,7 @@ bool wire_may_be_in(uint32_t bucket, kv_slice key);
 
 struct wire_call {
     kv_slice procedure, argument, names;
+    kv_slice receipt; /* the field of receipt.h; empty: the call takes none */
 };
 void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct wire_call call,
                              uint32_t wait_ms);

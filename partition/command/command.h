@@ -84,6 +84,7 @@ struct wire_command {
         uint32_t count;
         kv_slice of_key; /* TXN: a byte for each key, the number of its member; MPUT: empty */
     } members;           /* defined only in a bundle of MPUTs or TXNs */
+    kv_slice receipt;    /* of a call, whether it borrows or not (receipt.h); else empty */
 
     struct wire_room room;
     struct {

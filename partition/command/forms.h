@@ -35,6 +35,7 @@
     X(MOVE_OWN, MOVE, 1, FIRST, "the oracle wants this move, and not a person")                    \
     X(CLOSE_CONFIRMED, SESSION_CLOSE, 1, CONFIRMED, "the answer waits for all groups' deliveries") \
     X(TAGS_IN_STEPS, TAGS, 1, PRUNE, "most outdated entries stay for PRUNE [tags.md, TG6]")        \
+    X(WEIGH_RECEIPTS, WEIGH, 1, RECEIPTS, "only the receipts of calls; the number counts them")    \
     X(BUNDLE_PUTS, MPUT, 5, BUNDLES, "each key stands for a PUT")                                  \
     X(BUNDLE_GETS, MGET, 5, BUNDLES, "each key stands for a GET")                                  \
     X(BUNDLE_STATS, MGET, 6, BUNDLES, "each key stands for a GET_STAT")                            \

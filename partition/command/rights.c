@@ -8,6 +8,7 @@
 
 #include "partition/command/frozen.h"
 #include "partition/command/turn.h"
+#include "partition/command/receipt.h"
 
 /* These are the bytes in front of the user's key. */
 enum { GATE_DATABASE_BYTES = 10, GATE_RECORD_BYTES = 18, GATE_PAGE_BYTES = 38 };
@@ -144,6 +145,9 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
          i++) {
         if (!wire_user_reaches_key(user, command->keys[i])) {
             return "a key is outside the user's prefixes";
+        }
+        if (user->role < WIRE_USER_NODE && wire_is_receipt(command->keys[i])) {
+            return "a key is reserved for the receipt of a call"; /* [call-receipts.md, RC1] */
         }
     }
     return NULL;

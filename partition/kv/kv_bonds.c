@@ -11,10 +11,17 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/little_endian.h"
+#include "partition/command/receipt.h"
 #include "partition/kv/kv_bonds.h"
 #include "partition/store/store_fetch.h"
 
-enum kind { KIND_ALIVE = 'A', KIND_SESSION = 'S', KIND_TIME = 'T', KIND_END = 'U' };
+enum kind {
+    KIND_ALIVE = 'A',
+    KIND_RECEIPTS = 'R',
+    KIND_SESSION = 'S',
+    KIND_TIME = 'T',
+    KIND_END = 'U'
+};
 
 /* A timestamp in a name. */
 #define TIMESTAMP_BYTES 10
@@ -166,11 +173,47 @@ static void put_bond(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
     store_put(bonds->ends, slice_of(&name), key, version);
 }
 
+uint64_t kv_bonds_receipts(const struct kv_bonds *bonds)
+{
+    const struct kv_bond_place name = name_of_kind(KIND_RECEIPTS);
+    struct kv_map_row row;
+    if (store_count(bonds->of_keys) == 0 || !store_get(bonds->ends, slice_of(&name), &row)) {
+        return 0;
+    }
+    return kv_le_read_u64(&(struct kv_le_reader){row.value, false});
+}
+
+void kv_bonds_fetch_receipts(struct kv_bonds *bonds, struct kv_fetch *fetch)
+{
+    const struct kv_bond_place name = name_of_kind(KIND_RECEIPTS);
+    if (store_count(bonds->of_keys) > 0) {
+        store_fetch_key(bonds->ends, slice_of(&name), fetch);
+    }
+}
+
+/* A salvaged state may have lost the count. */
+static void count_receipt(struct kv_bonds *bonds, bool comes)
+{
+    const struct kv_bond_place name = name_of_kind(KIND_RECEIPTS);
+    const uint64_t before = kv_bonds_receipts(bonds);
+    uint8_t bytes[sizeof before];
+    if (!comes && before <= 1) {
+        (void)store_remove(bonds->ends, slice_of(&name));
+        return;
+    }
+    kv_le_put_u64(bytes, comes ? before + 1 : before - 1);
+    store_put(bonds->ends, slice_of(&name), kv_slice_of(bytes, sizeof bytes), (kv_timestamp){0});
+}
+
 void kv_bond_set(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
                  const struct kv_bond *bond)
 {
     struct kv_map_row row;
-    if (store_count(bonds->of_keys) > 0 && store_get(bonds->of_keys, key, &row)) {
+    const bool was_bound = store_count(bonds->of_keys) > 0 && store_get(bonds->of_keys, key, &row);
+    if (was_bound == kv_bond_is_none(bond) && wire_is_receipt(key)) {
+        count_receipt(bonds, /* comes */ !was_bound);
+    }
+    if (was_bound) {
         const struct kv_bond before = bond_in(row.value);
         const struct kv_bond_place name = name_of_bond(&before, key, row.version);
         (void)store_remove(bonds->ends, slice_of(&name));
@@ -191,6 +234,9 @@ void kv_bond_fetch(struct kv_bonds *bonds, kv_slice key, bool sets, struct kv_fe
         return;
     }
     store_fetch_key(bonds->of_keys, key, fetch);
+    if (wire_is_receipt(key)) {
+        kv_bonds_fetch_receipts(bonds, fetch);
+    }
     if (sets && fetch->missing == missing && store_get(bonds->of_keys, key, &row)) {
         const struct kv_bond before = bond_in(row.value);
         const struct kv_bond_place name = name_of_bond(&before, key, row.version);
@@ -238,6 +284,8 @@ bool kv_bond_is_end(const struct kv_map_row *row)
     switch (name.size == 0 ? 0 : name.data[0]) {
     case KV_COPY_KIND:
         return name.size == KV_COPY_NAME_BYTES;
+    case KIND_RECEIPTS:
+        return name.size == 1 && row->value.size == sizeof(uint64_t);
     case KIND_ALIVE:
         return name.size == 1 + TIMESTAMP_BYTES && row->value.size == 0 &&
                session_in(name).group.value < KV_GROUPS_MAX;

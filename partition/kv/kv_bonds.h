@@ -8,6 +8,7 @@
  *   'S' session, version, key    -> key       a key that is bound to it
  *   'T' time, version, key       -> key       a key that lasts until then
  *   'U' end, version, key        -> key       a key that no command sees from then on [gate.md, R17]
+ *   'R'                          -> u64       how many keys are receipts of calls, if any are
  *
  * All of it is replicated state. Whether a key is to go is derived from it, and so is the same whatever happened first: the end of
  * a session here, or the arrival of a key that is bound to it. */
@@ -65,6 +66,10 @@ void kv_bond_set(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
 
 /* Add to a round the pages that reading the key's bond needs, or setting it. */
 void kv_bond_fetch(struct kv_bonds *bonds, kv_slice key, bool sets, struct kv_fetch *fetch);
+
+/* Return the number of receipts of calls. Each has a date, so kv_bond_set counts them. */
+uint64_t kv_bonds_receipts(const struct kv_bonds *bonds);
+void kv_bonds_fetch_receipts(struct kv_bonds *bonds, struct kv_fetch *fetch);
 
 bool kv_session_is_alive(const struct kv_bonds *bonds, kv_timestamp session);
 void kv_session_begin(struct kv_bonds *bonds, kv_timestamp session);

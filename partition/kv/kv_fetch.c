@@ -21,6 +21,7 @@ void kv_fetch_range(void *state, const struct store_need *need, struct kv_fetch 
     struct kv_machine *machine = state;
     store_fetch(machine->rows, need, fetch);
     store_fetch(machine->bonds.of_keys, need, fetch);
+    kv_bonds_fetch_receipts(&machine->bonds, fetch);
 }
 
 static struct kv_fetch fetch_awaited(const struct kv_awaited *awaited, uint32_t stride)

@@ -204,6 +204,9 @@ __attribute__((noinline)) static void note_with_previous(struct kv_machine *mach
 static inline void note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
                                const struct kv_bond *bond, const struct placement_key *lent)
 {
+    if (wire_is_receipt(key)) {
+        return; /* [call-receipts.md, RC5] */
+    }
     if (value == NULL) {
         machine->changes.expires = machine->command.op == WIRE_OP_EXPIRE;
     }

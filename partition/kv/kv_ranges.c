@@ -2,8 +2,8 @@
 /* kv_ranges: a partition's part in the range guards and range deletes of a TXN.
  * [snapshots.md, SN14 to SN18, SN23, SN24] The engine's fence keeps the ranges still from vote to
  * execution. */
+#include "partition/kv/calls/kv_walk.h"
 #include "partition/kv/kv_internal.h"
-#include "partition/store/store_walk.h"
 
 #include "multicast/wire/message_watch.h"
 
@@ -20,8 +20,9 @@ static uint64_t recorded_bytes(const struct kv_machine *machine, struct wire_ran
     struct store_walk walk = {.store = machine->rows, .from = range.from, .to = range.to};
     struct kv_map_row row;
     uint64_t bytes = 0;
+    uint8_t room[KV_KEY_BYTES_MAX];
     store_walk_begin(&walk);
-    for (uint32_t rows = 0; rows < WIRE_RANGE_ROWS_MAX && store_walk_next(&walk, &row); rows++) {
+    for (uint32_t rows = 0; rows < WIRE_RANGE_ROWS_MAX && kv_walk_next(&walk, room, &row); rows++) {
         bytes += history_covers(machine, row.key) ? row.value.size : 0;
     }
     return bytes;
@@ -65,9 +66,10 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
         struct store_walk walk = {
             .store = machine->rows, .from = step->range.from, .to = step->range.to};
         struct kv_map_row row;
+        uint8_t room[KV_KEY_BYTES_MAX];
         own->shares[i] = (struct wire_digest){0};
         store_walk_begin(&walk);
-        while (store_walk_next(&walk, &row) && ++rows[step->use] <= WIRE_RANGE_ROWS_MAX) {
+        while (kv_walk_next(&walk, room, &row) && ++rows[step->use] <= WIRE_RANGE_ROWS_MAX) {
             if (machine->command.form == WIRE_TXN_GUARDS_NAMES) {
                 row.version = (kv_timestamp){0};
             }

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "partition/command/receipt.h"
+
 bool placement_ranges_hold(const struct placement_tally *tally)
 {
     const struct wire_ranges *ranges = &tally->command->ranges;
@@ -30,11 +32,13 @@ static kv_slice first_key(struct store *store, struct wire_range range,
     struct store_cursor cursor;
     struct kv_map_row row;
     store_seek(store, range.from, &cursor);
-    if (!store_next_stat(&cursor, &row) || !wire_range_has(range, row.key)) {
-        return (kv_slice){0};
+    while (store_next_stat(&cursor, &row) && wire_range_has(range, row.key)) {
+        if (!wire_is_receipt(row.key)) {
+            return kv_slice_of(memcpy(room, row.key.data, row.key.size), row.key.size);
+        }
+        store_seek(store, wire_receipts_to(row.key, room), &cursor); /* [call-receipts.md, RC5] */
     }
-    memcpy(room, row.key.data, row.key.size);
-    return kv_slice_of(room, row.key.size);
+    return (kv_slice){0};
 }
 
 void placement_delete_ranges(const struct placement_tally *tally, struct store *store,

@@ -40,6 +40,13 @@ PATH="${bins[old]}:$PATH" start --nodes 3 --partitions 1
 mkdir -p "$KV_CLUSTER/procedures"
 expect 0 cc -shared -fPIC -I"$source/partition/calls" "$source/tests/system/unruly.c" -o "$KV_CLUSTER/procedures/unruly.so"
 expect 0 "${bins[old]}/kvctl" procedures use unruly
+
+say "a file of this version loads on the release, unless it sets a TTL"
+cp "$KV_BIN"/procedures/examples{,_ttl}.so "$KV_CLUSTER/procedures"
+expect 0 "${bins[old]}/kvctl" procedures use examples
+has "the refusal" "undefined symbol: kv_needs_version_0_12" "$("${bins[old]}/kvctl" procedures use examples_ttl 2>&1)"
+expect 0 "${bins[old]}/kvctl" procedures drop examples
+
 touch "$work"/{count,slow}.{old,new}
 for version in old new; do
     for procedure in count slow; do caller $version $procedure & done

@@ -75,7 +75,7 @@ static bool list_rows(const struct calls_batch *batch, const struct calls_page *
     (void)batch;
     KV_ASSERT(!wire_range_has(page->range, kv_slice_of_text("{u}a")));
     if (wire_range_has(page->range, key)) {
-        calls_outcome_add_row(ret, (struct wire_row){key, key, true, NULL});
+        calls_outcome_add_row(ret, (struct calls_change){key, key, true, /* end_ms */ 0});
     }
     return false;
 }

@@ -191,7 +191,7 @@ class Warnings(WebCase):
     def test_an_idempotency_key_has_its_effect_or_a_warning(self) -> None:
         gate, log = self.logging_gate()
         for path, body, warns in [("txn", {"ops": [["delete", "n"]]}, False), ("pipe", {"op": "delete", "key": "n"}, True),
-                                  ("call", {"tag": "{t}", "procedure": "p"}, True), ("locks", {"keys": ["l"], "ttl": 1}, True),
+                                  ("call", {"tag": "{t}", "procedure": "p", "wait_ms": 1}, True), ("locks", {"keys": ["l"], "ttl": 1}, True),
                                   ("leases", {"ttl": 1}, True)]:
             response = self.send("POST", "/v1/" + path, body, gate=gate, Idempotency_Key="one").getresponse()
             response.read()

@@ -237,15 +237,51 @@ def lost_results_are_an_error_and_never_a_wrong_value(stage):
     same(stage.rows()["key"], "1")
 
 
-def a_call_is_repeated_only_if_it_was_not_executed(stage):
+def a_call_is_repeated_in_one_slot_until_its_receipt_answers(stage):
+    relay, marked = stage.relay(), {"Kv-Gate": "0.12", "Kv-Receipt": "true"}
+    client = stage.client(relay)
+    relay.on("/v1/call", lose_answer, refuse(503, "BUSY"), refuse(504, "IN_DOUBT"), refuse(409, "LOCKED"), reply('{"result": {"hex": "ff00"}}'))
+    same(client.call(value="\xff"), "\xff\0")
+    same([len(relay.seen), relay.count(".1 "), len({seen.line for seen in relay.seen})], [5, 5, 1])
+    relay.on("/v1/call", lose_answer, refuse(409, "DECLINED", **marked), lose_answer, refuse(409, "DECLINED"), lose_answer, refuse(403, "REFUSED"))
+    fails(client.call(value=""), "Conflict", "DECLINED")
+    fails(client.call(value=""), "InDoubt", "DECLINED")
+    fails(client.call(value=""), "InDoubt", "REFUSED")
+    relay.on("/v1/call", refuse(409, "LOCKED"), lambda forward: (200, b'{"status": "ok"}', marked))
+    fails(client.call(value=""), "Conflict", "LOCKED")
+    fails(client.call(value=""), "ResultsLost")
+    fails(client.call(value="\xff"), "Conflict", "UNSUPPORTED")
+
+
+def a_released_gateway_refuses_the_slot_of_a_call(stage):
     relay = stage.relay()
     client = stage.client(relay)
-    relay.on("/v1/call", refuse(503, "BUSY"), reply('{"result": {"hex": "ff00"}}'), lose_answer, refuse(504, "IN_DOUBT"))
+    relay.on("/v1/call", lambda forward: forward(), refuse(503, "BUSY"), reply('{"result": {"hex": "ff00"}}'), lose_answer, refuse(504, "IN_DOUBT"))
     same(client.call(value="\xff"), "\xff\0")
     fails(client.call(value=""), "InDoubt")
     fails(client.call(value=""), "InDoubt")
     fails(client.call(value="\xff"), "Conflict", "UNSUPPORTED")
-    same(len(relay.seen), 5)
+    same([len(relay.seen), relay.count("once=")], [6, 1])
+
+
+def a_call_without_a_receipt_is_repeated_only_if_it_was_not_executed(stage):
+    def old_gateway(forward):
+        return 400, json.dumps({"error": "BAD_REQUEST", "text": 'the parameter "once" is unknown'}).encode(), {}
+
+    relay, newer = stage.relay(), stage.relay()
+    client = stage.client(relay)
+    relay.on("/v1/call", old_gateway, refuse(503, "BUSY"), lambda forward: forward(), lose_answer, refuse(504, "IN_DOUBT"))
+    fails(client.call(value=""), "Conflict", "UNSUPPORTED")
+    fails(client.call(value=""), "InDoubt")
+    fails(client.call(value=""), "InDoubt")
+    same([len(relay.seen), relay.count("once=")], [5, 1])
+    client.put(key=stage.prefix + "key", value="")
+    same(relay.count("once="), 2)
+    # An attempt that is in doubt goes on at a gateway that has receipts, and never without its slot.
+    newer.on("/v1/call", lose_answer, reply('{"result": "done"}'))
+    relay.on("/v1/call", old_gateway)
+    same(stage.client(newer, relay).call(value=""), "done")
+    same([len(newer.seen), newer.count("once="), relay.count("/v1/call"), relay.count("once=")], [2, 2, 6, 3])
 
 
 def a_transaction_runs_again_after_a_conflict_and_only_then(stage):
@@ -808,7 +844,8 @@ QUICK = [
     a_write_is_repeated_until_it_has_an_answer_and_takes_effect_once,
     a_failure_is_in_doubt_if_any_attempt_may_have_been_executed,
     lost_results_are_an_error_and_never_a_wrong_value,
-    a_call_is_repeated_only_if_it_was_not_executed,
+    a_call_is_repeated_in_one_slot_until_its_receipt_answers,
+    a_call_without_a_receipt_is_repeated_only_if_it_was_not_executed,
     a_transaction_runs_again_after_a_conflict_and_only_then,
     a_bank_keeps_every_transfer_once_while_gateways_fail,
     a_lock_fences_its_keys_and_a_lease_takes_its_keys_along,
@@ -848,7 +885,14 @@ SLOW = [
     writes_that_wait_let_others_pass_and_take_effect_once,
 ]
 # A gateway of version 0.7 has everything that these need.
-RELEASED = [each for each in QUICK if each is not writes_share_a_slot_and_use_the_header_where_that_is_refused] + [
+NEED_SLOTS = [
+    writes_share_a_slot_and_use_the_header_where_that_is_refused,
+    a_call_is_repeated_in_one_slot_until_its_receipt_answers,
+    a_call_without_a_receipt_is_repeated_only_if_it_was_not_executed,
+]
+
+RELEASED = [each for each in QUICK if each not in NEED_SLOTS] + [
+    a_released_gateway_refuses_the_slot_of_a_call,
     many_keys_are_read_written_and_listed,
     a_transaction_guards_its_ranges_and_sets_or_keeps_ttls,
     a_transaction_sees_one_moment_and_takes_a_snapshot_only_if_it_must,

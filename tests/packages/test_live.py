@@ -135,8 +135,7 @@ class BesideBorrowingCalls(Live):
         with concurrent.futures.ThreadPoolExecutor() as threads, app:
             callers = [threads.submit(keep_calling, language) for language in app.clients]
             replacer = threads.submit(self.keep_replacing, app)
-            # A call has no receipt, so a proxy that repeats requests would run it twice.
-            faults.disturb(app, [fault for fault in proxy.ODDS if fault != "repeat"])
+            faults.disturb(app, list(proxy.ODDS))
             app.stopping.set()
             results = [caller.result() for caller in callers]
             replacer.result()

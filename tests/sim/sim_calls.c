@@ -242,7 +242,7 @@ void sim_calls_disguise(struct sim *sim, struct history_operation *operation)
     wire_command_begin_call(command, tag,
                             (struct wire_call){kv_slice_of_text("mimic"),
                                                kv_buffer_slice(&operation->body),
-                                               kv_buffer_slice(names)},
+                                               .names = kv_buffer_slice(names)},
                             0);
 }
 

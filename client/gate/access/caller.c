@@ -191,8 +191,7 @@ static void run_alone(struct gate_caller *caller, struct gate_job *job)
     if (!gate_job_enter(job, caller->base.client)) {
         return;
     }
-    const kv_status status =
-        kv_submit_read(caller->base.client, job->op, /* shared */ false, on_executed, &own);
+    const kv_status status = gate_job_send(job, caller->base.client, on_executed, &own);
     if (status != KV_OK) {
         on_executed(&own, status, /* result */ NULL);
     }
@@ -307,6 +306,7 @@ static kv_status execute(struct request_caller *base, const kv_op *op, kv_result
     *ret = NULL;
     for (bool pays = caller->pays_for_results; status == KV_OK;) {
         struct gate_job *job = gate_job_new(caller->gate, caller->account, op);
+        job->call_receipt = op->code == KV_OP_CALL ? base->call_receipt : NULL;
         job->frees = caller->frees;
         job->pays = pays;
         job->yields = yields(caller, op);

@@ -298,6 +298,13 @@ static kv_status open_client(struct gate_shared *shared, struct gate_job *job)
 }
 
 /* KV_OK: the job's runner has taken it, or its window holds it. KV_BUSY: that client is full. */
+kv_status gate_job_send(const struct gate_job *job, kv_client *client, kv_done done, void *context)
+{
+    return job->call_receipt != NULL
+               ? kv_submit_once(client, job->op, job->call_receipt, done, context)
+               : kv_submit_read(client, job->op, /* shared */ false, done, context);
+}
+
 static kv_status offer(struct gate_job *job, uint64_t now_us)
 {
     kv_client *client = job->runner->client;
@@ -310,7 +317,7 @@ static kv_status offer(struct gate_job *job, uint64_t now_us)
     }
     job->runner->due = true;
     job->runner->used_us = now_us;
-    return kv_submit_read(client, job->op, /* shared */ false, on_done, job);
+    return gate_job_send(job, client, on_done, job);
 }
 
 static bool has_room_beside(struct gate_shared *shared, uint32_t full_clients)

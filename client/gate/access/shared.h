@@ -58,9 +58,11 @@ struct gate_job {
     /* The owner sets these. The operation is borrowed until the job is done or abandoned. */
     struct gate_account *account;
     const kv_op *op;
-    bool frees;  /* the operation renews or ends a lock or lease */
-    bool pays;   /* a large value needs a reservation before it is copied */
-    bool yields; /* in overload it waits for its window [gate.md, R56] */
+    const struct wire_receipt
+        *call_receipt; /* NULL unless the operation is a call that takes one */
+    bool frees;        /* the operation renews or ends a lock or lease */
+    bool pays;         /* a large value needs a reservation before it is copied */
+    bool yields;       /* in overload it waits for its window [gate.md, R56] */
 
     /* When it is done. */
     enum gate_job_end {
@@ -105,5 +107,8 @@ void gate_job_note_gone(struct gate_job *job);
 bool gate_job_enter(struct gate_job *job, const kv_client *client);
 void gate_job_take(struct gate_job *job, const kv_client *client, kv_status status,
                    kv_result *result);
+
+/* Submit the job's operation to this client, as kv_submit_read does. */
+kv_status gate_job_send(const struct gate_job *job, kv_client *client, kv_done done, void *context);
 
 #endif

@@ -61,6 +61,7 @@ struct http_request {
     bool keeps_order;      /* the request is a pipe with the parameter "ordered" */
     bool answered;
     bool is_repeat;      /* the outcome comes from an earlier request with this Idempotency-Key */
+    bool has_receipt;    /* the outcome is that of a call's receipt, and so holds for every copy */
     bool closes;         /* the connection is closed after the response */
     bool wants_events;   /* the request is a watch whose client gives up at any status but 200 */
     const char *origin;  /* for Access-Control-Allow-Origin; NULL: none */
@@ -111,6 +112,10 @@ struct http_write {
 /* Run a write's action, at most once for its Idempotency-Key or `once`. False: it has its
  * response. */
 bool http_once(struct http_request *request, struct http_write write, struct request_outcome *ret);
+
+/* Run a call with the receipt that its request asks for, and respond. False: it has no response,
+ * and is to run without a receipt. */
+bool http_call_once(struct http_request *request, const struct kvctl_operation *operation);
 
 /* For a route that takes no receipt, although a repeat has an effect of its own. */
 void http_warn_of_ignored_key(struct http_request *request);

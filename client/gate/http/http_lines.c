@@ -74,11 +74,15 @@ static void run(struct http_request *request, const struct kvctl_operation *oper
 {
     struct run run = {&request->caller.base, operation};
     struct request_outcome outcome = {0};
-    const bool creates = strcmp(format_op_name(operation->op.code), "create") == 0;
+    const char *name = format_op_name(operation->op.code);
+    const bool creates = strcmp(name, "create") == 0;
     const struct gate_reach keys = {.key = gate_slice(operation->op.key),
                                     .txn = creates ? NULL : &operation->txn};
     if (operation->txn.deletes_all) {
         request->warning = GATE_DELETES_ALL_TEXT;
+    }
+    if (strcmp(name, "call") == 0 && http_call_once(request, operation)) {
+        return;
     }
     if (!creates && !format_txn_writes(&operation->txn)) {
         run_cb(&run, &outcome);
@@ -132,7 +136,6 @@ void http_on_txn(struct http_request *request)
 
 void http_on_call(struct http_request *request)
 {
-    http_warn_of_ignored_key(request);
     on_operation(
         request, "call",
         "a call has \"tag\", \"procedure\", \"argument\", \"keys\", \"borrow\", "

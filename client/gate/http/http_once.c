@@ -68,12 +68,17 @@ static bool hash_key(const struct http_request *request, uint8_t ret[REQUEST_HAS
     return size > 0;
 }
 
+static void warn(struct http_request *request, const char *text)
+{
+    request->warning = text;
+    gate_log_warning(&request->http->ignored_logged_us, text);
+}
+
 void http_warn_of_ignored_key(struct http_request *request)
 {
     if (http_header(request, "Idempotency-Key") != NULL) {
-        request->warning = "Idempotency-Key has no effect on /v1/pipe, /v1/call, /v1/locks and "
-                           "/v1/leases: a repeated request is executed again";
-        gate_log_warning(&request->http->ignored_logged_us, request->warning);
+        warn(request, "Idempotency-Key has no effect on /v1/pipe, /v1/locks and /v1/leases: a "
+                      "repeated request is executed again");
     }
 }
 
@@ -104,8 +109,7 @@ static kv_slice first_key(struct gate_reach keys)
 }
 
 /* False: it has its response. */
-static bool read_slot(struct http_request *request, struct gate_reach keys,
-                      struct request_receipt *ret)
+static bool read_slot(struct http_request *request, struct request_receipt *ret)
 {
     struct kv_buffer once = {0};
     const bool is_valid = !http_parameter(request, "once", &once) || parse_slot(&once, ret);
@@ -113,8 +117,6 @@ static bool read_slot(struct http_request *request, struct gate_reach keys,
     if (!is_valid) {
         http_send_bad(request, "once must be 32 hex digits, a dot and a number from 1 to 2^63 - 1");
     }
-    ret->slot.key = first_key(keys);
-    ret->slot.names = request->http->slots;
     return is_valid;
 }
 
@@ -130,6 +132,16 @@ static void refuse_slot(struct http_request *request, struct request_outcome *ou
     }
     http_send_bad(request, "the parameter \"once\" requires feature level 30; not executed, "
                            "upgrade all nodes or use an Idempotency-Key");
+}
+
+static void refuse_reuse(struct http_request *request, bool has_slot)
+{
+    http_send(request, MHD_HTTP_UNPROCESSABLE_CONTENT,
+              http_error("KEY_REUSED",
+                         has_slot ? "this slot was used for another request with this number "
+                                    "or a higher one; not executed, raise the number"
+                                  : "this Idempotency-Key was used for another request in "
+                                    "the last 24 hours; not executed, use a new key"));
 }
 
 /* The receipt belongs to a name, whose rights may have changed, or which is now another user's. */
@@ -156,9 +168,11 @@ bool http_once(struct http_request *request, struct http_write write, struct req
                                       .defer_context = gate_claims_of(request->gate),
                                       .replay = write.replay};
     *ret = (struct request_outcome){0};
-    if (!read_slot(request, write.keys, &receipt)) {
+    if (!read_slot(request, &receipt)) {
         return false;
     }
+    receipt.slot.key = first_key(write.keys);
+    receipt.slot.names = request->http->slots;
     const bool has_slot = receipt.slot.number != 0;
     if (!has_slot && !hash_key(request, receipt.key_hash)) {
         write.action(write.context, ret);
@@ -184,13 +198,75 @@ bool http_once(struct http_request *request, struct http_write write, struct req
                                             "ended; try again to learn its outcome"));
         break;
     case REQUEST_IS_ANOTHER:
-        http_send(request, MHD_HTTP_UNPROCESSABLE_CONTENT,
-                  http_error("KEY_REUSED",
-                             has_slot ? "this slot was used for another request with this number "
-                                        "or a higher one; not executed, raise the number"
-                                      : "this Idempotency-Key was used for another request in "
-                                        "the last 24 hours; not executed, use a new key"));
+        refuse_reuse(request, has_slot);
         break;
     }
     return false;
+}
+
+/* ---- Calls [call-receipts.md] ---- */
+
+enum lack { LACK_WAITS, LACK_BFT, LACK_LEVEL };
+
+#define LACK(why, remedy)                                                                          \
+    {                                                                                              \
+        "the parameter \"once\" cannot be honoured, because " why "; not executed, " remedy,       \
+            "Idempotency-Key has no effect, because " why ": a repeated call is executed again"    \
+    }
+
+/* Each refusal begins like that of an older gateway, so that a client needs only one fallback. */
+static const struct {
+    const char *refusal, *warning;
+} lacks[] = {
+    [LACK_WAITS] = LACK("a call with wait_ms takes no receipt", "leave one of them out"),
+    [LACK_BFT] = LACK("a BFT service keeps no receipts", "leave it out, or use kvctl or libkv"),
+    [LACK_LEVEL] = LACK("a call's receipt requires feature level 43", "upgrade all nodes"),
+};
+
+/* Earlier releases ran a call with the header, so that goes on. Return true after a response. */
+static bool lacks_receipt(struct http_request *request, bool has_slot, enum lack lack)
+{
+    if (has_slot) {
+        http_send_bad(request, lacks[lack].refusal);
+    } else {
+        warn(request, lacks[lack].warning);
+    }
+    return has_slot;
+}
+
+bool http_call_once(struct http_request *request, const struct kvctl_operation *operation)
+{
+    struct request_receipt asked = {0};
+    struct request_outcome outcome = {0};
+    if (!read_slot(request, &asked)) {
+        return true;
+    }
+    const bool has_slot = asked.slot.number != 0;
+    if (!has_slot && !hash_key(request, asked.key_hash)) {
+        return false;
+    }
+    if (operation->op.number != 0 || request->gate->is_bft) {
+        return lacks_receipt(request, has_slot, request->gate->is_bft ? LACK_BFT : LACK_WAITS);
+    }
+    const struct wire_receipt receipt = wire_receipt_of(asked.key_hash, asked.slot.number);
+    switch (request_call_once(&request->caller.base, operation, &receipt, &outcome)) {
+    case REQUEST_CALL_TOO_NEW:
+        json_decref(outcome.answer);
+        return lacks_receipt(request, has_slot, LACK_LEVEL);
+    case REQUEST_CALL_ANOTHER:
+        json_decref(outcome.answer);
+        refuse_reuse(request, has_slot);
+        return true;
+    case REQUEST_CALL_REPEATED:
+        request->is_repeat = true;
+        request->has_receipt = true;
+        break;
+    case REQUEST_CALL_FIRST:
+        request->has_receipt = true;
+        break;
+    case REQUEST_CALL_FAILED:
+        break;
+    }
+    http_send_answer(request, outcome.status, /* wrote */ true, outcome.answer);
+    return true;
 }

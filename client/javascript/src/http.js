@@ -78,6 +78,9 @@ export class Gateways {
     /** These are the lines that turns.js remembers.
      * @type {Map<string, {until: number, reads: Map<string, any>, writes: Set<string>}>} */
     this.busy = new Map();
+    /** Until then a gateway's calls get no slot.
+     * @type {Map<number, number>} */
+    this.callsRefusedUntil = new Map();
     /** Whether the gateway that answered last is of version 0.8 or later.
      * @type {boolean | undefined} */
     this.named = undefined;

@@ -16,7 +16,7 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** @param {string} name */
 export const programPath = (name) => target('/v1/programs/', name, {});
 
-/** Without a body, this drops the program. Like a call, it is not repeated once it may have been
+/** Without a body, this drops the program. It is not repeated once it may have been
  * executed.
  * @param {import('./http.js').Gateways} http @param {string} name
  * @param {Uint8Array | undefined} body @param {import('./waits.js').Call} call

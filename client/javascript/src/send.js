@@ -61,6 +61,11 @@ function isFromGateway({ kind, method, path, key, expects }, { headers, body, st
   return text === '{"status":"ok"}\n';
 }
 
+/** A receipt keeps this failure, so it holds for every copy of the request.
+ * @param {Answer} answer */
+const isStored = ({ status, headers }) =>
+  status === 412 || headers['idempotent-replayed'] || headers['kv-receipt'];
+
 /** The attempts of one request. */
 class Sending {
   /** @param {Gateways} gateways @param {Request} request @param {Call} call */
@@ -71,7 +76,10 @@ class Sending {
     this.call = call;
     this.began = now();
     this.patience = patience;
-    this.timeout = Math.min(timeout, request.kind === 'write' ? REPEAT_MS_MAX : Infinity);
+    // For a call, each attempt decides this.
+    this.hasReceipt = request.kind === 'write';
+    const mayRepeat = this.hasReceipt || request.takesSlot;
+    this.timeout = Math.min(timeout, mayRepeat ? REPEAT_MS_MAX : Infinity);
     /** @type {[string, number] | undefined} */
     this.slot = undefined;
     this.idempotencyKey = '';
@@ -93,8 +101,7 @@ class Sending {
       let error = 'status' in answer ? errorOf(answer) : answer;
       const holder = 'status' in answer && answer.headers['kv-holder'];
       if (holder && this.holders.size < HOLDERS_MAX) this.holders.add(holder);
-      const stored =
-        'status' in answer && (answer.status === 412 || answer.headers['idempotent-replayed']);
+      const stored = 'status' in answer && isStored(answer);
       if (stored || STORED_FAILURES.includes(error.code)) throw error;
       if (error instanceof InDoubt && request.kind !== 'write' && request.kind !== 'call') {
         error = new Unavailable(error.code, error.text);
@@ -122,7 +129,8 @@ class Sending {
     if (code === 'ABORTED' || code === 'QUEUED') return false;
     if (request.yieldsToLocks && metLock(error)) return false;
     if (!(error instanceof InDoubt || error instanceof Unavailable)) {
-      return request.kind === 'write' && code === 'LOCKED';
+      // A call waits for a lock only to learn what has become of an earlier attempt.
+      return this.hasReceipt && (request.kind === 'write' || this.inDoubt) && code === 'LOCKED';
     }
     gateways.leave(gateway);
     if (UNFIT.includes(code)) this.unfit.add(gateway);
@@ -130,7 +138,7 @@ class Sending {
       // The time in line for a lock was no failure.
       this.began = Math.max(this.began, Math.min(now(), gateways.readyAt[gateway] + this.patience));
     }
-    return !(this.inDoubt && request.kind === 'call') && this.unfit.size < gateways.urls.length;
+    return (this.hasReceipt || !this.inDoubt) && this.unfit.size < gateways.urls.length;
   }
 
   async attempt() {
@@ -145,7 +153,8 @@ class Sending {
       }
       sent = now();
       this.gateway = gateways.current;
-      if (request.takesSlot && gateways.named === undefined) await this.greet();
+      const greets = request.kind === 'write' && request.takesSlot && gateways.named === undefined;
+      if (greets) await this.greet();
       for (;;) {
         const formed = this.form();
         const answer = await (request.unlock
@@ -192,27 +201,36 @@ class Sending {
     ];
   }
 
+  takeSlot() {
+    this.slot = this.gateways.slots.pop() || [randomUUID().replace(/-/g, ''), 1];
+  }
+
   /** A write takes its slot only now, so that those in the queue need none. */
   form() {
     const { request } = this;
-    const { named, refusedUntil, slots } = this.gateways;
+    const { named, refusedUntil, callsRefusedUntil } = this.gateways;
     const { key = '' } = request;
     const query = { ...request.query };
     const headers = { ...request.headers };
     if (key.length && !PLAIN_KEY.test(String(key)) && now() >= refusedUntil.key) query.key = key;
     if (request.kind === 'write' && !this.slot && !this.idempotencyKey) {
       if (request.takesSlot && named && now() >= refusedUntil.once) {
-        this.slot = slots.pop() || [randomUUID().replace(/-/g, ''), 1];
+        this.takeSlot();
       } else {
         this.idempotencyKey = randomUUID();
       }
+    }
+    if (request.kind === 'call' && request.takesSlot) {
+      // An older gateway would ignore an Idempotency-Key here, but refuses a slot.
+      this.hasReceipt = this.inDoubt || now() >= (callsRefusedUntil.get(this.gateway) || 0);
+      if (this.hasReceipt && !this.slot) this.takeSlot();
     }
     if (this.holders.size === HOLDERS_MAX || request.path === '/v1/locks') {
       const left = Math.min(this.call.end, this.began + this.timeout) - now();
       headers['Kv-Queue'] = (QUEUE_PART * Math.max(0, Math.min(left, this.patience))).toFixed();
     }
     if (this.idempotencyKey) headers['Idempotency-Key'] = this.idempotencyKey;
-    else if (this.slot) query.once = this.slot.join('.');
+    else if (this.slot && this.hasReceipt) query.once = this.slot.join('.');
     const inQuery = request.key && query.key;
     const path = inQuery ? target('/v1/key', '', query) : target(request.path, key, query);
     return { ...request, path, query, headers };
@@ -228,12 +246,14 @@ class Sending {
       return true;
     }
     if (query.once && status === 400 && String(body).includes('parameter \\"once\\"')) {
-      refusedUntil.once = until;
+      const isCall = this.request.kind === 'call';
+      if (isCall) this.gateways.callsRefusedUntil.set(this.gateway, until);
+      else refusedUntil.once = until;
       if (this.inDoubt) {
         // A receipt of the other kind would not find the earlier attempt.
         throw new InDoubt('OLD_GATEWAY', 'this gateway cannot look up an earlier attempt');
       }
-      this.idempotencyKey = randomUUID();
+      if (!isCall) this.idempotencyKey = randomUUID();
       return true;
     }
     return false;

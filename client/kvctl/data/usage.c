@@ -15,7 +15,11 @@
 #include "client/kvctl/transfer/key_text.h"
 #include "client/kvctl/transfer/rows.h"
 #include "client/kvctl/transfer/transfer.h"
+#include "client/lib/admin/kv_inspect.h"
+#include "client/lib/admin/kv_weigh.h"
+#include "client/lib/kv_partitions.h"
 #include "client/request/request_level.h"
+#include "multicast/wire/level.h"
 
 #define NAMES_DEFAULT 1000
 
@@ -228,6 +232,18 @@ static void add_pages(struct usage *usage, kv_slice key, kv_slice head)
     }
 }
 
+/* Make this the present name, unless it is already. */
+static void begin_name(struct usage *usage, uint32_t database, kv_slice name)
+{
+    struct name *present = &usage->present;
+    if (database != present->database || !kv_slice_equal(name, text_of(present))) {
+        finish_name(usage);
+        present->database = database;
+        present->size = (uint32_t)name.size;
+        memcpy(present->text, name.data, name.size);
+    }
+}
+
 static void add_key(struct usage *usage, kv_slice stored, kv_slice value)
 {
     struct name *present = &usage->present;
@@ -235,13 +251,7 @@ static void add_key(struct usage *usage, kv_slice stored, kv_slice value)
                         (redis_is_own_key(stored) && redis_database_of(stored) == 0);
     const uint32_t database = is_raw ? 0 : redis_database_of(stored);
     const kv_slice key = is_raw ? stored : redis_user_key(stored);
-    const kv_slice name = name_of(usage, key);
-    if (database != present->database || !kv_slice_equal(name, text_of(present))) {
-        finish_name(usage);
-        present->database = database;
-        present->size = (uint32_t)name.size;
-        memcpy(present->text, name.data, name.size);
-    }
+    begin_name(usage, database, name_of(usage, key));
     present->sum.keys++;
     usage->total.keys++;
     add_bytes(usage, key, value);
@@ -289,11 +299,29 @@ static void for_each_range(struct usage *usage,
     }
 }
 
+/* No scan shows these, and only an admin may weigh them. So a failure leaves them out. */
+static void add_call_receipts(struct usage *usage)
+{
+    const kv_slice name = format_hidden_range(/* all */ true).from;
+    struct kv_receipt_sum sum;
+    if (usage->status != KV_OK || kv_client_level(usage->client) < WIRE_LEVEL_RECEIPTS ||
+        kvctl_given(usage->options, KVCTL_OPTION_STALE) ||
+        kv_weigh_receipts(usage->client, kv_partitions_known(usage->client), UINT64_MAX, &sum) !=
+            KV_OK) {
+        return;
+    }
+    begin_name(usage, /* database */ 0, name);
+    usage->present.sum.keys += sum.count;
+    usage->present.sum.bytes += sum.bytes;
+    usage->total.bytes += sum.bytes;
+}
+
 /* The databases and the pages are counted with their names. */
 static void sum_gateway_keys(struct usage *usage)
 {
     const uint64_t keys = usage->total.keys;
     sum_range(usage, format_hidden_range(/* all */ true));
+    add_call_receipts(usage);
     sum_range(usage, (struct wire_range){REDIS_OWN_KEY("E"), REDIS_OWN_KEY("I")});
     sum_range(usage, (struct wire_range){REDIS_OWN_KEY("J"), REDIS_OWN_KEY("P")});
     sum_range(usage, (struct wire_range){REDIS_OWN_KEY("Q"), format_reserved_range().to});

@@ -12,8 +12,9 @@
 
 struct weighing {
     struct wire_weights *weights;
-    kv_status status; /* the first failure */
-    kv_group_set due; /* the partitions whose next page is to be asked for */
+    uint64_t *receipts; /* the count of receipts; NULL: all rows are weighed */
+    kv_status status;   /* the first failure */
+    kv_group_set due;   /* the partitions whose next page is to be asked for */
     uint32_t in_flight;
     struct cursor {
         struct weighing *weighing;
@@ -29,6 +30,9 @@ static kv_status add_page(struct cursor *cursor, const kv_result *page)
     const kv_bytes sums = kv_result_value(page, 0);
     if (!wire_weights_add_page(cursor->weighing->weights, kv_slice_of(sums.data, sums.size))) {
         return KV_PROTOCOL;
+    }
+    if (cursor->weighing->receipts != NULL) {
+        *cursor->weighing->receipts += (uint64_t)kv_result_number(page);
     }
     if (!kv_result_more(page)) {
         return KV_OK;
@@ -61,6 +65,11 @@ static void ask(kv_client *client, struct cursor *cursor, uint64_t until_us)
     wire_command_begin(command, WIRE_OP_WEIGH);
     command->keys[command->key_count++] = kv_slice_of(cursor->from, cursor->from_size);
     command->keys[command->key_count++] = (kv_slice){0};
+    if (cursor->weighing->receipts != NULL) { /* Only keys with a tag can be receipts. */
+        command->form = WIRE_WEIGH_RECEIPTS;
+        command->keys[0] = cursor->from_size > 0 ? command->keys[0] : kv_slice_of_text("{");
+        command->keys[1] = kv_slice_of_text("|");
+    }
     cursor->weighing->in_flight++;
     const kv_status status = kv_take_interrupt(client)
                                  ? KV_INTERRUPTED
@@ -70,13 +79,14 @@ static void ask(kv_client *client, struct cursor *cursor, uint64_t until_us)
     }
 }
 
-kv_status kv_weigh(kv_client *client, uint32_t partitions, uint64_t until_us,
-                   struct wire_weights *ret)
+static kv_status weigh(kv_client *client, uint32_t partitions, uint64_t until_us,
+                       struct wire_weights *ret, uint64_t *ret_receipts)
 {
     KV_ASSERT(partitions < KV_GROUPS_MAX);
     kv_begin_call(client);
-    kv_status status = kv_await_level(client, WIRE_LEVEL_WEIGHTS, "weighing requires",
-                                      MIN(until_us, kv_now_us() + PAGE_WAIT_US));
+    kv_status status =
+        kv_await_level(client, ret_receipts == NULL ? WIRE_LEVEL_WEIGHTS : WIRE_LEVEL_RECEIPTS,
+                       "weighing requires", MIN(until_us, kv_now_us() + PAGE_WAIT_US));
     if (status != KV_OK) {
         return status;
     }
@@ -86,6 +96,7 @@ kv_status kv_weigh(kv_client *client, uint32_t partitions, uint64_t until_us,
     }
     memset(ret, 0, sizeof *ret);
     weighing->weights = ret;
+    weighing->receipts = ret_receipts;
     weighing->due = kv_group_set_without(kv_group_set_up_to(partitions), KV_GROUP_ORACLE);
     for (uint32_t p = 1; p <= partitions; p++) {
         weighing->cursors[p].weighing = weighing;
@@ -101,5 +112,28 @@ kv_status kv_weigh(kv_client *client, uint32_t partitions, uint64_t until_us,
     }
     status = weighing->status;
     kv_free(weighing);
+    return status;
+}
+
+kv_status kv_weigh(kv_client *client, uint32_t partitions, uint64_t until_us,
+                   struct wire_weights *ret)
+{
+    return weigh(client, partitions, until_us, ret, /* ret_receipts */ NULL);
+}
+
+kv_status kv_weigh_receipts(kv_client *client, uint32_t partitions, uint64_t until_us,
+                            struct kv_receipt_sum *ret)
+{
+    struct wire_weights *weights = kv_try_alloc(client, sizeof *weights);
+    if (weights == NULL) {
+        return KV_CLOSED;
+    }
+    *ret = (struct kv_receipt_sum){0};
+    const kv_status status = weigh(client, partitions, until_us, weights, &ret->count);
+    for (uint32_t slot = 0; slot < WIRE_WEIGHT_SLOTS; slot++) {
+        ret->bytes += weights->of[slot].bytes;
+    }
+    ret->bytes -= MIN(ret->bytes, ret->count * WIRE_ROW_OVERHEAD_BYTES);
+    kv_free(weights);
     return status;
 }

@@ -15,4 +15,11 @@
 kv_status kv_weigh(kv_client *client, uint32_t partitions, uint64_t until_us,
                    struct wire_weights *ret);
 
+/* Sum up the receipts of calls in the same way. `bytes` are those of their keys and values. */
+struct kv_receipt_sum {
+    uint64_t count, bytes;
+};
+kv_status kv_weigh_receipts(kv_client *client, uint32_t partitions, uint64_t until_us,
+                            struct kv_receipt_sum *ret);
+
 #endif

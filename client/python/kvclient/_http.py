@@ -33,7 +33,7 @@ WARN_AFTER_S, WARN_EVERY_S = 2, 30
 
 @dataclass
 class Request:
-    """A write is repeated under one receipt, and a call only while it was not executed."""
+    """A request is repeated under one receipt, or else only while it was not executed."""
 
     method: str
     path: str
@@ -109,6 +109,7 @@ class Gateways:
         self.current = 0
         # A parameter that a gateway has refused is not sent before this time.
         self.refused_until = {"once": -math.inf, "key": -math.inf, "turn": -math.inf}
+        self.calls_refused_until: dict[int, float] = {}  # Until then a gateway's calls get no slot.
         # Whether the gateway that answered last is of version 0.8 or later.
         self.named: bool | None = None
         self.ready_at = [-math.inf] * len(urls)

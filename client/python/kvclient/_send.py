@@ -70,10 +70,11 @@ class Sending:
         self.began = time.monotonic()
         self.patience = request.patience or gateways.patience
         self.timeout = gateways.timeout_of(call) if request.timeout is None else request.timeout
-        if request.kind == "write":
+        if request.kind == "write" or request.takes_slot:
             self.timeout = min(self.timeout, REPEAT_S_MAX)
         self.slot: tuple[str, int] | None = None
         self.idempotency_key = ""
+        self.has_receipt = request.kind == "write"  # For a call, each attempt decides that.
         self.gateway = gateways.current
         self.in_doubt = False
         self.holders: set[str] = set()
@@ -97,6 +98,7 @@ class Sending:
                     answer.response.status == 412
                     or error.code in STORED_FAILURES
                     or "idempotent-replayed" in answer.response.headers
+                    or "kv-receipt" in answer.response.headers
                 ):
                     raise error
             if isinstance(error, InDoubt) and request.kind in ("harmless", "stream"):
@@ -121,14 +123,16 @@ class Sending:
         if error.code in ("ABORTED", "QUEUED") or (request.yields_to_locks and met_lock(error)):
             return False
         if not isinstance(error, (InDoubt, Unavailable)):
-            return request.kind == "write" and error.code == "LOCKED"
+            # A call waits for a lock only to learn what has become of an earlier attempt.
+            waits = request.kind == "write" or self.in_doubt
+            return self.has_receipt and waits and error.code == "LOCKED"
         self.gateways.leave(self.gateway)
         if error.code in ("CERTIFICATE", "NOT_A_GATEWAY", "OLD_GATEWAY"):
             self.unfit.add(self.gateway)
         if request.waits_until > self.began:  # The time in line for a lock was no failure.
             trusted_until = self.gateways.ready_at[self.gateway] + self.patience
             self.began = max(self.began, min(time.monotonic(), trusted_until))
-        if self.in_doubt and request.kind == "call":
+        if self.in_doubt and not self.has_receipt:
             return False
         return len(self.unfit) < len(self.gateways.urls)
 
@@ -155,7 +159,7 @@ class Sending:
 
     async def greet(self) -> None:
         """If an old gateway's refusal of a slot were lost, the write would stay in doubt."""
-        if self.request.takes_slot and self.gateways.named is None:
+        if self.request.kind == "write" and self.request.takes_slot and self.gateways.named is None:
             try:
                 await self.gateways.attempt(self.gateway, Request("GET", "/livez"), self.call)
             except InDoubt as error:
@@ -186,6 +190,12 @@ class Sending:
             await enter((lane, keys), side)
         await enter(lane, main if is_ordinary else side, elastic=lane != "stalled")
 
+    def take_slot(self) -> None:
+        try:
+            self.slot = self.process.slots.pop()
+        except IndexError:
+            self.slot = (secrets.token_hex(16), 1)
+
     def form(self) -> Request:
         """A write takes its slot only now, so that those in the queue need none."""
         request, refused_until = self.request, self.gateways.refused_until
@@ -195,19 +205,22 @@ class Sending:
         if request.kind == "write" and not (self.slot or self.idempotency_key):
             has_slots = self.gateways.named and time.monotonic() >= refused_until["once"]
             if request.takes_slot and has_slots:
-                try:
-                    self.slot = self.process.slots.pop()
-                except IndexError:
-                    self.slot = (secrets.token_hex(16), 1)
+                self.take_slot()
             else:
                 self.idempotency_key = secrets.token_hex(16)
+        if request.kind == "call" and request.takes_slot:
+            # An older gateway would ignore an Idempotency-Key here, but refuses a slot.
+            until = self.gateways.calls_refused_until.get(self.gateway, -math.inf)
+            self.has_receipt = self.in_doubt or time.monotonic() >= until
+            if self.has_receipt and not self.slot:
+                self.take_slot()
         if len(self.holders) == HOLDERS_MAX or request.path == "/v1/locks":
             left = min(self.call.end, self.began + self.timeout) - time.monotonic()
             queue_s = QUEUE_PART * max(0, min(left, self.patience))
             headers = {**headers, "Kv-Queue": str(int(1000 * queue_s))}
         if self.idempotency_key:
             headers = {**headers, "Idempotency-Key": self.idempotency_key}
-        elif self.slot:
+        elif self.slot and self.has_receipt:
             query["once"] = "%s.%d" % self.slot
         return replace(request, path=target(path, key, query), query=query, headers=headers)
 
@@ -219,9 +232,13 @@ class Sending:
             refused_until["key"] = until
             return True
         if "once" in formed.query and status == 400 and rb"parameter \"once\"" in answer.body:
-            refused_until["once"] = until
+            is_call = self.request.kind == "call"
+            if is_call:
+                self.gateways.calls_refused_until[self.gateway] = until
+            else:
+                refused_until["once"] = until
             if self.in_doubt:  # A receipt of the other kind would not find the earlier attempt.
                 raise InDoubt("OLD_GATEWAY", "this gateway cannot look up an earlier attempt")
-            self.idempotency_key = secrets.token_hex(16)
+            self.idempotency_key = "" if is_call else secrets.token_hex(16)
             return True
         return False

@@ -224,6 +224,10 @@ const char *bft_store_try_module(const char *path)
 {
     static struct calls_probe_result result;
     result = calls_probe_run(path, CALLS_SECONDS);
+    if (result.level >= WIRE_LEVEL_RECEIPTS) {
+        return "it uses " CALLS_TTL_FUNCTIONS ", which a Byzantine service lacks; use kv_call_put, "
+               "and store the time of expiry in the value";
+    }
     if (result.level >= WIRE_LEVEL_BORROWING) {
         return "it uses " CALLS_NEWER_FUNCTIONS ", which a Byzantine service lacks; name each row "
                "with kv_call_get and kv_call_put instead";

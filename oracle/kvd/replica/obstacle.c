@@ -17,7 +17,7 @@
 #define CLAUSE_BYTES (KEY_TEXT_BYTES + 128)
 
 /* A sentence is `before`, the key or tag, and `after`. */
-static const struct {
+static const struct obstacle_text {
     const char *before, *after;
 } obstacle_texts[] = {
     [ENGINE_OBSTACLE_LOCK] = {"a client has locked",
@@ -39,6 +39,11 @@ static const struct {
                                 "; pause their writers for a moment"},
 };
 
+static const struct obstacle_text receipts_text = {
+    "it has too many receipts of HTTP calls, such as those of",
+    "; run 'kvctl partition split on' to move it in parts, and let callers send the parameter once "
+    "instead of an Idempotency-Key, each of which leaves a receipt for a day"};
+
 static void show_key(kv_slice key, char ret[KEY_TEXT_BYTES])
 {
     const size_t size = key.size < KEY_SHOWN_BYTES_MAX ? key.size : KEY_SHOWN_BYTES_MAX;
@@ -55,6 +60,9 @@ void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buf
         return;
     }
     kv_slice key = kv_slice_of(obstacle->key, obstacle->key_size);
+    const bool blames_receipts = obstacle->kind == ENGINE_OBSTACLE_KEYS && wire_is_receipt(key);
+    const struct obstacle_text *text =
+        blames_receipts ? &receipts_text : &obstacle_texts[obstacle->kind];
     key = obstacle->kind == ENGINE_OBSTACLE_KEYS && wire_has_tag(key) ? wire_tag_of(key) : key;
     char shown[KEY_TEXT_BYTES];
     show_key(key, shown);
@@ -64,8 +72,7 @@ void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buf
                                            : "a key cannot leave retired partition %u",
              obstacle->bucket < KV_BUCKETS ? obstacle->bucket : group.value);
     node_note(ret, "%s=%s: %s %s '%s'%s", problem_table[PROBLEM_MOVE_BLOCKED].note, subject,
-              obstacle_texts[obstacle->kind].before, wire_is_tag(key) ? "tag" : "key", shown,
-              obstacle_texts[obstacle->kind].after);
+              text->before, wire_is_tag(key) ? "tag" : "key", shown, text->after);
 }
 
 /* Write "group 2", or "group 2 and 3 more". */

@@ -8,6 +8,7 @@
 
 #include "multicast/wire/programs.h"
 #include "oracle/core/oracle_machine.h"
+#include "partition/command/receipt.h"
 #include "partition/command/rights.h"
 
 /* A read of a view grows by this much when its user's number is written into it. */
@@ -99,12 +100,17 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
         return;
     }
     command->view.user = permit->number;
+    struct wire_receipt receipt;
+    if (command->receipt.size > 0) { /* [call-receipts.md, RC1] */
+        receipt = wire_receipt_for_user(command->receipt, (uint16_t)permit->number);
+        command->receipt = wire_receipt_slice(&receipt);
+    }
     struct wire_database_prefixes prefixes;
     const bool narrowed = wire_command_narrow(command, permit->user);
     if (narrowed) {
         wire_command_enter_database(command, &prefixes);
     }
-    if (narrowed || wire_command_has_view(command) ||
+    if (narrowed || wire_command_has_view(command) || command->receipt.size > 0 ||
         (command->op == WIRE_OP_SESSIONS && restricted)) {
         kv_buffer_clear(room);
         wire_command_encode(command, room);

@@ -11,6 +11,10 @@
 ---@field after? kv.Name Continue after this name.
 ---@field bytes? boolean Give the values as strings, without reading them as JSON.
 
+---@class kv.PutOptions
+---@field ttl_ms? integer The row expires this long after the call's time.
+---@field keep_ttl? boolean A row that exists keeps its TTL or lease.
+
 kv = {}
 
 ---JSON's null in an array. Elsewhere null is nil.
@@ -27,15 +31,17 @@ function kv.get(name) end
 ---@return any
 function kv.get_bytes(name) end
 
----Store a value as JSON. The row has no TTL afterwards.
+---Store a value as JSON. Without options, the row has no TTL afterwards.
 ---@param name kv.Name
 ---@param value table|string|number|boolean|lightuserdata
-function kv.put(name, value) end
+---@param options? kv.PutOptions
+function kv.put(name, value, options) end
 
 ---Store a string as it is.
 ---@param name kv.Name
 ---@param bytes string
-function kv.put_bytes(name, bytes) end
+---@param options? kv.PutOptions
+function kv.put_bytes(name, bytes, options) end
 
 ---Remove a row, if it exists.
 ---@param name kv.Name

@@ -14,7 +14,7 @@
 #include "multicast/wire/reader.h"
 
 /* kvd is a Lua process if this is its only argument. The number changes with the frames. */
-#define LUA_PROCESS_OPTION "--lua-process=1"
+#define LUA_PROCESS_OPTION "--lua-process=2"
 
 /* One kv.get or kv.list returns at most this much, as any command does. */
 #define LUA_REPLY_BYTES_MAX ((size_t)4 * 1024 * 1024)
@@ -41,12 +41,13 @@ enum lua_kind {
     LUA_FRAME_ROW,     /* a key, or a name in a listing; the value; whether it exists */
 
     /* The process sends these during a call. */
-    LUA_FRAME_GET,       /* a key */
-    LUA_FRAME_PUT,       /* a key; the value; 0 removes the row */
-    LUA_FRAME_LIST,      /* the first name; the name after the last; the limit */
-    LUA_FRAME_LIST_BACK, /* as LIST */
-    LUA_FRAME_SIGNAL,    /* the signal; nothing; how many calls it wakes */
-    LUA_FRAME_PRINT,     /* nothing; a line */
+    LUA_FRAME_GET,          /* a key */
+    LUA_FRAME_PUT,          /* a key; the value; 0 removes the row */
+    LUA_FRAME_PUT_EXPIRING, /* a key; the value; its TTL in ms, or 0 to keep the row's */
+    LUA_FRAME_LIST,         /* the first name; the name after the last; the limit */
+    LUA_FRAME_LIST_BACK,    /* as LIST */
+    LUA_FRAME_SIGNAL,       /* the signal; nothing; how many calls it wakes */
+    LUA_FRAME_PRINT,        /* nothing; a line */
 
     /* Each of these ends a call or a check, and has its text in `second`. */
     LUA_FRAME_ANSWER,

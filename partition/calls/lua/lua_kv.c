@@ -50,8 +50,9 @@ static kv_slice name_at(lua_State *lua, int index)
 {
     require_call(lua);
     if (lua_type(lua, index) != LUA_TSTRING && !lua_isinteger(lua, index)) {
-        luaL_error(lua, "a name must be a string or an integer, but this one is %s",
-                   lua_isnumber(lua, index) ? "a float" : luaL_typename(lua, index));
+        luaL_error(lua, "a name must be a string or an integer, but this one is %s%s",
+                   lua_isnumber(lua, index) ? "a float" : luaL_typename(lua, index),
+                   index == 1 && lua_istable(lua, index) ? "; write 'kv.' and not 'kv:'" : "");
     }
     const kv_slice name = string_at(lua, index);
     if (memchr(name.data, '\0', name.size) != NULL) {
@@ -200,8 +201,8 @@ static int on_get(lua_State *lua)
 
 /* ---- Writing ---- */
 
-/* The stack ends with the key, and its bytes or false. */
-static int write_row(lua_State *lua)
+/* The stack ends with the key, and its bytes or false. `frame` has its kind and number. */
+static int write_row(lua_State *lua, struct lua_frame frame)
 {
     const int key = lua_gettop(lua) - 1;
     const bool exists = lua_toboolean(lua, key + 1);
@@ -209,19 +210,50 @@ static int write_row(lua_State *lua)
     lua_pushvalue(lua, key);
     lua_pushvalue(lua, key + 1);
     lua_rawset(lua, known);
-    child_tell((struct lua_frame){LUA_FRAME_PUT, string_at(lua, key),
-                                  exists ? string_at(lua, key + 1) : (kv_slice){0},
-                                  .number = exists});
+    frame.first = string_at(lua, key);
+    frame.second = exists ? string_at(lua, key + 1) : (kv_slice){0};
+    child_tell(frame);
     child_maybe_flush();
     return 0;
+}
+
+/* Return the kind and number of the frame for a put whose options are at index 3. */
+static struct lua_frame read_put_options(lua_State *lua)
+{
+    lua_Integer ttl_ms = 0;
+    bool keeps_ttl = false;
+    if (lua_isnil(lua, 3)) {
+        return (struct lua_frame){LUA_FRAME_PUT, .number = 1};
+    }
+    luaL_argcheck(lua, lua_istable(lua, 3), 3,
+                  "the options must be a table, such as {ttl_ms = 1000}; put parentheses around a "
+                  "call with several results, as in (s:gsub(...))");
+    for (lua_pushnil(lua); lua_next(lua, 3) != 0; lua_pop(lua, 1)) {
+        const char *name = lua_type(lua, -2) == LUA_TSTRING ? lua_tostring(lua, -2) : "";
+        if (strcmp(name, "ttl_ms") == 0) {
+            ttl_ms = lua_tointeger(lua, -1);
+            luaL_argcheck(lua, ttl_ms >= 1 && (uint64_t)ttl_ms <= WIRE_TTL_MS_MAX, 3,
+                          "ttl_ms must be a whole number of milliseconds, from 1 to 136 years");
+        } else {
+            luaL_argcheck(lua, strcmp(name, "keep_ttl") == 0, 3,
+                          "the options are ttl_ms and keep_ttl");
+            luaL_argcheck(lua, lua_isboolean(lua, -1), 3, "keep_ttl must be true or false");
+            keeps_ttl = lua_toboolean(lua, -1);
+        }
+    }
+    luaL_argcheck(lua, !keeps_ttl || ttl_ms == 0, 3, "give either ttl_ms or keep_ttl, not both");
+    return keeps_ttl || ttl_ms > 0
+               ? (struct lua_frame){LUA_FRAME_PUT_EXPIRING, .number = (uint64_t)ttl_ms}
+               : (struct lua_frame){LUA_FRAME_PUT, .number = 1};
 }
 
 static int on_put(lua_State *lua)
 {
     struct lua_json_error error;
     kv_slice bytes;
-    lua_settop(lua, 2);
+    lua_settop(lua, 3);
     const char *key = (const char *)push_key(lua, 1).data;
+    const struct lua_frame frame = read_put_options(lua);
     luaL_argcheck(lua, !lua_isnil(lua, 2), 2, "the value is nil; use kv.remove to remove a row");
     if (form_of(lua) == AS_BYTES) {
         luaL_checktype(lua, 2, LUA_TSTRING);
@@ -236,7 +268,7 @@ static int on_put(lua_State *lua)
     } else {
         return luaL_error(lua, "the value for '%s' cannot be JSON: %s", key, error.text);
     }
-    return write_row(lua);
+    return write_row(lua, frame);
 }
 
 static int on_remove(lua_State *lua)
@@ -244,7 +276,7 @@ static int on_remove(lua_State *lua)
     lua_settop(lua, 1);
     (void)push_key(lua, 1);
     lua_pushboolean(lua, false);
-    return write_row(lua);
+    return write_row(lua, (struct lua_frame){LUA_FRAME_PUT, .number = 0});
 }
 
 /* ---- Listing ---- */
@@ -479,8 +511,8 @@ static const struct function {
 } functions[] = {
     {"get", on_get, AS_JSON, 1, "one name, or one list of names"},
     {"get_bytes", on_get, AS_BYTES, 1, "one name, or one list of names"},
-    {"put", on_put, AS_JSON, 2, "a name and a value"},
-    {"put_bytes", on_put, AS_BYTES, 2, "a name and a value"},
+    {"put", on_put, AS_JSON, 3, "a name, a value and a table of options"},
+    {"put_bytes", on_put, AS_BYTES, 3, "a name, a value and a table of options"},
     {"remove", on_remove, AS_JSON, 1, "one name"},
     {"list", on_list, AS_JSON, 2, "a prefix and a table of options"},
     {"refuse", on_refuse, AS_JSON, 1, "one text"},
@@ -491,8 +523,8 @@ static const struct function {
     {"object", on_object, AS_JSON, 0, "no argument"},
 };
 
-/* An extra argument is refused, because its author expects an effect, such as a TTL. The second
- * upvalue is the function's index. */
+/* An extra argument is refused, because its author expects an effect. The second upvalue
+ * is the function's index. */
 static int on_function(lua_State *lua)
 {
     const struct function *function = &functions[lua_tointeger(lua, lua_upvalueindex(2))];

@@ -6,6 +6,7 @@
 #include "partition/calls/calls_closer.h"
 #include "partition/command/borrowing.h"
 #include "partition/engine/machine.h"
+#include "partition/kv/kv_bonds.h"
 #include "partition/store/store_fetch.h"
 
 struct kv_machine;
@@ -41,6 +42,9 @@ struct calls_batch *kv_calls_new_batch(struct kv_machine *machine, size_t bytes)
 void kv_calls_begin_batch(struct kv_machine *machine, struct calls_batch *batch);
 /* Copy bytes into that room. */
 kv_slice kv_calls_copy(struct calls_batch *batch, kv_slice bytes);
+/* [Q13] Return what a changed row is bound to, given what it was bound to before the batch. */
+struct kv_bond kv_calls_bond(const struct kv_machine *machine, const struct calls_change *row,
+                             const struct kv_bond *before);
 /* Write those rows of an outcome that have the tag of the open command. */
 void kv_calls_apply_rows(struct kv_machine *machine, struct wire_reader rows);
 

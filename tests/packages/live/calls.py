@@ -73,8 +73,7 @@ class Card(contextlib.ExitStack):
             is_restricted = result["code"] == "REFUSED" and began < self.app.restricted_until
             self.app.refusals += is_restricted
             is_bound = result["code"] == "REFUSED" and op in ("create", "move") and self.app.has_tags
-            is_cut = result["code"] == "NETWORK" and op == "borrow"  # A procedure's call has no receipt, so it is not repeated.
-            self.check(gave_up or is_restricted or is_bound or is_cut or result["code"] in EXCUSES, "a correct call fails only for a fault", op, result)
+            self.check(gave_up or is_restricted or is_bound or result["code"] in EXCUSES, "a correct call fails only for a fault", op, result)
             raise Failed(result)
         return result
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* requests: see the header. Callers of two users raise counters by compare-and-set, and repeat
- * payments with idempotency keys. The budgets are so small that most of them wait. */
+ * payments with idempotency keys, some of which are calls. The budgets are so small that most of
+ * them wait. */
 #include "tests/sim/gate/requests.h"
 
 #include <string.h>
@@ -8,11 +9,14 @@
 #include "client/gate/access/caller.h"
 #include "client/gate/access/claims.h"
 #include "client/gate/access/shared.h"
+#include "client/request/request.h"
 #include "client/request/request_lock.h"
 #include "client/request/request_receipt.h"
 #include "multicast/base/assert.h"
 #include "tests/sim/gate/watchers.h"
 #include "tests/sim/node/operator.h"
+#include "tests/sim/node/procedures.h"
+#include "tests/sim/node/programs.h"
 
 #define CALLERS      6
 #define REQUESTS_MAX 16 /* per caller */
@@ -171,11 +175,47 @@ static json_t *check_rows(void *context, bool held, kv_slice rows)
     return NULL;
 }
 
-/* Under a lock, the receipt is first a claim. */
-static void pay(struct request_caller *caller)
+static bool is_call(uint32_t number)
 {
-    const uint32_t number = run.payments_sent++ / REPEATS;
-    const struct world_text key = world_format("paid/%u", number);
+    return programs_is_loaded() && number % 3 != 0;
+}
+
+static struct world_text key_of_payment(uint32_t number)
+{
+    return world_format("%spaid/%u", is_call(number) ? PROCEDURES_TAG : "", number);
+}
+
+/* Odd payments share one slot, so a copy may come too late. */
+static void pay_by_call(struct request_caller *caller, uint32_t number)
+{
+    const struct world_text row = world_format("paid/%u", number);
+    const bool has_slot = number % 2 == 1;
+    const uint8_t slot[WIRE_RECEIPT_SLOT_BYTES] = {has_slot ? 1 : (uint8_t)number};
+    const struct wire_receipt receipt = wire_receipt_of(slot, has_slot ? number : 0);
+    const struct kvctl_operation operation = {
+        .op = {KV_OP_CALL, .key = bytes_of(PROCEDURES_TAG),
+               .expect = bytes_of(PROCEDURES_PROGRAM "." PROCEDURES_COUNT),
+               .value = bytes_of(row.of)}};
+    struct request_outcome outcome = {0};
+    const enum request_call_end end = request_call_once(caller, &operation, &receipt, &outcome);
+    const char *sum = json_string_value(json_object_get(outcome.answer, "result"));
+    const bool may_be_late = has_slot && run.payments_sent > (number + 2) * REPEATS;
+    const bool has_outcome = end == REQUEST_CALL_FIRST || end == REQUEST_CALL_REPEATED;
+    if ((end == REQUEST_CALL_ANOTHER && !may_be_late) || has_outcome != (outcome.status == KV_OK) ||
+        (has_outcome && (sum == NULL || strcmp(sum, "1") != 0))) {
+        os_fail("requests", "a copy of the call for %s has a wrong answer", row.of);
+    }
+    if (end == REQUEST_CALL_REPEATED) {
+        os_count(COUNT_GATE_REPEATED_CALLS);
+    }
+    run.paid[number] = run.paid[number] || has_outcome;
+    json_decref(outcome.answer);
+}
+
+/* Under a lock, the receipt is first a claim. */
+static void pay_by_txn(struct request_caller *caller, uint32_t number)
+{
+    const struct world_text key = key_of_payment(number);
     struct payment payment = {caller, .key = bytes_of(key.of)};
     struct request_receipt receipt = {"",
                                       {(uint8_t)number},
@@ -213,6 +253,12 @@ static void pay(struct request_caller *caller)
     }
 }
 
+static void pay(struct request_caller *caller)
+{
+    const uint32_t number = run.payments_sent++ / REPEATS;
+    (is_call(number) ? pay_by_call : pay_by_txn)(caller, number);
+}
+
 static bool has_gone(void *until)
 {
     return os.now > *(const uint64_t *)until;
@@ -246,7 +292,7 @@ static void check_payments(void)
 {
     kv_client *client = clients_open(HEAL_US / OS_MS);
     for (uint32_t number = 0; number * REPEATS < run.payments_sent; number++) {
-        const struct world_text key = world_format("paid/%u", number);
+        const struct world_text key = key_of_payment(number);
         kv_result *result = NULL;
         const kv_status status =
             kv_execute(client, &(kv_op){.code = KV_OP_GET, .key = bytes_of(key.of)}, &result);
@@ -297,6 +343,7 @@ static int serve(void *unused)
 
 void gate_check_requests(void)
 {
+    programs_maybe_load();
     run.callers_left = CALLERS;
     run.process = os_spawn(&world.machines[OS_MACHINES - 1], "requests", serve, NULL);
     faults_set(os_one_in(3) ? FAULTS_RAGE : FAULTS_CALM);

@@ -94,6 +94,8 @@ enum count_scope {
     X(PAST_FULL, WITH_HISTORY, "reads of a history that has reached its size")                     \
     X(BORROWING_CALLS, WITH_CALLS, "calls that have borrowed keys")                                \
     X(LISTING_CALLS, WITH_CALLS, "listings by calls")                                              \
+    X(DATED_CALLS, WITH_CALLS, "calls that have set expiry dates")                                 \
+    X(REPEATED_CALLS, WITH_CALLS, "calls that were answered from a receipt")                       \
     X(LOCKED_CALLS, WITH_CALLS, "calls that have met a locked key")                                \
     X(LUA_RUNS, WITH_CALLS, "runs of a Lua procedure")                                             \
     X(REPLACED_PROGRAMS, WITH_CALLS, "loads that have replaced the Lua program")                   \
@@ -120,6 +122,7 @@ enum count_scope {
     X(GATE_RECORDS, GATEWAYS, "tries of sweepers to change a record")                              \
     X(GATE_ISOLATED, GATEWAYS, "checks of commands beside a stopped partition")                    \
     X(GATE_WAITED, GATEWAYS, "claims that have waited for a budget")                               \
+    X(GATE_REPEATED_CALLS, GATEWAYS, "repeated calls that were answered from a receipt")           \
     X(GATE_REPEATS, GATEWAYS, "repeated requests that were answered from a receipt")               \
     X(GATE_EVENTS, GATEWAYS, "changes that watchers got from a feed")                              \
     X(GATE_IMPORTS, GATEWAYS, "imports of a list")

@@ -569,6 +569,14 @@ mutate(partition/engine/engine_forecast.c
   "!footprint->elastic.frozen"
   "(@OLD@ || PLANTED(FORECAST_IGNORES_FREEZE))")
 
+# Receipts of calls, and rows that expire (docs/internals/protocol/call-receipts.md).
+mutate(partition/calls/calls_receipt.c
+  "value.size < sizeof stored"
+  "@OLD@ || PLANTED(RC2_RECEIPT_IGNORED)")
+mutate(partition/kv/calls/kv_borrow.c
+  "const struct kv_bond before = bond_of_loan(machine, i);"
+  "@OLD@ row.end_ms = PLANTED(Q13_LENT_DATE_DROPPED) ? 0 : row.end_ms;")
+
 # Calls that borrow keys (docs/internals/protocol/borrowing.md).
 mutate(partition/kv/calls/kv_borrow.c
   "if (!kv_borrow_runs_here(machine)) { return; }"
@@ -605,11 +613,11 @@ mutate(partition/kv/calls/kv_borrow.c
    }
    @OLD@")
 mutate(partition/kv/calls/kv_calls.c
-  "kv_put_row(machine, row.key, row.value, machine->context.timestamp, &KV_BOND_NONE);"
+  "kv_put_row(machine, row.key, row.value, machine->context.timestamp, &bond);"
   "struct kv_map_row old;
    const bool keeps = PLANTED(Q3_ROW_KEEPS_VERSION) && store_get(machine->rows, row.key, &old);
-   const struct kv_bond bond = PLANTED(Q3_ROW_KEEPS_DATE) ? kv_bond_of(&machine->bonds, row.key) : KV_BOND_NONE;
-   kv_put_row(machine, row.key, row.value, keeps ? old.version : machine->context.timestamp, &bond);")
+   const struct kv_bond given = PLANTED(Q3_ROW_KEEPS_DATE) ? kv_bond_of(&machine->bonds, row.key) : bond;
+   kv_put_row(machine, row.key, row.value, keeps ? old.version : machine->context.timestamp, &given);")
 mutate(partition/kv/calls/kv_calls.c
   "if (kv_bond_hides(&bond, batch->timestamp) ||"
   "if ((kv_bond_hides(&bond, batch->timestamp) && !PLANTED(Q3_READS_EXPIRED)) ||")

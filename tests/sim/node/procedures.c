@@ -71,6 +71,20 @@ static void list_rows(kv_call *call, const struct script_step *step, struct scri
     }
 }
 
+/* A second write, which keeps the TTL, changes nothing. */
+static void put_row(kv_call *call, const struct script_step *step, uint64_t end_ms)
+{
+    const kv_text value = step->number == 0 ? (kv_text){0} : kv_call_decimal(call, step->number);
+    if (end_ms == 0) {
+        kv_call_put_key(call, step->key, value);
+        return;
+    }
+    kv_call_put_key_ttl(call, step->key, value, (int64_t)(end_ms - kv_call_time_us(call) / OS_MS));
+    if (step->number % 2 == 0) {
+        kv_call_put_key_keep_ttl(call, step->key, value);
+    }
+}
+
 static void run_script(kv_call *call)
 {
     struct script script;
@@ -84,8 +98,7 @@ static void run_script(kv_call *call)
         if (step->kind == SCRIPT_GET) {
             reads[i].rows[0].value = (uint32_t)kv_text_number(kv_call_get_key(call, step->key));
         } else if (step->kind == SCRIPT_PUT) {
-            kv_call_put_key(call, step->key,
-                            step->number == 0 ? (kv_text){0} : kv_call_decimal(call, step->number));
+            put_row(call, step, script.end_ms);
             written_key = step->key;
         } else if (step->kind == SCRIPT_LIST) {
             list_rows(call, step, &reads[i]);

@@ -39,6 +39,7 @@ struct script {
     uint32_t sleep_us;    /* after each step, and longer on a slow machine */
     uint32_t pause_us;    /* at the end */
     uint32_t version_min; /* see programs.h */
+    uint64_t end_ms;      /* The values expire then; 0: never. The call is declined from then on. */
 };
 
 struct script_reads {

@@ -25,6 +25,11 @@ void programs_maybe_load(void)
     run.phase = PHASE_LOADED;
 }
 
+bool programs_is_loaded(void)
+{
+    return run.phase != PHASE_ABSENT;
+}
+
 kv_bytes programs_draw_name(const char *procedure)
 {
     static const char *const names[] = {PROGRAM "." PROCEDURES_COUNT, PROGRAM "." PROCEDURES_SCRIPT,

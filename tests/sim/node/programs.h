@@ -15,6 +15,8 @@
 /* The operator loads the program in some runs. Hash tags must be enabled. */
 void programs_maybe_load(void);
 
+bool programs_is_loaded(void);
+
 /* Return the name of a procedure of procedures.h, or by chance that of the same in the program. */
 kv_bytes programs_draw_name(const char *procedure);
 

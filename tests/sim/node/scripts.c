@@ -2,6 +2,9 @@
 /* scripts: see the header. A key ends with its number as a digit. */
 #include "tests/sim/node/scripts.h"
 
+#include "client/lib/admin/kv_inspect.h"
+#include "client/lib/kv_read.h"
+#include "multicast/wire/level.h"
 #include "partition/command/call.h"
 #include "tests/sim/node/contenders.h"
 #include "tests/sim/node/operator.h"
@@ -11,6 +14,9 @@
 #include "tests/sim/node/values.h"
 
 #define CALLS_AT_ONCE_MAX 3
+
+/* A call that takes a receipt is sent up to this many times at once, and then perhaps again. */
+#define COPIES_MAX 2
 
 /* One call in this many keeps its keys for longer than a lender's patience. */
 #define SLOW_ONE_IN 256
@@ -29,6 +35,12 @@ struct call {
     uint32_t borrowed_count;
     bool borrows, refuses;
     struct serial_operation operation;
+    kv_op op;
+    bool takes_receipt;
+    struct wire_receipt receipt;
+    uint32_t runs;    /* copies that say that the procedure ran for them */
+    kv_status status; /* the first that holds for all copies, or else the most doubtful one */
+    struct script_answer answer;
 };
 
 /* The numbers of a tag's keys. */
@@ -123,7 +135,10 @@ static void draw_step(struct call *call, uint32_t i, struct tag tag)
         return;
     }
     step->kind = os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
-    step->number = step->kind == SCRIPT_GET || os_one_in(4) ? 0 : values_new(/* end_ms */ 0);
+    step->number = step->kind == SCRIPT_GET || os_one_in(4) ? 0 : values_new(call->script.end_ms);
+    if (step->number != 0 && call->script.end_ms != 0) {
+        contenders.dated = key;
+    }
     memcpy(step->key, contenders_names[key], sizeof step->key);
     call->borrowed[call->borrowed_count++] =
         (kv_step){step->kind == SCRIPT_GET ? KV_STEP_BORROW_READ : KV_STEP_BORROW,
@@ -157,20 +172,20 @@ static void see_listing(struct call *call, uint32_t i, const struct script_reads
     os_count(COUNT_LISTING_CALLS);
 }
 
-static void on_answer(void *context, kv_status status, kv_result *result)
+static bool is_final(kv_status status)
 {
-    struct call *call = context;
-    struct script_answer answer = {0};
-    const struct script_reads *reads = answer.reads;
-    if (status == KV_OK) {
-        memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
-        call->operation.time_ms = answer.time_us / OS_MS;
-        values_note_time(answer.time_us);
-    }
-    if (status == (call->refuses ? KV_OK : KV_DECLINED) || status == KV_INVALID ||
-        status == KV_PROTOCOL || status == KV_TOO_LARGE || status == KV_UNSUPPORTED ||
-        status == KV_FAILED) {
-        os_fail("client", "a call ends with %s", kv_status_name(status));
+    return status == KV_OK || status == KV_DECLINED;
+}
+
+/* All copies of a call are one operation of the history. */
+static void conclude(struct call *call)
+{
+    const kv_status status = call->status;
+    const struct script_reads *reads = call->answer.reads;
+    call->operation.time_ms = call->answer.time_us / OS_MS;
+    call->operation.end_ms = call->script.end_ms;
+    if (status == KV_OK && call->script.end_ms != 0) {
+        os_count(COUNT_DATED_CALLS);
     }
     if (status == KV_LOCKED || (status == KV_OK && call->borrows)) {
         os_count(status == KV_OK ? COUNT_BORROWING_CALLS : COUNT_LOCKED_CALLS);
@@ -186,9 +201,70 @@ static void on_answer(void *context, kv_status status, kv_result *result)
             see_listing(call, i, &reads[i]);
         }
     }
-    call->operation.ended = kv_status_in_doubt(status) ? SERIAL_UNKNOWN : record_moment();
     if (!call->refuses && (status == KV_OK || kv_status_in_doubt(status))) {
         serial_add(&call->operation);
+    }
+}
+
+static void on_answer(void *context, kv_status status, kv_result *result)
+{
+    struct call *call = context;
+    struct script_answer answer = {0};
+    const int64_t bits = kv_result_number(result);
+    const bool may_decline = call->refuses || call->script.end_ms != 0;
+    if ((status == KV_OK && call->refuses) || (status == KV_DECLINED && !may_decline) ||
+        status == KV_INVALID || status == KV_PROTOCOL || status == KV_TOO_LARGE ||
+        status == KV_UNSUPPORTED || status == KV_FAILED || status == KV_MISMATCH) {
+        os_fail("client", "a call ends with %s", kv_status_name(status));
+    }
+    if (status == KV_OK) {
+        memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
+        values_note_time(answer.time_us);
+    }
+    call->runs += (bits & WIRE_RECEIPT_WRITTEN) != 0;
+    if (call->runs > 1 || (bits != 0) != (call->takes_receipt && is_final(status)) ||
+        (is_final(call->status) && is_final(status) &&
+         (status != call->status || memcmp(&answer, &call->answer, sizeof answer) != 0))) {
+        os_fail("receipts", "the copies of a call have not had one run and one answer");
+    }
+    if ((bits & WIRE_RECEIPT_REPEATED) != 0) {
+        os_count(COUNT_REPEATED_CALLS);
+    }
+    if (!is_final(call->status) && (is_final(status) || !kv_status_in_doubt(call->status))) {
+        call->status = status;
+        call->answer = answer;
+        call->operation.ended = kv_status_in_doubt(status) ? SERIAL_UNKNOWN : record_moment();
+    }
+    if (!call->takes_receipt) {
+        conclude(call);
+    }
+}
+
+static void send_copies(kv_client *client, struct call *call, uint64_t copies)
+{
+    for (; copies > 0; copies--) {
+        (void)kv_submit_once(client, &call->op, &call->receipt, on_answer, call);
+    }
+}
+
+static void await_answers(kv_client *client)
+{
+    while (kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, -1);
+    }
+}
+
+/* Most dates pass within a few operations. */
+static void draw_newer_options(struct call *call)
+{
+    static uint64_t slots;
+    uint8_t slot[WIRE_RECEIPT_SLOT_BYTES] = {0};
+    slots++;
+    memcpy(slot, &slots, sizeof slots);
+    call->receipt = wire_receipt_of(slot, os_between(0, 1));
+    call->takes_receipt = os_one_in(3);
+    if (values_time_us() != 0 && os_one_in(5)) {
+        call->script.end_ms = (values_time_us() + os_spread(10 * OS_MS, OS_SECOND)) / OS_MS;
     }
 }
 
@@ -207,6 +283,10 @@ void scripts_run(kv_client *client)
         call->script.sleep_us = (uint32_t)os_spread(1, 1000);
         call->script.pause_us = (uint32_t)draw_pause_us();
         call->script.version_min = programs_version();
+        call->status = KV_UNAVAILABLE;
+        if (kv_client_level(client) >= WIRE_LEVEL_RECEIPTS) {
+            draw_newer_options(call);
+        }
         for (uint32_t i = 0; i < count; i++) {
             draw_step(call, i, tag);
         }
@@ -214,17 +294,26 @@ void scripts_run(kv_client *client)
             call->script.steps[count].kind = SCRIPT_REFUSE;
         }
         call->operation = (struct serial_operation){.what = "call", .began = record_moment()};
-        const kv_op op = {KV_OP_CALL,
-                          .key = kv_bytes_of(tag.name.data, tag.name.size),
-                          .expect = is_verified
-                                        ? kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT))
-                                        : programs_draw_name(PROCEDURES_SCRIPT),
-                          .value = kv_bytes_of(&call->script, sizeof call->script),
-                          .steps = call->borrowed,
-                          .step_count = call->borrowed_count};
-        (void)kv_submit(client, &op, on_answer, call);
+        call->op = (kv_op){KV_OP_CALL,
+                           .key = kv_bytes_of(tag.name.data, tag.name.size),
+                           .expect = is_verified
+                                         ? kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT))
+                                         : programs_draw_name(PROCEDURES_SCRIPT),
+                           .value = kv_bytes_of(&call->script, sizeof call->script),
+                           .steps = call->borrowed,
+                           .step_count = call->borrowed_count};
+        if (call->takes_receipt) {
+            send_copies(client, call, os_between(1, COPIES_MAX));
+        } else {
+            (void)kv_submit(client, &call->op, on_answer, call);
+        }
     }
-    while (kv_client_outstanding(client) > 0) {
-        (void)kv_client_run(client, -1);
+    await_answers(client);
+    for (struct call *call = calls; call < calls + CALLS_AT_ONCE_MAX; call++) {
+        if (call->takes_receipt) {
+            send_copies(client, call, call->status != KV_OK || os_one_in(2));
+            await_answers(client);
+            conclude(call);
+        }
     }
 }

@@ -46,7 +46,7 @@ static char *text_of(kv_slice bytes)
     return strndup(bytes.size == 0 ? "" : (const char *)bytes.data, bytes.size);
 }
 
-static void apply(struct wire_row change)
+static void apply(struct calls_change change)
 {
     struct row *row = first_from(change.key);
     if (!is_row_of(row, change.key)) {
@@ -61,7 +61,8 @@ static void apply(struct wire_row change)
 
 void fixture_put(const char *key, const char *value)
 {
-    apply((struct wire_row){kv_slice_of_text(key), kv_slice_of_text(value), true, NULL});
+    apply((struct calls_change){kv_slice_of_text(key), kv_slice_of_text(value), true,
+                                /* end_ms */ 0});
 }
 
 const char *fixture_get(const char *key)
@@ -90,8 +91,8 @@ static bool list_rows(const struct calls_batch *batch, const struct calls_page *
         const struct row *row = &own.rows[page->backward ? own.count - 1 - i : i];
         const kv_slice key = kv_slice_of_text(row->key);
         if (row->value != NULL && wire_range_has(page->range, key)) {
-            calls_outcome_add_row(ret,
-                                  (struct wire_row){key, kv_slice_of_text(row->value), true, NULL});
+            calls_outcome_add_row(ret, (struct calls_change){key, kv_slice_of_text(row->value),
+                                                             true, /* end_ms */ 0});
             count++;
         }
     }
@@ -161,6 +162,7 @@ struct calls_batch *fixture_batch(const char *procedure, const char *argument, u
     struct calls_batch *batch = kv_alloc_zero(1, sizeof *batch);
     batch->tag = kv_slice_of_text("{t}");
     batch->is_lua = true;
+    batch->level = WIRE_VERSION;
     batch->plan = (struct wire_plan){.mode = TURNS_ORDER,
                                      .width = 1,
                                      .count = count,
@@ -194,7 +196,7 @@ static const char *word_of(enum wire_verdict verdict)
 
 const char *fixture_finish(void)
 {
-    struct wire_row row;
+    struct calls_change row;
     if (own.done != NULL) {
         calls_batch_free(own.done);
     }

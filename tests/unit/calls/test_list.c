@@ -45,7 +45,7 @@ static bool list_rows(const struct calls_batch *batch, const struct calls_page *
     for (uint32_t i = 0; i < NAMES && count < page->rows; i++) {
         const uint32_t number = page->backward ? NAMES - 1 - i : i;
         const struct name key = name_of(TAG, number);
-        struct wire_row row = {.key = kv_slice_of_text(key.of)};
+        struct calls_change row = {.key = kv_slice_of_text(key.of)};
         if (is_stored(number) && wire_range_has(page->range, row.key)) {
             row.present = read_row(batch, row.key, &row.value);
             calls_outcome_add_row(ret, row);

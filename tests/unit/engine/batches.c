@@ -104,7 +104,8 @@ void end_batch(struct together_member *member, kv_slice tag, uint64_t us, bool p
         ends[i] = (struct calls_end){.call = i, .verdict = WIRE_VERDICT_OK};
     }
     calls_outcome_begin(&batch->outcome, ends, batch->plan.count);
-    calls_outcome_add_row(&batch->outcome, (struct wire_row){batch->tag, batch->tag, true, NULL});
+    calls_outcome_add_row(&batch->outcome,
+                          (struct calls_change){batch->tag, batch->tag, true, /* end_ms */ 0});
     calls_outcome_seal(&batch->outcome);
     batch->longest_ns = batch->took_ns = 1000 * us;
     batch->work_ns = batch->longest_ns * batch->plan.count;

@@ -212,7 +212,7 @@ CASE(a_replica_that_takes_a_logged_outcome_reports_it_to_the_lender_after_a_rest
     run_for(together, 10000);
     struct calls_batch *batch = together_batch(leader, 0);
     calls_outcome_begin(&batch->outcome, &(struct calls_end){.verdict = WIRE_VERDICT_OK}, 1);
-    calls_outcome_add_row(&batch->outcome, (struct wire_row){key, key, true, NULL});
+    calls_outcome_add_row(&batch->outcome, (struct calls_change){key, key, true, /* end_ms */ 0});
     calls_outcome_seal(&batch->outcome);
     batch->work_ns = 1000 * (uint64_t)SLOW_US;
     together_return_batch(together, leader, 0, /* has_lagging_peer */ true);

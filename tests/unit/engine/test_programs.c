@@ -32,8 +32,8 @@ static void compute(struct together_member *member, kv_slice key, const char *va
         ends[i] = (struct calls_end){.call = i, .verdict = WIRE_VERDICT_OK};
     }
     calls_outcome_begin(&batch->outcome, ends, batch->plan.count);
-    calls_outcome_add_row(&batch->outcome,
-                          (struct wire_row){key, kv_slice_of_text(value), true, NULL});
+    calls_outcome_add_row(
+        &batch->outcome, (struct calls_change){key, kv_slice_of_text(value), true, /* end_ms */ 0});
     calls_outcome_seal(&batch->outcome);
     together_return_batch(together, member, 0, /* has_lagging_peer */ false);
 }

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_receipt: reads a call's receipt before its procedure runs, and writes it afterwards.
+ * [docs/internals/protocol/call-receipts.md]
+ *
+ * RC2 The receipt has the slot's number, a hash of the request, and the procedure's answer. A call
+ *     with the same number and hash gets that answer, and its procedure does not run. Nor does it
+ *     with another hash, or a lower number. The hash covers the borrowed keys, so whoever gets a
+ *     stored answer has just been allowed to borrow them.
+ * RC3 A procedure's refusal is stored too, without its writes and signals. Otherwise a late copy
+ *     could succeed after the caller has heard the refusal. Any other failure may pass, and leaves
+ *     no receipt.
+ * RC4 A receipt takes nothing from a call's limits. It lacks the answer if that exceeds
+ *     WIRE_RECEIPT_ANSWER_BYTES, or if the outcome has no room for a second copy.
+ *
+ * Tests. tests/unit/calls/test_receipts.c, tests/sim/node/scripts.c, tests/sim/gate/requests.c;
+ *        the planted bug rc2_receipt_ignored */
+#include <sodium.h>
+
+#include "multicast/base/little_endian.h"
+#include "partition/calls/calls_internal.h"
+
+#define WHY_ANOTHER "the slot or idempotency key was used for another call on this tag"
+
+_Static_assert(sizeof(struct calls_receipt_head) == 25, "a head has no padding");
+
+/* With its size, so that no two lists of pieces have the same bytes. */
+static void hash_piece(crypto_generichash_state *state, kv_slice piece)
+{
+    uint8_t size[sizeof(uint64_t)];
+    kv_le_put_u64(size, piece.size);
+    crypto_generichash_update(state, size, sizeof size);
+    crypto_generichash_update(state, piece.data, piece.size);
+}
+
+/* The hash is cryptographic, or a user could find one that matches without the borrowed keys. */
+static struct calls_receipt_head head_of(const struct calls_task *task)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    const struct wire_call *call = &task->asked->asked;
+    struct calls_receipt_head head = {.bits = 0};
+    crypto_generichash_state state;
+    KV_ASSERT(call->receipt.size == WIRE_RECEIPT_BYTES);
+    memcpy(head.number, call->receipt.data + WIRE_RECEIPT_OWNER_BYTES, sizeof head.number);
+    crypto_generichash_init(&state, NULL, 0, sizeof head.hash);
+    hash_piece(&state, call->procedure);
+    hash_piece(&state, call->argument);
+    hash_piece(&state, call->names);
+    for (uint32_t i = 0; i < batch->loan_count; i++) {
+        hash_piece(&state, batch->loans[i].row.key);
+        crypto_generichash_update(&state, &(uint8_t){batch->loans[i].is_writable}, 1);
+    }
+    crypto_generichash_final(&state, head.hash, sizeof head.hash);
+    return head;
+}
+
+bool calls_receipt_answers(struct calls_task *task)
+{
+    struct calls_receipt *receipt = &task->receipt;
+    uint8_t room[KV_KEY_BYTES_MAX];
+    struct calls_receipt_head stored;
+    receipt->head = head_of(task);
+    receipt->touch = calls_inside_read(
+        task, wire_receipt_key(task->attempt->batch->tag, task->asked->asked.receipt, room));
+    task->memory = 0; /* [RC4] */
+    const kv_text value = receipt->touch->value;
+    if (value.size < sizeof stored) {
+        return false;
+    }
+    memcpy(&stored, value.data, sizeof stored);
+    const int order = memcmp(stored.number, receipt->head.number, sizeof stored.number);
+    if (order < 0) {
+        return false;
+    }
+    if (order > 0 || memcmp(stored.hash, receipt->head.hash, sizeof stored.hash) != 0) {
+        receipt->bits = WIRE_RECEIPT_ANOTHER;
+        task->answer = kv_text_of(WHY_ANOTHER);
+        return true;
+    }
+    receipt->bits = WIRE_RECEIPT_REPEATED | stored.bits;
+    task->answer = (kv_text){value.data + sizeof stored, value.size - sizeof stored};
+    return true;
+}
+
+void calls_receipt_write(struct calls_task *task)
+{
+    struct calls_receipt *receipt = &task->receipt;
+    const bool is_refusal = task->verdict == WIRE_VERDICT_DECLINED && !task->refusal_may_pass;
+    if (receipt->bits != 0 || (task->verdict != WIRE_VERDICT_OK && !is_refusal)) {
+        return;
+    }
+    KV_ASSERT(receipt->touch != NULL && !receipt->touch->changed);
+    if (is_refusal) { /* [RC3] */
+        calls_inside_drop_changes(task);
+        task->verdict = WIRE_VERDICT_OK;
+        receipt->head.bits |= WIRE_RECEIPT_DECLINED;
+    }
+    receipt->bits = WIRE_RECEIPT_WRITTEN | receipt->head.bits;
+    const bool keeps_text = task->answer.size <= WIRE_RECEIPT_ANSWER_BYTES &&
+                            calls_task_fits(task, /* more_bytes */ task->answer.size);
+    const size_t text_size = keeps_text ? task->answer.size : 0;
+    receipt->head.bits |= keeps_text ? 0 : WIRE_RECEIPT_NO_TEXT;
+    char *value = calls_inside_allocate(task, sizeof receipt->head + text_size);
+    memcpy(mempcpy(value, &receipt->head, sizeof receipt->head), task->answer.data, text_size);
+    receipt->touch->value = (kv_text){value, sizeof receipt->head + text_size};
+    receipt->touch->end_ms = calls_inside_date(task, WIRE_RECEIPT_MS);
+    receipt->touch->changed = true;
+}
