@@ -37,6 +37,7 @@ static const struct load sleeping[] = {
     {"5 % of the calls are 50 times longer", 10000, CALLS_TRANSFER, 2, 2, .has_tail = true},
     {"Zipf rows", 10000, CALLS_TRANSFER, 2, 2, .spread = ZIPF},
     {"one to four of only 1,000 rows", 10000, CALLS_TRANSFER, 1, 4, .spread = FEW},
+    {"two rows, from 16 callers", 10000, CALLS_TRANSFER, 2, 2, .flying = 16},
     {"one hot row", 10000, CALLS_TRANSFER, 1, 1, .spread = HOT},
     {0},
 };

@@ -146,7 +146,8 @@ static inline bool client_limits_are_large(struct client_limits limits)
 
 #define CLIENT_WHY_NOT_LENT                                                                        \
     "the last attempt was rejected, and no time was left to retry; a key is not lent while a "     \
-    "scan, a snapshot, a slow or quarantined call, or a failed partition holds it or its tag"
+    "scan, a snapshot, a queued, slow or quarantined call, or a failed partition holds it or "     \
+    "its tag"
 #define CLIENT_WHY_BORROWING                                                                       \
     "a call that borrows keys requires feature level 38; upgrade all nodes to 0.11"
 

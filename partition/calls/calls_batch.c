@@ -22,6 +22,7 @@
 void calls_batch_free(struct calls_batch *batch)
 {
     kv_free(batch->spared.keys);
+    kv_free(batch->lent.keys);
     kv_free(batch->loans);
     kv_buffer_close(&batch->bytes);
     kv_buffer_close(&batch->outcome);

@@ -53,6 +53,7 @@ struct calls_batch {
     bool is_lua;
     uint16_t level; /* the cluster's feature level */
     struct wire_spared spared;
+    struct wire_spared lent; /* [borrowing.md, BC11] A use of these keys cancels the batch. */
     struct calls_call {
         kv_timestamp timestamp;
         struct wire_call asked;

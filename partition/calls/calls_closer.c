@@ -2,6 +2,8 @@
 /* calls_closer: see the header. */
 #include "partition/calls/calls_closer.h"
 
+#include <sys/param.h>
+
 #include "partition/engine/engine.h"
 
 /* Between two looks at all tags, for CLOSEs that are lost and calls whose time is over: that of a
@@ -9,6 +11,12 @@
 #define SWEEP_US    100000
 
 #define STEPS_FIRST 2
+
+/* [G4] A batch is slow if it takes this long, and this many round trips between nodes. Its callers
+ * are awaited for this part of its time. */
+#define SLOW_BATCH_NS    UINT64_C(4000000)
+#define SLOW_ROUND_TRIPS 8
+#define RETURN_PART      6
 
 static struct turns_choice *choice_of(struct calls_closer *closer, kv_slice tag)
 {
@@ -44,11 +52,36 @@ bool calls_closer_yields(const struct calls_closer *closer, const struct calls_t
     return others_us * 1000 <= MACHINE_DRAIN_BATCHES * calls_window_batch_ns(&closer->window, tag);
 }
 
-/* [waiting.md, SK5] A batch that waits for one key would hold all others of its tag. */
-static bool wants_close(const struct calls_closer *closer, const struct calls_tag *tag,
-                        const struct engine *engine)
+/* [G4] Return whether the tag's next CLOSE waits for more calls. */
+static bool gathers(struct calls_closer *closer, struct calls_closing *closing,
+                    const struct machine_lead *lead)
 {
-    return tag->closing.batches < CALLS_BATCHES_AHEAD &&
+    const uint64_t slow_ns = MAX(SLOW_BATCH_NS, 1000 * SLOW_ROUND_TRIPS * lead->round_trip_us);
+    const bool wants_more = closing->has_gained && closing->pace.took_ns >= slow_ns &&
+                            closing->expected < closer->cores;
+    if (wants_more && closing->batches > 0) {
+        return true;
+    }
+    if (wants_more && closing->expected < closing->awaited) {
+        if (closing->awaits_until.us == 0) {
+            closing->awaits_until =
+                kv_instant_add(lead->now, closing->pace.took_ns / 1000 / RETURN_PART);
+        }
+        if (!kv_instant_reached(closing->awaits_until, lead->now)) {
+            closer->sweep_at = kv_instant_min(closer->sweep_at, closing->awaits_until);
+            return true;
+        }
+    }
+    closing->awaited = 0;
+    return false;
+}
+
+/* [waiting.md, SK5] A batch that waits for one key would hold all others of its tag. */
+static bool wants_close(struct calls_closer *closer, struct calls_tag *tag,
+                        const struct machine_lead *lead)
+{
+    const struct engine *engine = lead->engine;
+    return !gathers(closer, &tag->closing, lead) && tag->closing.batches < CALLS_BATCHES_AHEAD &&
            (tag->closing.expected > 0 || (tag->open > 0 && tag->closing.batches == 0)) &&
            !engine_tag_is_stuck(engine, calls_tag_name(tag)) &&
            !calls_closer_yields(closer, tag, engine);
@@ -119,7 +152,7 @@ const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct ca
     }
     /* A copy of the directory that does not know of tags is too old to name the files. */
     while ((tag = TAILQ_FIRST(&table->stirred)) != NULL &&
-           !(lead->directory->homes.tags && wants_close(closer, tag, lead->engine))) {
+           !(lead->directory->homes.tags && wants_close(closer, tag, lead))) {
         if (tag->closing.is_slow) {
             foresee(closer, tag, lead);
         }
@@ -143,6 +176,11 @@ void calls_closer_learn(struct calls_closer *closer, struct calls_tag *tag,
     const struct wire_plan *plan = &batch->plan;
     closer->cores = batch->cores;
     calls_pace_learn(&tag->closing.pace, batch);
+    tag->closing.has_gained = calls_pace_has_gained(batch);
+    if (tag->closing.has_gained && tag->closing.batches > 0) { /* This replica is the leader. */
+        tag->closing.awaited = tag->closing.expected + plan->count;
+        tag->closing.awaits_until.us = 0;
+    }
     turns_choice_learn(choice_of(closer, batch->tag),
                        (struct turns_setting){plan->mode, plan->width, plan->count},
                        batch->took_ns);

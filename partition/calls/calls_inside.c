@@ -43,6 +43,12 @@ _Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char 
     calls_inside_leave(task, WIRE_VERDICT_DECLINED, calls_inside_copy(task, kv_slice_of_text(why)));
 }
 
+_Noreturn void calls_inside_give_way(struct calls_task *task)
+{
+    task->attempt->batch->cancelled = true;
+    calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
+}
+
 static void require(struct calls_task *task, bool fits, const char *limit)
 {
     if (!fits) {
@@ -159,6 +165,9 @@ static struct calls_touch *touch_of(struct calls_task *task, kv_slice key, bool 
         struct calls_row *row = calls_row_of(task->attempt, key);
         if (kv_slice_equal(tag, batch->tag) && wire_spared_has(&batch->spared, key)) {
             calls_inside_leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
+        }
+        if (batch->lent.count > 0 && wire_spared_has(&batch->lent, key)) {
+            calls_inside_give_way(task);
         }
         lock(task, row, alone);
         touch = calls_inside_allocate(task, sizeof *touch);

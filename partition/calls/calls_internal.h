@@ -113,6 +113,8 @@ static inline struct calls_task *calls_task_of(kv_call *call)
     return (struct calls_task *)(void *)((char *)call - offsetof(struct calls_task, call));
 }
 _Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict, kv_text text);
+/* [borrowing.md, BC11] The call needs a key that is still lent, so its batch runs again later. */
+_Noreturn void calls_inside_give_way(struct calls_task *task);
 /* [RC3] End the call as DECLINED, for a reason that its receipt must not keep. */
 _Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char *why);
 /* Read a row that the call may then change. */

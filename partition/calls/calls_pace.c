@@ -39,7 +39,7 @@ struct turns_setting calls_pace_next(const struct calls_pace *pace, uint64_t cal
                                   .count = (uint32_t)MIN(MIN(wanted, most), TURNS_CALLS_MAX)};
 }
 
-static bool has_gained(const struct calls_batch *batch)
+bool calls_pace_has_gained(const struct calls_batch *batch)
 {
     return batch->ran_ahead &&
            batch->took_ns + (batch->work_ns - batch->longest_ns) / GAIN_PART < batch->work_ns;
@@ -50,7 +50,7 @@ static uint32_t next_count(const struct calls_pace *pace, const struct calls_bat
 {
     const uint64_t count = batch->plan.count;
     const uint64_t took_ns = batch->took_ns + 1;
-    const bool may_be_long = has_gained(batch) || batch->is_lua;
+    const bool may_be_long = calls_pace_has_gained(batch) || batch->is_lua;
     const uint64_t allowed_ns =
         MAX(ROUNDS * batch->longest_ns, may_be_long ? PARALLEL_BATCH_NS : 0);
     const uint64_t fitting =
@@ -67,7 +67,7 @@ void calls_pace_learn(struct calls_pace *pace, const struct calls_batch *batch)
         return;
     }
     pace->count = next_count(pace, batch);
-    if (has_gained(batch)) {
+    if (calls_pace_has_gained(batch)) {
         pace->rest = 0;
         pace->penalty = 0;
     } else if (batch->ran_ahead) {

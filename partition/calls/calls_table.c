@@ -47,7 +47,7 @@ struct calls_tag *calls_table_tag(struct calls_table *table, kv_slice name)
 void calls_table_tidy(struct calls_table *table, struct calls_tag *tag)
 {
     if (TAILQ_EMPTY(&tag->entries) && tag->closing.expected == 0 && tag->closing.batches == 0 &&
-        tag->closing.borrowing == 0) {
+        tag->closing.borrowing == 0 && tag->closing.awaited == 0) {
         KV_ASSERT(table->tags != NULL);
         calls_table_stir(table, tag, false);
         HASH_DEL(table->tags, tag);

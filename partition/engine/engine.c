@@ -26,6 +26,7 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     engine->gate.at = engine->fences.at = engine->errands.at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->ready);
     TAILQ_INIT(&engine->batches.active);
+    TAILQ_INIT(&engine->batches.behind_loans);
     engine->batches.at = KV_INSTANT_NEVER;
     engine->releases.look_at = KV_INSTANT_NEVER;
     engine->stuck.review_at = KV_INSTANT_NEVER;
@@ -138,6 +139,9 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     }
     if (event->failed.bits != 0 || engine->stuck.review_at.us != KV_INSTANT_NEVER.us) {
         engine_stuck_review(engine, event->failed, event->batch_held);
+    }
+    if (!TAILQ_EMPTY(&engine->batches.behind_loans)) {
+        engine_batches_pass_loans(engine);
     }
     if (kv_instant_reached(engine->batches.at, engine->now)) {
         engine_batches_go_on(engine, event);

@@ -21,6 +21,9 @@ struct engine_tagged;
  * slow. */
 #define ENGINE_TAG_BATCHES_MAX 4
 
+/* Tags share this many smoothed times by their hash. */
+#define ENGINE_HOLD_SLOTS 256
+
 /* The round that a batch has reached through deliveries. It is saved as the first byte of run->no,
  * where an outcome follows it. */
 enum engine_round { ENGINE_ROUND_FIRST = 1, ENGINE_ROUND_REDO, ENGINE_ROUND_SETTLED };
@@ -40,20 +43,24 @@ struct engine_batch {
     bool is_for_leader;      /* [LP2] This is known once it is active. */
     uint32_t settles;        /* the SETTLEs that this replica has ordered for such a batch */
     bool behind;             /* another one of its tag: it counts in run->blocked */
-    bool active;             /* the batch has its turn, and contains calls */
+    bool active;             /* the batch has its turn or runs early, and contains calls */
+    bool may_pass;           /* [BC11] The batch is in `behind_loans`. */
     struct calls_batch *job; /* the outstanding job, or NULL */
     struct engine_token own;
     struct engine_token *others; /* KV_MEMBERS_MAX, or NULL */
     kv_instant since;            /* the time of delivery, or of the turn once active */
     kv_instant quiet_until;      /* a token or a verdict has left */
     kv_instant patient_until;    /* 0: no majority has told yet */
-    TAILQ_ENTRY(engine_batch) of_tag, of_active;
+    kv_instant first_since;      /* the time from which it has been the first of its tag */
+    TAILQ_ENTRY(engine_batch) of_tag, of_active, of_behind_loans;
 };
 TAILQ_HEAD(engine_batch_list, engine_batch);
 
 struct engine_batches {
     struct engine_tag *tags; /* uthash */
     struct engine_batch_list active;
+    struct engine_batch_list behind_loans; /* [BC11] These have not tried to run early yet. */
+    uint64_t hold_us[ENGINE_HOLD_SLOTS];   /* [BC7] for how long a borrowing call holds its tag */
     kv_instant at;            /* when engine_batches_go_on has something to do; 0: now */
     kv_instant backlog_since; /* 0: there is none */
     uint64_t ordered, outvoted;
@@ -84,6 +91,10 @@ kv_slice engine_tag_name(const struct engine_tag *tag);
  * may be the batch itself. */
 const struct engine_run *engine_tag_first_joint(const struct engine_batch *batch);
 
+/* [BC11] Return whether the batch can run early now. *ret, whose keys have room for `most`, then has
+ * those that it must not use; they are borrowed until the next step. */
+bool engine_tag_can_pass(const struct engine_batch *batch, uint32_t most, struct wire_spared *ret);
+
 /* ---- engine_batch.c ---- */
 
 enum engine_round engine_batch_round(const struct engine_batch *batch);
@@ -96,6 +107,8 @@ void engine_batch_free(struct engine *engine, struct engine_batch *batch);
 void engine_on_batch(struct engine *engine, struct calls_batch *job, bool has_lagging_peer);
 /* A SETTLE or a REDO is delivered. */
 void engine_on_settle(struct engine *engine, struct machine_calls settle);
+/* Behind a step: begin the batches that can run early. */
+void engine_batches_pass_loans(struct engine *engine);
 /* Behind a step: answers, tokens, and what a leader orders. */
 void engine_batches_go_on(struct engine *engine, const struct engine_event *event);
 void engine_batches_close(struct engine_batches *batches);

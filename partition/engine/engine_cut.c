@@ -73,8 +73,9 @@ static bool is_reached(const struct engine *engine)
     }
     TAILQ_FOREACH(batch, &engine->batches.active, of_active)
     {
-        KV_ASSERT(batch->run->open == ENGINE_OPEN_TURNED);
-        left_out += can_leave_out(batch, engine->cut.term);
+        const bool is_early = batch->run->state == ENGINE_RUN_QUEUED; /* [borrowing.md, BC11] */
+        KV_ASSERT(is_early || batch->run->open == ENGINE_OPEN_TURNED);
+        left_out += !is_early && can_leave_out(batch, engine->cut.term);
     }
     return engine->open[ENGINE_OPEN_TURNED] == left_out;
 }

@@ -40,12 +40,16 @@ struct machine_lead {
     const struct engine *engine; /* for the questions below */
     const struct wire_directory *directory;
     kv_instant now;
-    uint64_t time_us; /* ordered */
-    bool has_drained; /* a read has stopped holding tags back */
+    uint64_t time_us;       /* ordered */
+    bool has_drained;       /* a read has stopped holding tags back */
+    uint64_t round_trip_us; /* the longest between nodes */
 };
 
 /* Count a tag's CLOSEs, or its borrowing calls, that are delivered and not over. */
 uint32_t engine_batches_of(const struct engine *engine, kv_slice tag, bool borrow);
+/* [BC7] Estimate for how long this many borrowing calls hold the tag, with their waits for other
+ * partitions. The time that it takes to order the next one is left out. */
+uint64_t engine_tag_backlog_us(const struct engine *engine, kv_slice tag, uint32_t calls);
 /* Return whether a lock that has not been released excludes this use of a key. */
 bool engine_is_locked(const struct engine *engine, kv_slice key, bool write);
 /* Return whether a new batch of the tag would wait for a failed group (engine_stuck.h). */
@@ -105,6 +109,9 @@ struct machine_calls_ops {
                                 uint32_t vote_count);
     /* Return whether only a leader runs that batch, whose SETTLE then ends it. */
     bool (*is_for_leader)(const struct calls_batch *batch);
+    /* [BC11] The batch must not use these keys; and whether it was cancelled because it has. */
+    void (*avoid)(struct calls_batch *batch, const struct wire_spared *lent);
+    bool (*has_used_lent_key)(const struct calls_batch *batch);
     /* Nobody waits for it any more, and it must not read the state; it still comes back. */
     void (*cancel)(struct calls_batch *batch);
     /* Free a batch that has returned, and put its outcome in *ret. `ret` is NULL if it was

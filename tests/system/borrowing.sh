@@ -110,6 +110,22 @@ for rows in b c; do expect 0 call '{large}' swell "{large}$rows 3"; done
 expect 0 kvctl move --tag '{large}' --to $(($(kvctl where -q '{large}a1') % 3 + 1)) --dry-run
 has "the estimate" "has 9 keys, and so moves in parts; its procedure calls wait" "$err"
 
+say "a loan delays only the calls that use its key"
+use_procedures unruly
+expect 0 kvctl mput '{e}lent' 1 '{e}other' 2
+expect 0 kvctl move --tag '{e}' --to 2 --timeout 60s
+beside_loan() { # This fails if the loan has not begun, or has ended too early.
+    call '{a}' idle 900 --borrow '{e}lent' >"$work/idled" &
+    sleep 0.2
+    exits 5 kvctl get '{e}lent' --timeout 50ms && call '{e}' peek '{e}other' >"$work/peeked" && [ ! -s "$work/idled" ]
+    local status=$?
+    call '{e}' total >"$work/total"
+    wait $!
+    return $status
+}
+await 60 beside_loan
+same "the other row, and a listing that has the lent key" "2 3" "$(cat "$work/peeked" "$work/total" | xargs)"
+
 say "a signal wakes a call that waits"
 call '{a}' take --wait 60s >"$work/taken" &
 taker=$!

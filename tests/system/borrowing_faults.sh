@@ -64,7 +64,7 @@ call '{a}' crash --borrow '{b}lent' --borrow '{c}lent' 2>"$work/crashed" &
 crashed=$!
 await 240 is_quarantined
 for tag in '{b}' '{c}'; do
-    expect_soon 5 "the key '${tag}lent' is stuck: it waits for a slow or quarantined" kvctl get "${tag}lent" --timeout 500ms
+    expect_soon 5 "the key '${tag}lent' is stuck: it waits for a queued, slow or quarantined" kvctl get "${tag}lent" --timeout 500ms
     expect_soon 5 "the tag '$tag' is stuck" kvctl call "$tag" count --timeout 500ms
     expect 0 kvctl put "${tag}free" 1 --timeout 60s
     expect 1 exits 0 kvctl call '{d}' peek "${tag}lent" --borrow "${tag}lent" --timeout 500ms

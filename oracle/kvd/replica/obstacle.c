@@ -144,7 +144,7 @@ kv_slice obstacle_why_stuck(const struct engine *engine, kv_slice key, struct kv
     name_groups(engine_stuck(engine)->blamed, failed);
     const char *cause = engine_stuck(engine)->failed.bits != 0
                             ? "a command or lock holds it and gets no answer from"
-                            : "it waits for a slow or quarantined procedure call in";
+                            : "it waits for a queued, slow or quarantined procedure call in";
     const int size = snprintf(text, sizeof text, "%s is stuck: %s %s", subject, cause, failed);
     kv_text_tame(text);
     kv_buffer_clear(room);

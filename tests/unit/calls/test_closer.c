@@ -29,6 +29,47 @@ CASE(a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated)
     engine_destroy(&engine);
 }
 
+/* [G4] */
+CASE(the_callers_of_a_slow_parallel_batch_are_awaited_briefly)
+{
+    static struct calls_closer closer;
+    static struct calls_batch batch = {.plan = {.mode = TURNS_ORDER, .count = 5},
+                                       .took_ns = 12000000,
+                                       .work_ns = 50000000,
+                                       .longest_ns = 10000000,
+                                       .cores = 16,
+                                       .ran_ahead = true};
+    static const struct wire_directory directory = {.homes.tags = true};
+    const kv_group_id group = {1};
+    struct engine *engine = engine_new(group, kv_machine_new(group, 1), 0);
+    struct machine_lead lead = {.engine = engine, .directory = &directory, .now = {1000}};
+    struct calls_table table;
+    struct wire_plan plan;
+    calls_table_init(&table);
+    batch.tag = kv_slice_of_text("{t}");
+    struct calls_tag *tag = calls_table_tag(&table, batch.tag);
+    for (uint32_t returned = 4; returned <= 5; returned++) {
+        tag->closing.expected = 6;
+        tag->closing.batches = 1;
+        tag->closing.at = lead.now;
+        calls_closer_learn(&closer, tag, &batch);
+        calls_table_stir(&table, tag, true);
+        assert_null(calls_closer_next(&closer, &table, &lead, &plan));
+        tag->closing.batches = 0;
+        tag->closing.expected += returned;
+        calls_table_stir(&table, tag, true);
+        if (returned < 5) {
+            assert_null(calls_closer_next(&closer, &table, &lead, &plan));
+            assert_int_equal(closer.sweep_at.us - lead.now.us, 2000);
+            lead.now = closer.sweep_at;
+        }
+        assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
+        calls_table_stir(&table, tag, false);
+    }
+    calls_table_clear(&table);
+    engine_destroy(&engine);
+}
+
 /* Older nodes would run the large batches serially. */
 CASE(calls_run_ahead_only_from_their_feature_level)
 {
