@@ -119,6 +119,8 @@ enum {
     WIRE_LEVEL_PROGRAMS = 41,
     /* A transaction may ask a leader for a turn, and a request may name that turn. */
     WIRE_LEVEL_TURNS = 42,
+    /* An MGET may ask for the digest of a range's first or last rows. */
+    WIRE_LEVEL_PAGE_DIGESTS = WIRE_LEVEL_TURNS,
     /* A call may take a receipt, and a procedure may give a row an expiry date. */
     WIRE_LEVEL_RECEIPTS = 43,
 };

@@ -166,6 +166,15 @@ bool wire_ranges_only_ask(const struct wire_ranges *ranges)
     return asks;
 }
 
+bool wire_ranges_have_limit(const struct wire_ranges *ranges)
+{
+    bool has_limit = false;
+    for (uint32_t i = 0; i < ranges->count; i++) {
+        has_limit = has_limit || ranges->of[i].limit != 0;
+    }
+    return has_limit;
+}
+
 bool wire_ranges_conflict(const struct wire_ranges *ranges, struct wire_range range, bool write)
 {
     for (const struct wire_range_step *own = ranges->of; own < ranges->of + ranges->count; own++) {
@@ -193,13 +202,17 @@ void wire_pack_ranges(struct kv_buffer *packer, const struct wire_ranges *ranges
     for (uint32_t i = 0; i < ranges->count; i++) {
         const bool has_home = ranges->of[i].home.value != 0;
         KV_ASSERT(has_home == wire_ranges_have_homes(ranges));
-        wire_pack_array(packer, has_home ? RANGE_FIELDS + 1 : RANGE_FIELDS);
+        const int64_t limit = ranges->of[i].limit;
+        wire_pack_array(packer, RANGE_FIELDS + (limit != 0 ? 2U : has_home));
         wire_pack_uint(packer, ranges->of[i].use);
         wire_pack_bytes(packer, ranges->of[i].range.from);
         wire_pack_bytes(packer, ranges->of[i].range.to);
         wire_pack_digest(packer, ranges->of[i].digest);
-        if (has_home) {
+        if (has_home || limit != 0) {
             wire_pack_uint(packer, ranges->of[i].home.value);
+        }
+        if (limit != 0) {
+            wire_pack_int(packer, ranges->of[i].backward ? -limit : limit);
         }
     }
 }
@@ -212,15 +225,22 @@ void wire_read_ranges(struct wire_reader *reader, struct wire_ranges *ret)
     ret->span = (uint32_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     for (uint32_t i = 0; i < ret->count; i++) {
         struct wire_range_step *step = &ret->of[i];
-        const uint32_t size = wire_read_array(reader, RANGE_FIELDS + 1);
-        const bool has_home = size > RANGE_FIELDS;
+        const uint32_t size = wire_read_array(reader, RANGE_FIELDS + 2);
+        const bool has_limit = size == RANGE_FIELDS + 2;
         wire_reader_require(reader, size >= RANGE_FIELDS);
         step->use = (enum wire_range_use)wire_read_uint(reader, WIRE_RANGE_GUARD);
         step->range.from = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
         step->range.to = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
         step->digest = wire_read_digest(reader);
-        step->home.value = has_home ? (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1) : 0;
-        wire_reader_require(reader, has_home == (step->home.value != 0) &&
+        step->home.value =
+            size > RANGE_FIELDS ? (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1) : 0;
+        const bool has_home = step->home.value != 0;
+        wire_reader_require(reader, (has_limit || has_home == (size > RANGE_FIELDS)) &&
                                         has_home == wire_ranges_have_homes(ret));
+        const int64_t limit = has_limit ? wire_read_int(reader) : 0;
+        const bool fits = limit >= -KV_SCAN_ROWS_MAX && limit <= KV_SCAN_ROWS_MAX;
+        wire_reader_require(reader, fits && has_limit == (limit != 0));
+        step->backward = limit < 0;
+        step->limit = fits ? (uint16_t)(limit < 0 ? -limit : limit) : 0;
     }
 }

@@ -69,6 +69,9 @@ struct wire_ranges {
         kv_group_id home; /* [SN23] the partition that is believed to have it all, or 0 */
         struct wire_range range;
         struct wire_digest digest; /* that a guard expects; else zero */
+        /* [SN26] In an MGET, the digest may cover only this many of the first or last rows. */
+        uint16_t limit; /* 0: all */
+        bool backward;
     } of[WIRE_RANGES_MAX];
 };
 
@@ -84,6 +87,8 @@ kv_group_set wire_ranges_partitions(const struct wire_ranges *ranges);
 /* [SN24] Return whether these may be the ranges of an MGET: guards whose digests are zero. */
 bool wire_ranges_only_ask(const struct wire_ranges *ranges);
 
+bool wire_ranges_have_limit(const struct wire_ranges *ranges);
+
 uint32_t wire_ranges_used(const struct wire_ranges *ranges, enum wire_range_use use);
 
 static inline bool wire_ranges_delete(const struct wire_ranges *ranges)
@@ -97,7 +102,8 @@ bool wire_ranges_conflict(const struct wire_ranges *ranges, struct wire_range ra
 /* Return whether the ranges conflict with a command that reads or writes one key. */
 bool wire_ranges_conflict_key(const struct wire_ranges *ranges, kv_slice key, bool write);
 
-/* [span, [use, from, to, digest] ...]; a home follows its range's digest. */
+/* [span, [use, from, to, digest] ...]; a home follows its range's digest, and a limit follows
+ * that home, which may then be 0. */
 void wire_pack_ranges(struct kv_buffer *packer, const struct wire_ranges *ranges);
 void wire_read_ranges(struct wire_reader *reader, struct wire_ranges *ret);
 

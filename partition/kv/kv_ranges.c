@@ -63,13 +63,16 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
     own->share_count = ranges->count;
     for (uint32_t i = 0; i < ranges->count; i++) {
         const struct wire_range_step *step = &ranges->of[i];
-        struct store_walk walk = {
-            .store = machine->rows, .from = step->range.from, .to = step->range.to};
+        struct store_walk walk = {.store = machine->rows,
+                                  .from = step->range.from,
+                                  .to = step->range.to,
+                                  .backward = step->backward};
         struct kv_map_row row;
         uint8_t room[KV_KEY_BYTES_MAX];
         own->shares[i] = (struct wire_digest){0};
         store_walk_begin(&walk);
-        while (kv_walk_next(&walk, room, &row) && ++rows[step->use] <= WIRE_RANGE_ROWS_MAX) {
+        while ((step->limit == 0 || own->shares[i].count < step->limit) &&
+               kv_walk_next(&walk, room, &row) && ++rows[step->use] <= WIRE_RANGE_ROWS_MAX) {
             if (machine->command.form == WIRE_TXN_GUARDS_NAMES) {
                 row.version = (kv_timestamp){0};
             }

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/lib/tx/kv_turn.h"
+#include "client/lib/kv_internal.h"
 #include "tests/support/cases.h"
 
 #define TEXT(text) kv_bytes_of(text, strlen(text))
@@ -250,6 +250,55 @@ CASE(a_conflict_is_retried_at_any_level)
     await_commits(50);
     stop_rivals();
     assert_int_equal(alice(), before + commits);
+}
+
+/* ---- Round trips and log entries ---- */
+
+static kv_status scan_tag(kv_tx *tx, kv_op_code code, const char *from, const char *to)
+{
+    return kv_tx_execute(tx, &(kv_op){code, .from = TEXT(from), .to = TEXT(to), .limit = 2}, NULL);
+}
+
+CASE(a_page_within_a_tag_takes_one_round_trip_and_still_checks_the_earlier_reads)
+{
+    const char *const keys[] = {"{t}a1", "{t}a2", "{t}a3", "{t}b1", "{t}b2", "{t}b3", "{t}c1"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        OK(kv_put(client, TEXT(keys[i]), TEXT("")));
+    }
+    uint64_t fewest = UINT64_MAX; /* A client may send other frames meanwhile. */
+    for (int i = 0; i < 5; i++) {
+        kv_tx *tx = NULL;
+        OK(kv_tx_begin(client, &tx));
+        const uint64_t before = client->frames_out;
+        OK(scan_tag(tx, KV_OP_SCAN, "{t}a", "{t}b"));
+        OK(scan_tag(tx, KV_OP_SCAN_REVERSE, "{t}b", "{t}c"));
+        OK(scan_tag(tx, KV_OP_SCAN, "{t}c", "{t}d"));
+        fewest = MIN(fewest, client->frames_out - before);
+        OK(kv_put(client, TEXT("{t}b1"), TEXT("beyond the page")));
+        OK(scan_tag(tx, KV_OP_SCAN, "{t}x", "{t}y"));
+        OK(kv_put(client, TEXT("{t}b2"), TEXT("within it")));
+        assert_int_equal(scan_tag(tx, KV_OP_SCAN, "{t}y", "{t}z"), KV_CONFLICT);
+        kv_tx_free(&tx);
+    }
+    assert_int_equal(fewest, 3);
+}
+
+CASE(a_new_client_reads_moved_keys_without_the_log)
+{
+    OK(kv_create(client, TEXT("away"), TEXT("1"), 1));
+    OK(kv_create(client, TEXT("abroad"), TEXT("1"), 2));
+    const kv_bytes keys[] = {TEXT("away"), TEXT("abroad")};
+    for (uint32_t partition = 1; partition <= 2; partition++) {
+        OK(kv_move(client, keys, 2, partition, NULL));
+        kv_client *fresh = open_client();
+        kv_tx *tx = NULL;
+        OK(kv_tx_begin(fresh, &tx));
+        OK(kv_tx_execute(tx, &(kv_op){KV_OP_MGET, .keys = keys, .count = 2}, NULL));
+        /* Every ordered command needs a session, which the oracle gives. */
+        assert_int_equal(client_counters(fresh->core).oracle_requests, 0);
+        kv_tx_free(&tx);
+        kv_client_close(&fresh);
+    }
 }
 
 CASES_MAIN(begin, finish)

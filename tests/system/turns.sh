@@ -3,7 +3,7 @@
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-start --nodes 2 --replicas 1 --partitions 2
+start --nodes 2 --replicas 1 --partitions 2 --tags
 await 60 status_is '.level == .nodes[0].level_max'
 expect 0 kvctl mput alice 0 bob 0
 same "the keys' partitions" $'alice\t1\nbob\t2' "$(kvctl where alice bob)"

@@ -275,33 +275,113 @@ static bool ranges_hold(kv_tx *tx, const struct wire_row *digest)
     return true;
 }
 
-/* [SN19] Read the wanted keys, and all earlier keys and ranges, at one moment and without the log.
- * False: they must be read through the log. Otherwise *ret is the outcome. */
-static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
+/* As begin_reread, but also false if this transaction's reads need the log. */
+static bool begin_unordered(kv_tx *tx, uint32_t count)
 {
     kv_client *client = tx->client;
-    const kv_result *found = NULL;
     if (client->sealed == NULL && client->discovery.welcomes == 0) {
         (void)kv_find_cluster(client, tx->until_us); /* The feature level is not known yet. */
     }
-    if (client->sealed != NULL || tx->lock.clock != 0 || tx->read_bytes > REREAD_BYTES_MAX ||
-        tx->guards + count > kv_client_steps_max(client) || !begin_reread(tx, count)) {
-        return false;
-    }
-    const uint32_t key_count = client->command->key_count;
-    *ret = kv_tx_fetch_command(tx, KV_POLICY_EXCHANGE, &found);
-    if (*ret != KV_OK) {
-        return !kv_may_wait(client, tx->until_us); /* Without time left, its error says why. */
-    }
-    *ret = ranges_hold(tx, found->rows + key_count) ? KV_OK : kv_tx_conflict(tx);
-    for (uint32_t i = 0; i < key_count && *ret == KV_OK; i++) {
+    return client->sealed == NULL && tx->lock.clock == 0 && tx->read_bytes <= REREAD_BYTES_MAX &&
+           tx->guards + count <= kv_client_steps_max(client) && begin_reread(tx, count);
+}
+
+/* Check the earlier reads against that MGET's answer, and take its first `count` rows. */
+static kv_status take_reread(kv_tx *tx, const kv_result *found, uint32_t key_count, uint32_t count)
+{
+    kv_status status = ranges_hold(tx, found->rows + key_count) ? KV_OK : kv_tx_conflict(tx);
+    for (uint32_t i = 0; i < key_count && status == KV_OK; i++) {
         const struct wire_row *row = &found->rows[i];
-        *ret = note_read(tx, row->key, kv_result_version(found, i), row->value.size);
+        status = note_read(tx, row->key, kv_result_version(found, i), row->value.size);
         if (i < count) {
             tx->rows[tx->wanted[i]] = (struct wire_row){row->key, row->value, row->present, NULL};
         }
     }
+    return status;
+}
+
+/* [SN19] Read the wanted keys, and all earlier keys and ranges, at one moment and without the log.
+ * False: they must be read through the log. Otherwise *ret is the outcome. */
+static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
+{
+    const kv_result *found = NULL;
+    if (!begin_unordered(tx, count)) {
+        return false;
+    }
+    const uint32_t key_count = tx->client->command->key_count;
+    *ret = kv_tx_fetch_command(tx, KV_POLICY_EXCHANGE, &found);
+    if (*ret != KV_OK) {
+        return !kv_may_wait(tx->client, tx->until_us); /* Without time left, its error says why. */
+    }
+    *ret = take_reread(tx, found, key_count, count);
     return true;
+}
+
+struct page_check {
+    kv_tx *tx;
+    struct wire_range_step page;
+    uint32_t key_count;
+    bool is_sent;
+    struct kv_waiter waiter;
+};
+
+/* This has a kv_try of its own, because the page's request is already in flight. */
+static void send_page_check(kv_client *client, void *context)
+{
+    struct page_check *check = context;
+    struct wire_ranges *ranges = &client->command->ranges;
+    if (client_level(client->core).number < WIRE_LEVEL_PAGE_DIGESTS ||
+        client_partition_of_range(client->core, check->page.range).value == 0 ||
+        !begin_unordered(check->tx, /* count */ 0) || ranges->count == WIRE_RANGES_MAX ||
+        check->tx->guards == KV_COMMAND_KEYS_MAX) {
+        return;
+    }
+    ranges->of[ranges->count++] = check->page;
+    check->key_count = client->command->key_count;
+    const struct kv_sending sending = {
+        .deadline_us = check->tx->until_us, .policy = KV_POLICY_EXCHANGE, .is_in_order = true};
+    check->is_sent = kv_check_total(client) == KV_OK &&
+                     kv_submit_command(client, sending, kv_on_done, &check->waiter) == KV_OK;
+}
+
+static bool confirms(const kv_result *found, const kv_result *page, uint32_t limit)
+{
+    struct wire_digest digest = {0};
+    for (uint32_t i = 0; i < page->count; i++) {
+        wire_digest_add_row(&digest, page->rows[i].key, page->rows[i].stat);
+    }
+    /* A full page that says there is no more has also seen the rest of its range. */
+    return (page->more || page->count < limit) &&
+           wire_digest_equal(digest, wire_digest_read(found->rows[found->count - 1].value.data));
+}
+
+kv_status kv_tx_fetch_page(kv_tx *tx, const kv_result **ret, bool *ret_is_checked)
+{
+    kv_client *client = tx->client;
+    const struct wire_command *scan = client->command;
+    struct page_check check = {.tx = tx,
+                               .page = {.use = WIRE_RANGE_GUARD,
+                                        .range = wire_command_range(scan),
+                                        .limit = (uint16_t)scan->limit,
+                                        .backward = (scan->number & WIRE_SCAN_REVERSE) != 0}};
+    kv_result **page = next_fetched(tx), **found = next_fetched(tx);
+    struct kv_waiter waiter;
+    (void)kv_waiter_init(client, page, &waiter);
+    (void)kv_waiter_init(client, found, &check.waiter);
+    if (kv_take_interrupt(client)) {
+        return KV_INTERRUPTED;
+    }
+    const struct kv_sending sending = {.deadline_us = tx->until_us, .is_in_order = true};
+    kv_status status = kv_submit_command(client, sending, kv_on_done, &waiter);
+    if (status != KV_OK) {
+        return status;
+    }
+    (void)kv_try(client, send_page_check, &check);
+    const bool has_check = check.is_sent && kv_await(client, &check.waiter, found) == KV_OK;
+    status = kv_await(client, &waiter, page);
+    *ret = *page;
+    *ret_is_checked = has_check && status == KV_OK && confirms(*found, *page, check.page.limit);
+    return has_check && status == KV_OK ? take_reread(tx, *found, check.key_count, 0) : status;
 }
 
 /* Each key takes two steps, so many keys take several transactions. */

@@ -112,7 +112,8 @@ static kv_status read_page(kv_tx *tx, struct page *page)
     kv_tx_forget_fetched(tx);
     (void)kv_read_op(tx->client, &op); /* The bounds have been checked. */
     tx->client->command->number |= WIRE_SCAN_VERSIONS;
-    kv_status status = kv_tx_fetch_command(tx, KV_POLICY_DEFAULT, &stored);
+    bool is_checked = false;
+    kv_status status = kv_tx_fetch_page(tx, &stored, &is_checked);
     if (status != KV_OK) {
         return status;
     }
@@ -129,7 +130,7 @@ static kv_status read_page(kv_tx *tx, struct page *page)
     } else {
         page->rest.from = kv_tx_keep_bound(page->bound, covered.to);
     }
-    return status == KV_OK ? kv_tx_check(tx) : status;
+    return status == KV_OK && !is_checked ? kv_tx_check(tx) : status;
 }
 
 kv_status kv_tx_scan(kv_tx *tx, const kv_op *op)

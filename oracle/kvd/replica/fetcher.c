@@ -29,12 +29,14 @@ static struct store_need need_of_scan(const struct wire_command *scan)
                                .backward = backward};
 }
 
-static struct store_need need_of_range(struct wire_range range)
+static struct store_need need_of_range(const struct wire_range_step *step)
 {
-    return (struct store_need){.from = range.from,
-                               .to = range.to,
-                               .rows = WIRE_RANGE_ROWS_MAX + STORE_ROWS_BEYOND,
-                               .bytes = UINT32_MAX};
+    const uint32_t rows = step->limit != 0 ? step->limit : WIRE_RANGE_ROWS_MAX;
+    return (struct store_need){.from = step->backward ? step->range.to : step->range.from,
+                               .to = step->backward ? step->range.from : step->range.to,
+                               .rows = rows + STORE_ROWS_BEYOND,
+                               .bytes = UINT32_MAX,
+                               .backward = step->backward};
 }
 
 static uint32_t count_items(const struct wire_command *command)
@@ -83,7 +85,7 @@ static bool fetch_item(struct fetcher *fetcher, uint32_t item, struct kv_fetch *
     } else if (machine->ops->fetch_range != NULL) {
         const struct store_need need =
             is_scan(command) ? need_of_scan(command)
-                             : need_of_range(command->ranges.of[item - command->key_count].range);
+                             : need_of_range(&command->ranges.of[item - command->key_count]);
         machine->ops->fetch_range(machine->state, &need, fetch);
     }
     store_sampler_note(&fetcher->sampler, fetch->missing > missing);
