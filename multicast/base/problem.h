@@ -124,6 +124,8 @@ enum problem_flag {
     X(LONG_LINK, "long_link", ADVICE, DOCTOR, PLAIN,                                               \
       "a round trip is too long for the election timeout")                                         \
     X(CLOCK, "clock", ADVICE, DOCTOR, PLAIN, "clocks differ")                                      \
+    X(MEMORY_LIMIT, "memory_limit", ADVICE, DOCTOR, PLAIN,                                         \
+      "a node may need more than its memory limit")                                                \
     X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
     X(OVERLOADED, "overloaded", ADVICE, DOCTOR, PLAIN, "requests keep waiting for their turn")     \
     X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, NOTE,                                      \

@@ -49,6 +49,7 @@ void order_destroy(struct order **order)
     order_pass_close(&(*order)->pass);
     order_messages_close(&(*order)->messages);
     kv_buffer_close(&(*order)->forgotten);
+    kv_buffer_close(&(*order)->held.body);
     order_tail_close(&(*order)->tail);
     order_company_drop(&(*order)->company);
     order_sessions_close(&(*order)->sessions);
@@ -297,6 +298,9 @@ static enum status on_raft(struct order *order, const struct order_event *event)
     if (raft_event->kind == RAFT_EVENT_FLUSH) {
         maybe_raise_clock(order);
         order_company_flush(order);
+    }
+    if (raft_event->kind == RAFT_EVENT_TRANSFER) {
+        order_append_held(order);
     }
     if (raft_event->kind == RAFT_EVENT_TICK) {
         order_on_tick(order);

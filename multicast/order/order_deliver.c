@@ -7,6 +7,7 @@
  *
  * An offer counts as final once it is placed, and order_pass.c may deliver others ahead of it. */
 #include "multicast/order/order_internal.h"
+#include "multicast/wire/release.h"
 
 #define DELIVERIES_FIRST 64
 
@@ -102,6 +103,9 @@ void order_deliver_one(struct order *order, struct order_message *message)
     struct order_sessions *sessions = order_sessions_of(order, message->id);
     kv_session_id session = message->id.session;
     uint64_t floor = entry->floor;
+    if (wire_is_release_id(message->id)) {
+        order_sessions_release(&order->sessions, wire_entry_body(entry));
+    }
     if (order_message_is_command(message)) {
         order_sessions_forget(sessions, message->id); /* rule 36: of a CMD, from delivery on */
         order_messages_remove(&order->messages, message);

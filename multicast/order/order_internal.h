@@ -52,6 +52,13 @@ struct order_company {
     kv_index flushed; /* the end of the log at the last flush */
 };
 
+/* [locks.md, T12] A message to this group alone that waits for the leader's next proposal. */
+struct order_held {
+    kv_term term; /* in which it is valid; 0: there is none */
+    kv_message_id id;
+    struct kv_buffer body;
+};
+
 struct order {
     struct raft *raft;
     struct order_settings settings;
@@ -64,6 +71,7 @@ struct order {
     struct order_sessions sessions;     /* ids whose records are gone */
     struct order_sessions own;          /* those of the application's own messages; not saved */
     struct order_company company;
+    struct order_held held;
     struct kv_round_trip round_trip; /* from PROPOSE to the final timestamp */
     uint16_t level;
     uint32_t request_bytes; /* of the order_submit that is being appended; else 0 */
@@ -125,6 +133,7 @@ kv_clock order_tail_reach(const struct order *order);
 void order_doubt_leaders(struct order *order, const struct order_message *message);
 
 /* order_submit.c */
+void order_append_held(struct order *order);
 enum status order_on_submit(struct order *order, const struct order_submit *submit);
 /* The same without the look at forgotten ids; the reach covers at_least (W5). `oracle`: group 0's proposal, 0: not known. */
 enum status order_propose(struct order *order, const struct order_submit *submit, kv_clock at_least,

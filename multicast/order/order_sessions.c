@@ -7,6 +7,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/hash_table.h"
 #include "multicast/base/little_endian.h"
+#include "multicast/wire/release.h"
 
 /* Ids above the floor of one session: several times what a client may have in flight (KV_SESSION_OUTSTANDING_MAX), with all its
  * attempts. A client that never moves its floor loses the oldest: they count as below the floor. */
@@ -132,6 +133,15 @@ static void drop_session(struct order_sessions *sessions, struct order_session *
     kv_free(session);
 }
 
+static void evict(struct order_sessions *sessions, struct order_session *session)
+{
+    const kv_session_id id = session_of(session->key);
+    if (kv_session_compare(id, sessions->dropped) > 0) {
+        sessions->dropped = id;
+    }
+    drop_session(sessions, session);
+}
+
 static struct order_session *use(struct order_sessions *sessions, kv_session_id id)
 {
     struct order_session *session = find(sessions, id);
@@ -143,11 +153,7 @@ static struct order_session *use(struct order_sessions *sessions, kv_session_id 
         return session;
     }
     if (sessions->count == sessions->max) {
-        kv_session_id oldest = session_of(sessions->oldest->key);
-        if (kv_session_compare(oldest, sessions->dropped) > 0) {
-            sessions->dropped = oldest;
-        }
-        drop_session(sessions, sessions->oldest);
+        evict(sessions, sessions->oldest);
     }
     session = kv_alloc_zero(1, sizeof *session);
     session->key = key_of(id);
@@ -221,6 +227,28 @@ void order_sessions_raise_floor(struct order_sessions *sessions, kv_session_id i
     if (floor > session->floor) {
         session->floor = floor;
         prune(session);
+    }
+}
+
+void order_sessions_release(struct order_sessions *sessions, kv_slice body)
+{
+    struct kv_le_reader reader = wire_release_pairs(body);
+    for (struct wire_session_floor pair; wire_release_next(&reader, &pair);) {
+        struct order_session *session = find(sessions, pair.session);
+        if (session == NULL) {
+            if (pair.floor == WIRE_SESSION_ENTER && sessions->count < sessions->max) {
+                order_sessions_raise_floor(sessions, pair.session, 0);
+            }
+        } else if (pair.floor == WIRE_SESSION_DROP) {
+            evict(sessions, session);
+        } else if (pair.floor > session->floor) {
+            order_sessions_raise_floor(sessions, pair.session, pair.floor);
+            if (session->count == 0) {
+                kv_free(session->ids);
+                session->ids = NULL;
+                session->capacity = 0;
+            }
+        }
     }
 }
 

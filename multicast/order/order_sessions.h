@@ -36,6 +36,9 @@ void order_sessions_forget(struct order_sessions *sessions, kv_message_id id);
 void order_sessions_raise_floor(struct order_sessions *sessions, kv_session_id session,
                                 uint64_t floor);
 
+/* [execution.md, X15] A RELEASE is delivered (wire/release.h). */
+void order_sessions_release(struct order_sessions *sessions, kv_slice body);
+
 /* Empty: nothing is known of ids of sessions up to `dropped`, so they may be late duplicates. */
 void order_sessions_start(struct order_sessions *sessions, kv_session_id dropped);
 

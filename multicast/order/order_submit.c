@@ -61,6 +61,34 @@ static struct wire_entry *make_entry(const struct order *order, const struct ord
     return entry;
 }
 
+void order_append_held(struct order *order)
+{
+    struct order_held *held = &order->held;
+    const bool counts = held->term.value != 0 && held->term.value == raft_term(order->raft).value;
+    held->term.value = 0;
+    if (counts) { /* If this fails, its time is lost, which only delays an expiry. */
+        (void)order_propose(order,
+                            &(struct order_submit){.id = held->id,
+                                                   .destinations = kv_group_set_of(order->group),
+                                                   .body = kv_buffer_slice(&held->body)},
+                            (kv_clock){0}, (kv_clock){0});
+    }
+}
+
+/* [locks.md, T12] Keep the message in place of the last such one. Return false if it must be
+ * proposed now, because it would not be the next delivery. */
+static bool hold(struct order *order, const struct order_submit *submit)
+{
+    if (!order_leads(order) || order->candidates.count > 0 || order->tail.count > 0) {
+        return false;
+    }
+    order->held.term = raft_term(order->raft);
+    order->held.id = submit->id;
+    kv_buffer_clear(&order->held.body);
+    kv_buffer_append(&order->held.body, submit->body.data, submit->body.size);
+    return true;
+}
+
 enum status order_propose(struct order *order, const struct order_submit *submit, kv_clock at_least,
                           kv_clock oracle)
 {
@@ -76,6 +104,12 @@ enum status order_propose(struct order *order, const struct order_submit *submit
     const struct order_message *known = order_messages_find(&order->messages, submit->id);
     if (known != NULL) {
         return known->delivered ? STATUS_NOT_FOUND : STATUS_EXISTS; /* O2 */
+    }
+    if (order->held.term.value != 0) {
+        if (kv_message_id_equal(order->held.id, submit->id)) {
+            order->held.term.value = 0; /* this is its newer form */
+        }
+        order_append_held(order);
     }
     struct wire_entry *entry = make_entry(order, submit, at_least, oracle);
     KV_ASSERT(entry->timestamp.clock.value > order_tail_reach(order).value); /* O1 */
@@ -121,6 +155,9 @@ bool order_has_undelivered(struct order *order, kv_message_id id)
 
 enum status order_on_submit(struct order *order, const struct order_submit *submit)
 {
+    if (submit->held && hold(order, submit)) {
+        return STATUS_OK;
+    }
     const enum order_id_state state =
         order_messages_find(&order->messages, submit->id) != NULL
             ? ORDER_ID_NEW

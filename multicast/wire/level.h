@@ -123,11 +123,13 @@ enum {
     WIRE_LEVEL_PAGE_DIGESTS = WIRE_LEVEL_TURNS,
     /* A call may take a receipt, and a procedure may give a row an expiry date. */
     WIRE_LEVEL_RECEIPTS = 43,
+    /* A RELEASE may drop sessions and raise their floors; a TICK may count for seconds. */
+    WIRE_LEVEL_AGING = 44,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_RECEIPTS
+#define WIRE_VERSION     WIRE_LEVEL_AGING
 
 /* A level, and the cluster that has it. */
 struct wire_level {

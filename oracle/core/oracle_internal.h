@@ -186,6 +186,8 @@ struct oracle_session *oracle_session_by_nonce(const struct oracle_sessions *ses
 void oracle_session_open(struct oracle_sessions *sessions, kv_session_id id, uint64_t nonce);
 void oracle_session_close(struct oracle_sessions *sessions, struct oracle_session *session);
 void oracle_sessions_clear(struct oracle_sessions *sessions);
+void oracle_sessions_close_old(struct oracle_sessions *sessions, kv_clock now); /* [X17] */
+bool oracle_sessions_list(const void *state, kv_timestamp old, uint32_t max, struct kv_buffer *ret);
 
 /* ---- oracle_places.c ---- */
 

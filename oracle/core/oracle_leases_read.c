@@ -17,6 +17,7 @@ static kv_slice lease_text(const struct oracle_leases *leases, const struct orac
                            char *text)
 {
     const size_t room = ORACLE_LEASE_TEXT_BYTES - KEY_TEXT_BYTES;
+    const uint64_t left_us = lease->left > leases->idle_us ? lease->left - leases->idle_us : 0;
     size_t size = 0;
     if (lease->locks) {
         size = (size_t)snprintf(text, room, "%s %s %llu.%u ", lease->held ? "held" : "waits",
@@ -25,8 +26,8 @@ static kv_slice lease_text(const struct oracle_leases *leases, const struct orac
     }
     size += (size_t)snprintf(text + size, room - size, "%llu %llu %llu",
                              (unsigned long long)lease->session.registered.clock.value,
-                             (unsigned long long)(leases->now - lease->since) / 1000,
-                             (unsigned long long)(lease->held ? lease->left / 1000 : 0));
+                             (unsigned long long)(oracle_leases_now(leases) - lease->since) / 1000,
+                             (unsigned long long)(lease->held ? left_us / 1000 : 0));
     return kv_slice_of(text, size);
 }
 

@@ -214,6 +214,9 @@ void oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client);
 
 void oracle_line_tick(struct oracle_machine *machine);
 
+/* Return how much ordered time may pass before a TICK changes anything in the line. */
+uint64_t oracle_line_time_left(const struct oracle_machine *machine);
+
 /* Waiters whose turn it is get the numbers of their dispatches, as far as there is room. */
 void oracle_line_send(struct oracle_machine *machine, const struct machine_moment *now);
 

@@ -4,6 +4,8 @@
  *
  * A waiter is checked whenever a possible obstacle has gone, and once more just before its
  * dispatch. */
+#include <sys/param.h>
+
 #include "oracle/core/oracle_internal.h"
 #include "partition/command/frozen.h"
 
@@ -139,7 +141,7 @@ void oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client)
 static void note_caller(struct oracle_machine *machine, struct oracle_waiter *waiter,
                         uint64_t deadline)
 {
-    waiter->silent_at = machine->leases.now + SILENT_US;
+    waiter->silent_at = oracle_leases_now(&machine->leases) + SILENT_US;
     waiter->deadline = deadline < waiter->deadline ? deadline : waiter->deadline;
     if (waiter->caller == ORACLE_CALLER_GONE) {
         return;
@@ -163,10 +165,10 @@ static struct oracle_id attempt_of(kv_message_id id)
 
 void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t budget_ms)
 {
-    const uint64_t deadline = budget_ms == 0 ? NEVER
-                              : budget_ms == 1
-                                  ? 0 /* the caller has gone */
-                                  : machine->leases.now + TICK_US + UINT64_C(1000) * budget_ms;
+    const uint64_t deadline = budget_ms == 0   ? NEVER
+                              : budget_ms == 1 ? 0 /* the caller has gone */
+                                               : oracle_leases_now(&machine->leases) + TICK_US +
+                                                     UINT64_C(1000) * budget_ms;
     struct oracle_waiter *waiter = oracle_line_find(&machine->line, id);
     if (waiter != NULL && waiter->id.attempt == id.attempt) {
         note_caller(machine, waiter, deadline);
@@ -188,7 +190,7 @@ void oracle_line_greet(struct oracle_machine *machine, struct oracle_waiter *wai
     struct oracle_line *line = &machine->line;
     const struct oracle_noted *noted = oracle_ids_find(&line->deadlines, attempt_of(waiter->id));
     waiter->since = machine->leases.now;
-    waiter->silent_at = machine->leases.now + SILENT_US;
+    waiter->silent_at = oracle_leases_now(&machine->leases) + SILENT_US;
     waiter->deadline = NEVER;
     address(machine, waiter);
     if (oracle_is_withdrawn(machine, waiter->id)) {
@@ -217,12 +219,25 @@ void oracle_line_tick(struct oracle_machine *machine)
     }
 }
 
+uint64_t oracle_line_time_left(const struct oracle_machine *machine)
+{
+    const struct oracle_line *line = &machine->line;
+    const struct oracle_waiter *waiter;
+    uint64_t due = line->gap.is_open ? 0 : NEVER;
+    TAILQ_FOREACH(waiter, &line->all, by_ticket)
+    {
+        const bool is_urgent = waiter->rests || line->lost.bits != line->down.bits;
+        due = is_urgent ? 0 : MIN(due, MIN(waiter->silent_at, waiter->deadline));
+    }
+    return due - MIN(due, machine->leases.now);
+}
+
 /* The waiter keeps its place, but is not dispatched until its request comes again. */
 static void forget_caller(struct oracle_machine *machine, struct oracle_waiter *waiter)
 {
     oracle_line_set_back(&machine->line, waiter);
     waiter->caller = ORACLE_CALLER_UNHEARD;
-    waiter->silent_at = machine->leases.now + SILENT_US;
+    waiter->silent_at = oracle_leases_now(&machine->leases) + SILENT_US;
     if (oracle_is_withdrawn(machine, waiter->id)) {
         oracle_line_dismiss(&machine->line, waiter);
     }
@@ -251,7 +266,7 @@ static void follow_moment(struct oracle_machine *machine, const struct machine_m
         return;
     }
     if (is_new_leader || (down.bits & ~line->down.bits) != 0) {
-        line->down_at = machine->leases.now;
+        line->down_at = oracle_leases_now(&machine->leases);
     }
     if (is_new_leader) {
         oracle_gap_clear(machine); /* A follower's gap may have been open for any time. */

@@ -19,6 +19,9 @@ static void oracle_machine_open_session(struct oracle_machine *machine, struct w
     const kv_session_id id = {machine->context.timestamp};
     KV_ASSERT(oracle_session_by_id(&machine->sessions, id) ==
               NULL); /* final timestamps are unique */
+    if (machine->context.level >= WIRE_LEVEL_AGING) {
+        oracle_sessions_close_old(&machine->sessions, id.registered.clock);
+    }
     oracle_session_open(&machine->sessions, id, nonce);
     /* Replicas may differ in this hint while keys move. A BFT service, whose answers must be
      * equal, stays below the level. */
@@ -372,6 +375,8 @@ static const struct machine_ops oracle_machine_ops = {
     .asked = oracle_machine_asked,
     .raised = oracle_machine_raised,
     .tick = oracle_machine_tick,
+    .time_left = oracle_lease_time_left,
+    .sessions = oracle_sessions_list,
     .decide = oracle_passage_decide,
     .drive = oracle_drive,
     .receipt = oracle_drive_receipt,

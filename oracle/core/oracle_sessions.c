@@ -67,6 +67,45 @@ void oracle_session_open(struct oracle_sessions *sessions, kv_session_id id, uin
     sessions->count++;
 }
 
+void oracle_sessions_close_old(struct oracle_sessions *sessions, kv_clock now)
+{
+    while (sessions->by_id != NULL &&
+           sessions->by_id->id.clock + MACHINE_SESSION_AGE_US < now.value) {
+        oracle_session_close(sessions, sessions->by_id);
+    }
+}
+
+static void list_session(kv_session_id id, bool waits, struct kv_buffer *ret)
+{
+    const struct machine_session listed = {.id = id, .waits = waits};
+    kv_buffer_append(ret, &listed, sizeof listed);
+}
+
+bool oracle_sessions_list(const void *state, kv_timestamp old, uint32_t max, struct kv_buffer *ret)
+{
+    const struct oracle_machine *machine = state;
+    const struct oracle_waiter *waiter;
+    TAILQ_FOREACH(waiter, &machine->line.all, by_ticket)
+    {
+        list_session(waiter->id.session, /* waits */ true, ret);
+    }
+    const size_t size = ret->size;
+    uint32_t count = 0;
+    for (const struct oracle_session *session = machine->sessions.by_id; session != NULL;
+         session = session->by_id.next) {
+        const kv_session_id id = oracle_session_id(session);
+        if (kv_timestamp_compare(id.registered, old) <= 0) {
+            continue;
+        }
+        if (++count > max) {
+            ret->size = size;
+            return false;
+        }
+        list_session(id, /* waits */ false, ret);
+    }
+    return true;
+}
+
 void oracle_sessions_clear(struct oracle_sessions *sessions)
 {
     while (sessions->by_id != NULL) {

@@ -29,6 +29,7 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     TAILQ_INIT(&engine->batches.behind_loans);
     engine->batches.at = KV_INSTANT_NEVER;
     engine->releases.look_at = KV_INSTANT_NEVER;
+    engine_aging_init(&engine->releases.aging);
     engine->stuck.review_at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->jobs.wanting);
     engine_sessions_init(&engine->sessions, sessions_max == 0 ? KV_SESSIONS_MAX : sessions_max);
@@ -55,6 +56,7 @@ void engine_destroy(struct engine **engine)
     kv_buffer_close(&(*engine)->releases.trim);
     kv_buffer_close(&(*engine)->releases.waiters);
     kv_buffer_close(&(*engine)->releases.withdrawn);
+    engine_aging_close(&(*engine)->releases.aging);
     engine_forecasts_close(&(*engine)->forecasts);
     engine_batches_close(&(*engine)->batches);
     kv_free((*engine)->jobs.slots);
@@ -163,6 +165,9 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     if (engine->sessions.bytes > KV_GROUP_RECORD_BYTES_MAX) {
         engine_release_trim(engine);
     }
+    if (kv_instant_reached(engine->releases.aging.at, engine->now)) {
+        engine_aging_check(engine, event->directory);
+    }
     if (event->paused) {
         engine->errands.at = KV_INSTANT_NEVER; /* the end of the pause brings a TICK */
     } else {
@@ -177,8 +182,9 @@ kv_instant engine_deadline(const struct engine *engine)
 {
     const kv_instant elastic =
         kv_instant_min(kv_instant_min(engine->fences.at, engine->errands.at), engine->sweep_at);
-    const kv_instant waits = kv_instant_min(
-        engine->wake, kv_instant_min(engine->stuck.review_at, engine->releases.look_at));
+    const kv_instant releases = kv_instant_min(engine->releases.look_at, engine->releases.aging.at);
+    const kv_instant waits =
+        kv_instant_min(engine->wake, kv_instant_min(engine->stuck.review_at, releases));
     return kv_instant_min(
         kv_instant_min(kv_instant_min(waits, engine->dispatch_at), elastic),
         kv_instant_min(kv_instant_min(engine->gate.at, engine->time_at), engine->batches.at));

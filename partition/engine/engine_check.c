@@ -48,7 +48,7 @@ static void engine_check_sessions(const struct engine *engine)
     const struct engine_sessions *sessions = &engine->sessions;
     const struct engine_session *session;
     kv_timestamp last = {0};
-    uint64_t digest = 0, bytes = 0, bytes_of[ENGINE_ANSWER_SIZES] = {0};
+    uint64_t digest = 0, bytes = 0, slots = 0, bytes_of[ENGINE_ANSWER_SIZES] = {0};
     uint32_t count = 0;
     TAILQ_FOREACH(session, &sessions->by_age, by_age)
     {
@@ -60,8 +60,10 @@ static void engine_check_sessions(const struct engine *engine)
             bytes_of[size] += session->records.bytes_of[size];
             bytes += session->records.bytes_of[size];
         }
+        slots += session->records.capacity;
         count++;
     }
+    KV_ASSERT(slots == sessions->slots);
     KV_ASSERT(memcmp(bytes_of, sessions->bytes_of, sizeof bytes_of) == 0);
     KV_ASSERT(kv_timestamp_compare(last, engine->serial) <= 0);
     KV_ASSERT(digest == sessions->digest && bytes == sessions->bytes);

@@ -201,23 +201,6 @@ static void engine_deliver_count(struct engine *engine, uint64_t position)
     engine->delivered = position > next ? position : next;
 }
 
-/* [locks.md, K4] A TICK counts if its leader had been given the last but one when it began to measure: so at most two TICKs that are
- * delivered behind a command can tell of time from before it. */
-static void engine_deliver_time(struct engine *engine, kv_timestamp timestamp)
-{
-    const struct machine_footprint *footprint = &engine->footprint;
-    struct engine_clock *clock = &engine->clock;
-    engine->time_sent = false;
-    if (kv_timestamp_compare(footprint->since, clock->before_last) < 0) {
-        return;
-    }
-    clock->now_us += footprint->passes_us < MACHINE_TIME_COUNTED_US_MAX
-                         ? footprint->passes_us
-                         : MACHINE_TIME_COUNTED_US_MAX;
-    clock->before_last = clock->last;
-    clock->last = timestamp;
-}
-
 /* It touches no variable and nobody votes on it, so it holds from its delivery on: at one place of the order in all groups. */
 static void engine_deliver_level(struct engine *engine, kv_slice body)
 {
@@ -225,6 +208,7 @@ static void engine_deliver_level(struct engine *engine, kv_slice body)
     if (wire_level_decode(body, &wanted)) {
         engine->level = wire_level_raised(engine->level, wanted);
     }
+    engine_aging_restart(engine);
     if (engine->machine.ops->raised != NULL) {
         engine->machine.ops->raised(engine->machine.state, engine->level.number);
     }
@@ -242,7 +226,10 @@ static bool engine_birth_counts(const struct engine *engine, const struct wire_e
 static void engine_deliver_elastic(struct engine *engine, const struct engine_event *event)
 {
     const struct machine_elastic *elastic = &engine->footprint.elastic;
-    if (elastic->bears && engine_birth_counts(engine, event->entry)) {
+    /* [X15] Dropped sessions may have raised the floor beyond a repeated BIRTH. */
+    if (elastic->bears && engine_birth_counts(engine, event->entry) &&
+        (engine->level.number < WIRE_LEVEL_AGING ||
+         engine_session_is_new(&engine->sessions, (kv_session_id){event->timestamp}))) {
         engine->sessions.floor.registered = event->timestamp;
     }
     if (engine->errands.strained) { /* before the receipt, at which the next errand would begin */
@@ -254,11 +241,12 @@ static void engine_deliver_elastic(struct engine *engine, const struct engine_ev
 }
 
 /* A message without a session may be delivered again, and runs again. Behind a gate, which is this member's own, its first copy would
- * speak for both: so the gate gives way. */
+ * speak for both: so the gate gives way. It also does for a LEVEL, because what a registration does depends on the level [X17]. */
 static void engine_deliver_make_way(struct engine *engine, kv_message_id id)
 {
-    if (engine->gate.closed && kv_session_is_none(id.session) &&
-        engine_run_find(engine, id) != NULL) {
+    if (engine->gate.closed &&
+        ((kv_session_is_none(id.session) && engine_run_find(engine, id) != NULL) ||
+         (wire_is_level_id(id) && engine->machine.ops->sessions != NULL))) {
         engine->gate.at = engine->now;
         engine_on_gate_time(engine);
         engine_run_ready(engine);
@@ -279,7 +267,8 @@ static kv_timestamp engine_next_serial(kv_timestamp serial, kv_timestamp timesta
     return serial;
 }
 
-static void engine_deliver(struct engine *engine, const struct engine_event *event)
+static void engine_deliver(struct engine *engine, const struct engine_event *event,
+                           kv_timestamp previous)
 {
     struct wire_entry *entry = event->entry;
     const kv_timestamp timestamp = event->timestamp;
@@ -287,7 +276,7 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         engine_deliver_level(engine, wire_entry_body(entry));
         return;
     }
-    if (engine_is_release_id(entry->id)) {
+    if (wire_is_release_id(entry->id)) {
         engine_release_deliver(engine, wire_entry_body(entry));
         return;
     }
@@ -327,10 +316,11 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         }
         engine_deliver_elastic(engine, event);
         if (engine->footprint.closes) {
+            engine->releases.aging.has_closes = true;
             engine_release_announce(engine, event->directory, entry->id.session);
         }
         if (engine->footprint.passes_us > 0) {
-            engine_deliver_time(engine, timestamp);
+            engine_deliver_time(engine, event, previous);
         }
         engine_deliver_opened(engine, event, session, &reply, refusal, known);
         if (withdraws.sequence != 0) { /* it may name this very command */
@@ -339,6 +329,7 @@ static void engine_deliver(struct engine *engine, const struct engine_event *eve
         /* Refused or not: it is heard of. A client is older than its end; another id would be one of somebody to come. */
         if (!kv_session_is_none(ends) && kv_timestamp_compare(ends.registered, timestamp) < 0) {
             engine_session_end(&engine->sessions, ends, engine->serial);
+            engine->releases.aging.has_closes = true;
         }
         return;
     }
@@ -359,9 +350,10 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
     const bool has_cursor = kv_timestamp_compare(event->cursor, (kv_timestamp){0}) != 0;
     engine->before = engine->cursor;
     engine->cursor = has_cursor ? event->cursor : event->timestamp;
-    engine->serial = engine_next_serial(engine->serial, event->timestamp);
+    const kv_timestamp previous = engine->serial;
+    engine->serial = engine_next_serial(previous, event->timestamp);
     engine_deliver_count(engine, event->position);
-    engine_deliver(engine, event);
+    engine_deliver(engine, event, previous);
     if (engine->expected_count > 0) {
         engine_expected_prune(engine);
     }

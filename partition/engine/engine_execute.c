@@ -127,7 +127,7 @@ bool engine_open_read(struct engine *engine, kv_slice body)
     const struct machine_context context = {.group = engine->group,
                                             .destinations = kv_group_set_of(engine->group),
                                             .timestamp = engine->cursor,
-                                            .time_us = engine->clock.now_us,
+                                            .time_us = engine->clock.now_us + engine->time_held_us,
                                             .read = true};
     return engine_open(engine, body, &context);
 }

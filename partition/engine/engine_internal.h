@@ -191,6 +191,7 @@ struct engine {
     uint32_t dispatch_retries;
     kv_instant time_from, time_at;  /* a leader's measure of time for its machine; NEVER: none */
     kv_timestamp time_since;        /* the cursor at time_from */
+    uint64_t time_held_us;          /* in the TICK that the order holds back; 0: none [T12] */
     bool time_sent;                 /* the last TICK has not come back */
     struct engine_effects *effects; /* of the running step */
 

@@ -54,6 +54,7 @@ void engine_clear(struct engine *engine)
     engine->time_from = KV_INSTANT_NEVER;
     engine->time_at = KV_INSTANT_NEVER;
     engine->time_sent = false;
+    engine->time_held_us = 0;
     /* No bytes are no state: whether the machine refuses them or takes them, it is empty
      * afterwards. */
     (void)engine->machine.ops->load(engine->machine.state, kv_slice_of(NULL, 0), /* bases */ NULL);

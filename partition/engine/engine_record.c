@@ -107,7 +107,8 @@ static void engine_record_lose_body(struct engine_sessions *sessions,
 }
 
 /* Make the ring large enough for sequences that are up to `span` above the floor. */
-static void engine_record_ensure_capacity(struct engine_records *records, uint64_t span)
+static void engine_record_ensure_capacity(struct engine_sessions *sessions,
+                                          struct engine_records *records, uint64_t span)
 {
     KV_ASSERT(span >= 1 && span <= KV_SESSION_OUTSTANDING_MAX);
     if (records->capacity >= span) {
@@ -124,15 +125,17 @@ static void engine_record_ensure_capacity(struct engine_records *records, uint64
             *engine_record_slot(&grown, records->slots[i].sequence) = records->slots[i];
         }
     }
+    sessions->slots += grown.capacity - records->capacity;
     kv_free(records->slots);
     *records = grown;
 }
 
 /* The slot of a sequence above the floor, free or holding that sequence. */
-static struct engine_record *engine_record_room(struct engine_session *session, uint64_t sequence)
+static struct engine_record *engine_record_room(struct engine_sessions *sessions,
+                                                struct engine_session *session, uint64_t sequence)
 {
     KV_ASSERT(sequence > session->floor); /* E3 */
-    engine_record_ensure_capacity(&session->records, sequence - session->floor);
+    engine_record_ensure_capacity(sessions, &session->records, sequence - session->floor);
     struct engine_record *record = engine_record_slot(&session->records, sequence);
     KV_ASSERT(record->sequence == 0 || record->sequence == sequence);
     return record;
@@ -142,7 +145,7 @@ void engine_record_begin(struct engine_sessions *sessions, struct engine_session
                          const struct engine_reply *reply)
 {
     struct engine_records *records = &session->records;
-    struct engine_record *record = engine_record_room(session, reply->id.sequence);
+    struct engine_record *record = engine_record_room(sessions, session, reply->id.sequence);
     if (record->sequence != 0) {
         KV_ASSERT(engine_attempt_rank(record->attempt) < engine_attempt_rank(reply->id.attempt));
         engine_record_drop(sessions, session, record);
@@ -285,7 +288,7 @@ void engine_record_put(struct engine_sessions *sessions, struct engine_session *
 {
     KV_ASSERT(reply->answer.size <= KV_BODY_BYTES_MAX);
     if (engine_record_is_needed(session, reply->id)) {
-        struct engine_record *record = engine_record_room(session, reply->id.sequence);
+        struct engine_record *record = engine_record_room(sessions, session, reply->id.sequence);
         if (record->sequence == 0 || record->attempt != reply->id.attempt) {
             engine_record_begin(sessions, session, reply);
         }
@@ -309,7 +312,16 @@ void engine_record_prune(struct engine_sessions *sessions, struct engine_session
         }
     }
     session->floor = floor;
-    if (records->count == 0 && records->capacity > ENGINE_RECORD_SLOTS_KEPT) {
+    if (records->capacity > ENGINE_RECORD_SLOTS_KEPT) {
+        engine_record_shrink(sessions, session);
+    }
+}
+
+void engine_record_shrink(struct engine_sessions *sessions, struct engine_session *session)
+{
+    struct engine_records *records = &session->records;
+    if (records->count == 0) {
+        sessions->slots -= records->capacity;
         kv_free(records->slots);
         *records = (struct engine_records){0};
     }

@@ -30,6 +30,7 @@ enum release_kind {
     RELEASE_TRIM_MEDIUM = 5, /* these two trim the other sizes, from WIRE_LEVEL_BOUNDS on */
     RELEASE_TRIM_SMALL = 6
 };
+_Static_assert(RELEASE_TRIM_SMALL < WIRE_RELEASE_SESSIONS, "engine_aging has the higher kinds");
 
 static const struct trim {
     enum engine_answer_size size;
@@ -63,12 +64,12 @@ static bool may_order(const struct engine *engine)
     return engine->leads && engine->level.number >= WIRE_LEVEL_TRUST;
 }
 
-static void order(struct engine *engine, kv_slice body)
+void engine_release_order(struct engine *engine, kv_slice body)
 {
     const uint64_t parts[] = {engine->group.value, engine->cursor.clock.value, engine->now.us,
                               ++engine->releases.count};
     *engine_emit_submit(engine) = (struct machine_dispatch){
-        .id = {.sequence = ENGINE_RELEASE_BIT | engine_hash(parts, sizeof parts) >> 2U,
+        .id = {.sequence = WIRE_RELEASE_BIT | engine_hash(parts, sizeof parts) >> 2U,
                .attempt = KV_ATTEMPT_OWN},
         .destinations = kv_group_set_of(engine->group),
         .body = body};
@@ -76,7 +77,7 @@ static void order(struct engine *engine, kv_slice body)
 
 /* Ask each partition in `groups` to order this RELEASE. Each gets a message of its own, because a
  * multicast would stall all of them while one is down. */
-static void tell_partitions(struct engine *engine, kv_group_set groups, kv_slice body)
+void engine_release_tell(struct engine *engine, kv_group_set groups, kv_slice body)
 {
     for (groups = kv_group_set_without(groups, KV_GROUP_ORACLE); groups.bits != 0;) {
         const kv_group_id to = kv_group_set_take(&groups);
@@ -84,7 +85,7 @@ static void tell_partitions(struct engine *engine, kv_group_set groups, kv_slice
             (struct engine_send){.everyone = true,
                                  .message = {.kind = WIRE_MESSAGE_FORWARD,
                                              .group = to,
-                                             .as.forward = {.id = {.sequence = ENGINE_RELEASE_BIT,
+                                             .as.forward = {.id = {.sequence = WIRE_RELEASE_BIT,
                                                                    .attempt = KV_ATTEMPT_OWN},
                                                             .destinations = kv_group_set_of(to),
                                                             .body = body}}};
@@ -95,8 +96,8 @@ void engine_release_announce(struct engine *engine, const struct wire_directory 
                              kv_session_id session)
 {
     if (may_order(engine) && directory != NULL) {
-        tell_partitions(engine, kv_group_set_up_to(directory->partitions),
-                        encode(RELEASE_CLOSE, session.registered, &engine->releases.close));
+        engine_release_tell(engine, kv_group_set_up_to(directory->partitions),
+                            encode(RELEASE_CLOSE, session.registered, &engine->releases.close));
     }
 }
 
@@ -116,7 +117,8 @@ void engine_release_ask_waiters(struct engine *engine)
             groups.bits |= engine_run_unheard(engine, run).bits;
         }
     }
-    tell_partitions(engine, groups, encode(RELEASE_WAITERS, (kv_timestamp){0}, &releases->waiters));
+    engine_release_tell(engine, groups,
+                        encode(RELEASE_WAITERS, (kv_timestamp){0}, &releases->waiters));
 }
 
 void engine_release_withdraw(struct engine *engine, kv_group_set groups,
@@ -128,9 +130,9 @@ void engine_release_withdraw(struct engine *engine, kv_group_set groups,
         kv_le_write_timestamp(body, timestamps[i]);
     }
     if (kv_group_set_has(groups, engine->group)) {
-        order(engine, kv_buffer_slice(body));
+        engine_release_order(engine, kv_buffer_slice(body));
     } else {
-        tell_partitions(engine, groups, kv_buffer_slice(body));
+        engine_release_tell(engine, groups, kv_buffer_slice(body));
     }
 }
 
@@ -174,8 +176,10 @@ void engine_release_hear(struct engine *engine, kv_slice body)
 {
     if (is_withdrawal(body)) {
         engine_withdraw_hear(engine, kv_slice_of(body.data + 1, body.size - 1));
+    } else if (body.size > 0 && body.data[0] == ENGINE_AGING_LIST) {
+        engine_aging_hear(engine, body);
     } else if (may_order(engine) && would_free(engine, body)) {
-        order(engine, body);
+        engine_release_order(engine, body);
     }
 }
 
@@ -216,7 +220,7 @@ void engine_release_trim(struct engine *engine)
     {
         kept += session->records.bytes_of[trim->size];
         if (kept > trim->share_bytes) {
-            order(engine, encode(trim->kind, session->last, &engine->releases.trim));
+            engine_release_order(engine, encode(trim->kind, session->last, &engine->releases.trim));
             engine->releases.quiet_until = kv_instant_add(engine->now, AGAIN_US);
             return;
         }
@@ -257,6 +261,7 @@ void engine_release_deliver(struct engine *engine, kv_slice body)
     struct engine_session *session = NULL;
     kv_timestamp named;
     const uint8_t kind = decode(body, &named);
+    engine_aging_deliver(engine, body);
     if (kind == RELEASE_CLOSE) {
         engine_release_close_now(engine, (kv_session_id){named});
     } else if (kind == RELEASE_WAITERS) {

@@ -15,7 +15,7 @@
 #ifndef PARTITION_ENGINE_ENGINE_RELEASE_H
 #define PARTITION_ENGINE_ENGINE_RELEASE_H
 
-#include "partition/engine/engine.h"
+#include "partition/engine/aging/engine_aging.h"
 
 struct engine_releases {
     struct kv_buffer close, trim, waiters,
@@ -24,16 +24,13 @@ struct engine_releases {
     kv_instant quiet_until; /* a trim is under way */
     kv_instant ask_at;      /* not before then are other partitions asked about waiters again */
     kv_instant look_at;     /* for callers that have gone (engine_withdraw.h); or NEVER */
+    struct engine_aging aging;
 };
 
-/* No other message of a group itself has this bit in its sequence number and no session. */
-#define ENGINE_RELEASE_BIT (UINT64_C(1) << 63U)
-
-static inline bool engine_is_release_id(kv_message_id id)
-{
-    return kv_message_id_is_own(id) && id.sequence >= ENGINE_RELEASE_BIT &&
-           kv_session_is_none(id.session);
-}
+/* A leader orders a RELEASE in its group, or sends one to each partition in `groups`. The effects
+ * of the step borrow the body. */
+void engine_release_order(struct engine *engine, kv_slice body);
+void engine_release_tell(struct engine *engine, kv_group_set groups, kv_slice body);
 
 /* At the oracle: a client has closed this session. The leader tells the partitions. */
 void engine_release_announce(struct engine *engine, const struct wire_directory *directory,

@@ -44,7 +44,7 @@ static void engine_session_remove(struct engine_sessions *sessions, struct engin
     sessions->count--;
     HASH_DEL(sessions->by_id, session);
     TAILQ_REMOVE(&sessions->by_age, session, by_age);
-    kv_free(session->records.slots);
+    engine_record_shrink(sessions, session);
     kv_free(session);
 }
 
@@ -74,16 +74,20 @@ bool engine_session_is_new(const struct engine_sessions *sessions, kv_session_id
     return kv_session_compare(id, sessions->floor) > 0;
 }
 
+void engine_session_drop(struct engine_sessions *sessions, struct engine_session *session)
+{
+    const kv_session_id dropped = engine_session_id(session);
+    if (kv_session_compare(dropped, sessions->floor) > 0) {
+        sessions->floor = dropped;
+    }
+    engine_session_remove(sessions, session);
+}
+
 struct engine_session *engine_session_add(struct engine_sessions *sessions, kv_session_id id)
 {
     KV_ASSERT(!kv_session_is_none(id));
     if (sessions->count == sessions->max) {
-        struct engine_session *oldest = TAILQ_FIRST(&sessions->by_age);
-        const kv_session_id dropped = engine_session_id(oldest);
-        if (kv_session_compare(dropped, sessions->floor) > 0) {
-            sessions->floor = dropped;
-        }
-        engine_session_remove(sessions, oldest);
+        engine_session_drop(sessions, TAILQ_FIRST(&sessions->by_age));
     }
     struct engine_session *session = kv_alloc_zero(1, sizeof(*session));
     session->key = engine_session_key_of(id);

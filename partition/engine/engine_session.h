@@ -106,6 +106,7 @@ struct engine_sessions {
     struct engine_session_list by_age; /* oldest delivery first */
     uint32_t count;
     uint32_t max;
+    uint64_t slots;                         /* of all their rings; replicas may differ in it */
     kv_session_id floor;                    /* the largest id that was ever dropped */
     uint64_t bytes_of[ENGINE_ANSWER_SIZES]; /* of all their records */
     uint64_t bytes;                         /* of all sizes together */
@@ -124,6 +125,9 @@ struct engine_session *engine_session_find(const struct engine_sessions *session
 
 /* Whether a message of a session that is not in the table may create it. */
 bool engine_session_is_new(const struct engine_sessions *sessions, kv_session_id id);
+
+/* Forget a session and its records, and raise the eviction floor to it. */
+void engine_session_drop(struct engine_sessions *sessions, struct engine_session *session);
 
 /* Add a session that is not in the table, dropping the oldest if there is no room. */
 struct engine_session *engine_session_add(struct engine_sessions *sessions, kv_session_id id);
@@ -180,6 +184,9 @@ void engine_record_trim_finished(struct engine_sessions *sessions, struct engine
 /* Drop all records up to `floor`, which becomes the session's. */
 void engine_record_prune(struct engine_sessions *sessions, struct engine_session *session,
                          uint64_t floor);
+
+/* Free the session's ring if it has no records. */
+void engine_record_shrink(struct engine_sessions *sessions, struct engine_session *session);
 
 /* ---- engine_judge.c ---- */
 

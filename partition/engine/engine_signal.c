@@ -369,7 +369,7 @@ void engine_send_forward(struct engine *engine, const struct machine_dispatch *d
 static void engine_on_forward(struct engine *engine, const struct wire_message *message)
 {
     const struct wire_forward *forward = &message->as.forward;
-    if (engine_is_release_id(forward->id)) {
+    if (wire_is_release_id(forward->id)) {
         engine_release_hear(engine, forward->body);
         return;
     }

@@ -3,6 +3,8 @@
  *
  * A leader repeats the votes that it owes, asks for those that it lacks, and appends those that did not get into the log. Another member
  * only repeats what it owes, and that rarely: the acknowledgement may have passed it by. Pauses double. */
+#include <sys/param.h>
+
 #include "partition/engine/engine_internal.h"
 
 /* Messages that one tick speaks about: a burst after an election is spread over several ticks. */
@@ -16,6 +18,14 @@
 
 /* Longest pause of a member that does not lead. */
 #define FOLLOWER_RETRY_US_MAX (UINT64_C(4) * ENGINE_FOLLOWER_RETRY_US)
+
+/* [locks.md, T11] An idle leader orders its TICKs slowly until a deadline is this near. The period
+ * is a power of two of seconds, and above one second at most this part of the time that is left,
+ * because an election loses up to one period. */
+#define SLOW_LEFT_US_MIN   2000000
+#define SLOW_LEFT_PARTS    8
+#define SLOW_PERIOD_US_MIN 1000000
+#define SLOW_PERIOD_US_MAX 8000000
 
 void engine_schedule(struct engine *engine, struct engine_run *run, uint64_t after_us)
 {
@@ -149,6 +159,61 @@ void engine_on_role(struct engine *engine, bool leads)
     engine->time_from =
         KV_INSTANT_NEVER; /* [locks.md, T2] what another leader has measured is not this one's */
     engine->time_sent = false;
+    engine->time_held_us = 0;
+    engine_aging_restart(engine);
+}
+
+/* ---- Ordered time ---- */
+
+/* A TICK has the id of its measurement, so the order takes only one of its forms [T12]. */
+static kv_message_id engine_tick_id(const struct engine *engine)
+{
+    return (kv_message_id){.sequence = engine->time_from.us * KV_GROUPS_MAX +
+                                       engine->group.value, /* of no other group */
+                           .attempt = KV_ATTEMPT_OWN};
+}
+
+/* Return whether only TICKs have been delivered or executed since the measurement began. */
+static bool engine_is_idle(const struct engine *engine)
+{
+    return kv_timestamp_compare(engine->time_since, engine->serial) == 0 && !engine->time_sent &&
+           engine->waiting_count == 0 && engine->level.number >= WIRE_LEVEL_AGING;
+}
+
+/* [T11] Return when the TICK for the current measurement is due. Slow periods end at multiples of
+ * their length, so that the groups that a node leads share one sync. */
+static kv_instant engine_tick_due(struct engine *engine, uint64_t us)
+{
+    const struct machine_ops *ops = engine->machine.ops;
+    if (ops->time_left == NULL || !engine_is_idle(engine)) {
+        return engine->now;
+    }
+    const struct machine_moment now = {.cursor = engine->cursor, .time_us = engine->clock.now_us};
+    const uint64_t left_us = ops->time_left(engine->machine.state, &now, us);
+    if (left_us < SLOW_LEFT_US_MIN) {
+        return engine->now;
+    }
+    uint64_t period_us = SLOW_PERIOD_US_MAX;
+    while (period_us > SLOW_PERIOD_US_MIN && period_us > left_us / SLOW_LEFT_PARTS) {
+        period_us /= 2;
+    }
+    return (kv_instant){((engine->time_from.us + ENGINE_TIME_US) / period_us + 1) * period_us};
+}
+
+/* Submit a TICK for `us`, and return whether the order is to hold it back. */
+static bool engine_submit_tick(struct engine *engine, uint64_t us)
+{
+    struct machine_dispatch tick;
+    const kv_instant due = engine_tick_due(engine, us);
+    if (!engine->machine.ops->tick(engine->machine.state, us, engine->time_since, &tick)) {
+        return false;
+    }
+    tick.id = engine_tick_id(engine);
+    tick.held = !kv_instant_reached(due, engine->now);
+    *engine_emit_submit(engine) = tick;
+    engine->time_sent = !tick.held;
+    engine->time_at = kv_instant_min(due, kv_instant_add(engine->now, ENGINE_TIME_US));
+    return tick.held;
 }
 
 /* [locks.md, T1-T3] What is lost of it, and what passes while nobody leads, makes leases longer. */
@@ -156,10 +221,14 @@ void engine_maybe_time(struct engine *engine)
 {
     struct machine_dispatch tick;
     const struct machine_ops *ops = engine->machine.ops;
-    engine->time_at = KV_INSTANT_NEVER;
     if (ops->tick == NULL || !engine->leads ||
         !ops->tick(engine->machine.state, 0, engine->cursor, &tick)) {
-        engine->time_from = KV_INSTANT_NEVER;
+        engine->time_from = engine->time_at = KV_INSTANT_NEVER;
+        engine->time_held_us = 0;
+        return;
+    }
+    if (engine->time_held_us > 0 && engine_is_idle(engine) &&
+        !kv_instant_reached(engine->time_at, engine->now)) {
         return;
     }
     if (engine->time_from.us == KV_INSTANT_NEVER.us) {
@@ -168,13 +237,10 @@ void engine_maybe_time(struct engine *engine)
     }
     uint64_t us = engine->now.us - engine->time_from.us;
     if (us >= ENGINE_TIME_US && (!engine->time_sent || us >= ENGINE_TIME_US_MAX)) {
-        us = us < ENGINE_TIME_US_MAX ? us : ENGINE_TIME_US_MAX;
-        if (ops->tick(engine->machine.state, us, engine->time_since, &tick)) {
-            tick.id = (kv_message_id){.sequence = engine->now.us * KV_GROUPS_MAX +
-                                                  engine->group.value, /* of no other group */
-                                      .attempt = KV_ATTEMPT_OWN};
-            *engine_emit_submit(engine) = tick;
-            engine->time_sent = true;
+        us = MIN(us, engine->time_held_us + ENGINE_TIME_US_MAX);
+        engine->time_held_us = engine_submit_tick(engine, us) ? us : 0;
+        if (engine->time_held_us > 0) {
+            return;
         }
         engine->time_from = engine->now;
         engine->time_since = engine->cursor;
@@ -184,6 +250,45 @@ void engine_maybe_time(struct engine *engine)
                                          ? ENGINE_TIME_US_MAX
                                          : ENGINE_TIME_US); /* or when the last one comes back */
 }
+
+/* A leader's measurement goes on across a TICK. */
+static void engine_measure_on(struct engine *engine, kv_message_id id, kv_timestamp previous)
+{
+    engine->time_sent = false;
+    if (engine->time_held_us > 0 && kv_message_id_equal(id, engine_tick_id(engine))) {
+        /* [T12] The order has appended the held TICK, so the next one reports only the rest. */
+        engine->time_from = kv_instant_add(engine->time_from, engine->footprint.passes_us);
+        engine->time_from = kv_instant_min(engine->time_from, engine->now);
+        engine->time_held_us = 0;
+    }
+    /* [T2] A grant that still waits for votes must not get time from before its execution. */
+    if (engine->level.number >= WIRE_LEVEL_AGING && engine->waiting_count == 0 &&
+        kv_timestamp_compare(engine->time_since, previous) == 0) {
+        engine->time_since = engine->serial;
+    }
+}
+
+/* [locks.md, K4] A TICK counts if its leader had been given the last but one when it began to
+ * measure. So at most two TICKs that are delivered after a command can include time from before it.
+ * One that follows `since` directly includes no such time, and counts in full. */
+void engine_deliver_time(struct engine *engine, const struct engine_event *event,
+                         kv_timestamp previous)
+{
+    const struct machine_footprint *footprint = &engine->footprint;
+    struct engine_clock *clock = &engine->clock;
+    engine_measure_on(engine, event->entry->id, previous);
+    if (kv_timestamp_compare(footprint->since, clock->before_last) < 0) {
+        return;
+    }
+    const bool is_whole = engine->level.number >= WIRE_LEVEL_AGING &&
+                          kv_timestamp_compare(footprint->since, previous) == 0;
+    clock->now_us +=
+        is_whole ? footprint->passes_us : MIN(footprint->passes_us, MACHINE_TIME_COUNTED_US_MAX);
+    clock->before_last = clock->last;
+    clock->last = event->timestamp;
+}
+
+/* ---- Dispatches ---- */
 
 /* What goes to the oracle, too, is ordered there first (decision 0006). */
 static bool engine_is_begun_elsewhere(const struct engine *engine,

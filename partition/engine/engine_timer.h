@@ -19,4 +19,9 @@ void engine_on_role(struct engine *engine, bool leads);
 void engine_maybe_dispatch(struct engine *engine, kv_group_set silent);
 void engine_maybe_time(struct engine *engine);
 
+/* The open command is a TICK that is being delivered. `previous` is the serial of the delivery
+ * before it. */
+void engine_deliver_time(struct engine *engine, const struct engine_event *event,
+                         kv_timestamp previous);
+
 #endif

@@ -21,15 +21,9 @@
 #include "multicast/wire/directory.h"
 #include "partition/command/changes.h"
 #include "partition/command/command.h"
+#include "partition/engine/aging/machine_time.h"
 #include "partition/engine/machine_calls.h"
 #include "partition/store/store.h"
-
-/* So much of a TICK counts as ordered time at most: what can be told of time from before a command is small (K4), and a leader that was
- * stopped does not count its sleep. */
-#define MACHINE_TIME_COUNTED_US_MAX 200000
-
-/* Between two calls of `sweep`. */
-#define MACHINE_SWEEP_US 5000000
 
 /* What a command is told about itself. */
 struct machine_context {
@@ -174,6 +168,7 @@ struct machine_dispatch {
     uint64_t number;  /* ascending; this member's own count */
     kv_message_id id; /* marked as an execution */
     bool forwarded; /* another group wants it: this one may have seen it delivered and forgotten */
+    bool held;      /* a TICK that may wait for the leader's next proposal [locks.md, T12] */
     kv_group_set destinations;
     uint64_t floor; /* of the message that asked for it */
     kv_slice body;  /* borrows until the machine's next change */
@@ -238,6 +233,12 @@ struct machine_ops {
     /* Whether it wants to be told how time passes; if so, and `us` is not 0, a command to this group alone that says that `us` have
      * passed, since a moment at which this member had been given what is up to `since`. It may skip one. NULL: it never does. */
     bool (*tick)(void *state, uint64_t us, kv_timestamp since, struct machine_dispatch *ret);
+    /* [locks.md, T11] At an idle leader, for which `us` have passed since the last TICK: return how
+     * much longer nothing depends on time. NULL: always 0. */
+    uint64_t (*time_left)(void *state, const struct machine_moment *now, uint64_t us);
+    /* [X16] Append a struct machine_session for each waiter, and for each open session younger than
+     * `old`. If there are more than `max` of the latter, omit them and return false. May be NULL. */
+    bool (*sessions)(const void *state, kv_timestamp old, uint32_t max, struct kv_buffer *ret);
     /* A LEVEL is delivered. May be NULL. */
     void (*raised)(void *state, uint16_t level);
     /* The next five are a leader's alone, change nothing that is replicated, and may be NULL. */

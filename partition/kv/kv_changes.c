@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
@@ -87,10 +88,21 @@ static const struct change_record *record_at(const struct kv_changes *changes, u
     return record;
 }
 
-/* Make room for so many bytes more. */
-static void forget_oldest(struct kv_changes *changes, uint64_t bytes)
+static uint64_t limit_of(const struct kv_changes *changes)
 {
-    while (changes->written + bytes - changes->oldest > changes->ring_bytes) {
+    return KV_CHANGES_BYTES - changes->spared_bytes;
+}
+
+static uint64_t positions_max(const struct kv_changes *changes)
+{
+    return MAX(limit_of(changes) / (KV_CHANGES_BYTES / KV_CHANGES_POSITIONS),
+               KV_CHANGES_POSITIONS_MIN);
+}
+
+/* Forget the oldest changes until at most `kept` bytes are left. */
+static void forget_oldest(struct kv_changes *changes, uint64_t kept)
+{
+    while (changes->written - changes->oldest > kept) {
         uint64_t size;
         const struct change_record *record = record_at(changes, changes->oldest, &size);
         if (record != NULL && record->position >= changes->floor) {
@@ -100,28 +112,74 @@ static void forget_oldest(struct kv_changes *changes, uint64_t bytes)
     }
 }
 
-/* Room for so many bytes more, if it can be. Nothing has gone around the end or has been forgotten yet, so everything stays where it is. */
-static void grow_ring(struct kv_changes *changes, uint64_t bytes)
+/* A blank reaches to the end of the ring, which is about to move. So the record before the blank
+ * takes over its bytes. `lap` is where the newest round through the ring begins. */
+static void absorb_blank(struct kv_changes *changes, uint64_t lap)
 {
-    const uint64_t needed = changes->written + bytes;
-    uint64_t size = changes->ring == NULL ? KV_CHANGES_BYTES_MIN : changes->ring_bytes;
-    KV_ASSERT(changes->oldest == 0 && changes->written <= changes->ring_bytes);
-    while (size < KV_CHANGES_BYTES && size < needed) {
-        size *= 2;
+    struct change_record *last = NULL;
+    for (uint64_t at = changes->oldest, size; at < lap; at += size) {
+        if (record_at(changes, at, &size) != NULL) {
+            last = record_of(changes, at);
+        } else if (last != NULL) {
+            last->bytes += (uint32_t)size;
+        } else {
+            changes->oldest = lap;
+        }
     }
+}
+
+/* Each record keeps its offset, and moves to the place that this has in the larger ring. */
+static void grow_ring(struct kv_changes *changes, uint64_t size)
+{
+    const uint64_t before = changes->ring_bytes;
+    const uint64_t lap = before == 0 ? 0 : changes->written - place_of(changes, changes->written);
+    absorb_blank(changes, lap);
     changes->ring = kv_realloc(changes->ring, size);
     changes->ring_bytes = size;
+    const uint64_t bounds[] = {changes->oldest, MAX(lap, changes->oldest), changes->written};
+    for (uint32_t i = 0; i < 2; i++) {
+        memmove(changes->ring + place_of(changes, bounds[i]),
+                changes->ring + (bounds[i] & (before - 1)), bounds[i + 1] - bounds[i]);
+    }
+}
+
+/* Resize the ring for a record of `bytes`, with which its command has `command_bytes`. */
+__attribute__((noinline)) static void fit_ring(struct kv_changes *changes, uint64_t bytes,
+                                               uint64_t command_bytes)
+{
+    const uint64_t limit = limit_of(changes);
+    const uint64_t wanted = MIN(changes->written - changes->oldest + bytes, limit);
+    const uint64_t needed = MAX(wanted, MIN(2 * command_bytes, KV_CHANGES_BYTES));
+    uint64_t size = MAX(changes->ring_bytes, KV_CHANGES_BYTES_MIN);
+    while (size < needed) {
+        size *= 2;
+    }
+    if (size > changes->ring_bytes) {
+        grow_ring(changes, size);
+        return;
+    }
+    /* The newest changes fill the first `limit` bytes now, so they can stay where they are. */
+    const uint64_t place = place_of(changes, changes->written);
+    if (size > limit && needed <= limit && place <= limit && place + bytes > limit) {
+        forget_oldest(changes, place);
+        changes->ring = kv_realloc(changes->ring, limit);
+        changes->ring_bytes = limit;
+    }
 }
 
 /* Room for a record of so many bytes in one piece, behind a blank if need be. */
-static struct change_record *take_room(struct kv_changes *changes, uint32_t bytes)
+static struct change_record *take_room(struct kv_changes *changes, uint32_t bytes,
+                                       uint64_t command_bytes)
 {
-    if (changes->ring_bytes < KV_CHANGES_BYTES && changes->written + bytes > changes->ring_bytes) {
-        grow_ring(changes, bytes);
+    const uint64_t limit = limit_of(changes);
+    const bool is_full = changes->written - changes->oldest + bytes > changes->ring_bytes;
+    if ((changes->ring_bytes < limit ? is_full : changes->ring_bytes > limit) ||
+        2 * command_bytes > changes->ring_bytes) {
+        fit_ring(changes, bytes, command_bytes);
     }
     const size_t left = changes->ring_bytes - place_of(changes, changes->written);
     const bool blank = left < bytes;
-    forget_oldest(changes, blank ? left + bytes : bytes);
+    forget_oldest(changes, changes->ring_bytes - (blank ? left + bytes : bytes));
     if (blank) {
         if (left >= sizeof(struct change_record)) {
             memset(changes->ring + place_of(changes, changes->written), 0,
@@ -133,11 +191,11 @@ static struct change_record *take_room(struct kv_changes *changes, uint32_t byte
 }
 
 /* A table in which so many positions in a row have slots of their own, or one of the greatest size. */
-static void grow_slots(struct kv_changes *changes, uint64_t positions)
+static void resize_slots(struct kv_changes *changes, uint64_t positions)
 {
     const struct kv_changes before = *changes;
-    uint64_t count = before.slots == NULL ? KV_CHANGES_POSITIONS_MIN : before.slot_count;
-    while (count < KV_CHANGES_POSITIONS && count < positions) {
+    uint64_t count = KV_CHANGES_POSITIONS_MIN;
+    while (count < positions_max(changes) && count < positions) {
         count *= 2;
     }
     changes->slots = kv_alloc_zero(count, sizeof(*changes->slots));
@@ -161,8 +219,8 @@ static bool reach_position(struct kv_changes *changes, uint64_t position)
     const bool below = changes->lowest == 0 || position < changes->lowest;
     uint64_t lowest = below ? position : changes->lowest;
     lowest = lowest < changes->floor ? changes->floor : lowest;
-    if (newest - lowest >= changes->slot_count && changes->slot_count < KV_CHANGES_POSITIONS) {
-        grow_slots(changes, newest - lowest + 1);
+    if (newest - lowest >= changes->slot_count && changes->slot_count < positions_max(changes)) {
+        resize_slots(changes, newest - lowest + 1);
     }
     if (newest - lowest >= changes->slot_count) {
         changes->floor = newest - changes->slot_count + 1;
@@ -288,8 +346,9 @@ static inline void add(struct kv_changes *changes, uint64_t position, kv_timesta
         }
         return;
     }
-    struct change_record *record = take_room(changes, bytes);
     struct kv_changes_slot *slot = slot_of(changes, position);
+    const uint64_t earlier_bytes = slot->position == position ? changes->written - slot->begin : 0;
+    struct change_record *record = take_room(changes, bytes, earlier_bytes + bytes);
     if (slot->position != position) {
         *slot = (struct kv_changes_slot){.position = position, .begin = changes->written};
     }
@@ -539,10 +598,21 @@ void kv_changes_read(const struct kv_changes *changes, const struct machine_watc
     }
 }
 
+void kv_changes_limit(struct kv_changes *changes, uint64_t bytes)
+{
+    KV_ASSERT(bytes >= KV_CHANGES_BYTES_MIN && bytes <= KV_CHANGES_BYTES && powerof2(bytes));
+    changes->spared_bytes = KV_CHANGES_BYTES - bytes;
+    const uint64_t count = positions_max(changes);
+    if (changes->slot_count > count) {
+        changes->floor = MAX(changes->floor, changes->newest + 1 - MIN(count, changes->newest + 1));
+        resize_slots(changes, count);
+    }
+}
+
 void kv_changes_clear(struct kv_changes *changes)
 {
     kv_free(changes->ring);
     kv_free(changes->slots);
     kv_buffer_close(&changes->overtakers);
-    *changes = (struct kv_changes){0};
+    *changes = (struct kv_changes){.spared_bytes = changes->spared_bytes};
 }

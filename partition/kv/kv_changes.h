@@ -13,7 +13,9 @@
  *    get that key's indexes in the order of execution, the same at every member [locks.md, L9].
  *    None of them has been shown before: a watch stops at a waiting write of its keys.
  * 5. A command has WIRE_WATCH_PLACES indexes. Its further changes are kept like the others, but a
- *    watcher of one of their keys gets a gap for the whole command, unless it wants them WHOLE. */
+ *    watcher of one of their keys gets a gap for the whole command, unless it wants them WHOLE.
+ * 6. Under a memory limit, ring and table stop at a smaller size. The ring still grows to twice the
+ *    changes of one command, so that no command overwrites itself, and shrinks again later. */
 #ifndef KV_KV_CHANGES_H
 #define KV_KV_CHANGES_H
 
@@ -51,8 +53,8 @@ struct kv_changes_slot {
 /* Zero-initialise. */
 struct kv_changes {
     uint8_t *ring;
-    uint64_t
-        ring_bytes; /* of its memory; until that is KV_CHANGES_BYTES, nothing is forgotten for lack of room */
+    uint64_t ring_bytes;   /* its size; below the limit, nothing is forgotten for lack of room */
+    uint64_t spared_bytes; /* the limit is this far below KV_CHANGES_BYTES */
     struct kv_changes_slot *slots;
     uint64_t slot_count;
     uint64_t written; /* bytes, ever */
@@ -93,6 +95,11 @@ void kv_changes_add_range(struct kv_changes *changes, uint64_t position, kv_time
 void kv_changes_read(const struct kv_changes *changes, const struct machine_watch *watch,
                      struct kv_buffer *ret_bytes, struct machine_changes *ret);
 
+/* Limit the ring to `bytes`, a power of two from KV_CHANGES_BYTES_MIN on, and the table likewise.
+ * A larger ring shrinks during later changes. */
+void kv_changes_limit(struct kv_changes *changes, uint64_t bytes);
+
+/* Forget all changes, but not the limit. */
 void kv_changes_clear(struct kv_changes *changes);
 
 #endif

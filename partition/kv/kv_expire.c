@@ -56,10 +56,21 @@ static bool is_work_left(const struct kv_expires *expires)
     return expires->all || expires->ended_count > 0 || expires->stage != KV_EXPIRES_REST;
 }
 
+static bool is_busy(const struct kv_expires *expires, uint64_t horizon_ms)
+{
+    return expires->count > 0 || is_work_left(expires) || expires->next_end_ms < horizon_ms ||
+           expires->again_us != UINT64_MAX;
+}
+
 bool kv_expires_wait(const struct kv_expires *expires, uint64_t horizon_ms)
 {
-    return expires->count > 0 || is_work_left(expires) || expires->next_us != UINT64_MAX ||
-           expires->next_end_ms < horizon_ms || expires->again_us != UINT64_MAX;
+    return is_busy(expires, horizon_ms) || expires->next_us != UINT64_MAX;
+}
+
+uint64_t kv_expires_left_us(const struct kv_expires *expires, uint64_t horizon_ms, uint64_t time_us)
+{
+    return is_busy(expires, horizon_ms) || expires->next_us < time_us ? 0
+                                                                      : expires->next_us - time_us;
 }
 
 static uint64_t hash_of(kv_slice key)

@@ -86,6 +86,10 @@ void kv_expires_hear(struct kv_machine *machine, struct wire_place hint);
 /* Whether it has to be told how time passes. Ends from this Unix time on do not count. */
 bool kv_expires_wait(const struct kv_expires *expires, uint64_t horizon_ms);
 
+/* Return for how long after the ordered time `time_us` no key is due, with the same horizon. */
+uint64_t kv_expires_left_us(const struct kv_expires *expires, uint64_t horizon_ms,
+                            uint64_t time_us);
+
 /* The next one behind number `after`. */
 bool kv_expires_next(struct kv_machine *machine, const struct machine_moment *now, uint64_t after,
                      struct machine_dispatch *ret);

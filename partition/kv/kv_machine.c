@@ -333,15 +333,31 @@ static bool kv_machine_dispatch(void *state, const struct machine_moment *now, u
     return kv_expires_next(state, now, after, ret);
 }
 
+/* [K10] Return the Unix time from which an end is distant. While timestamps are ahead of the wall
+ * time, that does not tell which ends are distant. */
+static uint64_t distant_ms(const struct kv_machine *machine, kv_timestamp cursor)
+{
+    const uint64_t wall_ms = kv_wall_us(machine) / 1000;
+    const uint64_t soon_ms = wall_ms + KV_EXPIRE_LEAD_MS;
+    return wall_ms == 0 || kv_unix_ms(cursor) > soon_ms ? UINT64_MAX : soon_ms;
+}
+
+static uint64_t kv_machine_time_left(void *state, const struct machine_moment *now, uint64_t us)
+{
+    const struct kv_machine *machine = state;
+    if (machine->calls.table.parked > 0) {
+        return 0;
+    }
+    return kv_expires_left_us(&machine->expires, distant_ms(machine, now->cursor),
+                              now->time_us + us);
+}
+
 static bool kv_machine_tick(void *state, uint64_t us, kv_timestamp since,
                             struct machine_dispatch *ret)
 {
     struct kv_machine *machine = state;
-    /* [K10] A distant end needs no TICK yet, but the engine must keep asking. While timestamps are
-     * ahead of the wall time, that does not tell which ends are distant. */
-    const uint64_t wall_ms = us == 0 ? 0 : kv_wall_us(machine) / 1000;
-    const uint64_t soon_ms = wall_ms + KV_EXPIRE_LEAD_MS;
-    const uint64_t horizon_ms = wall_ms == 0 || kv_unix_ms(since) > soon_ms ? UINT64_MAX : soon_ms;
+    /* A distant end needs no TICK yet, but the engine must keep asking. */
+    const uint64_t horizon_ms = us == 0 ? UINT64_MAX : distant_ms(machine, since);
     const bool wanted =
         kv_expires_wait(&machine->expires, horizon_ms) || machine->calls.table.parked > 0;
     if (us == 0 || !wanted) {
@@ -390,6 +406,7 @@ static const struct machine_ops kv_machine_ops = {
     .read = kv_machine_read,
     .dispatch = kv_machine_dispatch,
     .tick = kv_machine_tick,
+    .time_left = kv_machine_time_left,
     .decide = kv_machine_decide,
     .sweep = kv_machine_sweep,
     .fetch_key = kv_fetch_key,
@@ -427,6 +444,11 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
     machine->moves.limits = kv_list_limits_default();
     wire_homes_found(&machine->homes, partitions);
     return (struct machine){.ops = &kv_machine_ops, .state = machine};
+}
+
+void kv_machine_limit_changes(const struct machine *machine, uint64_t bytes)
+{
+    kv_changes_limit(&((struct kv_machine *)machine->state)->changes, bytes);
 }
 
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows)

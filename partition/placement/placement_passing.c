@@ -12,8 +12,8 @@
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/level.h"
 #include "multicast/wire/packer.h"
+#include "multicast/wire/release.h"
 #include "partition/command/call.h"
-#include "partition/engine/engine_release.h"
 
 static void add_key(struct kv_buffer *keys, kv_slice name)
 {
@@ -54,7 +54,7 @@ enum order_passing placement_classify(void *context, const struct wire_entry *en
                                       struct kv_buffer *ret_keys)
 {
     struct wire_command *command = context;
-    if (engine_is_release_id(entry->id)) {
+    if (wire_is_release_id(entry->id)) {
         return ORDER_STAYS;
     }
     if (wire_is_level_id(entry->id) ||

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "partition/engine/engine_release.h"
+#include "multicast/wire/release.h"
 
 #define FAIL(...) sim_report_fail(report, "order", __VA_ARGS__)
 
@@ -53,7 +53,7 @@ static bool is_in_order(const struct check_order *check, const struct order_deli
         if (kv_timestamp_compare(earlier->cursor, delivery->timestamp) >= 0 ||
             kv_group_equal(check->group, KV_GROUP_ORACLE) ||
             (kv_timestamp_compare(earlier->timestamp, delivery->timestamp) >= 0 &&
-             !engine_is_release_id(delivery->entry->id) && /* it has no keys */
+             !wire_is_release_id(delivery->entry->id) && /* it has no keys */
              conflict(wire_entry_body(earlier->entry), wire_entry_body(delivery->entry)))) {
             return false;
         }

@@ -131,6 +131,15 @@ static void check_limits(struct doctor *doctor, const struct patient *patient)
              "node %u can open only %.0f files, and each client needs one", patient->node.node,
              files);
     }
+    const double limit = json_number_value(machine_field(patient, "memory_limit_bytes"));
+    const double planned = json_number_value(machine_field(patient, "planned_memory_bytes"));
+    if (limit > 0 && planned > limit) {
+        find(doctor, PROBLEM_MEMORY_LIMIT,
+             "raise the limit, lower --write-buffer-mib, or keep fewer partitions on the node "
+             "(docs/operations/disks.md)",
+             "node %u may need %.0f MiB under load, but its memory limit is %.0f MiB",
+             patient->node.node, planned / MIB, limit / MIB);
+    }
 }
 
 static void check_cores(struct doctor *doctor, const struct patient *patient)
@@ -348,9 +357,14 @@ static void list_resources(struct doctor *doctor)
             (void)snprintf(limit, sizeof limit, "%.0f MiB",
                            survey_number(machine, "memory_limit_bytes") / MIB);
         }
-        json_t *text = json_sprintf("node %u: cores %.0f, memory limit %s, write buffer %.0f MiB",
+        char rings[sizeof ", recent changes for watches -1.84467e+130 MiB a partition"] = "";
+        if (survey_number(machine, "watch_ring_bytes") > 0) { /* from version 0.12 on */
+            (void)snprintf(rings, sizeof rings, ", recent changes for watches %g MiB a partition",
+                           survey_number(machine, "watch_ring_bytes") / MIB);
+        }
+        json_t *text = json_sprintf("node %u: cores %.0f, memory limit %s, write buffer %.0f MiB%s",
                                     patient.node.node, survey_number(machine, "cores"), limit,
-                                    survey_number(machine, "write_buffer_bytes") / MIB);
+                                    survey_number(machine, "write_buffer_bytes") / MIB, rings);
         json_array_append_new(doctor->findings, json_pack("{ss ss so}", "verdict", "ok", "check",
                                                           "resources", "finding", text));
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_port: what an application says through its member. */
+#include "multicast/file/resources.h"
 #include "multicast/node/base/node_internal.h"
 
 struct node_port node_port_of(struct node *node, struct node_member *member)
@@ -54,6 +55,15 @@ void node_port_note_backlog(const struct node_port *port, kv_instant since, bool
 bool node_port_has_lagging_peer(const struct node_port *port)
 {
     return !kv_instant_reached(port->member->peer_lags_until, port->now);
+}
+
+struct node_memory node_memory_of(const struct node *node)
+{
+    uint32_t partitions = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        partitions += !kv_group_equal(node->members[i].group, KV_GROUP_ORACLE);
+    }
+    return node_memory_plan(resources_memory_bytes(), node->settings.memory_bytes, partitions);
 }
 
 void node_port_count_keys(const struct node_port *port, uint64_t keys)

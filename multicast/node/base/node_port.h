@@ -5,6 +5,7 @@
 #define MULTICAST_NODE_NODE_PORT_H
 
 #include "multicast/admission/reasons.h"
+#include "multicast/node/base/node_memory.h"
 #include "multicast/node/base/node_slice.h"
 #include "multicast/workers/node_workers.h"
 #include "multicast/order/order.h"
@@ -124,6 +125,9 @@ void node_port_work(const struct node_port *port, const struct node_work *work);
 
 /* Return an eventfd for the application's own threads. A write to it wakes the node. */
 int node_port_bell(const struct node_port *port);
+
+/* Return how the node divides its memory limit among the partitions that it has now. */
+struct node_memory node_memory_of(const struct node *node);
 
 /* [clocks.md, CK2] Return the wall time for timestamps and expiry. */
 kv_clock node_wall_time(const struct node *node);

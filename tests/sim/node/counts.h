@@ -55,6 +55,9 @@ enum count_scope {
     X(LARGE_MOVES, CLUSTER, "moves of more than 1024 keys")                                        \
     X(LARGE_READS, CLUSTER, "reads of more than 1024 keys")                                        \
     X(VIEW_EVICTED, CLUSTER, "reads of a missing view at a replica that has evicted views")        \
+    X(SESSIONS_DROPPED, CLUSTER, "sessions that a replica has dropped because they had ended")     \
+    X(FLOORS_RAISED, CLUSTER, "floors of resting sessions that a replica has raised")              \
+    X(SLOW_TICKS, CLUSTER, "TICKs that have counted for a second or more")                         \
     X(LINES, CLUSTER, "lines of waiting locks that were granted in order")                         \
     X(RISES_WITH_WAITERS, CLUSTER, "rises of the feature level while locks waited")                \
     X(FLOOD_REFUSED, CLUSTER, "commands of floods that were not executed")                         \

@@ -11,6 +11,7 @@
 #include "tests/sim/node/workload.h"
 
 #define TTL_MS_MAX 4000
+#define LASTING_MS 86400000
 
 /* Many times the longest TTL, which elections and restarts lengthen. */
 #define GONE_US_MAX (60 * OS_SECOND)
@@ -45,6 +46,12 @@ void expiry_run_ttl(kv_client *client)
     static uint32_t lost, first_era; /* a restore goes back to before the last keys */
     lost = first_era == workload.first_era ? lost : brief_count;
     first_era = workload.first_era;
+    if (!world.bft && os_one_in(4)) { /* This key keeps its partition's TICKs slow. */
+        const struct key lasting = key_of("lasting", (uint32_t)os_between(0, 3));
+        const kv_op put = {KV_OP_PUT, .key = bytes_of(&lasting), .value = bytes_of(&lasting),
+                           .ttl_ms = LASTING_MS};
+        (void)kv_submit(client, &put, NULL, NULL);
+    }
     const bool sets = brief_count == lost || os_one_in(3);
     brief_count += sets;
     const uint32_t back = sets || brief_count <= lost + 3 ? 0 : (uint32_t)os_between(0, 3);

@@ -9,7 +9,10 @@ OS_WRAP(engine_new, struct engine *,
         (kv_group_id group, struct machine machine, uint32_t sessions_max),
         (group, machine, sessions_max))
 {
-    return __real_engine_new(group, machine, sessions_max != 0 ? sessions_max : world.sessions_max);
+    struct engine *engine =
+        __real_engine_new(group, machine, sessions_max != 0 ? sessions_max : world.sessions_max);
+    aging_limit(engine);
+    return engine;
 }
 
 OS_WRAP(kv_views_open, uint64_t,

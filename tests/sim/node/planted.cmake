@@ -5,6 +5,28 @@ mutate(multicast/node/serve/node_effects.c
   "bool waits = sends[i].after > member->durable && !PLANTED(ACK_BEFORE_SYNC) &&
      !(PLANTED(LOCAL_ACK_BEFORE_SYNC) && kv_node_equal(message->to, node->self));")
 
+# Forgotten sessions, and slow TICKs.
+mutate(partition/engine/aging/engine_aging.c
+  "engine_session_drop(sessions, session);"
+  "const kv_session_id low = sessions->floor;
+   @OLD@
+   sessions->floor = PLANTED(X15_FLOOR_TOO_LOW) ? low : sessions->floor;")
+mutate(partition/engine/aging/engine_aging.c
+  "choose_entries(engine, &choice);"
+  "if (!PLANTED(X18_FLOOR_TOO_HIGH)) { @OLD@ }")
+mutate(partition/engine/aging/engine_aging.c
+  "return engine->cursor;"
+  "return PLANTED(X16_HORIZON_TOO_HIGH) ? (kv_timestamp){.clock = {engine->cursor.clock.value + 2000000}} : engine->cursor;")
+mutate(partition/engine/engine_timer.c
+  "kv_timestamp_compare(footprint->since, previous) == 0;"
+  "(kv_timestamp_compare(footprint->since, previous) == 0 || PLANTED(T11_LONG_TICK_AFTER_COMMAND));")
+mutate(multicast/order/order_submit.c
+  "if (counts) {"
+  "if (counts && !PLANTED(T11_LONG_TICK_AFTER_COMMAND)) {")
+mutate(partition/engine/engine_timer.c
+  "kv_instant_add(engine->time_from, engine->footprint.passes_us);"
+  "kv_instant_add(engine->time_from, PLANTED(T12_HELD_TICK_TWICE) ? 1 : engine->footprint.passes_us);")
+
 mutate(multicast/log/log_segment.c
   "(status = file_sync(io, segment->handle, segment->path.text, error)) != STATUS_OK ||"
   "(!PLANTED(LOG_FILE_SYNC) && (status = file_sync(io, segment->handle, segment->path.text, error)) != STATUS_OK) ||")
@@ -552,7 +574,7 @@ mutate(multicast/order/order_clock.c
   "MIN(clock->skew_us, offset_us)"
   "(PLANTED(CK5_SKEW_SHRINKS) ? 0 : @OLD@)")
 mutate(partition/kv/kv_machine.c
-  "kv_unix_ms(since) > soon_ms"
+  "kv_unix_ms(cursor) > soon_ms"
   "(@OLD@ && !PLANTED(K10_LEAD_IGNORED))")
 
 # The first bug is the design that relies on gossip: each leader obeys its own map.

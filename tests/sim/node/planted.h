@@ -13,6 +13,11 @@
 /* X(NAME, "name", seeds) Each has to be found within so many seeds. */
 #define PLANTED_MAP(X)                                                                             \
     X(ACK_BEFORE_SYNC, "ack_before_sync", 10)                                                      \
+    X(X15_FLOOR_TOO_LOW, "x15_floor_too_low", 10)                                                  \
+    X(X18_FLOOR_TOO_HIGH, "x18_floor_too_high", 20)                                                \
+    X(X16_HORIZON_TOO_HIGH, "x16_horizon_too_high", 200)                                           \
+    X(T11_LONG_TICK_AFTER_COMMAND, "t11_long_tick_after_command", 50)                              \
+    X(T12_HELD_TICK_TWICE, "t12_held_tick_twice", 50)                                              \
     X(LOG_FILE_SYNC, "log_file_sync", 10)                                                          \
     X(LOG_HEADER_SYNC, "log_header_sync", 1000)                                                    \
     X(LOG_DIRECTORY_SYNC, "log_directory_sync", 50)                                                \

@@ -324,5 +324,6 @@ void world_run(void)
     if (world.provoked) {
         provoked_draw_world();
     }
+    aging_draw_world();
     os_run(&world.machines[0], begin, NULL);
 }

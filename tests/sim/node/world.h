@@ -283,4 +283,9 @@ void clients_verify(const struct clients_span *restored);
 
 int operator_run(void *unused);
 
+/* aging.c: draw the limits of client sessions, and give them to a new engine. */
+struct engine;
+void aging_draw_world(void);
+void aging_limit(struct engine *engine);
+
 #endif

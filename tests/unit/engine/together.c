@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "partition/command/footprint.h"
 #include "oracle/core/oracle_machine.h"
+#include "partition/engine/engine_internal.h"
 #include "partition/kv/kv_machine.h"
 
 #define GROW(array, count, capacity)                                                               \
@@ -86,6 +87,7 @@ void together_close(struct together **closed)
             wire_entry_drop(&together->logs[g].entries[i]);
         }
         kv_free(together->logs[g].entries);
+        wire_entry_drop(&together->held[g]);
         kv_buffer_close(&together->watchers[g].seen);
     }
     for (uint32_t i = 0; i < together->message_count; i++) {
@@ -135,6 +137,16 @@ static struct wire_entry *new_message(const struct together *together, kv_messag
 static struct wire_entry *order_body(struct together *together, kv_message_id id,
                                      kv_group_set destinations, uint64_t floor, kv_slice body)
 {
+    for (unsigned g = 0; g < TOGETHER_GROUPS; g++) {
+        struct wire_entry *held = together->held[g];
+        if (held != NULL && kv_group_set_has(destinations, group_of(g))) {
+            together->held[g] = NULL;
+            if (!kv_message_id_equal(held->id, id)) {
+                (void)order_body(together, held->id, held->destinations, 0, wire_entry_body(held));
+            }
+            wire_entry_drop(&held);
+        }
+    }
     together->clock++;
     struct wire_entry *message = new_message(together, id, destinations, floor, body);
     GROW(together->messages, together->message_count, together->message_capacity);
@@ -316,7 +328,14 @@ static void step(struct together *together, struct together_member *member,
         together->submits++;
         KV_ASSERT(member->group.value == 0 || /* the order would refuse it (decision 0006) */
                   !kv_group_set_has(submit->destinations, KV_GROUP_ORACLE));
-        if (!is_ordered(together, submit->id)) {
+        if (is_ordered(together, submit->id)) {
+            continue;
+        }
+        if (submit->held && together->holds_ticks) {
+            struct wire_entry **held = &together->held[member->group.value];
+            wire_entry_drop(held);
+            *held = new_message(together, submit->id, submit->destinations, 0, submit->body);
+        } else {
             (void)order_message(together, submit->id, submit->destinations, submit->floor,
                                 submit->body);
         }
@@ -488,6 +507,16 @@ uint32_t together_read(struct together *together, kv_group_id group)
     return number;
 }
 
+/* A leader's check for ended sessions never stops, so it does not count. */
+static bool has_timer(struct engine *engine)
+{
+    const kv_instant check_at = engine->releases.aging.at;
+    engine->releases.aging.at = KV_INSTANT_NEVER;
+    const bool has = engine_deadline(engine).us != KV_INSTANT_NEVER.us;
+    engine->releases.aging.at = check_at;
+    return has;
+}
+
 void together_settle(struct together *together)
 {
     for (uint32_t round = 0; round < SETTLE_ROUNDS_MAX; round++) {
@@ -505,7 +534,7 @@ void together_settle(struct together *together)
                     together_tick(together, member);
                     any = true;
                 }
-                any = any || engine_deadline(member->engine).us != KV_INSTANT_NEVER.us;
+                any = any || has_timer(member->engine);
             }
         }
         while (together->packet_count > 0) {

@@ -76,6 +76,8 @@ struct together {
     bool plain;                             /* without the reference, which knows no locks */
     struct reference *reference;            /* that has run everything ordered so far */
     kv_group_set down;                      /* these take no step, and the other leaders know it */
+    bool holds_ticks; /* the order holds a slow TICK back until the group's next message (T12) */
+    struct wire_entry *held[TOGETHER_GROUPS];
     uint64_t clock;
     kv_term term; /* New messages have this one in all groups. */
     kv_instant now;

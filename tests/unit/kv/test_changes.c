@@ -205,6 +205,42 @@ static void positions_are_bounded_too(void **state)
                      2);
 }
 
+/* Commands of all sizes, while the limit changes now and then. */
+static void a_limited_ring_keeps_each_command_whole_and_shrinks_again(void **state)
+{
+    struct rig *rig = *state;
+    struct kv_prng prng;
+    uint64_t limit = KV_CHANGES_BYTES_MIN, position = 0;
+    static uint32_t before[6001]; /* changes up to each position */
+    kv_prng_init(&prng, 11);
+    kv_changes_limit(&rig->changes, limit);
+    while (++position < sizeof before / sizeof *before) {
+        if (kv_prng_below(&prng, 500) == 0) {
+            limit = (uint64_t)KV_CHANGES_BYTES_MIN << kv_prng_below(&prng, 4);
+            kv_changes_limit(&rig->changes, limit);
+        }
+        const bool is_large = kv_prng_below(&prng, 300) == 0;
+        const uint32_t count = 1 + (uint32_t)kv_prng_below(&prng, 4);
+        for (uint32_t i = 0; i < count; i++) {
+            put_big(rig, position, (size_t)kv_prng_below(&prng, is_large ? 200000 : 3000));
+        }
+        before[position] = before[position - 1] + count;
+        const uint64_t floor = rig->changes.floor > 0 ? rig->changes.floor : 1;
+        assert_true(floor <= position);
+        if (is_large || position % 16 == 0) {
+            assert_int_equal(read_from(rig, "", wire_watch_index(floor), position, SIZE_MAX),
+                             before[position] - before[floor - 1]);
+        }
+    }
+    kv_changes_limit(&rig->changes, KV_CHANGES_BYTES_MIN);
+    for (uint32_t i = 0; i < 3000; i++) {
+        put_big(rig, position++, 1000);
+    }
+    assert_int_equal(rig->changes.ring_bytes, KV_CHANGES_BYTES_MIN);
+    assert_int_equal(rig->changes.slot_count, KV_CHANGES_POSITIONS_MIN);
+    assert_true(position - rig->changes.floor > KV_CHANGES_BYTES_MIN / 1100);
+}
+
 /* Few write much more than this before anybody watches them. */
 static void it_grows_with_what_is_written_and_forgets_nothing_before_it_is_full(void **state)
 {
@@ -313,6 +349,8 @@ int main(void)
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_command_whose_changes_do_not_fit_is_a_gap, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(a_limited_ring_keeps_each_command_whole_and_shrinks_again,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(positions_are_bounded_too, set_up, tear_down),
         cmocka_unit_test_setup_teardown(
             it_grows_with_what_is_written_and_forgets_nothing_before_it_is_full, set_up, tear_down),

@@ -590,6 +590,34 @@ static bool own_is_proposed(struct fixture *f, uint64_t token)
     return proposed;
 }
 
+static void submit_tick(struct fixture *f, uint64_t sequence, const char *body, bool held)
+{
+    const struct order_submit tick = {.id = {.sequence = sequence, .attempt = KV_ATTEMPT_OWN},
+                                      .destinations = {1u << 1},
+                                      .body = kv_slice_of_text(body),
+                                      .held = held,
+                                      .by_application = true};
+    (void)step(f, (struct order_event){.kind = ORDER_EVENT_SUBMIT, .submit = tick});
+}
+
+static void a_held_message_comes_once_in_its_last_form_and_before_the_next_one(void **state)
+{
+    struct fixture *f = *state;
+    lead(f);
+    submit_tick(f, 1, "1", /* held */ true);
+    submit_tick(f, 1, "2", /* held */ true);
+    submit(f, 1, 0, (kv_group_set){1u << 1});
+    submit_tick(f, 2, "c", /* held */ true); /* It would not be the next delivery. */
+    sync_all(f);
+    submit_tick(f, 3, "d", /* held */ true);
+    submit_tick(f, 3, "e", /* held */ false);
+    sync_all(f);
+    assert_int_equal(f->effects.delivery_count, 4);
+    for (uint32_t i = 0; i < 4; i++) {
+        assert_int_equal(f->effects.deliveries[i].entry->body[0], "2bce"[i]);
+    }
+}
+
 /* There may be millions of them while a client thinks. */
 static void own_messages_displace_no_session_of_a_client(void **state)
 {
@@ -762,6 +790,7 @@ int main(void)
         ORDER_TEST(a_bulky_body_is_not_sent_to_a_group_that_has_committed_it),
         ORDER_TEST(a_group_that_has_lost_its_proposal_gets_the_bulky_body_again),
         ORDER_TEST(a_later_group_sends_a_bulky_body_only_if_the_first_does_not),
+        ORDER_TEST(a_held_message_comes_once_in_its_last_form_and_before_the_next_one),
         ORDER_TEST(own_messages_displace_no_session_of_a_client),
         ORDER_TEST(an_own_message_is_proposed_at_once_unless_it_may_have_been_here_long_ago),
         ORDER_TEST(ids_of_own_messages_from_before_a_snapshot_are_asked_about),

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "multicast/order/order_sessions.h"
+#include "multicast/wire/release.h"
 
 static kv_session_id session_of(uint64_t clock)
 {
@@ -109,10 +110,36 @@ static void a_session_that_never_raises_its_floor_is_bounded_and_repeats_nothing
     order_sessions_close(&sessions);
 }
 
+static void a_release_enters_raises_and_drops_and_revives_nothing(void **state)
+{
+    (void)state;
+    struct order_sessions sessions = {.max = 8};
+    struct kv_buffer body = {0};
+    order_sessions_forget(&sessions, id_of(20, 1));
+    order_sessions_forget(&sessions, id_of(30, 4));
+    kv_le_write_u8(&body, WIRE_RELEASE_SESSIONS);
+    wire_release_append(&body, (struct wire_session_floor){session_of(10), WIRE_SESSION_ENTER});
+    wire_release_append(&body, (struct wire_session_floor){session_of(20), WIRE_SESSION_DROP});
+    wire_release_append(&body, (struct wire_session_floor){session_of(20), WIRE_SESSION_ENTER});
+    wire_release_append(&body, (struct wire_session_floor){session_of(30), 4});
+    for (size_t size = 0; size <= body.size;
+         size++) { /* Any part of it may come, and come again. */
+        order_sessions_release(&sessions, kv_slice_of(body.data, size));
+        assert_int_not_equal(order_sessions_look(&sessions, id_of(20, 1)), ORDER_ID_NEW);
+        assert_int_equal(order_sessions_look(&sessions, id_of(10, 1)), ORDER_ID_NEW);
+    }
+    assert_int_equal(sessions.count, 2);
+    assert_int_equal(order_sessions_look(&sessions, id_of(30, 4)), ORDER_ID_BELOW_FLOOR);
+    assert_int_equal(order_sessions_look(&sessions, id_of(30, 5)), ORDER_ID_NEW);
+    kv_buffer_close(&body);
+    order_sessions_close(&sessions);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_forgotten_id_stays_forgotten_and_the_floor_covers_what_is_below_it),
+        cmocka_unit_test(a_release_enters_raises_and_drops_and_revives_nothing),
         cmocka_unit_test(a_session_that_was_dropped_does_not_come_back),
         cmocka_unit_test(a_saved_table_knows_the_same_ids_when_it_is_loaded),
         cmocka_unit_test(a_session_that_outlives_a_younger_one_goes_on_noting_its_ids),
