@@ -117,7 +117,8 @@ expect 0 kvctl move --tag '{e}' --to 2 --timeout 60s
 beside_loan() { # This fails if the loan has not begun, or has ended too early.
     call '{a}' idle 900 --borrow '{e}lent' >"$work/idled" &
     sleep 0.2
-    exits 5 kvctl get '{e}lent' --timeout 50ms && call '{e}' peek '{e}other' >"$work/peeked" && [ ! -s "$work/idled" ]
+    exits 5 kvctl get '{e}lent' --timeout 50ms && call '{e}' peek '{e}other' >"$work/peeked" &&
+        ! kvctl call '{e}' total --timeout 100ms && [ ! -s "$work/idled" ]
     local status=$?
     call '{e}' total >"$work/total"
     wait $!

@@ -102,9 +102,11 @@ void application_drop_read(void *state, uint64_t token)
 bool application_stale_read(void *state, kv_slice body, struct node_read_answer *ret)
 {
     struct application *application = state;
-    if (!is_read(application, body) || asks_position(application) ||
-        application->command.op == WIRE_OP_TURN) {
+    if (!is_read(application, body) || asks_position(application)) {
         return false;
+    }
+    if (application->command.op == WIRE_OP_TURN) {
+        return false; /* Only a leader has a line. */
     }
     ret->timestamp = engine_cursor(application->engine);
     if (application->command.op == WIRE_OP_VIEW) {

@@ -289,8 +289,8 @@ mutate(partition/engine/engine_fence.c
   "range.from)) == bucket"
   "@OLD@ && !PLANTED(SN23_BUCKET_IGNORED)")
 mutate(client/lib/tx/kv_tx.c
-  "*ret = ranges_hold("
-  "*ret = PLANTED(SN24_NOT_COMPARED) || ranges_hold(")
+  "status = ranges_hold("
+  "status = PLANTED(SN24_NOT_COMPARED) || ranges_hold(")
 
 mutate(partition/kv/kv_ranges.c
   "kv_drop_stub(machine, key);"
@@ -622,6 +622,9 @@ mutate(partition/kv/kv_execute.c
   "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present) {"
   "} else if ((duties & WIRE_DUTY_OWNER) != 0 && !item->present &&
      !(PLANTED(BC5_REMOVAL_NOT_REPORTED) && wire_command_borrows(&machine->command))) {")
+mutate(partition/calls/calls_inside.c
+  "batch->lent.count > 0 &&"
+  "!PLANTED(BC11_USES_LENT_KEY) && @OLD@")
 mutate(partition/calls/calls_ahead.c
   "if (ahead->head == index) {"
   "if (ahead->head == index || PLANTED(RA7_LISTS_AHEAD)) {")
