@@ -313,7 +313,7 @@ void client_route(struct client *client, struct client_operation *operation,
     }
     const char *refusal = client_refusal_of(client, operation, command);
     if (refusal != NULL) {
-        if (operation->borrows) {
+        if (operation->borrows || command->receipt.size > 0) {
             client_refresh(client); /* The level may have risen. */
         }
         client_fail(client, operation, CLIENT_REFUSED, refusal);

@@ -146,7 +146,9 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
         if (!wire_user_reaches_key(user, command->keys[i])) {
             return "a key is outside the user's prefixes";
         }
-        if (user->role < WIRE_USER_NODE && wire_is_receipt(command->keys[i])) {
+        /* A page of weights may begin at a receipt. */
+        if (user->role < WIRE_USER_NODE && command->op != WIRE_OP_WEIGH &&
+            wire_is_receipt(command->keys[i])) {
             return "a key is reserved for the receipt of a call"; /* [call-receipts.md, RC1] */
         }
     }

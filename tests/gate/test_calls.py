@@ -30,6 +30,7 @@ end
 function names() local all = {} for i, row in ipairs(kv.list()) do all[i] = row.name end return all end
 function large() return ("x"):rep(70000) end
 function put(a) kv.put(a.key, a.value, a.options) end
+function fill(size) return ("x"):rep(size) end
 function nothing() end
 """
 
@@ -216,6 +217,12 @@ class Users(CallCase):
         until(lambda: self.call(1, "add", "{b}n", borrow, user="ann") == (403, "", "REFUSED"))
         self.assertEqual(self.call(1, "add", "{b}n", user="ann"), (422, "", "KEY_REUSED"))
 
+    def test_an_admin_weighs_receipts_that_fill_several_pages(self) -> None:
+        add_user("eve", "writer")
+        for key in range(80):
+            self.assertEqual(self.call(0, "fill", 60000, Idempotency_Key=str(key), user="eve")[:2], (200, "first"))
+        self.assertGreater(json.loads(kvctl("du", "-o", "json"))["bytes"], 80 * 60000)
+
 
 class Reshaped(CallCase):
     cluster = ("--nodes", 3, "--partitions", 2)
@@ -253,7 +260,8 @@ class HeldLevel(CallCase):
         self.assertIn("level 43", self.text)
         self.assertIn("level 43", kvctl("procedures", "use", "examples_ttl", check=False, stderr=subprocess.STDOUT))
         kvctl("upgrade")
-        until(lambda: self.call(1, "add", "n")[0] == 200)
+        self.assertEqual(self.call(0, "add", "m", Idempotency_Key="k"), (200, "first", "1"))  # The gateway has not yet learned the level.
+        self.assertEqual(self.call(1, "add", "n"), (200, "first", "2"))
         self.assertEqual(self.call(1, "add", "n"), (200, "repeat", "2"))
 
 

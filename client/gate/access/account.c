@@ -240,6 +240,11 @@ static void count_descriptors(struct gate *gate)
     gate->client_descriptors = CLIENT_OTHER_DESCRIPTORS + MAX(count, nodes.count);
 }
 
+uint64_t gate_master_name_hash(const char *name)
+{
+    return name == NULL ? 1 : XXH3_64bits(name, strlen(name)) >> 12 | 2; /* A double holds it. */
+}
+
 /* The nodes keep an announcement only in memory, so an idle cluster still writes nothing. */
 void gate_announce(const struct gate *gate, kv_client *client, const char *address,
                    const char *state, uint64_t candidate_us)
@@ -253,6 +258,8 @@ void gate_announce(const struct gate *gate, kv_client *client, const char *addre
     json_object_update_new(question, json_pack("{ss* ss*}", "redis", address, "sentinel", state));
     if (candidate_us != 0) {
         json_object_set_new(question, "candidate_us", json_integer((json_int_t)candidate_us));
+        json_object_set_new(question, "master_name",
+                            json_integer((json_int_t)gate_master_name_hash(gate->master_name)));
     }
     char text[WIRE_QUESTION_BYTES_MAX] = "";
     const size_t size = json_dumpb(question, text, sizeof text - 1, JSON_COMPACT);
@@ -628,6 +635,23 @@ kv_status gate_probe(const struct gate *gate, uint64_t timeout_us)
     }
     gate_account_give(gate->own, &client);
     return gate->is_bft && status == KV_NOT_FOUND ? KV_OK : status;
+}
+
+/* For nodes that are slower than the others. */
+#define LEVEL_PATIENCE_MS 20
+
+uint32_t gate_level(const struct gate *gate)
+{
+    kv_client *client = NULL;
+    kv_cluster_status *status = NULL;
+    uint32_t level = 0;
+    if (gate_account_take(gate->own, &client) == KV_OK &&
+        kv_cluster_status_patiently(client, /* all */ 0, LEVEL_PATIENCE_MS, &status) == KV_OK) {
+        level = kv_cluster_status_level(status);
+        kv_cluster_status_free(status);
+    }
+    gate_account_give(gate->own, &client);
+    return level;
 }
 
 /* ---- Logins ---- */

@@ -119,6 +119,12 @@ void gate_account_give(struct gate_account *account, kv_client **client);
 void gate_announce(const struct gate *gate, kv_client *client, const char *address,
                    const char *state, uint64_t candidate_us);
 
+/* A candidate's entry has this number for its --master-name, which may be NULL. It is never 0. */
+uint64_t gate_master_name_hash(const char *name);
+
+/* Ask the nodes for the feature level in force, which a client learns only later. 0: no answer. */
+uint32_t gate_level(const struct gate *gate);
+
 /* Return KV_OK if the cluster answers within the timeout, and otherwise the failure. */
 kv_status gate_probe(const struct gate *gate, uint64_t timeout_us);
 

@@ -7,6 +7,7 @@
 
 #include "client/gate/access/claims.h"
 #include "client/gate/http/http_internal.h"
+#include "multicast/wire/level.h"
 
 /* With its size, so that no two lists of pieces have the same bytes. */
 static void hash_piece(crypto_generichash_state *state, const void *data, size_t size)
@@ -234,6 +235,37 @@ static bool lacks_receipt(struct http_request *request, bool has_slot, enum lack
     return has_slot;
 }
 
+/* A client learns of a new level within a second of the first call that needs it. */
+#define LEVEL_PAUSE_MS  50
+#define LEVEL_TRIES_MAX 100
+
+/* Another gateway may have written this call's receipt already. So only the nodes' word that the
+ * level is too low lets the call run without one. */
+static enum request_call_end call_at_level(struct http_request *request,
+                                           const struct kvctl_operation *operation,
+                                           const struct wire_receipt *receipt,
+                                           struct request_outcome *ret)
+{
+    struct request_caller *caller = &request->caller.base;
+    for (uint32_t tries = 1;; tries++) {
+        const enum request_call_end end = request_call_once(caller, operation, receipt, ret);
+        if (end != REQUEST_CALL_TOO_NEW) {
+            return end;
+        }
+        const uint32_t level = gate_level(request->gate);
+        if (level != 0 && level < WIRE_LEVEL_RECEIPTS) {
+            return end;
+        }
+        if (level == 0 || tries == LEVEL_TRIES_MAX || !caller->pause(caller, LEVEL_PAUSE_MS)) {
+            json_decref(ret->answer);
+            ret->status = KV_UNAVAILABLE;
+            ret->answer = request_failure_json(operation, ret->status, &(struct request_reason){0});
+            return REQUEST_CALL_FAILED;
+        }
+        json_decref(ret->answer);
+    }
+}
+
 bool http_call_once(struct http_request *request, const struct kvctl_operation *operation)
 {
     struct request_receipt asked = {0};
@@ -249,7 +281,7 @@ bool http_call_once(struct http_request *request, const struct kvctl_operation *
         return lacks_receipt(request, has_slot, request->gate->is_bft ? LACK_BFT : LACK_WAITS);
     }
     const struct wire_receipt receipt = wire_receipt_of(asked.key_hash, asked.slot.number);
-    switch (request_call_once(&request->caller.base, operation, &receipt, &outcome)) {
+    switch (call_at_level(request, operation, &receipt, &outcome)) {
     case REQUEST_CALL_TOO_NEW:
         json_decref(outcome.answer);
         return lacks_receipt(request, has_slot, LACK_LEVEL);

@@ -299,15 +299,22 @@ static void for_each_range(struct usage *usage,
     }
 }
 
-/* No scan shows these, and only an admin may weigh them. So a failure leaves them out. */
+/* No scan shows these, and only an admin may weigh them. */
 static void add_call_receipts(struct usage *usage)
 {
     const kv_slice name = format_hidden_range(/* all */ true).from;
     struct kv_receipt_sum sum;
     if (usage->status != KV_OK || kv_client_level(usage->client) < WIRE_LEVEL_RECEIPTS ||
-        kvctl_given(usage->options, KVCTL_OPTION_STALE) ||
-        kv_weigh_receipts(usage->client, kv_partitions_known(usage->client), UINT64_MAX, &sum) !=
-            KV_OK) {
+        kvctl_given(usage->options, KVCTL_OPTION_STALE)) {
+        return;
+    }
+    const kv_status status =
+        kv_weigh_receipts(usage->client, kv_partitions_known(usage->client), UINT64_MAX, &sum);
+    if (status != KV_OK && !kv_is_denied(usage->client)) {
+        kvctl_warn(usage->options, "du: the receipts of calls are left out: %s",
+                   kv_client_error(usage->client));
+    }
+    if (status != KV_OK) {
         return;
     }
     begin_name(usage, /* database */ 0, name);

@@ -233,7 +233,7 @@ static struct lua_frame read_put_options(lua_State *lua)
         if (strcmp(name, "ttl_ms") == 0) {
             ttl_ms = lua_tointeger(lua, -1);
             luaL_argcheck(lua, ttl_ms >= 1 && (uint64_t)ttl_ms <= WIRE_TTL_MS_MAX, 3,
-                          "ttl_ms must be a whole number of milliseconds, from 1 to 136 years");
+                          "ttl_ms must be a whole number, from 1 ms to 136 years");
         } else {
             luaL_argcheck(lua, strcmp(name, "keep_ttl") == 0, 3,
                           "the options are ttl_ms and keep_ttl");
