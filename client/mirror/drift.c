@@ -111,9 +111,10 @@ static void store(struct mirror *mirror, const struct mirror_settings *source, k
 static void tell(struct mirror *mirror, uint32_t differences)
 {
     if (differences > mirror->differences) {
-        mirror_say(mirror, MIRROR_WARNING,
-                   "the two clusters have different users or settings, and a mirror copies none; "
-                   "'kvctl mirror' at the target lists the commands that mend that");
+        mirror_say(
+            mirror, MIRROR_WARNING,
+            "the two clusters have different users or settings, which this mirror does not copy; "
+            "'kvctl mirror' at the target lists the commands that mend that");
     }
     mirror->differences = differences;
 }
@@ -220,8 +221,8 @@ static kv_status revoke_user(struct mirror *mirror, const struct wire_user *user
     if (status != KV_OK || !freeze.is_mirrored) {
         return status;
     }
-    status = kv_user_revoke_since(target, removes ? WIRE_USER_REMOVE : WIRE_USER_ROTATE, user->name,
-                                  user->since_us);
+    status = kv_user_repeat(target, removes ? WIRE_USER_REMOVE : WIRE_USER_ROTATE,
+                            (struct wire_user){.name = user->name, .since_us = user->since_us});
     if (status == KV_OK) {
         mirror_say(mirror, MIRROR_NOTE, "%s the user '%.*s', as the source has",
                    removes ? "removed" : "revoked the certificates and password of",
@@ -246,6 +247,9 @@ static kv_status revoke_users(struct mirror *mirror, kv_client **ret_client)
         }
     }
     close_sides(&sides);
+    if (status == KV_OK && mirror->options.copies_users) {
+        status = mirror_copy_users(mirror, ret_client);
+    }
     mirror->revoke_at_us = kv_now_us() + (status == KV_OK ? COMPARE_US : COMPARE_AGAIN_US);
     return status;
 }
@@ -262,7 +266,8 @@ bool mirror_maybe_revoke(struct mirror *mirror)
     }
     if (status != KV_OK && mirror->status == KV_OK) {
         mirror_say(mirror, MIRROR_WARNING,
-                   "cannot repeat the source's revocations, and will try again within a minute: %s",
+                   "cannot repeat the source's %s, and will try again within a minute: %s",
+                   mirror->options.copies_users ? "changes of users" : "revocations",
                    kv_client_error(client));
     }
     return mirror->status == KV_OK;

@@ -76,6 +76,7 @@ struct mirror_options {
     bool again;    /* Begin with a first copy, whatever the position says. */
     bool restores; /* Keep the target's leased keys and freeze. This needs `once` and `again`. */
     bool revokes;  /* Repeat the source's removals and revocations of users. [MI12] */
+    bool copies_users;   /* Also copy all their other changes. This needs `revokes` and all keys. */
     uint64_t timeout_ms; /* for one wait of mirror_run or mirror_promote; 0: without end */
     void (*say)(void *context, enum mirror_tone tone, const char *text);
     void (*progress)(void *context, const struct mirror_counts *counts); /* after each page */

@@ -34,9 +34,10 @@ struct mirror {
     uint64_t frozen_us;      /* when the target was last seen to be frozen */
     struct kv_buffer spared; /* [MI11] a hash of each leased key that a restore has skipped */
 
-    uint64_t compare_at_us; /* [MI10] when the settings are compared next */
-    uint32_t differences;   /* at the last comparison */
-    uint64_t revoke_at_us;  /* [MI12] when revocations are repeated next */
+    uint64_t compare_at_us;      /* [MI10] when the settings are compared next */
+    uint32_t differences;        /* at the last comparison */
+    bool has_withheld_passwords; /* [MI14] The operator has been told. */
+    uint64_t revoke_at_us;       /* [MI12] when revocations are repeated next */
 
     uint64_t source_id, target_id;
     bool is_new;    /* The run begins with a new position. */
@@ -151,5 +152,8 @@ kv_status mirror_copy_programs(struct mirror *mirror, kv_client **ret_client);
 /* [MI12] If that is wanted and due, repeat the source's removals and revocations. Without `once`, a
  * failure is only a warning, because the next comparison reports what is left. */
 bool mirror_maybe_revoke(struct mirror *mirror);
+
+/* users.c: one round of --copy-users. *ret_client is the client that has failed, if any has. */
+kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client);
 
 #endif

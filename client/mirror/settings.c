@@ -631,7 +631,7 @@ static bool is_leftover(const struct mirror_settings *source, const struct mirro
     }
     const struct row now = describe_own_user(target, user);
     if (row->kind == PASSWORD) {
-        return now.seen != 0 && now.seen == then->seen;
+        return now.seen == then->seen;
     }
     if (row->kind == USER && find(source, USER, row->name) != NULL) {
         return strcmp(now.state, then->state) == 0;

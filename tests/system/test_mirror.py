@@ -573,6 +573,48 @@ class Surprises(Case):
             self.exits(7, target, f"get later {identity % name}")
         self.assertEqual(self.mends(target), ["kvctl user remove 'copier'", "kvctl user remove 'own'"])
 
+    @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
+    def test_copied_users_have_the_sources_rights_passwords_and_revocations(self) -> None:
+        source, target = self.pair(options="--secure")
+        for line in "leaked --role reader --password <<<old", "wide --role writer", "chief --role admin", "back --role reader":
+            source(f"user add {line}")
+            target(f"user add {line}")
+        for name in "chief", "wide", "back":
+            target(f"keygen user {name}")
+        for line in "add own --role admin", "add copier --role admin", "remove back":
+            target(f"user {line}")
+        for name in "copier", "back":
+            target(f"keygen user {name}")
+        for line in ("password leaked <<<new", "add wide --role writer --prefix a/", "add chief --role reader", "rotate back",
+                     "add new --role writer --password <<<secret"):
+            source(f"user {line}")
+        identity = f"--identity={target}/keys/user-%s.pem"
+        copy = f"mirror {source} --once --copy-users {identity % 'copier'} --source-identity={source}/keys/user-admin.pem"
+        self.exits(2, target, copy + " --prefix a/", "use --revoke")
+        said = self.exits(0, target, copy)
+        self.assertLess(said.index("removed the user 'own'"), said.index("password of the user 'leaked'"))
+        self.assertEqual(self.mends(target), ["kvctl user remove 'copier'"])
+        self.assertNotIn("the user '", self.exits(0, target, copy))
+        self.exits(3, target, f"get a/key {identity % 'wide'}")
+        for name, line in ("wide", "get other"), ("chief", "user add mole --role admin"), ("back", "get a/key"):
+            self.exits(7, target, f"{line} {identity % name}")
+
+    def test_a_promotion_lists_users_without_their_password_and_copying_replaces_the_last_admin(self) -> None:
+        east, west = self.pair()
+        west("keep-history '' --for 1h")
+        for cluster in east, west:
+            cluster("user add bob --role reader --password <<<old")
+        west(f"mirror {east} --once")
+        east("user rotate bob --password <<<new")
+        west(f"mirror {east} --once --revoke")
+        west("promote")
+        self.assertEqual(self.mends(west), ["kvctl user add 'bob' --role reader --password"])
+        for line in "password bob <<<newer", "add chief --role admin", "remove admin":
+            west(f"user {line}")
+        self.assertEqual(self.findings(west), {})
+        east(f"mirror {west} --once --copy-users --yes")
+        self.assertEqual(self.mends(east), [])
+
     def test_revoking_spares_the_last_admin_other_tenants_and_what_was_only_repeated(self) -> None:
         east, west = self.pair()
         west("keep-history '' --for 1h")

@@ -228,7 +228,7 @@ static const struct kvctl_command commands[] = {
     {"mirror", "[SOURCE]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(ONCE), KVCTL_WITH(AGAIN),
                KVCTL_WITH(RESTORE), KVCTL_WITH(YES), KVCTL_WITH(SOURCE_IDENTITY), KVCTL_WITH(LAG),
-               KVCTL_WITH(REVOKE), KVCTL_WITH(DISMISS)),
+               KVCTL_WITH(REVOKE), KVCTL_WITH(COPY_USERS), KVCTL_WITH(DISMISS)),
      0, kvctl_run_mirror, "keep this cluster a copy of another one, or list its mirrors",
      "The cluster that is selected as usual is the TARGET: its keys are replaced, and it refuses "
      "other writers until 'kvctl promote'. SOURCE is a cluster file, its directory or "
@@ -238,7 +238,7 @@ static const struct kvctl_command commands[] = {
      "the exit code is 9 if a mirror lags, and 3 if there is none. See "
      "docs/operations/mirror.md.\n"
      "\n"
-     "  kvctl --cluster west mirror east --revoke                a standby\n"
+     "  kvctl --cluster west mirror east --copy-users            a standby\n"
      "  kvctl --cluster west mirror east --prefix acme/ --once   copy one tenant, and exit\n"
      "  kvctl mirror kv-monday --prefix acme/ --restore          return a tenant to a backup\n"
      "  kvctl --cluster west mirror --lag 10s\n",

@@ -121,7 +121,9 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
         .once = once,
         .again = restores || kvctl_given(options, KVCTL_OPTION_AGAIN),
         .restores = restores,
-        .revokes = kvctl_given(options, KVCTL_OPTION_REVOKE),
+        .revokes = kvctl_given(options, KVCTL_OPTION_REVOKE) ||
+                   kvctl_given(options, KVCTL_OPTION_COPY_USERS),
+        .copies_users = kvctl_given(options, KVCTL_OPTION_COPY_USERS),
         .timeout_ms = follows ? 0 : kvctl_timeout_ms(options, WAIT_MS_DEFAULT),
         .say = say,
         .progress = show_progress,
@@ -339,21 +341,28 @@ enum kvctl_exit kvctl_run_mirror(const struct kvctl_command *command,
                                  const struct kvctl_options *options)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    const bool revokes = kvctl_given(options, KVCTL_OPTION_REVOKE);
+    const bool copies_users = kvctl_given(options, KVCTL_OPTION_COPY_USERS);
+    const bool revokes = copies_users || kvctl_given(options, KVCTL_OPTION_REVOKE);
     const bool dismisses = kvctl_given(options, KVCTL_OPTION_DISMISS);
     const bool copies = revokes || kvctl_given(options, KVCTL_OPTION_ONCE) ||
                         kvctl_given(options, KVCTL_OPTION_AGAIN) ||
                         kvctl_given(options, KVCTL_OPTION_RESTORE) ||
                         kvctl_given(options, KVCTL_OPTION_YES) || options->source_identity != NULL;
     if (arguments.count == 0 ? copies : options->lag_ms != 0 || dismisses) {
-        return kvctl_fail(
-            options, KVCTL_EXIT_USAGE,
-            "mirror: --once, --again, --restore, --revoke, --yes and --source-identity need a "
-            "SOURCE, and --lag and --dismiss are for the listing without one");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "mirror: --once, --again, --restore, --revoke, --copy-users, --yes and "
+                          "--source-identity need a SOURCE, and --lag and --dismiss are for the "
+                          "listing without one");
     }
     if (revokes && kvctl_given(options, KVCTL_OPTION_RESTORE)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "mirror: --restore leaves the users as they are; omit --revoke");
+                          "mirror: --restore leaves the users as they are; omit %s",
+                          copies_users ? "--copy-users" : "--revoke");
+    }
+    if (copies_users && options->prefix != NULL && options->prefix[0] != '\0') {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "mirror: --copy-users would replace the users of the target's other "
+                          "keys too; with --prefix, use --revoke");
     }
     if (arguments.count > 0 && arguments.words[0][0] == '\0') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,

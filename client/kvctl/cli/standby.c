@@ -197,8 +197,9 @@ static void judge_mirror(void *context, kv_slice prefix, const struct mirror_fac
     if (json_array_size(differences) > 0 && has_ended) {
         add_finding(judging->health, PROBLEM_MIRROR_DIFFERS,
                     json_sprintf("%s has ended, and users here still differ from the source's, so "
-                                 "revoked access may work; 'kvctl mirror' lists the commands that "
-                                 "mend that, and its --dismiss accepts it",
+                                 "revoked access may work, or a user may lack a password; 'kvctl "
+                                 "mirror' lists the commands that mend that, and its --dismiss "
+                                 "accepts it",
                                  name));
     } else if (json_array_size(differences) > 0) {
         add_finding(judging->health, PROBLEM_MIRROR_DIFFERS,

@@ -89,12 +89,10 @@ static kv_status execute_change(kv_client *client, struct change *change, kv_res
                : KV_CLOSED;
 }
 
-kv_status kv_user_revoke_since(kv_client *client, enum wire_user_change kind, kv_slice name,
-                               uint64_t since_us)
+kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct wire_user user)
 {
-    struct change change = {.kind = kind, .user = {.name = name, .since_us = since_us}};
+    struct change change = {.kind = kind, .user = user};
     kv_result *result = NULL;
-    KV_ASSERT(kind != WIRE_USER_SET);
     kv_status status = begin(client);
     if (status == KV_OK) {
         status = execute_change(client, &change, &result);
@@ -104,6 +102,11 @@ kv_status kv_user_revoke_since(kv_client *client, enum wire_user_change kind, kv
     }
     kv_result_free(result);
     return status;
+}
+
+bool kv_has_identity(const kv_client *client)
+{
+    return client->keys.loaded != NULL;
 }
 
 const char *kv_certified_user(const kv_client *client)

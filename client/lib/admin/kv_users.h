@@ -9,10 +9,12 @@
 /* The current table of users, for an admin's client. Blocks. The caller closes *ret in any case. */
 kv_status kv_users_fetch(kv_client *client, struct wire_users *ret);
 
-/* Repeat another cluster's removal or rotation of a user with its time, so that certificates which
- * were issued since stay valid. Blocks. */
-kv_status kv_user_revoke_since(kv_client *client, enum wire_user_change kind, kv_slice name,
-                               uint64_t since_us);
+/* Repeat another cluster's change of a user. With the time of its removal or rotation, certificates
+ * that were issued since stay valid. Blocks. */
+kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct wire_user user);
+
+/* Return whether the client uses mutual TLS. */
+bool kv_has_identity(const kv_client *client);
 
 /* Return the user of the client's certificate, or "" if it has no user's certificate. */
 const char *kv_certified_user(const kv_client *client);

@@ -361,13 +361,17 @@ const char *kv_certified_user(const kv_client *client)
     return "";
 }
 
+bool kv_has_identity(const kv_client *client)
+{
+    return false;
+}
+
 /* [MI12] */
-kv_status kv_user_revoke_since(kv_client *client, enum wire_user_change kind, kv_slice name,
-                               uint64_t since_us)
+kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct wire_user user)
 {
     CHECK(sites.mirror->options.revokes && client == &sites.target &&
           client->freeze == KV_MIRRORED);
-    CHECK(kind == WIRE_USER_REMOVE && kv_slice_equal(name, kv_slice_of_text("eve")));
+    CHECK(kind == WIRE_USER_REMOVE && kv_slice_equal(user.name, kv_slice_of_text("eve")));
     CHECK(!sites.has_revoked);
     sites.has_revoked = draw(1u << FAULT_UNAVAILABLE) != FAULT_UNAVAILABLE;
     return sites.has_revoked ? KV_OK : KV_UNAVAILABLE;

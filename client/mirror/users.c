@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* users: makes the target's users equal to the source's, with --copy-users.
+ *
+ * MI14 A round first gives the target the source's admins, so that it never lacks one. It then sets
+ *      or removes the other users. Only then does it copy passwords, because the target's admins
+ *      can read their hashes. A password that differs ends before its user gets other rights, and a
+ *      new user gets no rights until the source's revocation holds. The mirror's own user keeps its
+ *      rights and certificates. No hash goes from a cluster with mutual TLS to one without.
+ *
+ * Tests. tests/system/test_mirror.py */
+#include "client/lib/admin/kv_users.h"
+#include "client/mirror/mirror_internal.h"
+#include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
+
+/* A user with only this prefix reaches no key that anybody has. */
+#define NO_KEYS "\xff\xff(being copied)"
+
+struct round {
+    struct mirror *mirror;
+    struct wire_users source, target;
+    kv_slice own;   /* the mirror's user at the target; empty: it has none */
+    bool has_ended; /* The target was promoted meanwhile. */
+    kv_status status;
+};
+
+static struct wire_user find(const struct wire_users *users, kv_slice name)
+{
+    const struct wire_user *user = wire_users_at(users, wire_users_find(users, name));
+    return user != NULL ? *user : (struct wire_user){.name = name};
+}
+
+static bool have_same_rights(const struct wire_user *a, const struct wire_user *b)
+{
+    bool same = a->role == b->role && a->prefix_count == b->prefix_count;
+    for (uint32_t i = 0; same && i < a->prefix_count; i++) {
+        same = kv_slice_equal(a->prefixes[i], b->prefixes[i]);
+    }
+    return same;
+}
+
+/* No position guards this write, so a mirror that was paused must first look for a promotion.
+ * `done` may be NULL. */
+static void change(struct round *round, enum wire_user_change kind, struct wire_user user,
+                   const char *done)
+{
+    kv_client *target = round->mirror->options.target;
+    struct mirror_freeze freeze = {0};
+    if (round->status != KV_OK || round->has_ended) {
+        return;
+    }
+    round->status = mirror_read_freeze(target, /* prefix */ (kv_slice){0}, &freeze);
+    round->has_ended = !freeze.is_mirrored;
+    if (round->status != KV_OK || round->has_ended) {
+        return;
+    }
+    round->status = kv_user_repeat(target, kind, user);
+    if (round->status == KV_OK && done != NULL) {
+        mirror_say(round->mirror, MIRROR_NOTE, "%s the user '%.*s'", done, (int)user.name.size,
+                   (const char *)user.name.data);
+    }
+}
+
+static void copy_rights(struct round *round, struct wire_user user)
+{
+    const struct wire_user own = find(&round->target, user.name);
+    const struct wire_user revoked = {.name = user.name, .since_us = user.since_us};
+    if (have_same_rights(&own, &user) || kv_slice_equal(user.name, round->own)) {
+        return;
+    }
+    if (own.role == WIRE_USER_NONE && own.since_us < user.since_us) {
+        change(round, WIRE_USER_SET,
+               (struct wire_user){user.name, WIRE_USER_READER, .prefix_count = 1,
+                                  .prefixes = {kv_slice_of_text(NO_KEYS)}},
+               /* done */ NULL);
+        change(round, WIRE_USER_ROTATE, revoked, /* done */ NULL);
+    } else if (own.hash.size > 0 && !kv_slice_equal(own.hash, user.hash)) {
+        change(round, WIRE_USER_ROTATE, (struct wire_user){.name = user.name}, /* done */ NULL);
+    }
+    user.hash = (kv_slice){0};
+    change(round, WIRE_USER_SET, user,
+           own.role == WIRE_USER_NONE ? "added" : "copied the rights of");
+}
+
+static void copy_all_rights(struct round *round, bool of_admins)
+{
+    const struct wire_user *user = NULL;
+    for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
+        if (user->role != WIRE_USER_NONE && (user->role == WIRE_USER_ADMIN) == of_admins) {
+            copy_rights(round, *user);
+        }
+    }
+}
+
+static void remove_others(struct round *round)
+{
+    const struct wire_user *own = NULL;
+    for (uint32_t i = 1; (own = wire_users_at(&round->target, i)) != NULL; i++) {
+        if (own->role != WIRE_USER_NONE && !kv_slice_equal(own->name, round->own) &&
+            find(&round->source, own->name).role == WIRE_USER_NONE) {
+            change(round, WIRE_USER_REMOVE,
+                   (struct wire_user){.name = own->name, .since_us = kv_unix_us()}, "removed");
+        }
+    }
+}
+
+static void copy_passwords(struct round *round)
+{
+    const bool is_exposed = kv_has_identity(round->mirror->options.source) &&
+                            !kv_has_identity(round->mirror->options.target);
+    const struct wire_user *user = NULL;
+    for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
+        const struct wire_user own = find(&round->target, user->name);
+        if (user->role == WIRE_USER_NONE || own.role == WIRE_USER_NONE ||
+            kv_slice_equal(own.hash, user->hash)) {
+            continue;
+        }
+        if (is_exposed && !round->mirror->has_withheld_passwords) {
+            round->mirror->has_withheld_passwords = true;
+            mirror_say(round->mirror, MIRROR_WARNING,
+                       "passwords are not copied, because anybody could read their hashes at a "
+                       "target without mutual TLS; secure the target first");
+        }
+        if (!is_exposed) {
+            change(round, WIRE_USER_ROTATE, (struct wire_user){user->name, .hash = user->hash},
+                   "copied the password of");
+        } else if (own.hash.size > 0) {
+            change(round, WIRE_USER_ROTATE, (struct wire_user){.name = user->name},
+                   "removed the differing password of");
+        }
+    }
+}
+
+kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
+{
+    struct round round = {mirror,
+                          .own = kv_slice_of_text(kv_certified_user(mirror->options.target))};
+    KV_ASSERT(mirror->options.copies_users && mirror->options.prefix.size == 0);
+    *ret_client = mirror->options.source;
+    round.status = kv_users_fetch(mirror->options.source, &round.source);
+    if (round.status == KV_OK) {
+        *ret_client = mirror->options.target;
+        round.status = kv_users_fetch(mirror->options.target, &round.target);
+    }
+    copy_all_rights(&round, /* of_admins */ true);
+    copy_all_rights(&round, /* of_admins */ false);
+    remove_others(&round);
+    if (round.status == KV_OK) {
+        wire_users_close(&round.target);
+        round.status = kv_users_fetch(mirror->options.target, &round.target);
+    }
+    copy_passwords(&round);
+    wire_users_close(&round.source);
+    wire_users_close(&round.target);
+    return round.status;
+}
