@@ -155,7 +155,10 @@ class Redis(Case):
             ["client reply on", "client reply OFF", "client reply skip", "client reply odd", "incr n", "get n", "get", "dbsize", "reset",
              "multi; incr n; ping; exec", "subscribe c; unsubscribe c"], k=200)
         self.assertEqual(heard(self.gate.redis, steps), heard(self.original_redis(), steps))
-        self.assertRegex(heard(self.gate.redis, ["multi; client reply off; exec"])[2][1], b"^-ERR .* inside a transaction")
+        for refused in "client reply off", "CLIENT TRACKING ON":
+            replies = heard(self.gate.redis, [f"del n; multi; incr n; {refused}; exec"])
+            self.assertRegex(replies[3] + replies[4], b"^-ERR .* inside a transaction-EXECABORT")
+            self.assertIsNone(client(self.gate.redis).get("n"))
 
     def test_a_locked_key_holds_up_only_those_who_want_it(self):
         release = self.hold("held")

@@ -236,6 +236,21 @@ class Agreement(Listening):
             self.assertEqual((ended.returncode, advice in ended.stderr), (2, True), ended)
 
 
+class Names(Listening):
+    def test_only_gateways_with_a_name_agree_on_it(self):
+        def masters(gate):
+            return {name: (row["ip"], row["port"], row["num-other-sentinels"]) for name, row in client(gate.redis).sentinel_masters().items()}
+
+        jobs, first = (self.start("--sentinel-agree", "--master-name", name) for name in ("jobs", "cache"))
+        second = self.listen("--sentinel-agree", "--master-name", "cache")
+        until(lambda: masters(second) == {"cache": (*place(first.redis), 1), "kv": (*place(jobs.redis), 2)})
+        until(lambda: masters(jobs) == {"jobs": (*place(jobs.redis), 0), "kv": (*place(jobs.redis), 2)})
+        self.assertEqual(Wire(second.redis)(*ASK[:2], "cache"), address(*place(first.redis)))
+        first.close()
+        self.assertEqual(second.events.read(), switch(first, second, "cache"))
+        self.assertEqual(masters(second)["kv"], (*place(jobs.redis), 1))
+
+
 class Calm(Listening):
     def test_a_gateway_that_serves_is_not_announced(self):
         """Neither the end of its subscribers, nor an outage of the cluster, nor a stall of the observer makes it look dead."""
@@ -421,6 +436,16 @@ class Outage(Case):
                 until(lambda: Wire(asked)(*ASK) == address(*place(asked)))
             finally:
                 kvctl("cluster", "resume", oracle, node)
+
+    def test_the_gateways_own_closing_is_no_timeout_of_a_blocked_pop(self):
+        gate = self.another_gate("--timeout=1s")
+        waiter = Wire(gate.redis)
+        until(lambda: waiter(*ASK) == address(*place(gate.redis)))
+        waiter.send(b"blpop jobs 0\r\n")
+        until(lambda: client(gate.redis).info("clients")["blocked_clients"] == 1)
+        kvctl("cluster", "pause", 1, 2, 3)
+        self.addCleanup(kvctl, "cluster", "resume", 1, 2, 3)
+        self.assertEqual(waiter.file.read(), b"")
 
 
 class Libraries(Case):

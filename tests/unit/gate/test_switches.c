@@ -81,6 +81,11 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
 
 void gate_account_give(struct gate_account *account, kv_client **client) {}
 
+uint64_t gate_master_name_hash(const char *name)
+{
+    return 1;
+}
+
 void gate_announce(const struct gate *gate, kv_client *client, const char *address,
                    const char *state, uint64_t candidate_us)
 {
@@ -201,16 +206,16 @@ CASE(agreeing_gateways_keep_the_oldest_candidate_until_it_goes)
     server_switches_destroy(&fake.switches);
     fake.gate = &gate;
     fake.switches = server_switches_new(&fake);
-    assert_null(server_switches_candidate(fake.switches, 0));
+    assert_null(server_switches_candidate(fake.switches, "kv", 0));
     run_rounds(1, WITH_OWN(CANDIDATE("other", 4) "," CANDIDATE("new", 6)));
     run_rounds(LONG_ROUNDS, NULL);
-    assert_string_equal(server_switches_candidate(fake.switches, 0), "other");
+    assert_string_equal(server_switches_candidate(fake.switches, "kv", 0), "other");
     run_rounds(LONG_ROUNDS, WITH_OWN(CANDIDATE("other", 4)));
     assert_int_equal(facts.announcements, 0);
     run_rounds(LONG_ROUNDS, WITH_OWN(CANDIDATE("new", 6)));
     run_rounds(LONG_ROUNDS, WITH_OWN(CANDIDATE("other", 7) "," ENTRY("alone")));
-    assert_string_equal(server_switches_candidate(fake.switches, 0), "own");
-    assert_null(server_switches_candidate(fake.switches, 2));
+    assert_string_equal(server_switches_candidate(fake.switches, "kv", 0), "own");
+    assert_null(server_switches_candidate(fake.switches, "kv", 2));
     assert_int_equal(facts.announcements, 1);
     assert_true(facts.is_candidate);
     fake.sentinel.contact = SERVER_CONTACT_LOST;

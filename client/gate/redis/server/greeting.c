@@ -391,8 +391,6 @@ static void run_client(struct redis_call *call)
         server_tracking_answer_caching(call);
     } else if (is_subcommand(call, "trackinginfo", 2)) {
         server_tracking_describe(call);
-    } else if (is_subcommand(call, "reply", 3)) { /* session.c takes it outside MULTI. */
-        redis_error(&call->reply, "ERR Command not allowed inside a transaction");
     } else if (is_subcommand(call, "setname", 3)) {
         name_by_last_word(call, &connection->name);
     } else if (is_subcommand(call, "setinfo", 4) && redis_word_is(call, 2, "lib-name")) {

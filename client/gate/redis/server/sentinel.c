@@ -10,7 +10,6 @@
 #include "client/gate/access/address.h"
 #include "client/gate/redis/server/server_internal.h"
 
-#define MASTER_NAME    "kv"
 #define PROBE_PAUSE_US 500000
 
 /* So many names practically always include one of each partition. */
@@ -153,11 +152,13 @@ static void write_fields(struct redis_reply *reply, const char *const fields[][2
 }
 
 /* Return the number of the other candidates, and describe each in `ret` unless that is NULL. */
-static uint32_t describe_others(const struct server *server, struct redis_reply *ret)
+static uint32_t describe_others(const struct server *server, const char *name,
+                                struct redis_reply *ret)
 {
     const char *address = NULL;
     uint32_t count = 0;
-    for (uint32_t i = 0; (address = server_switches_candidate(server->switches, i)) != NULL; i++) {
+    for (uint32_t i = 0; (address = server_switches_candidate(server->switches, name, i)) != NULL;
+         i++) {
         char host[GATE_ADDRESS_BYTES];
         const char *port = gate_address_split(address, host);
         if (port == NULL || strcmp(address, server->gate->redis_address) == 0) {
@@ -178,7 +179,7 @@ static void describe_master(struct redis_call *call, const char *name, const cha
 {
     const struct server_connection *connection = call->context;
     char others[sizeof "4294967295"];
-    (void)snprintf(others, sizeof others, "%u", describe_others(connection->server, NULL));
+    (void)snprintf(others, sizeof others, "%u", describe_others(connection->server, name, NULL));
     const char *const fields[][2] = {{"name", name},
                                      {"ip", host},
                                      {"port", port},
@@ -208,17 +209,17 @@ uint32_t server_sentinel_names(const struct server *server,
 {
     const char *given = server->gate->master_name;
     uint32_t count = 0;
-    if (given != NULL && strcmp(given, MASTER_NAME) != 0) {
+    if (given != NULL && strcmp(given, SERVER_MASTER_NAME) != 0) {
         ret[count++] = given;
     }
-    ret[count++] = MASTER_NAME;
+    ret[count++] = SERVER_MASTER_NAME;
     return count;
 }
 
 static bool is_master_name(const struct server *server, kv_slice name)
 {
     const char *given = server->gate->master_name;
-    return kv_slice_equal(name, kv_slice_of_text(MASTER_NAME)) ||
+    return kv_slice_equal(name, kv_slice_of_text(SERVER_MASTER_NAME)) ||
            (given != NULL && kv_slice_equal(name, kv_slice_of_text(given)));
 }
 
@@ -253,12 +254,11 @@ bool server_sentinel_words(const char *address, char ret[SERVER_SENTINEL_WORDS_B
     return port != NULL;
 }
 
-/* `agreed` is NULL for a gateway that names itself. */
-static void name_master(struct redis_call *call, const char *agreed)
+/* A gateway that knows no candidate names itself. */
+static void name_master(struct redis_call *call, const char *name)
 {
     const struct server_connection *connection = call->context;
-    const char *names[SERVER_MASTER_NAMES_MAX];
-    const uint32_t count = server_sentinel_names(connection->server, names);
+    const char *agreed = server_switches_candidate(connection->server->switches, name, 0);
     char address[SERVER_SENTINEL_ADDRESS_BYTES], words[SERVER_SENTINEL_WORDS_BYTES], *port = words;
     server_sentinel_address(connection, address);
     (void)server_sentinel_words(agreed != NULL ? agreed : address, words);
@@ -268,13 +268,8 @@ static void name_master(struct redis_call *call, const char *agreed)
         redis_array(&call->reply, 2);
         redis_text(&call->reply, host);
         redis_text(&call->reply, port);
-    } else if (asks_for_list(call)) {
-        redis_array(&call->reply, count);
-        for (uint32_t i = 0; i < count; i++) {
-            describe_master(call, names[i], host, port);
-        }
     } else {
-        describe_master(call, redis_word(call, 2), host, port);
+        describe_master(call, name, host, port);
     }
 }
 
@@ -285,9 +280,18 @@ static void finish_sentinel(struct server_job *job)
     struct redis_call *call = job->task->calls;
     const struct server *server = ((struct server_connection *)call->context)->server;
     const bool serves = !job->gate->draining && server->sentinel.contact == SERVER_CONTACT_GOOD;
-    const char *agreed = server_switches_candidate(server->switches, 0);
-    if (serves && (agreed != NULL || !job->gate->agrees_on_master)) {
-        name_master(call, agreed);
+    const char *names[SERVER_MASTER_NAMES_MAX];
+    const uint32_t count = server_sentinel_names(server, names);
+    const char *asked = asks_for_list(call) ? names[0] : redis_word(call, 2);
+    const bool knows = serves && (!job->gate->agrees_on_master ||
+                                  server_switches_candidate(server->switches, asked, 0) != NULL);
+    if (knows && asks_for_list(call)) {
+        redis_array(&call->reply, count);
+        for (uint32_t i = 0; i < count; i++) {
+            name_master(call, names[i]);
+        }
+    } else if (knows) {
+        name_master(call, asked);
     } else if (asks_for_list(call)) {
         redis_array(&call->reply, 0);
     } else if (serves) {
@@ -303,8 +307,8 @@ static void finish_sentinels(struct server_job *job)
 {
     struct redis_call *call = job->task->calls;
     const struct server *server = ((struct server_connection *)call->context)->server;
-    redis_array(&call->reply, describe_others(server, NULL));
-    (void)describe_others(server, &call->reply);
+    redis_array(&call->reply, describe_others(server, redis_word(call, 2), NULL));
+    (void)describe_others(server, redis_word(call, 2), &call->reply);
 }
 
 static void run_sentinel(struct redis_call *call)
@@ -320,7 +324,7 @@ static void run_sentinel(struct redis_call *call)
         !(lists || asks_for_others || asks_for_address(call) || describes)) {
         redis_unknown_subcommand(call);
     } else if (!lists && !is_master_name(server, call->words[2])) {
-        redis_error(&call->reply, "ERR No such master with that name; use '" MASTER_NAME
+        redis_error(&call->reply, "ERR No such master with that name; use '" SERVER_MASTER_NAME
                                   "', or start kvgate with --master-name");
     } else if (redis_word_is(call, 1, "sentinels")) {
         job->finish = finish_sentinels;

@@ -11,6 +11,9 @@
 /* The master is called "kv", and also by the name of --master-name. */
 #define SERVER_MASTER_NAMES_MAX 2
 
+/* Every gateway has this name. */
+#define SERVER_MASTER_NAME "kv"
+
 /* The size of "HOST:PORT" with the longest host. */
 #define SERVER_SENTINEL_ADDRESS_BYTES (GATE_ADDRESS_BYTES + sizeof "[]:65535")
 

@@ -476,6 +476,7 @@ void server_end_connections(struct server *server)
     struct server_connection *connection;
     LIST_FOREACH(connection, &server->connections, in_server)
     {
+        connection->is_dismissed = connection->is_dismissed || !connection->ending;
         connection->ending = true;
         server_touch(connection);
     }

@@ -126,6 +126,7 @@ struct server_connection {
     uint32_t resumed_round; /* that tenant's round when the connection was resumed */
     uint32_t buffer_bytes;  /* state for gate_fit_socket */
     bool ending;            /* nothing more is read; it closes when all is answered */
+    bool is_dismissed;      /* the gateway has begun that, and not the client */
     bool deaf; /* the client has gone: its writes still run, and replies are discarded */
     struct kv_buffer input, output;
     size_t input_taken, output_sent;

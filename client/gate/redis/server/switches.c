@@ -64,6 +64,7 @@ struct peer {
     enum state state; /* in the present round */
     uint32_t silent_rounds;
     uint64_t candidate_us; /* the Unix time of its start, by its own clock; 0: it is no candidate */
+    uint64_t master_name;  /* gate_master_name_hash; 0: an older gateway, which may have any name */
 };
 
 /* The job of a round has this while it runs. */
@@ -92,8 +93,9 @@ struct server_switches {
     struct watch watch;
 
     /* These are for --sentinel-agree. */
-    uint64_t started_us;                        /* a Unix time */
-    char master[SERVER_SENTINEL_ADDRESS_BYTES]; /* the last one that was chosen; empty: none yet */
+    uint64_t started_us; /* a Unix time */
+    /* These are the last ones that were chosen, as server_sentinel_names has them; empty: none. */
+    char masters[SERVER_MASTER_NAMES_MAX][SERVER_SENTINEL_ADDRESS_BYTES];
     uint32_t candidate_count;
     struct peer candidates[PEERS_MAX]; /* as of the last round, the oldest first */
 };
@@ -159,6 +161,7 @@ static void take_report(void *context, uint32_t node, kv_bytes answer)
             .name = XXH3_64bits(name, strlen(name)),
             .state = state_of(entry),
             .candidate_us = (uint64_t)json_integer_value(json_object_get(entry, "candidate_us")),
+            .master_name = (uint64_t)json_integer_value(json_object_get(entry, "master_name")),
             .silent_rounds = (uint32_t)(MAX(age_us, 0) / ROUND_US)};
         (void)snprintf(heard.address, sizeof heard.address, "%s", survey_word(entry, "redis"));
         watch->is_listed = watch->is_listed || strcmp(heard.address, watch->address) == 0;
@@ -254,13 +257,13 @@ static void run_round(struct server_job *job)
 
 /* ---- On the loop's thread ---- */
 
-/* Send the subscribers from the gateway `gone` to the agreed master, or else to this gateway. */
-static void announce(struct server *server, const char *gone)
+/* Send the subscribers from the gateway `gone` to the agreed masters of these names, or else to this
+ * gateway. */
+static void announce(struct server *server, const char *gone, const char *const *names,
+                     uint32_t count)
 {
-    const char *master = server_switches_candidate(server->switches, 0);
     const kv_slice channel = kv_slice_of_text(SERVER_SWITCH_CHANNEL);
-    const char *names[SERVER_MASTER_NAMES_MAX];
-    const uint32_t count = server_sentinel_names(server, names);
+    const char *master = server_switches_candidate(server->switches, names[0], 0);
     struct server_connection *connection;
     char old_words[SERVER_SENTINEL_WORDS_BYTES];
     uint32_t told = 0;
@@ -275,8 +278,9 @@ static void announce(struct server *server, const char *gone)
             continue;
         }
         server_sentinel_address(connection, address);
-        (void)server_sentinel_words(master != NULL ? master : address, words);
         for (uint32_t i = 0; i < count; i++) {
+            const char *agreed = server_switches_candidate(server->switches, names[i], 0);
+            (void)server_sentinel_words(agreed != NULL ? agreed : address, words);
             (void)snprintf(text, sizeof text, "%s %s %s", names[i], old_words, words);
             server_channels_tell(connection, channel, kv_slice_of_text(text));
         }
@@ -294,9 +298,19 @@ static void announce(struct server *server, const char *gone)
         gone, told);
 }
 
-const char *server_switches_candidate(const struct server_switches *switches, uint32_t rank)
+const char *server_switches_candidate(const struct server_switches *switches, const char *name,
+                                      uint32_t rank)
 {
-    return rank < switches->candidate_count ? switches->candidates[rank].address : NULL;
+    const bool is_common = strcmp(name, SERVER_MASTER_NAME) == 0;
+    for (uint32_t i = 0; i < switches->candidate_count; i++) {
+        const struct peer *peer = &switches->candidates[i];
+        const bool has_name =
+            is_common || peer->master_name == 0 || peer->master_name == gate_master_name_hash(name);
+        if (has_name && rank-- == 0) {
+            return peer->address;
+        }
+    }
+    return NULL;
 }
 
 static int compare_candidates(const void *left, const void *right)
@@ -310,7 +324,8 @@ static int compare_candidates(const void *left, const void *right)
 
 /* [R78] All gateways read the same lists, so they agree without a vote, whatever their clocks say.
  * The oldest one wins, so that a gateway that starts moves no clients. */
-static void choose_master(struct server_switches *switches)
+static void choose_masters(struct server_switches *switches, const char *const *names,
+                           uint32_t count)
 {
     const struct watch *watch = &switches->watch;
     switches->candidate_count = 0;
@@ -321,14 +336,16 @@ static void choose_master(struct server_switches *switches)
     }
     qsort(switches->candidates, switches->candidate_count, sizeof *switches->candidates,
           compare_candidates);
-    const char *master = server_switches_candidate(switches, 0);
-    if (master == NULL || strcmp(master, switches->master) == 0) {
-        return;
+    for (uint32_t i = 0; i < count; i++) {
+        const char *master = server_switches_candidate(switches, names[i], 0);
+        if (master == NULL || strcmp(master, switches->masters[i]) == 0) {
+            continue;
+        }
+        if (switches->masters[i][0] != '\0') {
+            announce(switches->server, switches->masters[i], &names[i], 1);
+        }
+        memcpy(switches->masters[i], master, sizeof switches->masters[i]);
     }
-    if (switches->master[0] != '\0') {
-        announce(switches->server, switches->master);
-    }
-    memcpy(switches->master, master, sizeof switches->master);
 }
 
 static void on_round(struct server_job *job)
@@ -340,13 +357,15 @@ static void on_round(struct server_job *job)
     if (job->gate->draining) {
         return;
     }
+    const char *names[SERVER_MASTER_NAMES_MAX];
+    const uint32_t count = server_sentinel_names(switches->server, names);
     if (job->gate->agrees_on_master) {
-        choose_master(switches);
+        choose_masters(switches, names, count);
     }
     for (size_t i = 0; i < job->found.size / sizeof *gone; i++) {
         /* A candidate has had clients only if it was the master. */
         if (!job->gate->agrees_on_master || gone[i].candidate_us == 0) {
-            announce(switches->server, gone[i].address);
+            announce(switches->server, gone[i].address, names, count);
         }
     }
 }

@@ -31,9 +31,11 @@ void server_switches_note(struct server_switches *switches,
 /* Renew the entry and read the others, if that is due. */
 void server_switches_turn(struct server_switches *switches);
 
-/* Return the address of a candidate, or NULL after the last. Rank 0 is the master. The text lasts
- * until the next round ends. A gateway without --sentinel-agree knows no candidates. */
-const char *server_switches_candidate(const struct server_switches *switches, uint32_t rank);
+/* Return the address of a candidate that has this master name, or NULL after the last. Rank 0 is
+ * the master. The text lasts until the next round ends. A gateway without --sentinel-agree knows no
+ * candidates. */
+const char *server_switches_candidate(const struct server_switches *switches, const char *name,
+                                      uint32_t rank);
 
 /* Return true once a draining gateway has told the others, has failed to, or has no need to. */
 bool server_switches_have_ended(const struct server_switches *switches);

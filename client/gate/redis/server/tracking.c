@@ -631,9 +631,7 @@ bool server_tracking_join(struct redis_call *call)
 void server_tracking_run(struct redis_call *call)
 {
     struct options options;
-    if (redis_word_is(call, 2, "on")) {
-        redis_error(&call->reply, "ERR Command not allowed inside a transaction");
-    } else if (!redis_word_is(call, 2, "off")) {
+    if (!redis_word_is(call, 2, "off")) { /* server_maybe_track takes ON. */
         redis_error(&call->reply, REDIS_SYNTAX);
     } else if (read_options(call, &options)) {
         server_tracking_stop(call->context);
