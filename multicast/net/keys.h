@@ -93,6 +93,16 @@ KV_MUST_CHECK enum status keys_make_authority(const char *path, const char *clus
 KV_MUST_CHECK enum status keys_make(const char *path, const char *authority_path,
                                     const struct keys_who *who, struct keys_error *error);
 
+/* Write a key file for a gateway's listeners, which is no identity, and a file of the authority's
+ * certificates for its clients. */
+struct keys_server {
+    const char *path, *trusted_path, *authority_path;
+    const char *const *hosts; /* DNS names and IP addresses, and then NULL */
+    uint32_t days;
+};
+KV_MUST_CHECK enum status keys_make_server(const struct keys_server *server,
+                                           struct keys_error *error);
+
 /* Somebody whose certificate is made now and lasts so long. */
 struct keys_who keys_who_new(enum keys_kind kind, const char *name, uint32_t days);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keygen: key files beside a cluster file, or as a Kubernetes Secret. It talks to no node. */
+#include <arpa/inet.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,6 +17,10 @@
 
 /* With --cluster-name, unless --nodes says otherwise. */
 #define NODES_DEFAULT 3
+
+/* The first is the limit of DNS. The second leaves room in a file's name. */
+#define HOST_BYTES_MAX      253
+#define FILE_HOST_BYTES_MAX 200
 
 /* keys_load reads at most this much of an identity file. */
 #define IDENTITY_BYTES_MAX ((size_t)64 * 1024)
@@ -90,30 +95,91 @@ static bool make_room(const char *keys)
     return access(keys, F_OK) != 0 || rmdir(keys) == 0 || file_is_empty(keys) == 1;
 }
 
+static enum kvctl_exit maybe_make_authority(const struct maker *maker, const char *cluster)
+{
+    const struct file_path authority = path_of(maker, KEYS_NOBODY, "");
+    struct file_path keys;
+    struct keys_error error;
+    struct file_error failure;
+    if (file_path_parent(&keys, authority.text, NULL) != STATUS_OK || !make_room(keys.text)) {
+        return KVCTL_EXIT_OK;
+    }
+    if (file_create_directory(keys.text, S_IRWXU, &failure) != STATUS_OK) {
+        return kvctl_fail(maker->options, KVCTL_EXIT_FAILURE, "keygen: %s", failure.text);
+    }
+    const enum status status = keys_make_authority(authority.text, cluster, &error);
+    return status == STATUS_EXISTS ? KVCTL_EXIT_OK : tell(maker, status, authority.text, &error);
+}
+
 enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const char *directory,
                                      const struct node_config *config, json_t *made)
 {
     const struct maker maker = {options, directory, made};
-    const struct file_path authority = path_of(&maker, KEYS_NOBODY, "");
-    struct file_path keys;
-    struct keys_error error;
-    enum kvctl_exit code = KVCTL_EXIT_OK;
-    if (file_path_parent(&keys, authority.text, NULL) == STATUS_OK && make_room(keys.text)) {
-        struct file_error failure;
-        if (file_create_directory(keys.text, S_IRWXU, &failure) != STATUS_OK) {
-            return kvctl_fail(options, KVCTL_EXIT_FAILURE, "keygen: %s", failure.text);
-        }
-        const enum status status = keys_make_authority(authority.text, config->name, &error);
-        code = status == STATUS_EXISTS ? code : tell(&maker, status, authority.text, &error);
-    }
+    enum kvctl_exit code = maybe_make_authority(&maker, config->name);
     for (uint32_t i = 0; i < config->node_count && code == KVCTL_EXIT_OK; i++) {
         code = make_node(&maker, config->nodes[i].node.value, false);
     }
     return code == KVCTL_EXIT_OK ? make(&maker, KEYS_USER, "admin", false) : code;
 }
 
-static enum kvctl_exit make_named(const struct maker *maker, struct kvctl_arguments arguments)
+static bool is_host(const char *text)
 {
+    static const char letters[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
+    struct in6_addr address;
+    const char *name = strncmp(text, "*.", 2) == 0 ? text + 2 : text;
+    const size_t size = strspn(name, letters);
+    const bool is_numeric = name[strspn(name, "0123456789.")] == '\0';
+    return inet_pton(AF_INET, text, &address) == 1 || inet_pton(AF_INET6, text, &address) == 1 ||
+           (!is_numeric && size <= HOST_BYTES_MAX && name[size] == '\0');
+}
+
+/* The file has the name of the first host, so that each gateway has its own. */
+static enum kvctl_exit make_gateway(const struct maker *maker, const char *cluster,
+                                    struct kvctl_arguments arguments)
+{
+    const struct kvctl_options *options = maker->options;
+    const char *hosts[KVCTL_GATEWAY_HOSTS_MAX + 1] = {0};
+    struct file_path path, trusted;
+    struct keys_error error;
+    for (uint32_t i = 1; i < arguments.count; i++) {
+        hosts[i - 1] = arguments.words[i];
+        if (!is_host(hosts[i - 1])) {
+            return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "keygen: '%s' is no DNS name or IP address; give each as a word of "
+                              "its own, without a scheme, a port or brackets",
+                              hosts[i - 1]);
+        }
+    }
+    const enum kvctl_exit code = maybe_make_authority(maker, cluster);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    const struct file_path authority = path_of(maker, KEYS_NOBODY, "");
+    const int front =
+        (int)(strrchr(authority.text, '/') != NULL ? strrchr(authority.text, '/') - authority.text
+                                                   : 0);
+    snprintf(path.text, sizeof path.text, "%.*s/gateway-%.*s.pem", front, authority.text,
+             FILE_HOST_BYTES_MAX, hosts[0] + strspn(hosts[0], "*."));
+    snprintf(trusted.text, sizeof trusted.text, "%.*s/ca.crt", front, authority.text);
+    const struct keys_server server = {path.text, trusted.text, authority.text, hosts,
+                                       options->days == 0 ? DAYS_DEFAULT : options->days};
+    const enum status status = keys_make_server(&server, &error);
+    if (status == STATUS_OK) {
+        (void)tell(maker, status, path.text, &error);
+        kvctl_note(options,
+                   "note: give kvgate '--tls-cert %s --tls-key %s', and let its clients trust %s",
+                   path.text, path.text, trusted.text);
+    }
+    return tell(maker, status, trusted.text, &error);
+}
+
+static enum kvctl_exit make_named(const struct maker *maker, const char *cluster,
+                                  struct kvctl_arguments arguments)
+{
+    if (strcmp(arguments.words[0], "gateway") == 0 && arguments.count > 1) {
+        return make_gateway(maker, cluster, arguments);
+    }
     const char *name = arguments.count == 2 ? arguments.words[1] : "";
     uint64_t node = 0;
     if (strcmp(arguments.words[0], "user") == 0 && wire_user_is_name(kv_slice_of_text(name))) {
@@ -124,9 +190,8 @@ static enum kvctl_exit make_named(const struct maker *maker, struct kvctl_argume
         return make_node(maker, (uint16_t)node, true);
     }
     return kvctl_fail(maker->options, KVCTL_EXIT_USAGE,
-                      "keygen takes no arguments, 'backup FILE', 'node ID', or 'user NAME' with up "
-                      "to 64 letters, digits "
-                      "and ._@-");
+                      "keygen takes no arguments, 'backup FILE', 'gateway HOST...', 'node ID', or "
+                      "'user NAME' with up to 64 letters, digits and ._@-");
 }
 
 enum kvctl_exit kvctl_run_keygen_backup(const struct kvctl_command *command,
@@ -218,7 +283,7 @@ static enum kvctl_exit make_for_name(const struct maker *maker, struct kvctl_arg
                           NODE_CONFIG_NAME_BYTES_MAX, name);
     }
     if (arguments.count > 0) {
-        return make_named(maker, arguments);
+        return make_named(maker, name, arguments);
     }
     struct node_config *config = kv_alloc_zero(1, sizeof *config);
     snprintf(config->name, sizeof config->name, "%s", name);
@@ -249,7 +314,7 @@ static enum kvctl_exit make_for_file(const struct kvctl_options *options,
                           "keygen: certificates are stored beside a cluster file; give --cluster");
     } else if (code == KVCTL_EXIT_OK) {
         code = arguments.count > 0
-                   ? make_named(&maker, arguments)
+                   ? make_named(&maker, target.config->name, arguments)
                    : kvctl_keygen_missing(options, directory.text, target.config, maker.made);
     }
     kvctl_target_close(&target);

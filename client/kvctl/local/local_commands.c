@@ -107,18 +107,21 @@ static const struct kvctl_command commands[] = {
      "apart from the cluster and its backups: nothing can be restored without it.\n"
      "\n"
      "  kvctl keygen backup backup.key\n"},
-    {"keygen", "[user NAME | node ID]", 0, 2,
+    {"keygen", "[user NAME | node ID | gateway HOST...]", 0, 1 + KVCTL_GATEWAY_HOSTS_MAX,
      KVCTL_SET(KVCTL_WITH(CLUSTER), KVCTL_WITH(DAYS), KVCTL_WITH(CLUSTER_NAME), KVCTL_WITH(NODES)),
      0, kvctl_run_keygen, "create or renew TLS certificates",
      "Writes identity files to keys/ beside the cluster file, and prints their paths. Without "
      "arguments, creates whichever are missing for the CA, the nodes and the admin. Running "
      "nodes and programs reload a renewed file. With --cluster-name it needs no cluster file "
      "and writes to ./keys; -o secret then prints the Kubernetes Secret NAME-keys, which has the "
-     "identities of the nodes and the admin, but not the CA's key.\n"
+     "identities of the nodes and the admin, but not the CA's key. 'gateway' writes a "
+     "certificate for kvgate's listeners at these names and addresses, which is no identity, and "
+     "keys/ca.crt for its clients.\n"
      "\n"
      "  kvctl keygen --cluster cluster.yaml\n"
      "  kvctl keygen --cluster-name kv --nodes 5 -o secret\n"
-     "  kvctl keygen node 2\n"},
+     "  kvctl keygen node 2\n"
+     "  kvctl keygen gateway kv.example.org 10.0.0.7\n"},
 };
 
 const struct kvctl_command_group kvctl_local_commands = {

@@ -12,6 +12,8 @@
         KVCTL_WITH(REPLICAS), KVCTL_WITH(NAME), KVCTL_WITH(KVD), KVCTL_WITH(ZONES),                \
         KVCTL_WITH(DELAY)
 
+#define KVCTL_GATEWAY_HOSTS_MAX 32
+
 extern const struct kvctl_command_group kvctl_local_commands;
 
 kvctl_run kvctl_run_keygen;
