@@ -116,7 +116,9 @@ struct service_result {
     uint64_t several[SERVICE_OPS_MAX];    /* operations on more than one */
     struct bench_timeline timeline;
     struct service_interval intervals[BENCH_TIMELINE_MAX];
-    uint32_t regroups; /* how often the communities have changed */
+    uint32_t partition_count;              /* of the cluster */
+    int64_t keys_away[BENCH_TIMELINE_MAX]; /* as each interval began; -1: unknown */
+    uint32_t regroups;                     /* how often the communities have changed */
     uint64_t runtime_us;
     struct bench_fault_result faults[BENCH_FAULTS_MAX];
     uint64_t in_doubt; /* operations whose outcome nobody was told */
@@ -141,6 +143,7 @@ struct service {
     const struct service_application *application;
     void *data; /* the application's */
     kv_client *client;
+    kv_client *observing_client; /* for another thread */
     struct kv_prng prng;
     uint32_t partitions;
     struct service_result *result;

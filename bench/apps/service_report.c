@@ -72,6 +72,7 @@ static json_t *series_json(const struct bench_series *series, uint64_t partition
     set(json, "p95_us", integer(bench_histogram_quantile(&series->ok, 9500)));
     set(json, "p99_us", integer(bench_histogram_quantile(&series->ok, 9900)));
     set(json, "p99_9_us", integer(bench_histogram_quantile(&series->ok, 9990)));
+    set(json, "p99_99_us", integer(bench_histogram_quantile(&series->ok, 9999)));
     set(json, "max_us", integer(series->ok.max));
     set(json, "partitions", json_real(per(partitions, series->ok.count)));
     set(json, "several_percent", json_real(100 * per(several, series->ok.count)));
@@ -157,6 +158,8 @@ static json_t *timeline_json(const struct service_settings *settings,
         set(json, "p50_us", integer(bench_interval_quantile(interval, 5000)));
         set(json, "p99_us", integer(bench_interval_quantile(interval, 9900)));
         set(json, "max_us", integer(interval->max_us));
+        set(json, "keys_away",
+            result->keys_away[i] < 0 ? json_null() : json_integer(result->keys_away[i]));
         set_partitions(json, result->op_names, &result->intervals[i]);
         (void)json_array_append_new(array, json);
     }
@@ -190,6 +193,7 @@ json_t *service_result_json(const struct service_settings *settings,
         set(json, "scatter", json_boolean(settings->scatter));
         set(json, "warm", json_boolean(settings->warm));
     }
+    set(json, "cluster", json_pack("{so}", "partitions", integer(result->partition_count)));
     set(json, "clients", json_integer(settings->clients));
     set(json, "runtime_us", integer(result->runtime_us));
     for (uint32_t i = 0; result->op_names[i] != NULL; i++) {

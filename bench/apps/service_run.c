@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The closed loop of an application's virtual clients. */
 #include <inttypes.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdarg.h>
 #include <string.h>
 #include <time.h>
@@ -15,11 +17,13 @@
 #define TURN_MS 10
 
 /* How long the beginning and the end wait for answers. */
-#define INSIST_US         (60 * UINT64_C(1000000))
+#define INSIST_US           (60 * UINT64_C(1000000))
 
-#define STATUS_TIMEOUT_MS 2000
+#define OBSERVER_TIMEOUT_MS 500
+#define OBSERVER_PAUSE_MS   20
+#define STATUS_TIMEOUT_MS   2000
 
-#define SECOND_US         1000000
+#define SECOND_US           1000000
 
 void service_complain(struct service *service, const char *format, ...)
 {
@@ -122,6 +126,34 @@ static void begin_all(struct service *service, uint64_t now)
     }
 }
 
+/* A thread with a client of its own counts the keys that have moved, because the virtual clients
+ * must not wait for the answer. */
+struct observer {
+    const struct service *service;
+    kv_client *client;
+    atomic_bool stops;
+};
+
+static void *observe(void *context)
+{
+    struct observer *observer = context;
+    const struct service *service = observer->service;
+    const uint64_t interval_us = bench_interval_seconds(service->settings->seconds) * SECOND_US;
+    struct bench_usage usage;
+
+    for (uint64_t next = 0; !atomic_load(&observer->stops);) {
+        const uint64_t interval = (kv_now_us() - service->begun_us) / interval_us;
+
+        if (interval >= next && interval < BENCH_TIMELINE_MAX &&
+            bench_usage_read(observer->client, OBSERVER_TIMEOUT_MS, &usage) == KV_OK) {
+            service->result->keys_away[interval] = usage.keys_away;
+        }
+        next = interval + 1;
+        nanosleep(&(struct timespec){.tv_nsec = OBSERVER_PAUSE_MS * 1000000}, NULL);
+    }
+    return NULL;
+}
+
 static void play(struct service *service, const volatile sig_atomic_t *interrupt)
 {
     const struct service_settings *settings = service->settings;
@@ -129,8 +161,11 @@ static void play(struct service *service, const volatile sig_atomic_t *interrupt
     struct bench_faults *faults = NULL;
     uint64_t shown = begun, last = 0, now = begun;
     bool stop = false;
+    struct observer observer = {service, service->observing_client, false};
+    pthread_t thread;
 
     service->begun_us = begun;
+    const bool observes = pthread_create(&thread, NULL, observe, &observer) == 0;
     if (settings->fault_count > 0) {
         faults = bench_faults_start(settings->faults, settings->fault_count, settings->kvctl,
                                     settings->directory, begun, service->result->faults);
@@ -151,7 +186,11 @@ static void play(struct service *service, const volatile sig_atomic_t *interrupt
         kv_client_run(service->client, TURN_MS);
     }
     service->result->runtime_us = kv_now_us() - begun;
+    atomic_store(&observer.stops, true);
     bench_faults_stop(&faults);
+    if (observes) {
+        pthread_join(thread, NULL);
+    }
 }
 
 static kv_status open_service(struct service *service, const char *endpoints, const char *cluster)
@@ -173,6 +212,10 @@ static kv_status open_service(struct service *service, const char *endpoints, co
     if (status == KV_OK) {
         status = bench_usage_read(service->client, STATUS_TIMEOUT_MS, &usage);
         service->partitions = usage.partitions;
+        service->result->partition_count = usage.partitions;
+    }
+    if (status == KV_OK) {
+        status = kv_client_open(endpoints, &options, &service->observing_client);
     }
     return status == KV_OK ? service->application->open(service) : status;
 }
@@ -190,6 +233,9 @@ enum bench_end service_run(const struct service_settings *settings, const char *
     kv_status status;
 
     *ret = (struct service_result){.op_names = service.application->op_names};
+    for (uint32_t i = 0; i < BENCH_TIMELINE_MAX; i++) {
+        ret->keys_away[i] = -1;
+    }
     status = open_service(&service, endpoints, cluster);
     if (status == KV_OK) {
         bench_end_setup();
@@ -206,6 +252,7 @@ enum bench_end service_run(const struct service_settings *settings, const char *
     }
     service.application->close(&service);
     kv_client_close(&service.client);
+    kv_client_close(&service.observing_client);
     kv_free(service.players);
     if (end == BENCH_END_OK && ret->wrong) {
         end = BENCH_END_FAILURES;

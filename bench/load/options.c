@@ -232,6 +232,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_PINNED:
     case BENCH_OPTION_CLOSED:
     case BENCH_OPTION_PROGRESS:
+    case BENCH_OPTION_YCSB_ERRORS:
     case BENCH_OPTION_STATUS:
     case BENCH_OPTION_HELP:
     case BENCH_OPTION_VERSION:
@@ -246,6 +247,8 @@ static void set_switch(struct bench_settings *settings, enum bench_option option
     settings->no_load |= option == BENCH_OPTION_NO_LOAD;
     settings->load_only |= option == BENCH_OPTION_LOAD_ONLY;
     settings->timeline |= option == BENCH_OPTION_TIMELINE;
+    settings->ycsb_status |= option == BENCH_OPTION_STATUS;
+    settings->ycsb_errors |= option == BENCH_OPTION_YCSB_ERRORS;
     settings->pinned |= option == BENCH_OPTION_PINNED;
     settings->progress |= option == BENCH_OPTION_PROGRESS || option == BENCH_OPTION_STATUS;
 }

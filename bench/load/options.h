@@ -65,12 +65,14 @@ struct bench_driver;
       "add a line per second to the plain report; JSON always has this")                           \
     X(PROGRESS, "progress", 0, NULL,                                                               \
       "print progress on stderr every second, even if it is not a terminal")                       \
+    X(YCSB_ERRORS, "ycsb-errors", 0, NULL,                                                         \
+      "print all failures as Return=ERROR, for YCSB's parsers")                                    \
     X(PROPERTY_FILE, "-P", 'P', "FILE", "a YCSB property file; with -P or -p, run does not load")  \
     X(PROPERTY, "-p", 'p', "NAME=VALUE", "a YCSB property; overrides the files")                   \
     X(THREAD_COUNT, "-threads", 0, "N", "YCSB's name for --clients; default with -P or -p: 1")     \
     X(TARGET, "-target", 0, "N", "YCSB's name for --rate; 0: no limit")                            \
     X(DB, "-db", 0, "NAME", "YCSB's name for --driver")                                            \
-    X(STATUS, "-s", 0, NULL, "without a number, YCSB's name for --progress")                       \
+    X(STATUS, "-s", 0, NULL, "without a number: --progress, and YCSB's status line")               \
     X(HELP, "help", 'h', NULL, "print this help")                                                  \
     X(VERSION, "version", 'V', NULL, "print the version")
 
@@ -159,6 +161,7 @@ struct bench_settings {
     bool json, html;                  /* neither: plain */
     char export_file[PATH_MAX];       /* takes the report instead of stdout, unless it is empty */
     bool progress;
+    bool ycsb_status, ycsb_errors;
     bool timeline;
     const char *driver_name;
     const struct bench_driver *driver; /* what is measured; set by main */

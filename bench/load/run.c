@@ -8,6 +8,7 @@
 #include "bench/load/run.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "bench/load/driver.h"
@@ -39,6 +40,7 @@ struct benchmark {
     char *error;                 /* BENCH_RUN_ERROR_BYTES */
     struct bench_progress shown; /* at the last progress line, or at the beginning of the phase */
     uint64_t shown_us;
+    uint64_t finished_before; /* operations of earlier phases */
 };
 
 /* A phase while its threads run. */
@@ -100,17 +102,21 @@ static struct bench_progress sum_progress(const struct benchmark *benchmark)
 }
 
 /* One line on what was done since the last one. */
-static void show_progress(struct benchmark *benchmark, const char *phase, uint64_t from_us,
-                          uint64_t now)
+static void show_progress(struct benchmark *benchmark, const struct bench_plan *plan,
+                          uint64_t from_us, uint64_t now)
 {
     struct bench_progress sum = sum_progress(benchmark);
     double seconds = (double)(now - benchmark->shown_us) / SECOND_US;
+    double rate = (double)(sum.finished - benchmark->shown.finished) / seconds;
 
     if (benchmark->settings->progress) {
-        fprintf(stderr, "kvbench: %s %llu s, %.0f ops/s, %llu failed\n", phase,
-                (unsigned long long)((now - from_us) / SECOND_US),
-                (double)(sum.finished - benchmark->shown.finished) / seconds,
-                (unsigned long long)(sum.failed - benchmark->shown.failed));
+        fprintf(stderr, "kvbench: %s %llu s, %.0f ops/s, %llu failed\n",
+                plan->load ? "load" : "run", (unsigned long long)((now - from_us) / SECOND_US),
+                rate, (unsigned long long)(sum.failed - benchmark->shown.failed));
+    }
+    if (plan->status != NULL) {
+        bench_status_write(plan->status, stderr, (now - from_us) / SECOND_US,
+                           sum.finished - benchmark->finished_before, rate);
     }
     benchmark->shown = sum;
     benchmark->shown_us = now;
@@ -144,7 +150,7 @@ static void watch(struct benchmark *benchmark, struct crew *crew, uint64_t from_
             (void)read_usage(benchmark, &benchmark->result->before);
         }
         if (now >= next_line_us) {
-            show_progress(benchmark, plan->load ? "load" : "run", from_us, now);
+            show_progress(benchmark, plan, from_us, now);
             next_line_us += SECOND_US;
         }
     }
@@ -208,6 +214,8 @@ static void play(struct benchmark *benchmark, struct bench_plan *plan, uint64_t 
 
     benchmark->shown = sum_progress(benchmark);
     benchmark->shown_us = from_us;
+    benchmark->finished_before = benchmark->shown.finished;
+    plan->status = settings->ycsb_status ? bench_status_open(settings->threads) : NULL;
     start_crew(benchmark, &crew);
     if (benchmark->has_faults) {
         faults = bench_faults_start(settings->faults, settings->fault_count, settings->kvctl,
@@ -217,6 +225,10 @@ static void play(struct benchmark *benchmark, struct bench_plan *plan, uint64_t 
     watch(benchmark, &crew, from_us);
     bench_faults_stop(&faults);
     end_crew(benchmark, &crew, ret);
+    if (plan->status != NULL) { /* As in YCSB, the lines count every operation. */
+        show_progress(benchmark, plan, from_us, MAX(kv_now_us(), benchmark->shown_us + 1));
+    }
+    bench_status_close(&plan->status);
 }
 
 static enum bench_end fail(struct benchmark *benchmark, const char *what, const char *why)

@@ -7,6 +7,7 @@
 #define KV_BENCH_SERIES_H
 
 #include <stdbool.h>
+#include <stdio.h>
 
 #include "bench/load/histogram.h"
 #include "bench/load/timeline.h"
@@ -54,5 +55,20 @@ struct bench_measures {
 
 void bench_measures_merge(struct bench_measures *measures, const struct bench_measures *more);
 void bench_measures_close(struct bench_measures *measures);
+
+/* The series since YCSB's last status line. */
+struct bench_status;
+
+/* For workers with the numbers 0 to worker_count - 1. Closing NULL does nothing. */
+struct bench_status *bench_status_open(uint32_t worker_count);
+void bench_status_close(struct bench_status **status);
+
+/* Each worker calls this on its own thread. */
+void bench_status_add(struct bench_status *status, uint32_t worker, enum bench_op op,
+                      enum bench_outcome outcome, uint64_t latency_us);
+
+/* Only one thread calls this. `operations` have finished in the `seconds` since the phase began. */
+void bench_status_write(struct bench_status *status, FILE *out, uint64_t seconds,
+                        uint64_t operations, double current_rate);
 
 #endif

@@ -3,6 +3,7 @@
 #include "bench/load/usage.h"
 
 #include <stdio.h>
+#include <string.h>
 
 kv_status bench_usage_read(kv_client *client, uint64_t timeout_ms, struct bench_usage *ret)
 {
@@ -12,7 +13,8 @@ kv_status bench_usage_read(kv_client *client, uint64_t timeout_ms, struct bench_
     if (code != KV_OK) {
         return code;
     }
-    *ret = (struct bench_usage){.partitions = kv_cluster_status_partitions(status)};
+    *ret =
+        (struct bench_usage){.partitions = kv_cluster_status_partitions(status), .keys_away = -1};
     snprintf(ret->cluster, sizeof ret->cluster, "%s", kv_cluster_status_name(status));
     ret->node_count = kv_cluster_status_nodes(status);
     if (ret->node_count > KV_NODES_MAX) {
@@ -30,6 +32,9 @@ kv_status bench_usage_read(kv_client *client, uint64_t timeout_ms, struct bench_
     for (uint32_t m = 0; m < kv_cluster_status_members(status); m++) {
         const kv_member_status member = kv_cluster_status_member(status, m);
 
+        if (member.group == 0 && strcmp(member.role, "leader") == 0) {
+            ret->keys_away = (int64_t)member.keys;
+        }
         for (uint32_t i = 0; i < ret->node_count; i++) {
             ret->nodes[i].messages += ret->nodes[i].node == member.node ? member.messages : 0;
         }

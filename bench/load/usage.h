@@ -15,6 +15,7 @@
 struct bench_usage {
     char cluster[BENCH_CLUSTER_NAME_BYTES];
     uint32_t partitions;
+    int64_t keys_away; /* from their homes; -1: no leader of the oracle has answered */
     uint32_t node_count;
     struct bench_usage_node {
         uint32_t node;

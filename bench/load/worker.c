@@ -89,6 +89,10 @@ static bool is_measured(const struct player *player)
 static void count(struct player *player, enum bench_op op, enum bench_outcome outcome,
                   uint64_t since_us, uint64_t now)
 {
+    if (player->worker->plan->status != NULL) {
+        bench_status_add(player->worker->plan->status, player->worker->index, op, outcome,
+                         now - since_us);
+    }
     if (is_measured(player)) {
         bench_series_add(&player->worker->measures->series[op], outcome, now - since_us);
     }

@@ -26,6 +26,7 @@
 
 /* What all workers of a phase share. */
 struct bench_plan {
+    struct bench_status *status; /* NULL without -s */
     const struct bench_settings *settings;
     bool load;                           /* insert every record once, instead of the workload */
     struct bench_acknowledged *records;  /* run: the records that are there */

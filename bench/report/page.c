@@ -2,6 +2,7 @@
 /* Groups of repeated runs, and what is drawn of them. */
 #include "bench/report/page.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,7 +18,8 @@ struct group {
     char facet[FACET_BYTES]; /* groups of one facet are drawn together */
     json_t *results[PAGE_RESULTS_MAX];
     size_t count;
-    json_t *middle; /* of them */
+    double partitions; /* 0: unknown */
+    json_t *middle;    /* of them */
     double low, high;
 };
 
@@ -55,12 +57,21 @@ static double throughput_of(const json_t *result)
     return number_at(result, "run.throughput");
 }
 
+/* NULL: the result does not say. */
+static const json_t *partitions_of(const json_t *result)
+{
+    const json_t *scaled = value_at(result, "scaling.partitions");
+
+    return scaled != NULL ? scaled : value_at(result, "cluster.partitions");
+}
+
 /* ---- Groups ---- */
 
 static void name_result(const json_t *result, const char *file, struct group *ret)
 {
     const char *slash = strrchr(file, '/');
 
+    ret->partitions = json_number_value(partitions_of(result));
     if (value_at(result, "scaling") != NULL) {
         snprintf(ret->facet, sizeof ret->facet, "scaling");
         snprintf(ret->name, sizeof ret->name, "%.0f partitions, %.3g %% on two",
@@ -78,7 +89,8 @@ static void name_result(const json_t *result, const char *file, struct group *re
 static struct group *find_group(struct page *page, const struct group *like)
 {
     for (size_t i = 0; i < page->count; i++) {
-        if (strcmp(page->groups[i].name, like->name) == 0) {
+        if (strcmp(page->groups[i].name, like->name) == 0 &&
+            page->groups[i].partitions == like->partitions) {
             return &page->groups[i];
         }
     }
@@ -97,8 +109,7 @@ static int compare_results(const void *a, const void *b)
 static int compare_groups(const void *a, const void *b)
 {
     const struct group *left = a, *right = b;
-    const double by_partitions = number_at(left->middle, "scaling.partitions") -
-                                 number_at(right->middle, "scaling.partitions");
+    const double by_partitions = left->partitions - right->partitions;
     const double by_share =
         number_at(left->middle, "scaling.share") - number_at(right->middle, "scaling.share");
     const int by_facet = strcmp(left->facet, right->facet);
@@ -257,7 +268,30 @@ static void draw_search(FILE *out, const struct group *groups, size_t count)
     plot_close(&plot);
 }
 
-/* Throughput by partitions, a line for each share, and what would be linear. */
+/* Runs are on one line of the scaling plot if they have the same load. Its rate and clients may
+ * grow with the partitions. */
+static void name_load(const json_t *result, char ret[PLOT_NAME_BYTES])
+{
+    const json_t *multi = value_at(result, "settings.multi_percent");
+    const json_t *locality = value_at(result, "settings.locality_percent");
+    const char *workload = text_at(result, "settings.workload");
+
+    if (value_at(result, "scaling") != NULL) {
+        snprintf(ret, PLOT_NAME_BYTES, "%.3g %% on two partitions",
+                 number_at(result, "scaling.share"));
+    } else if (json_number_value(multi) > 0) {
+        snprintf(ret, PLOT_NAME_BYTES, "%.40s, %.3g %% on several partitions", workload,
+                 json_number_value(multi));
+    } else if (locality != NULL) {
+        snprintf(ret, PLOT_NAME_BYTES, "%.40s, %.3g %% locality", workload,
+                 json_number_value(locality));
+    } else {
+        snprintf(ret, PLOT_NAME_BYTES, "%s", workload);
+    }
+}
+
+/* Throughput by partitions, with a line for each load. The linear one begins at the best of the
+ * runs with the fewest partitions. */
 static void draw_scaling(FILE *out, const struct group *groups, size_t count)
 {
     struct plot plot = {.title = "Scaling",
@@ -265,50 +299,75 @@ static void draw_scaling(FILE *out, const struct group *groups, size_t count)
                         .y_label = "commands/s",
                         .x = PLOT_DOUBLES,
                         .y = PLOT_LINEAR};
-    struct plot_line *linear = plot_line_add(&plot, "linear");
-    double first = 0;
+    size_t first = 0;
+    double best = 0;
 
+    while (first + 1 < count && groups[first].partitions == 0) {
+        first++;
+    }
+    if (groups[first].partitions == groups[count - 1].partitions) {
+        return;
+    }
+    for (size_t i = first; groups[i].partitions == groups[first].partitions; i++) {
+        best = fmax(best, throughput_of(groups[i].middle) / groups[i].partitions);
+    }
+    struct plot_line *linear = plot_line_add(&plot, "linear");
     linear->dashed = true;
-    for (size_t i = 0; i < count; i++) {
-        const double partitions = number_at(groups[i].middle, "scaling.partitions");
-        const double share = number_at(groups[i].middle, "scaling.share");
+    for (size_t i = first; i < count; i++) {
         struct plot_line *line = NULL;
         char name[PLOT_NAME_BYTES];
 
-        snprintf(name, sizeof name, "%.3g %% on two partitions", share);
-        for (uint32_t k = 0; k < plot.line_count; k++) {
+        name_load(groups[i].middle, name);
+        for (uint32_t k = 1; k < plot.line_count; k++) {
             line = strcmp(plot.lines[k].name, name) == 0 ? &plot.lines[k] : line;
         }
         if (line == NULL) {
             line = plot_line_add(&plot, name);
         }
         if (line != NULL) {
-            plot_point_add(line, partitions, throughput_of(groups[i].middle));
+            plot_point_add(line, groups[i].partitions, throughput_of(groups[i].middle));
         }
-        if (share == 0) {
-            first = first > 0 ? first : throughput_of(groups[i].middle) / partitions;
-            plot_point_add(linear, partitions, first * partitions);
-        }
+        plot_point_add(linear, groups[i].partitions, best * groups[i].partitions);
     }
     plot_write(out, &plot);
     plot_close(&plot);
 }
 
+static bool has_moves(const struct group *groups, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const json_t *timeline = value_at(groups[i].middle, "run.timeline"), *interval,
+                     *first = NULL;
+        size_t k;
+
+        json_array_foreach(timeline, k, interval)
+        {
+            const json_t *away = value_at(interval, "keys_away");
+
+            first = json_is_number(first) ? first : away;
+            if (json_is_number(away) && !json_equal(away, first)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 static void draw_facet(FILE *out, const struct group *groups, size_t count)
 {
-    const bool scales = strcmp(groups->facet, "scaling") == 0;
-
     fputs("<section><h2>", out);
     plot_write_text(out, groups->facet[0] != '\0' ? groups->facet : "Runs");
     fputs("</h2>\n", out);
-    if (scales) {
-        draw_scaling(out, groups, count);
-    }
+    draw_scaling(out, groups, count);
     draw_curves(out, groups, count, "Latency by percentile");
     draw_timeline(out, groups, count, "Throughput over time", "operations", "operations/s",
                   PLOT_LINEAR);
     draw_timeline(out, groups, count, "Commands that span partitions", "several_percent",
                   "% of all commands", PLOT_LINEAR);
+    if (has_moves(groups, count)) {
+        draw_timeline(out, groups, count, "Moved keys", "keys_away", "keys away from their home",
+                      PLOT_LINEAR);
+    }
     draw_timeline(out, groups, count, "Partitions per post", "partitions.post", "partitions",
                   PLOT_LINEAR);
     draw_timeline(out, groups, count, "Latency over time", "p99_us", "99th percentile, us",
@@ -319,10 +378,22 @@ static void draw_facet(FILE *out, const struct group *groups, size_t count)
 
 /* ---- Text ---- */
 
+static void write_cell(FILE *out, const json_t *number)
+{
+    if (json_is_number(number)) {
+        fprintf(out, "<td>%.0f</td>", json_number_value(number));
+    } else {
+        fputs("<td>&ndash;</td>", out);
+    }
+}
+
 static void write_table(FILE *out, const struct page *page)
 {
-    fputs("<table><tr><th>run</th><th>system</th><th>workload</th><th>loop</th><th>clients</th>"
-          "<th>operations/s</th><th>least..most</th><th>p50 us</th><th>p99 us</th>"
+    static const char *const figures[] = {"run.all.p50_us",    "run.all.p99_us", "run.all.p99_9_us",
+                                          "run.all.p99_99_us", "run.failed",     "run.unsent"};
+
+    fputs("<table><tr><th>run</th><th>system</th><th>workload</th><th>loop</th><th>partitions</th>"
+          "<th>clients</th><th>operations/s</th><th>least..most</th><th>p50 us</th><th>p99 us</th>"
           "<th>p99.9 us</th><th>p99.99 us</th><th>failed</th><th>unsent</th></tr>\n",
           out);
     for (size_t i = 0; i < page->count; i++) {
@@ -341,15 +412,15 @@ static void write_table(FILE *out, const struct page *page)
         if (rate > 0) {
             fprintf(out, ", %.0f/s", rate);
         }
-        fprintf(out, "</td><td>%.0f</td><td>%.0f</td><td>%.0f..%.0f (%zu)</td>",
-                number_at(result, "settings.clients"), throughput_of(result), group->low,
+        fputs("</td>", out);
+        write_cell(out, partitions_of(result));
+        write_cell(out, value_at(result, "settings.clients"));
+        fprintf(out, "<td>%.0f</td><td>%.0f..%.0f (%zu)</td>", throughput_of(result), group->low,
                 group->high, group->count);
-        fprintf(out,
-                "<td>%.0f</td><td>%.0f</td><td>%.0f</td><td>%.0f</td><td>%.0f</td><td>%.0f</td>"
-                "</tr>\n",
-                number_at(result, "run.all.p50_us"), number_at(result, "run.all.p99_us"),
-                number_at(result, "run.all.p99_9_us"), number_at(result, "run.all.p99_99_us"),
-                number_at(result, "run.failed"), number_at(result, "run.unsent"));
+        for (size_t k = 0; k < sizeof figures / sizeof figures[0]; k++) {
+            write_cell(out, value_at(result, figures[k]));
+        }
+        fputs("</tr>\n", out);
     }
     fputs("</table>\n", out);
 }
@@ -441,7 +512,8 @@ static json_t *page_result_of(json_t *result)
             (void)json_object_set(settings, copied[i], value);
         }
     }
-    return json_pack("{so so}", "settings", settings, "run", result);
+    return json_pack("{so sO* so}", "settings", settings, "cluster",
+                     json_object_get(result, "cluster"), "run", result);
 }
 
 void page_write_application(FILE *out, json_t *result)

@@ -19,17 +19,22 @@ static void write_latencies(FILE *out, const char *name, const char *suffix,
 #undef X
 }
 
-static void write_series(FILE *out, const char *name, const struct bench_series *series)
+static void write_series(FILE *out, const struct bench_settings *settings, const char *name,
+                         const struct bench_series *series)
 {
     if (series->ok.count + series->failed.count == 0) {
         return;
     }
     write_latencies(out, name, "", &series->ok);
     for (enum bench_outcome outcome = 0; outcome < BENCH_OUTCOMES; outcome++) {
-        if (series->outcomes[outcome] > 0) {
+        if (series->outcomes[outcome] > 0 &&
+            (outcome == BENCH_OUTCOME_OK || !settings->ycsb_errors)) {
             fprintf(out, "[%s], Return=%s, %llu\n", name, bench_outcome_name(outcome),
                     COUNT(series->outcomes[outcome]));
         }
+    }
+    if (series->failed.count > 0 && settings->ycsb_errors) {
+        fprintf(out, "[%s], Return=ERROR, %llu\n", name, COUNT(series->failed.count));
     }
     if (series->failed.count > 0) {
         write_latencies(out, name, "-FAILED", &series->failed);
@@ -140,12 +145,12 @@ void bench_report_plain(FILE *out, const struct bench_settings *settings,
     }
     write_phase(out, "OVERALL", phase);
     for (enum bench_op op = 0; op < BENCH_OPS; op++) {
-        write_series(out, bench_op_name(op), &phase->measures.series[op]);
+        write_series(out, settings, bench_op_name(op), &phase->measures.series[op]);
         if (phase->measures.service[op].count > 0) {
             write_latencies(out, bench_op_name(op), "-SERVICE", &phase->measures.service[op]);
         }
     }
-    write_series(out, "MULTI-PARTITION", &phase->measures.multi);
+    write_series(out, settings, "MULTI-PARTITION", &phase->measures.multi);
     if (phase == &result->run) {
         write_faults(out, settings, result->faults);
     }

@@ -42,7 +42,12 @@ file=(-P "$(dirname "$0")/../../docs/examples/sessions.properties" -p insertorde
     -p recordcount=300 -p operationcount=600 -threads 8 --timeout 30s)
 expect 1 kvbench run "${file[@]}"
 has "a run does not load" "run 'kvbench load'" "$err"
+expect 1 kvbench run "${file[@]}" --ycsb-errors
+same "the only outcomes" "Return=ERROR" "$(grep -o 'Return=[A-Z_]*' <<<"$out" | grep -v OK | sort -u)"
 expect 0 kvbench load "${file[@]}" -p insertcount=100 -target 500 -p table=t -s -o json
+same "YCSB's status lines count every insert" 100 "$(grep -E '^[-0-9]{10} [0-9:]{12} [0-9]+ sec: [0-9]+ operations; [0-9.]+ current ops/sec; ' <<<"$err" |
+    grep -oP '\[INSERT: Count=\K[0-9]+(?=, Max=[0-9]+, Min=[0-9]+, Avg=[0-9.]+, 90=[0-9]+, 99=)' | jq -s add)"
+has "the other line" "kvbench: load" "$err"
 same "the target throttles a load" "100 true" "$(jq -r '.load | "\(.operations) \(.runtime_us >= 198000)"' <<<"$out")"
 has "what is ignored is named" "ignored table=t" "$err"
 expect 0 kvctl get user00000099 -o json
@@ -129,8 +134,16 @@ say "and while the communities change; the result can be plotted"
 expect 0 kvbench chirper --users 60 --communities 5 --skew 3 --bot 50 --regroup 1s \
     --seconds 2 --timeout $timeout --prefix regroup: -o json
 same "the timelines are right" true "$(jq .correct <<<"$out")"
-expect 0 kvbench report <(echo "$out")
+echo "$out" >"$work/two.json"
+same "the observer has counted" true "$(jq 'any(.timeline[]; .keys_away != null)' "$work/two.json")"
+jq '.timeline[].keys_away = 0' "$work/two.json" >"$work/still.json"
+expect 0 kvbench report "$work/still.json"
 has "the page" "kvbench chirper" "$out"
+same "plots of what does not vary" 0 "$(grep -c 'Scaling\|Moved keys' <<<"$out")"
+jq '.cluster.partitions = 4 | del(.all.p99_99_us) | .timeline[0].keys_away = 0 | .timeline[1].keys_away = 9' "$work/two.json" >"$work/four.json"
+expect 0 kvbench report "$work/four.json" "$work/still.json"
+same "plots of what varies" 2 "$(grep -c 'Scaling\|Moved keys' <<<"$out")"
+same "the partitions, and the dashes" "2 1,4 2" "$(grep '<td>closed' <<<"$out" | awk -F'</td><td>' '{print $5, gsub(/&ndash;/, "")}' | paste -sd,)"
 
 say "timelines can begin as long as those of a long run"
 expect 0 kvbench chirper --users 1000 --warm --scatter --clients 1 --seconds 1 --timeout $timeout --prefix filled:
