@@ -55,6 +55,9 @@ await 300 is_replaced
 check_history
 
 say "stopped and started, it serves a client with the first file; the place that is back is tidied"
+expect 5 service stop
+has "the places" "stopped at b, c, d" "$err"
+has "the lost place" "perhaps not at a: " "$err"
 rm down-a
 expect 0 service stop
 for place in "${places[@]}"; do await 120 sh -c "! ip netns pids $place | grep ."; done

@@ -57,6 +57,15 @@ consul="$(jq --tab 'map({key, flags: 0, value: (.value | @base64)})' <<<"$rows")
 reads "consul kv export" <<<"$consul"
 reads "Consul's API" < <(jq -c 'map({LockIndex: 0, Key: .key, Flags: 7, Value: .value, ModifyIndex: 9})' <<<"$consul")
 has "the warning" "flags are not imported" "$err"
+quoted="$(jq 'map(.flags = "0")' <<<"$consul")"
+expect 0 ctl import - <<<"$quoted"
+has "the warning" "--format consul decodes them" "$err"
+same "a value beside quoted flags" MDA3 "$(ctl get t:1)"
+reads "quoted flags, decoded" --format consul <<<"$quoted"
+for case in '950.000 1' '5000.000 0' '950.0 0'; do
+    expect 0 ctl import - <<<$'key;value;ttl_ms\nbrief;x;'"${case% *}"
+    same "warnings of a TTL of ${case% *}" "${case#* }" "$(grep -c "separates thousands" <<<"$err")"
+done
 reads "rows with flags" < <(jq 'map(. + {flags: 0})' <<<"$rows")
 reads "one object" < <(jq from_entries <<<"$rows")
 reads "one object on one line, in ASCII" < <(jq -ac from_entries <<<"$rows")

@@ -54,6 +54,13 @@ for pair in "stauts=status" "set a 1=put" "cluster strat=cluster start" "destroy
     expect 2 kvctl ${pair%=*}; has "$pair" "did you mean '${pair#*=}'" "$err"
 done
 expect 2 kvctl scan --perfix=a; has "an option" "did you mean --prefix" "$err"
+expect 2 kvctl create k --partition 1; has "a wrong option" "use --on" "$err"
+expect 2 kvctl create k --to 1 -q; has "a wrong option, with -q" "use --on" "$err"
+expect 2 kvctl move k --on 1; has "a wrong option" "use --to" "$err"
+expect 2 kvctl -q scna; has "a wrong command, with -q" "did you mean 'scan'" "$err"
+expect 0 kvctl create user bob; has "a key that is meant as a user" "kvctl help user add" "$err"
+same "that key" bob "$(kvctl get user)"
+expect 0 kvctl delete user
 
 say "a command takes the options that its help lists"
 for command in "get k" "put k 1" "put-if-absent k 1" "create c" "delete k" "cas k 1 2" "incr k" "append k 1" "mget k l" "mput k 1 l 2" "scan k l"; do

@@ -55,7 +55,7 @@ static enum kvctl_exit load_signed(struct kvctl_cluster *cluster)
     enum kvctl_exit code = kvctl_target_of_path(options, cluster->local.directory, &target);
     code = code == KVCTL_EXIT_OK ? kvctl_connect(options, &target, &client) : code;
     const char *why = code == KVCTL_EXIT_OK
-                          ? service_backup_load(cluster->load_context, &client,
+                          ? service_backup_load(cluster->load_context, &client, options,
                                                 kvctl_timeout_ms(options, SERVICE_START_MS))
                           : NULL;
     code = why == NULL ? code

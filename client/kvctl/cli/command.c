@@ -26,14 +26,26 @@ bool kvctl_command_knows(const struct kvctl_command *command, enum kvctl_option 
     return common[option] || command->options[option];
 }
 
+/* Two options name a partition, and users take one for the other, or try --partition. */
+static const char *advise_option(const struct kvctl_command *command, enum kvctl_option given)
+{
+    if (given != KVCTL_OPTION_ON && given != KVCTL_OPTION_TO && given != KVCTL_OPTION_PARTITIONS) {
+        return "";
+    }
+    return command->options[KVCTL_OPTION_TO]   ? "use --to, or "
+           : command->options[KVCTL_OPTION_ON] ? "use --on, or "
+                                               : "";
+}
+
 enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
                                     const struct kvctl_options *options)
 {
     for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
         if (kvctl_given(options, option) && !kvctl_command_knows(command, option)) {
             return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                              "%s has no option --%s; see 'kvctl help %s'", command->name,
-                              kvctl_option_text(option)->name, command->name);
+                              "%s has no option --%s; %ssee 'kvctl help %s'", command->name,
+                              kvctl_option_text(option)->name, advise_option(command, option),
+                              command->name);
         }
     }
     const uint32_t count = kvctl_arguments_of(command, options).count;

@@ -170,7 +170,7 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
         json_object_set_new(json, "text", format_bytes_json(KVCTL_ENCODING_UTF8, text));
         json_object_set_new(json, "exit", json_integer((json_int_t)code));
         kvctl_print_json(stderr, json);
-    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
+    } else if (code == KVCTL_EXIT_USAGE || !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         say(line);
     }
     return code;

@@ -115,6 +115,24 @@ enum kvctl_exit kvctl_run_data(const struct kvctl_command *command,
     return kvctl_run_request(command, options, print_result);
 }
 
+enum kvctl_exit kvctl_run_create(const struct kvctl_command *command,
+                                 const struct kvctl_options *options)
+{
+    static const char *const meant[][2] = {
+        {"partition", "partition add"}, {"user", "user add"}, {"node", "node add"},
+        {"cluster", "cluster start"},   {"backup", "backup"}, {"service", "service deploy"}};
+    const char *key = kvctl_arguments_of(command, options).words[0];
+    for (size_t i = 0; i < sizeof meant / sizeof meant[0]; i++) {
+        if (strcmp(key, meant[i][0]) == 0) {
+            kvctl_note(options,
+                       "note: 'create' makes only a key, here with the name '%s'; for a %s, see "
+                       "'kvctl help %s'",
+                       key, key, meant[i][1]);
+        }
+    }
+    return kvctl_run_data(command, options);
+}
+
 static enum kvctl_exit print_ttl(const struct kvctl_request *request, kv_status status,
                                  const kv_result *result)
 {

@@ -60,7 +60,7 @@ static const struct kvctl_command commands[] = {
     {"create", "KEY [VALUE]", 1, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LIFE, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL),
                KVCTL_WITH(ON), KVCTL_WITH(LEAST_LOADED), KVCTL_WITH(NO_WAIT)),
-     KV_OP_CREATE, kvctl_run_data, "create a key in a partition of your choice",
+     KV_OP_CREATE, kvctl_run_create, "create a key in a partition of your choice",
      "VALUE works as in 'kvctl put', and defaults to empty. Without --on or --least-loaded, "
      "the key goes to its home, the partition that its hash selects. Exit code 4 if the key "
      "exists.\n"

@@ -22,6 +22,7 @@ uint64_t kvctl_history_bytes(kv_client *client, kv_slice prefix);
 extern const struct kvctl_command_group kvctl_data_commands;
 
 kvctl_run kvctl_run_data;
+kvctl_run kvctl_run_create;
 kvctl_run kvctl_run_delete;
 kvctl_run kvctl_run_txn;
 kvctl_run kvctl_run_scan;

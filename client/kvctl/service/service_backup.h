@@ -50,6 +50,6 @@ enum kvctl_exit service_backup_by_client_file(const struct kvctl_options *option
 /* service_load.c: put its keys into an empty store, and compare a scan. NULL, or what has failed,
  * valid until the client's next call. After a failure, the client must only be closed. */
 const char *service_backup_load(const struct service_backup *backup, kv_client **client,
-                                uint64_t timeout_ms);
+                                const struct kvctl_options *options, uint64_t timeout_ms);
 
 #endif

@@ -164,8 +164,8 @@ static bool load(struct service *service, const struct service_backup *backup)
     if (!service_connect(service, &client)) {
         return false;
     }
-    const char *why =
-        service_backup_load(backup, &client, kvctl_timeout_ms(service->options, SERVICE_START_MS));
+    const char *why = service_backup_load(backup, &client, service->options,
+                                          kvctl_timeout_ms(service->options, SERVICE_START_MS));
     if (why != NULL) {
         (void)service_fail(service, KVCTL_EXIT_UNAVAILABLE, "loading the backup has failed: %s",
                            why);

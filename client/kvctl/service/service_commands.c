@@ -75,7 +75,7 @@ static bool renew_all(struct service *service)
 static bool everywhere(struct service *service, const char *what)
 {
     const struct file_path key = service_path(service, "service.key");
-    bool good = true;
+    char reached[SERVICE_TEXT_BYTES] = "", missed[SERVICE_TEXT_BYTES] = "";
     const char *why = service_secret_read(key.text, &service->secret);
     if (why != NULL) {
         return service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", key.text, why);
@@ -84,15 +84,16 @@ static bool everywhere(struct service *service, const char *what)
         return false;
     }
     for (uint32_t i = 0; i < service->place_count; i++) {
-        if (!service_do(service, &service->places[i], "%s", what)) {
-            good = false;
-        }
+        char *list = service_do(service, &service->places[i], "%s", what) ? reached : missed;
+        const size_t size = strlen(list);
+        snprintf(list + size, SERVICE_TEXT_BYTES - size, "%s%s", size > 0 ? ", " : "",
+                 service->places[i].name);
     }
-    if (!good) {
-        return service_fail(
-            service, service->code,
-            "%s; run the command again when it is reachable, or remove it from the file",
-            service->error);
+    if (missed[0] != '\0') {
+        return service_fail(service, service->code,
+                            "the replicas have stopped at %s, but perhaps not at %s: %s; run the "
+                            "command again when it is reachable, or remove it from the file",
+                            reached[0] != '\0' ? reached : "no place", missed, service->error);
     }
     return true;
 }

@@ -159,7 +159,15 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
     }
     char *point = strchr(word, '.'); /* data frames write 5000 as 5000.0 */
     if (point != NULL && point[1 + strspn(point + 1, "0")] == '\0') {
+        const bool may_group =
+            strlen(point) == strlen(".000") && point - word <= 3 && word[0] != '0';
         *point = '\0';
+        if (may_group && rows->csv.separator != '\0') {
+            rows_warn_once(rows, ROWS_DOUBT_THOUSANDS,
+                           "line %" PRIu64 ": %s.000 is read as %s ms; if its point separates "
+                           "thousands, write the number without it",
+                           rows->row.line, word, word);
+        }
     }
     if (word[0] == '\0' || strcmp(word, "0") == 0 || strcmp(word, "null") == 0 ||
         strcasecmp(word, "false") == 0) {

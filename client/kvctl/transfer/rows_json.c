@@ -260,7 +260,7 @@ static enum rows_found take_part(struct rows *rows, enum rows_column column, kv_
 static void check_flags(struct rows *rows, kv_slice row)
 {
     const kv_slice flags = field_of(row, "flags");
-    if (flags.size > 0 && !is_literal(flags, "0")) {
+    if (flags.size > 0 && !is_literal(flags, "0") && !is_literal(flags, "\"0\"")) {
         rows_warn_once(rows, ROWS_DOUBT_FLAGS,
                        "Consul's flags are not imported; the first are on line %" PRIu64,
                        rows->row.line);
@@ -558,7 +558,7 @@ static bool is_etcd_answer(kv_slice text)
 struct survey {
     uint64_t rows;
     uint64_t of_etcd, of_consul; /* rows with their fields, and with base64 where they write it */
-    uint64_t with_value;
+    uint64_t with_value, with_quoted_flags;
 };
 
 static bool is_base64(kv_slice value)
@@ -579,7 +579,8 @@ static bool has_consul_fields(kv_slice row)
                    (is_named(name, "key") || is_named(name, "flags") || is_named(name, "value") ||
                     is_named(name, "namespace") || is_named(name, "partition"));
     }
-    return starts(field_of(row, "flags"), "0123456789") &&
+    const kv_slice flags = field_of(row, "flags");
+    return starts(starts(flags, "\"") ? rows_after(flags, 1) : flags, "0123456789") &&
            (exported || field_of(row, "ModifyIndex").size > 0);
 }
 
@@ -590,6 +591,7 @@ static void survey_row(kv_slice row, struct survey *survey)
         field_of(row, "mod_revision").size > 0 || field_of(row, "create_revision").size > 0;
     survey->rows++;
     survey->with_value += value.size > 0;
+    survey->with_quoted_flags += starts(field_of(row, "flags"), "\"");
     survey->of_etcd +=
         has_revision && is_base64(field_of(row, "key")) && (value.size == 0 || is_base64(value));
     survey->of_consul += has_consul_fields(row) && (is_literal(value, "null") || is_base64(value));
@@ -621,11 +623,12 @@ static kv_slice find_kvs(kv_slice answer)
     return kv_slice_of("", 0);
 }
 
-/* Plain text such as "test" is valid base64 too, so --format json overrules the guess. */
-static void guess_writer(struct rows *rows, enum rows_writer writer)
+/* Plain text such as "test" is valid base64 too, so --format json overrules the guess. Consul
+ * itself does not quote flags, so such rows are too doubtful to decode. */
+static void guess_writer(struct rows *rows, enum rows_writer writer, bool is_doubtful)
 {
     const char *name = writer == ROWS_WRITER_ETCD ? "etcd" : "consul";
-    if (rows->format != NULL) {
+    if (rows->format != NULL || is_doubtful) {
         rows_warn(rows,
                   "these look like rows of %s, but they stay in base64; --format %s decodes them",
                   name, name);
@@ -651,7 +654,8 @@ static void choose_writer(struct rows *rows, kv_slice text)
     } else if (is_answer || rows_has_format(rows, "etcd")) {
         rows->json.writer = ROWS_WRITER_ETCD;
     } else if (all_etcd || all_consul) {
-        guess_writer(rows, all_etcd ? ROWS_WRITER_ETCD : ROWS_WRITER_CONSUL);
+        guess_writer(rows, all_etcd ? ROWS_WRITER_ETCD : ROWS_WRITER_CONSUL,
+                     !all_etcd && survey.with_quoted_flags > 0);
     }
     if (is_answer && !rows_has_format(rows, "etcd") && survey.rows > 0 && survey.of_etcd == 0 &&
         field_of(text, "header").size == 0) {

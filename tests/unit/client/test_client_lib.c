@@ -307,6 +307,7 @@ static void endpoints_and_options_are_checked(void **state)
     options = (kv_client_options){.struct_size = sizeof options, .outstanding_max = 1025};
     assert_int_equal(kv_client_open("a:1", &options, &client), KV_INVALID);
     assert_int_equal(kv_client_open(NULL, NULL, &client), KV_INVALID);
+    assert_non_null(strstr(kv_client_error(NULL), "$KV_CLUSTER"));
     kv_client_close(&client); /* NULL inside is fine */
 }
 
