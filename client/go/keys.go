@@ -118,7 +118,14 @@ func (c *Client) Delete(ctx context.Context, key string, options ...Option) (boo
 
 // Incr adds to a number, and returns the sum. It may fail with ErrResultsLost.
 func (c *Client) Incr(ctx context.Context, key string, by int64) (int64, error) {
-	result, err := c.Txn(ctx, Txn{Then: []Step{StepIncr(key, by)}})
+	return c.IncrWith(ctx, key, by)
+}
+
+// IncrWith is Incr with the options of a Txn, such as TTL.
+func (c *Client) IncrWith(
+	ctx context.Context, key string, by int64, options ...Option,
+) (int64, error) {
+	result, err := c.Txn(ctx, Txn{Then: []Step{StepIncr(key, by)}}, options...)
 	values, lost := result.Values()
 	if err = first(err, lost); err != nil {
 		return 0, err

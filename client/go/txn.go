@@ -173,6 +173,10 @@ func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) 
 	if leader != nil && len(txn.Else) > 0 {
 		return answer, fail(ErrInvalid, "INVALID", "a deposed leader would run Else; use Transact")
 	}
+	// The store deletes the key of a released leader only a moment later.
+	if leader != nil && leader.released.Load() {
+		return answer, deposed()
+	}
 	if r.lane == "" {
 		r.lane = laneOf(options)
 	}
@@ -187,7 +191,11 @@ func (c *Client) txn(ctx context.Context, r request, txn Txn, options []Option) 
 		return answer, err
 	}
 	cleanUp(leader.Release)
-	return answer, fail(ErrLost, "DEPOSED", "this client is no longer the leader; not executed")
+	return answer, deposed()
+}
+
+func deposed() error {
+	return fail(ErrLost, "DEPOSED", "this client is no longer the leader; not executed")
 }
 
 func (c *Client) post(ctx context.Context, r request, fields object, result any) (err error) {

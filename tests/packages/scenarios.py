@@ -705,6 +705,16 @@ def an_election_has_one_leader_and_fences_the_deposed(stage):
     same([eve.held(lock=eve.next()), stage.rows()["leader"]], [True, "eve"])
 
 
+def a_released_leader_writes_nothing_and_a_counter_can_expire(stage):
+    ann, work = stage.client(stage.gate), stage.prefix + "work"
+    for turn in range(30):
+        leader = ann.elect(key=f"{stage.prefix}leader{turn}", value="ann", ttl=600)
+        same(ann.incr(key=work, by="1", ttl=600, leader=leader), str(turn + 1))
+        ann.release(lock=leader)
+        fails(ann.incr(key=work, by="1", leader=leader), "Lost", "DEPOSED")
+    same(kvctl("ttl", work).endswith("ms"), True)
+
+
 # ---- Watches ----
 
 def a_watch_resumes_after_its_last_whole_event(stage):
@@ -806,11 +816,10 @@ def a_plain_watch_lists_again_after_a_gap(stage):
 
 def only_a_trusted_gateway_gets_the_password_and_only_the_right_one_works(stage):
     folder, user, key = stage.enter_context(tempfile.TemporaryDirectory()), stage.prefix.strip("/").replace("/", "-"), stage.prefix + "key"
-    certificate, secret = folder + "/certificate", folder + "/key"
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=gate", "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost",
-                    "-keyout", secret, "-out", certificate], check=True, capture_output=True)
+    kvctl("keygen", "--cluster-name=own", "gateway", "localhost", "127.0.0.1", "-q", cwd=folder)
+    certificate, secret = folder + "/keys/ca.crt", folder + "/keys/gateway-localhost.pem"
     add_user(user, "writer", "--prefix", stage.prefix)
-    gates = [stage.gateway("--tls-cert", certificate, "--tls-key", secret) for _ in range(2)]
+    gates = [stage.gateway("--tls-cert", secret, "--tls-key", secret) for _ in range(2)]
     fails(stage.client(*gates, user=user, password="secret").put(key=key, value="0"), "Unavailable", "CERTIFICATE")
     plain = stage.client(types.SimpleNamespace(http=gates[0].http.replace("https", "http")))
     fails(plain.get(key=key, timeout=3), "Unavailable")
@@ -877,6 +886,7 @@ SLOW = [
     a_holder_outlasts_its_ttl_while_gateways_fail,
     a_holder_that_is_cut_off_knows_before_another_gets_the_lock,
     an_election_has_one_leader_and_fences_the_deposed,
+    a_released_leader_writes_nothing_and_a_counter_can_expire,
     a_copy_gets_each_transaction_whole_and_once_while_gateways_fail,
     a_plain_watch_lists_again_after_a_gap,
     a_transaction_goes_on_in_a_snapshot_only_if_that_agrees_with_its_reads,

@@ -20,6 +20,8 @@ export class Hold {
     const controller = new AbortController();
     const patience = Math.min(gateways.patience, PATIENCE * ttl);
     this.token = token;
+    /** Only the client reads this. */
+    this.wasReleased = false;
     /** @private */
     this.gateways = () => gateways; // A hold that is logged must not show the password.
     gateways.holds.add(this);
@@ -57,6 +59,7 @@ export class Hold {
    * @param {unknown} options */
   async release(options = {}) {
     takesNone('hold.release', options);
+    this.wasReleased = true;
     this.end('it was released');
     const { cleanUps, holds } = this.gateways();
     await this.send('DELETE', this.left(1), new Call(cleanUps)).catch(() => {});

@@ -4,10 +4,10 @@
 import asyncio
 import inspect
 import math
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
-from ._forms import awaited, streamed
+from ._forms import awaited, held, listed, streamed
 from ._holds import Leadership, Lock
 from ._operations import Operations
 from ._transact import Transaction
@@ -27,7 +27,7 @@ class AsyncTransaction:
 
     get = awaited(Transaction.get)
     mget = awaited(Transaction.mget)
-    items = awaited(Transaction.items)
+    items = listed(Transaction.items)
 
 
 class Client(Operations):
@@ -106,9 +106,9 @@ class AsyncClient:
     drop_program = awaited(Operations.drop_program)
     list_programs = awaited(Operations.list_programs)
     show_program = awaited(Operations.show_program)
-    lock = awaited(Operations.lock)
-    lease = awaited(Operations.lease)
-    elect = awaited(Operations.elect)
+    lock = held(Operations.lock)
+    lease = held(Operations.lease)
+    elect = held(Operations.elect)
     items = streamed(Operations.items)
     history = streamed(Operations.history)
     watch = streamed(Operations.watch)
@@ -135,7 +135,7 @@ class AsyncClient:
                 if not task.get_loop().is_closed():
                     task.cancel()
             value = task.result()
-            if inspect.iscoroutine(value) or inspect.isasyncgen(value):
+            if isinstance(value, Coroutine) or inspect.isasyncgen(value):
                 raise TypeError("the function of transact has returned work instead of awaiting it")
             return value
 

@@ -9,6 +9,7 @@ import asyncio
 import functools
 import inspect
 import sys
+import types
 import weakref
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
@@ -16,10 +17,12 @@ from contextlib import suppress
 from typing import Any, Concatenate, Literal, ParamSpec, TypeVar, cast
 
 from ._errors import Unavailable
+from ._holds import Hold
 from ._waits import block
 
 P = ParamSpec("P")
 T = TypeVar("T")
+H = TypeVar("H", bound=Hold)
 
 
 def describe_as(method: Callable[..., Any], form: Any) -> None:
@@ -61,6 +64,78 @@ def awaited(
 
     describe_as(method, run)
     return run
+
+
+class Pending(Coroutine[Any, Any, T]):
+    """A coroutine to which a subclass adds a second way to take its result."""
+
+    def __init__(self, work: Coroutine[Any, Any, T]) -> None:
+        self._work = work
+
+    def __await__(self) -> Generator[Any, None, T]:
+        return self._work.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._work.send(value)
+
+    def throw(self, *error: Any) -> Any:  # type: ignore[override]
+        return self._work.throw(*error)
+
+    def close(self) -> None:
+        self._work.close()
+
+
+class PendingHold(Pending[H]):
+    """`async with` takes the hold, and releases it afterwards."""
+
+    async def __aenter__(self) -> H:
+        self._hold = await self._work
+        return self._hold
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self._hold.arelease()
+
+
+class PendingList(Pending[list[T]]):
+    """`async for` goes through the list."""
+
+    async def __aiter__(self) -> AsyncGenerator[T, None]:
+        for element in await self._work:
+            yield element
+
+
+class PendingForm(functools.partial[Any]):
+    """Wraps the coroutine of an async method in `kind`.
+
+    `inspect` and mocks see through a partial, so the method stays a coroutine function for them.
+    """
+
+    kind: Callable[[Any], Any]
+
+    def __get__(self, instance: object, owner: object = None) -> Any:
+        return self.func if instance is None else types.MethodType(self, instance)
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        return self.kind(self.func(*args, **kwargs))
+
+
+def pending(method: Callable[..., Any], kind: Callable[[Any], Any]) -> Any:
+    form = PendingForm(awaited(method))
+    form.kind = kind
+    describe_as(method, form)
+    return form
+
+
+def held(
+    method: Callable[Concatenate[Any, P], H],
+) -> Callable[Concatenate[Any, P], PendingHold[H]]:
+    return cast(Callable[..., Any], pending(method, PendingHold))
+
+
+def listed(
+    method: Callable[Concatenate[Any, P], list[T]],
+) -> Callable[Concatenate[Any, P], PendingList[T]]:
+    return cast(Callable[..., Any], pending(method, PendingList))
 
 
 def streamed(

@@ -137,6 +137,12 @@ class Leadership(Lease):
     """The lease of an election's winner. `guard` holds in a transaction until it is deposed."""
 
     guard: tuple[str, Data, str]
+    _has_resigned = False
+
+    def release(self) -> None:
+        """End it. Requests that it fences from now on raise Lost."""
+        self._has_resigned = self._process == os.getpid()
+        super().release()
 
 
 def token_of(hold: Hold | None) -> str | None:

@@ -27,6 +27,31 @@ class Runtime(unittest.TestCase):
                     self.assertEqual(found, [inspect.iscoroutinefunction(method)] * 3, (kind, name))
         self.assertRaises(TypeError, mock.create_autospec(kvclient.Client, instance=True).get, "a", colour="red")
 
+    def test_holds_and_ranges_take_both_forms(self) -> None:
+        async def count(tx: kvclient.AsyncTransaction) -> Any:
+            return [row.key async for row in tx.items()], len(await tx.items()), len(await asyncio.create_task(tx.items()))
+
+        async def forget(tx: kvclient.AsyncTransaction) -> Any:
+            return tx.items()
+
+        async def main() -> None:
+            async with kvclient.AsyncClient(GATE) as kv:
+                for take, *arguments in (kv.lock, "forms"), (kv.lease, 60), (kv.elect, "forms", "me"):
+                    self.assertTrue(inspect.iscoroutinefunction(take))
+                    async with take(*arguments) as first:
+                        self.assertTrue(first.held)
+                    async with await take(*arguments) as second:
+                        self.assertFalse(first.held)
+                    await (await asyncio.create_task(take(*arguments))).arelease()
+                    await (await asyncio.wait_for(take(*arguments), 60)).arelease()
+                    self.assertFalse(second.held)
+                await kv.put("forms/a", "1")
+                self.assertEqual(await kv.transact(count, prefix="forms/"), ([b"forms/a"], 1, 1))
+                with self.assertRaises(TypeError):
+                    await kv.transact(forget)
+
+        asyncio.run(main())
+
     def test_a_loop_without_add_reader_reuses_its_threads(self) -> None:
         async def main() -> None:
             async with kvclient.AsyncClient(GATE) as kv:

@@ -1,4 +1,5 @@
 """The calls and options that the application draws, and the check that the packages have no others."""
+import os
 import inspect
 import json
 import re
@@ -50,7 +51,7 @@ EXEMPT = {
 }
 # These are Go's names for a call or an option of the table.
 GO_NAMES = {
-    "List": "items", "ListAt": "items at", "WatchSince": "watch since", "tx.List": "tx.items", "tx.PutTTL": "tx.put ttl",
+    "IncrWith": "incr", "List": "items", "ListAt": "items at", "WatchSince": "watch since", "tx.List": "tx.items", "tx.PutTTL": "tx.put ttl",
     "tx.PutKeepTTL": "tx.put keep_ttl", "TTL": "put ttl", "KeepTTL": "put keep_ttl", "WithLease": "put lease", "WithLock": "put lock",
     "WithLeader": "txn leader", "IfVersion": "put if_version", "IfAbsent": "put if_absent", "Stale": "get stale", "At": "get at",
     "txn Then": "txn", "txn Else": "txn otherwise", "lock Keys": "lock", "items Prefix": "items", "watch Prefix": "watch",
@@ -59,7 +60,7 @@ GO_STRUCTS = {"Config": "client", "Range": "items", "Watching": "watch", "Lockin
 
 
 def options_of(call, language):
-    if call == "incr" and language != "javascript" or call == "history" and language == "go":
+    if call == "incr" and language != "javascript" and "KV_RELEASED" in os.environ or call == "history" and language == "go":
         return []
     return [option for option in CALLS[call] if (option, language) != ("page", "go")]
 
