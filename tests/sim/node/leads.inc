@@ -6,7 +6,7 @@
 {"alarm_ignored", 254}, /* 1 of 4 */
 {"always_settled", 1}, /* 3 of 4 */
 {"backlog_goes_first", 45}, /* 1 of 4 */
-{"bc11_uses_lent_key", 69}, /* 0 of 4 */
+{"bc11_uses_lent_key", 3}, /* 0 of 4 */
 {"bc3_lender_lets_go", 21}, /* 4 of 4 */
 {"bc3_lent_date_ignored", 24}, /* 1 of 4 */
 {"bc3_lent_value_ignored", 2}, /* 3 of 4 */

@@ -114,7 +114,7 @@
     X(BC3_TAG_NOT_HELD, "bc3_tag_not_held", 100)                                                   \
     X(BC5_REMOVAL_NOT_REPORTED, "bc5_removal_not_reported", 100)                                   \
     X(BC3_LENT_VALUE_IGNORED, "bc3_lent_value_ignored", 100)                                       \
-    X(BC11_USES_LENT_KEY, "bc11_uses_lent_key", 600)                                               \
+    X(BC11_USES_LENT_KEY, "bc11_uses_lent_key", 200)                                               \
     X(RC2_RECEIPT_IGNORED, "rc2_receipt_ignored", 50)                                              \
     X(Q13_LENT_DATE_DROPPED, "q13_lent_date_dropped", 200)                                         \
     X(BC3_LENT_DATE_IGNORED, "bc3_lent_date_ignored", 200)                                         \

@@ -27,6 +27,7 @@
 static kv_slice verified_tag; /* empty: no tag has the mode `verify` */
 
 struct call {
+    bool lender_follows; /* The next call is on the tag of the first key that this one writes. */
     struct script script;
     struct {
         uint32_t key, to;
@@ -121,9 +122,13 @@ static uint32_t draw_borrowed_key(void)
 static void draw_step(struct call *call, uint32_t i, struct tag tag)
 {
     struct script_step *step = &call->script.steps[i];
-    const bool lists = os_one_in(3);
-    const uint32_t key =
+    const bool is_of_lender = call->lender_follows && i == 0;
+    const bool lists = !is_of_lender && os_one_in(3);
+    uint32_t key =
         lists || !call->borrows ? (uint32_t)os_between(tag.from, tag.to - 1) : draw_borrowed_key();
+    if (is_of_lender && key >= tag.from && key < tag.to) {
+        key = tag.to % SERIAL_KEYS;
+    }
     call->spans[i].key = key;
     if (lists) {
         call->spans[i].to = (uint32_t)os_between(key + 1, tag.to);
@@ -134,7 +139,7 @@ static void draw_step(struct call *call, uint32_t i, struct tag tag)
         (void)snprintf(step->to, sizeof step->to, "t%c", '0' + (int)call->spans[i].to);
         return;
     }
-    step->kind = os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
+    step->kind = !is_of_lender && os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
     step->number = step->kind == SCRIPT_GET || os_one_in(4) ? 0 : values_new(call->script.end_ms);
     if (step->number != 0 && call->script.end_ms != 0) {
         contenders.dated = key;
@@ -268,20 +273,39 @@ static void draw_newer_options(struct call *call)
     }
 }
 
+/* [BC11] Let a call's loan begin, and return the tag of one of its keys. */
+static struct tag await_loan(kv_client *client, const struct call *call)
+{
+    const uint64_t until = os.now + os_between(0, call->script.pause_us / 2);
+    while (os.now < until && kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, 1 + (int)((until - os.now) / OS_MS));
+    }
+    return tag_of(call->spans[0].key);
+}
+
 void scripts_run(kv_client *client)
 {
     struct call calls[CALLS_AT_ONCE_MAX] = {0};
-    const struct tag tag = any_tag();
-    const bool is_verified = kv_slice_equal(tag.name, verified_tag);
-    const bool borrows = os_one_in(2) && !is_verified;
+    struct tag tag = any_tag();
+    bool borrows = os_one_in(2);
+    const bool calls_lender = borrows && os_one_in(2);
     programs_maybe_replace(client);
-    for (uint64_t c = os_between(0, CALLS_AT_ONCE_MAX - 1); c < CALLS_AT_ONCE_MAX; c++) {
+    const uint64_t first = os_between(0, CALLS_AT_ONCE_MAX - 1 - calls_lender);
+    for (uint64_t c = first; c < CALLS_AT_ONCE_MAX; c++) {
         struct call *call = &calls[c];
+        if (calls_lender && c == first + 1) {
+            tag = await_loan(client, &calls[first]);
+            borrows = os_one_in(3);
+        }
+        const bool is_verified = kv_slice_equal(tag.name, verified_tag);
         const uint32_t count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX);
-        call->borrows = borrows;
+        call->borrows = borrows && !is_verified;
+        call->lender_follows = call->borrows && calls_lender && c == first;
         call->refuses = count < SCRIPT_STEPS_MAX && os_one_in(12);
         call->script.sleep_us = (uint32_t)os_spread(1, 1000);
-        call->script.pause_us = (uint32_t)draw_pause_us();
+        call->script.pause_us =
+            (uint32_t)(call->lender_follows ? os_between(20 * OS_MS, 200 * OS_MS)
+                                            : draw_pause_us());
         call->script.version_min = programs_version();
         call->status = KV_UNAVAILABLE;
         if (kv_client_level(client) >= WIRE_LEVEL_RECEIPTS) {
@@ -296,7 +320,7 @@ void scripts_run(kv_client *client)
         call->operation = (struct serial_operation){.what = "call", .began = record_moment()};
         call->op = (kv_op){KV_OP_CALL,
                            .key = kv_bytes_of(tag.name.data, tag.name.size),
-                           .expect = is_verified
+                           .expect = is_verified || (calls_lender && c > first)
                                          ? kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT))
                                          : programs_draw_name(PROCEDURES_SCRIPT),
                            .value = kv_bytes_of(&call->script, sizeof call->script),
