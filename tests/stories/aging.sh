@@ -22,6 +22,9 @@ rest() { # NAME: a client that writes once, and again when its descriptor is clo
 
 make_clock
 [ -n "$shim" ] || skip "there is no clock shim"
+write_clock $((48 * 3600))
+cp "$work/clock" "$work/wrong"
+write_clock 0
 export KVD_OPTIONS=--unsafe-no-sync
 start --nodes 3 --partitions 2 --tags
 expect 0 kvctl partition add
@@ -69,12 +72,18 @@ pass_clients 200 1000 close
 expect 0 kvctl keep-history app/ --off --forget
 for prefix in app/ passing: idle; do expect 0 kvctl delete --prefix "$prefix"; done
 
-say "killed clients keep within the budget, and go after 25 hours"
+say "killed clients keep within the budget, outlast one wrong clock, and go after 25 hours"
 await 60 is_below $((new_bytes + 5000000))
-write_clock $((24 * 3600))
-pass_clients 1 0 close
-expect 0 kvctl delete --prefix app/
+CLOCK_SHIM="$work/wrong" LD_PRELOAD="$shim" expect 0 kvctl cluster restart 1
+lead 0 --to 1
+pass_clients 1 1 close
+sleep 3 # Real time must pass, for the oracle's next list.
 expect 0 has_sessions '>= 200'
+write_clock $((24 * 3600))
+pass_clients 1 1 close
+sleep 3
+expect 0 has_sessions '>= 200'
+expect 0 kvctl delete --prefix passing:
 write_clock $((26 * 3600))
 expect 0 kvctl put last 1
 expect 0 kvctl delete last

@@ -43,7 +43,7 @@ int main(int argc, char **argv)
     if (argc != 5) {
         return 2;
     }
-    const long clients = atol(argv[2]), writes = atol(argv[3]);
+    const long clients = strtol(argv[2], NULL, 10), writes = strtol(argv[3], NULL, 10);
     for (long i = 0; i < clients; i++) {
         int failed = 0;
         if (strcmp(argv[4], "close") == 0) {

@@ -13,6 +13,9 @@
 /* After a full entry the next one follows sooner, with time for clients in between. */
 #define STEP_US 50000
 
+/* A group that delivers nothing gets another entry only after this time, so that few pile up. */
+#define AGAIN_US 30000000
+
 /* An unchanged list is repeated at doubling intervals up to this one, since it may have been
  * lost, and since sessions age. */
 #define REPEAT_US_MAX 60000000
@@ -65,6 +68,7 @@ void engine_aging_restart(struct engine *engine)
     const bool checks = engine->leads && engine->level.number >= WIRE_LEVEL_AGING;
     aging->at = checks ? kv_instant_add(engine->now, CHECK_US) : KV_INSTANT_NEVER;
     aging->is_settled = false;
+    aging->again_at = engine->now;
     aging->repeat_us = 0;
 }
 
@@ -360,6 +364,7 @@ static void order_choice(struct engine *engine, struct choice *choice)
         wire_release_append(body, pairs[i]);
     }
     engine_release_order(engine, kv_buffer_slice(body));
+    engine->releases.aging.again_at = kv_instant_add(engine->now, AGAIN_US);
 }
 
 void engine_aging_check(struct engine *engine, const struct wire_directory *directory)
@@ -369,7 +374,7 @@ void engine_aging_check(struct engine *engine, const struct wire_directory *dire
     aging->at = kv_instant_add(engine->now, CHECK_US);
     if (kv_timestamp_compare(aging->serial, engine->serial) != 0) {
         aging->serial = engine->serial;
-        aging->serial_at = engine->now;
+        aging->serial_at = aging->again_at = engine->now;
     }
     const uint32_t partitions = directory != NULL ? directory->partitions : 0;
     if (engine->machine.ops->sessions != NULL) {
@@ -378,7 +383,8 @@ void engine_aging_check(struct engine *engine, const struct wire_directory *dire
     const uint64_t budget = aging->limits.slots_max / MIN(MAX(partitions, 1), SHARES_MAX);
     const uint64_t slots = engine->sessions.slots;
     const uint64_t excess = slots > budget ? slots - budget / 2 : 0;
-    if (aging->list.size == 0 || (aging->is_settled && excess == 0)) {
+    if (aging->list.size == 0 || (aging->is_settled && excess == 0) ||
+        !kv_instant_reached(aging->again_at, engine->now)) {
         return;
     }
     struct choice choice = {0};

@@ -44,6 +44,7 @@ struct engine_aging {
     struct kv_buffer list; /* the last one that has arrived; empty: none */
     struct kv_buffer body; /* the last RELEASE, which the effects of a step borrow */
     bool is_settled;       /* no session in the table has ended by that list */
+    kv_instant again_at;   /* before then, another RELEASE needs a delivery first */
     bool is_behind;        /* the last RELEASE was full */
     kv_timestamp serial;   /* the engine's at the last check */
     kv_instant serial_at;  /* when a check first saw that serial */

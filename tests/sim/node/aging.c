@@ -78,13 +78,27 @@ OS_WRAP(oracle_session_close, void,
     __real_oracle_session_close(sessions, session);
 }
 
-/* A restored cluster has no open session, even if its clocks are behind those of the old one. */
-OS_WRAP(engine_begin_anew, enum status,
-        (struct engine * engine, kv_timestamp cut, kv_timestamp anew), (engine, cut, anew))
+/* A restored or salvaged cluster has no open session, even if its clocks are behind the old ones. */
+static void close_all(void)
 {
     for (uint32_t i = 0; i < registered_count; i++) {
         registered[i].is_closed = true;
     }
+}
+
+OS_WRAP(engine_abandon, uint32_t,
+        (struct engine * engine, kv_timestamp anew, void (*tell)(void *context, kv_slice body),
+         void *context),
+        (engine, anew, tell, context))
+{
+    close_all();
+    return __real_engine_abandon(engine, anew, tell, context);
+}
+
+OS_WRAP(engine_begin_anew, enum status,
+        (struct engine * engine, kv_timestamp cut, kv_timestamp anew), (engine, cut, anew))
+{
+    close_all();
     return __real_engine_begin_anew(engine, cut, anew);
 }
 

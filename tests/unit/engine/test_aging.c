@@ -158,6 +158,23 @@ CASE(a_list_that_was_lost_comes_again)
     assert_int_equal(sessions_in(together, 1), 0);
 }
 
+CASE(a_group_that_delivers_nothing_gets_no_pile_of_entries)
+{
+    struct together *together = *state;
+    struct together_member *leader = together_leader(together, 1);
+    order_level(together, WIRE_LEVEL_AGING);
+    come_and_go(together, 1);
+    run_for(together, SECOND_US / 2);
+    const uint32_t entries = together->logs[1].count;
+    for (int second = 0; second < 20; second++) {
+        together->now.us += SECOND_US;
+        together_tick(together, together_leader(together, 0));
+        deliver_from_to(together, 0, 1);
+        together_tick(together, leader);
+    }
+    assert_int_equal(together->logs[1].count - entries, 1);
+}
+
 CASE(a_killed_client_is_forgotten_after_25_hours_also_in_an_idle_cluster)
 {
     struct together *together = *state;
