@@ -4,13 +4,20 @@
 
 /* [Raft thesis 4.2.3] A member that believes in a live leader does not help to depose it; a
  * leader judges by its own check-quorum. The old leader's own wish (transfer) overrides that.
- * A follower believes for as long as it would not stand itself, so also during a slow transfer. */
-static bool raft_protects_leader(const struct raft *raft)
+ * A follower believes for as long as it would not stand itself, so also during a slow transfer.
+ * But the kernel of a leader that hangs goes on sending. A candidate with a longer log has got that
+ * transfer already, and then silence. */
+static bool raft_protects_leader(const struct raft *raft, const struct wire_vote_request *request)
 {
     if (raft->role == RAFT_LEADER) {
         return true;
     }
-    return raft->leader.value != 0 && !kv_instant_reached(raft->election_at, raft->now);
+    const kv_instant until =
+        request->last_index.value > raft->log.last.value
+            ? kv_instant_min(raft->election_at,
+                             kv_instant_add(raft->heard_at, raft->settings.election_timeout_us))
+            : raft->election_at;
+    return raft->leader.value != 0 && !kv_instant_reached(until, raft->now);
 }
 
 /* [Raft thesis 3.6.1] Its log has at least what ours has: later last term, or equal terms and no
@@ -45,7 +52,7 @@ static void raft_send_vote_reply(struct raft *raft, kv_node_id to, kv_term term,
 static void raft_on_pre_vote_request(struct raft *raft, kv_node_id from,
                                      const struct wire_vote_request *request)
 {
-    bool protects = raft_protects_leader(raft) && !request->transfer;
+    bool protects = raft_protects_leader(raft, request) && !request->transfer;
     bool newer = request->term.value > raft->term.value ||
                  (request->term.value == raft->term.value && raft->term_leader.value == 0 &&
                   (raft->vote.value == 0 || kv_node_equal(raft->vote, from)));
@@ -84,7 +91,7 @@ void raft_on_vote_request(struct raft *raft, const struct wire_message *message)
         return;
     }
     if (request->term.value > raft->term.value && !request->transfer &&
-        raft_protects_leader(raft)) {
+        raft_protects_leader(raft, request)) {
         RAFT_TRACE(raft, TRACE_DECISION, "%u asks for term %llu, leader %u is alive -> ignored",
                    from.value, (unsigned long long)request->term.value, raft->leader.value);
         return;

@@ -161,7 +161,9 @@ static void step_members(struct node *node, kv_node_id peer, struct net_flow flo
     const struct raft_link told = {.full = link->full,
                                    .crowded = link->crowded,
                                    .behind = flow.behind,
-                                   .arriving = flow.arriving};
+                                   .arriving = flow.arriving,
+                                   .passed_at =
+                                       node->membership->pings.mesh.of[peer.value].passed_at};
     for (uint32_t i = 0; i < node->member_count; i++) {
         (void)node_step_raft(
             node, &node->members[i],

@@ -162,6 +162,7 @@ void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wir
                                         .retransmissions = peer->retransmissions};
     }
     peer->told = *ping;
+    peer->passed_at = peer->heard_at.us == 0 ? now : peer->heard_at;
     peer->heard_at = now;
     if (ping->echo_us <= peer->echoed_us || ping->echo_us < mesh->started.us ||
         ping->echo_us > now.us) {

@@ -50,8 +50,10 @@ struct node_mesh_traffic {
 struct node_mesh_peer {
     struct wire_ping told; /* the peer's last PING */
     kv_instant heard_at;   /* arrival of that PING */
-    uint64_t echoed_us;    /* our latest PING that the peer has echoed since its start; 0: none */
-    uint32_t unanswered;   /* ticks since that echo */
+    kv_instant
+        passed_at;       /* arrival of the PING before it, or of the first since the peer's start */
+    uint64_t echoed_us;  /* our latest PING that the peer has echoed since its start; 0: none */
+    uint32_t unanswered; /* ticks since that echo */
     uint32_t sample_count;
     uint32_t samples_us[NODE_MESH_SAMPLES];
     struct node_mesh_traffic counted; /* the counts at the last tick */

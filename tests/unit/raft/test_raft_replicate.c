@@ -516,6 +516,32 @@ static void a_follower_that_receives_from_its_leader_elects_no_other(void **stat
     cluster_close(&cluster);
 }
 
+static void bytes_do_not_keep_a_leader_from_a_candidate_that_has_them(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster.cut[1][3] = true;
+    cluster_propose(&cluster, 1, 1);
+    cluster_settle(&cluster);
+    cluster_isolate(&cluster, 1, true);
+    run_with_bytes_for_3(2);
+    assert_int_equal(raft_role(cluster_raft(&cluster, 2)), RAFT_LEADER);
+    cluster_close(&cluster);
+}
+
+static void bytes_do_not_keep_a_leader_whose_node_sends_only_pings(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster_crash(&cluster, 1, 0);
+    for (int i = 0; i < 12; i++) {
+        tell_link(3, 1, (struct raft_link){.arriving = true, .passed_at = cluster.now});
+        cluster_run(&cluster, CLUSTER_ELECTION_US / 4);
+    }
+    assert_in_range(cluster_leader(&cluster), 2, 3);
+    cluster_close(&cluster);
+}
+
 static void bytes_of_other_groups_do_not_keep_a_former_leader_from_its_votes(void **state)
 {
     (void)state;
@@ -559,6 +585,8 @@ int main(void)
         cmocka_unit_test(a_full_link_carries_heartbeats_and_no_entries_until_it_is_free),
         cmocka_unit_test(bytes_that_move_keep_a_leader_and_only_while_they_do),
         cmocka_unit_test(a_follower_that_receives_from_its_leader_elects_no_other),
+        cmocka_unit_test(bytes_do_not_keep_a_leader_from_a_candidate_that_has_them),
+        cmocka_unit_test(bytes_do_not_keep_a_leader_whose_node_sends_only_pings),
         cmocka_unit_test(bytes_of_other_groups_do_not_keep_a_former_leader_from_its_votes),
         cmocka_unit_test(a_former_leader_that_asks_for_votes_is_protected_no_longer),
         cmocka_unit_test(a_late_request_from_the_leaders_own_election_keeps_the_leader),
