@@ -5,7 +5,7 @@
  *      or removes the other users. Only then does it copy passwords, because the target's admins
  *      can read their hashes. A password that differs ends before its user gets other rights, and a
  *      new user gets no rights until the source's revocation holds. The mirror's own user keeps its
- *      rights and certificates. No hash goes from a cluster with mutual TLS to one without.
+ *      rights and certificates. No hash goes to where somebody new can read it.
  *
  * Tests. tests/system/test_mirror.py */
 #include "client/lib/admin/kv_users.h"
@@ -61,6 +61,30 @@ static void change(struct round *round, enum wire_user_change kind, struct wire_
     }
 }
 
+/* Only a user that exists can be revoked. */
+static void add_without_keys(struct round *round, kv_slice name)
+{
+    change(round, WIRE_USER_SET,
+           (struct wire_user){name, WIRE_USER_READER, .prefix_count = 1,
+                              .prefixes = {kv_slice_of_text(NO_KEYS)}},
+           /* done */ NULL);
+}
+
+/* The target may never have had the user, and yet trust its certificates. */
+static void copy_removals(struct round *round)
+{
+    const struct wire_user *user = NULL;
+    for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
+        const struct wire_user own = find(&round->target, user->name);
+        if (user->role == WIRE_USER_NONE && own.role == WIRE_USER_NONE &&
+            own.since_us < user->since_us) {
+            add_without_keys(round, user->name);
+            change(round, WIRE_USER_REMOVE,
+                   (struct wire_user){.name = user->name, .since_us = user->since_us}, "removed");
+        }
+    }
+}
+
 static void copy_rights(struct round *round, struct wire_user user)
 {
     const struct wire_user own = find(&round->target, user.name);
@@ -69,10 +93,7 @@ static void copy_rights(struct round *round, struct wire_user user)
         return;
     }
     if (own.role == WIRE_USER_NONE && own.since_us < user.since_us) {
-        change(round, WIRE_USER_SET,
-               (struct wire_user){user.name, WIRE_USER_READER, .prefix_count = 1,
-                                  .prefixes = {kv_slice_of_text(NO_KEYS)}},
-               /* done */ NULL);
+        add_without_keys(round, user.name);
         change(round, WIRE_USER_ROTATE, revoked, /* done */ NULL);
     } else if (own.hash.size > 0 && !kv_slice_equal(own.hash, user.hash)) {
         change(round, WIRE_USER_ROTATE, (struct wire_user){.name = user.name}, /* done */ NULL);
@@ -104,24 +125,40 @@ static void remove_others(struct round *round)
     }
 }
 
+/* Return who could read the source's hashes at the target but not at the source, or NULL. */
+static const char *find_reader_of_hashes(const struct round *round)
+{
+    const struct mirror_options *options = &round->mirror->options;
+    const enum wire_user_role role = find(&round->source, round->own).role;
+    if (kv_has_identity(options->source) && !kv_requires_identity(options->target)) {
+        return "anybody, because it does not require mutual TLS";
+    }
+    return round->own.size > 0 && role != WIRE_USER_NONE && role != WIRE_USER_ADMIN
+               ? "the mirror's own user, who is no admin at the source"
+               : NULL;
+}
+
 static void copy_passwords(struct round *round)
 {
-    const bool is_exposed = kv_has_identity(round->mirror->options.source) &&
-                            !kv_has_identity(round->mirror->options.target);
     const struct wire_user *user = NULL;
+    const char *reader = NULL;
+    bool has_looked = false;
     for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
         const struct wire_user own = find(&round->target, user->name);
-        if (user->role == WIRE_USER_NONE || own.role == WIRE_USER_NONE ||
+        if (user->role == WIRE_USER_NONE || !have_same_rights(&own, user) ||
             kv_slice_equal(own.hash, user->hash)) {
             continue;
         }
-        if (is_exposed && !round->mirror->has_withheld_passwords) {
+        reader = has_looked ? reader : find_reader_of_hashes(round);
+        has_looked = true;
+        if (reader != NULL && !round->mirror->has_withheld_passwords) {
             round->mirror->has_withheld_passwords = true;
-            mirror_say(round->mirror, MIRROR_WARNING,
-                       "passwords are not copied, because anybody could read their hashes at a "
-                       "target without mutual TLS; secure the target first");
+            mirror_say(
+                round->mirror, MIRROR_WARNING,
+                "passwords are not copied, because their hashes could be read at the target by %s",
+                reader);
         }
-        if (!is_exposed) {
+        if (reader == NULL) {
             change(round, WIRE_USER_ROTATE, (struct wire_user){user->name, .hash = user->hash},
                    "copied the password of");
         } else if (own.hash.size > 0) {
@@ -145,6 +182,7 @@ kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
     copy_all_rights(&round, /* of_admins */ true);
     copy_all_rights(&round, /* of_admins */ false);
     remove_others(&round);
+    copy_removals(&round);
     if (round.status == KV_OK) {
         wire_users_close(&round.target);
         round.status = kv_users_fetch(mirror->options.target, &round.target);

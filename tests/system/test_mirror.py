@@ -586,8 +586,10 @@ class Surprises(Case):
         for name in "copier", "back":
             target(f"keygen user {name}")
         for line in ("password leaked <<<new", "add wide --role writer --prefix a/", "add chief --role reader", "rotate back",
-                     "add new --role writer --password <<<secret"):
+                     "add new --role writer --password <<<secret", "add gone --role reader"):
             source(f"user {line}")
+        target("keygen user gone")
+        source("user remove gone")
         identity = f"--identity={target}/keys/user-%s.pem"
         copy = f"mirror {source} --once --copy-users {identity % 'copier'} --source-identity={source}/keys/user-admin.pem"
         self.exits(2, target, copy + " --prefix a/", "use --revoke")
@@ -598,6 +600,12 @@ class Surprises(Case):
         self.exits(3, target, f"get a/key {identity % 'wide'}")
         for name, line in ("wide", "get other"), ("chief", "user add mole --role admin"), ("back", "get a/key"):
             self.exits(7, target, f"{line} {identity % name}")
+        target("user add gone --role reader")
+        self.exits(7, target, f"get a/key {identity % 'gone'}")
+        source("user add copier --role reader --password <<<weak")
+        source("user password new <<<newer")
+        said = self.exits(0, target, copy, "the mirror's own user, who is no admin at the source")
+        self.assertNotIn("copied the password", said)
 
     def test_a_promotion_lists_users_without_their_password_and_copying_replaces_the_last_admin(self) -> None:
         east, west = self.pair()

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mirror: the arguments, questions and output of `kvctl mirror` and `kvctl promote`. */
+#include "client/lib/admin/kv_users.h"
 #include "client/mirror/mirror.h"
 
 #include <inttypes.h>
@@ -288,8 +289,10 @@ static enum kvctl_exit confirm_overwrite(struct run *run, const struct mirror_pl
     struct mirror_counts counts;
     char clusters[TEXT_BYTES];
     (void)snprintf(clusters, sizeof clusters,
-                   "the keys of the TARGET %s (id %016" PRIx64 ") with those of the SOURCE %s (id "
+                   "the keys%s of the TARGET %s (id %016" PRIx64
+                   ") with those of the SOURCE %s (id "
                    "%016" PRIx64 ")",
+                   run->settings.copies_users ? " and users" : "",
                    target->file != NULL ? target->file : target->list, plan->target_id,
                    run->settings.source_name, plan->source_id);
     if (isatty(STDIN_FILENO) != 1 || isatty(STDERR_FILENO) != 1) {
@@ -325,6 +328,12 @@ static enum kvctl_exit copy(struct run *run)
         if (code != KVCTL_EXIT_OK) {
             return code;
         }
+    }
+    if (run->settings.copies_users && !kv_has_identity(run->settings.source) &&
+        kv_has_identity(run->settings.target)) {
+        kvctl_warn(run->options,
+                   "mirror: the source has no mutual TLS, so anybody can add an admin there, and "
+                   "--copy-users adds it to the target; secure the source");
     }
     status = mirror_run(run->mirror, &facts);
     if (status != KV_OK) {

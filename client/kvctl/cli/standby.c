@@ -203,7 +203,7 @@ static void judge_mirror(void *context, kv_slice prefix, const struct mirror_fac
                                  name));
     } else if (json_array_size(differences) > 0) {
         add_finding(judging->health, PROBLEM_MIRROR_DIFFERS,
-                    json_sprintf("%s does not copy users and settings, and they differ; 'kvctl "
+                    json_sprintf("%s does not copy some users or settings, and they differ; 'kvctl "
                                  "mirror' lists the commands that mend that",
                                  name));
     }

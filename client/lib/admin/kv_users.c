@@ -11,6 +11,7 @@
 #include "client/lib/admin/kv_inspect.h"
 #include "client/core/client_parts.h"
 #include "client/lib/kv_internal.h"
+#include "multicast/base/note.h"
 #include "multicast/base/clock.h"
 #include "multicast/base/note.h"
 
@@ -104,9 +105,30 @@ kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct w
     return status;
 }
 
+/* For nodes that do not answer. */
+#define SECURITY_WAIT_MS 2000
+
 bool kv_has_identity(const kv_client *client)
 {
     return client->keys.loaded != NULL;
+}
+
+bool kv_requires_identity(kv_client *client)
+{
+    kv_cluster_status *status = NULL;
+    uint32_t closed = 0, open = 0;
+    if (!kv_has_identity(client) ||
+        kv_cluster_status_get(client, SECURITY_WAIT_MS, &status) != KV_OK) {
+        return false;
+    }
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const bool is_closed =
+            strcmp(kv_cluster_status_node_note(status, i, NOTE_SECURITY), "keys") == 0;
+        closed += is_closed;
+        open += !is_closed && kv_cluster_status_node(status, i).reachable;
+    }
+    kv_cluster_status_free(status);
+    return closed > 0 && open == 0;
 }
 
 const char *kv_certified_user(const kv_client *client)

@@ -16,6 +16,9 @@ kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct w
 /* Return whether the client uses mutual TLS. */
 bool kv_has_identity(const kv_client *client);
 
+/* Return true if nodes answer, and each of them refuses clients without a certificate. Blocks. */
+bool kv_requires_identity(kv_client *client);
+
 /* Return the user of the client's certificate, or "" if it has no user's certificate. */
 const char *kv_certified_user(const kv_client *client);
 

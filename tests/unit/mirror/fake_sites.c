@@ -361,6 +361,11 @@ const char *kv_certified_user(const kv_client *client)
     return "";
 }
 
+bool kv_requires_identity(kv_client *client)
+{
+    return false;
+}
+
 bool kv_has_identity(const kv_client *client)
 {
     return false;
