@@ -443,6 +443,7 @@ class Outage(Case):
         until(lambda: waiter(*ASK) == address(*place(gate.redis)))
         waiter.send(b"blpop jobs 0\r\n")
         until(lambda: client(gate.redis).info("clients")["blocked_clients"] == 1)
+        self.assertIsNone(client(gate.redis).blpop("jobs", 2))  # By now the first pop is run again periodically.
         kvctl("cluster", "pause", 1, 2, 3)
         self.addCleanup(kvctl, "cluster", "resume", 1, 2, 3)
         self.assertEqual(waiter.file.read(), b"")
