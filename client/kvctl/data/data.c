@@ -123,11 +123,13 @@ enum kvctl_exit kvctl_run_create(const struct kvctl_command *command,
         {"cluster", "cluster start"},   {"backup", "backup"}, {"service", "service deploy"}};
     const char *key = kvctl_arguments_of(command, options).words[0];
     for (size_t i = 0; i < sizeof meant / sizeof meant[0]; i++) {
-        if (strcmp(key, meant[i][0]) == 0) {
+        const size_t size = strlen(meant[i][0]);
+        if (strncmp(key, meant[i][0], size) == 0 &&
+            (key[size] == '\0' || strcmp(key + size, "s") == 0)) {
             kvctl_note(options,
                        "note: 'create' makes only a key, here with the name '%s'; for a %s, see "
                        "'kvctl help %s'",
-                       key, key, meant[i][1]);
+                       key, meant[i][0], meant[i][1]);
         }
     }
     return kvctl_run_data(command, options);

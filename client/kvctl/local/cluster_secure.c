@@ -25,7 +25,7 @@
 #define PAUSE_MS  20
 
 /* This pattern matches the files that keygen writes. */
-#define KEY_FILES "@(authority|node-*|user-*).pem"
+#define KEY_FILES "@(authority|node-*|user-*|gateway-*).pem"
 
 /* As node_config reads. */
 #define FILE_BYTES_MAX ((size_t)1024 * 1024)
@@ -278,6 +278,7 @@ void kvctl_cluster_remove_keys(const struct kvctl_cluster *cluster)
         return;
     }
     remove_matching(keys.text, KEY_FILES "?(.partial)", NULL);
+    remove_matching(keys.text, "ca.crt", NULL);
     (void)rmdir(keys.text);
     if (keys_path_of_id(0, link.text, sizeof link.text) &&
         file_path_parent(&links, link.text, NULL) == STATUS_OK) {

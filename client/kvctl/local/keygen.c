@@ -131,10 +131,11 @@ static bool is_host(const char *text)
     const size_t size = strspn(name, letters);
     const bool is_numeric = name[strspn(name, "0123456789.")] == '\0';
     return inet_pton(AF_INET, text, &address) == 1 || inet_pton(AF_INET6, text, &address) == 1 ||
-           (!is_numeric && size <= HOST_BYTES_MAX && name[size] == '\0');
+           (!is_numeric && strchr(".-", name[0]) == NULL && strstr(name, "..") == NULL &&
+            size <= HOST_BYTES_MAX && name[size] == '\0');
 }
 
-/* The file has the name of the first host, so that each gateway has its own. */
+/* The file has the name of the first host, so that each gateway has its own. `cluster` names a new authority. It is NULL for a cluster with TLS, which has one somewhere. */
 static enum kvctl_exit make_gateway(const struct maker *maker, const char *cluster,
                                     struct kvctl_arguments arguments)
 {
@@ -151,7 +152,8 @@ static enum kvctl_exit make_gateway(const struct maker *maker, const char *clust
                               hosts[i - 1]);
         }
     }
-    const enum kvctl_exit code = maybe_make_authority(maker, cluster);
+    const enum kvctl_exit code =
+        cluster != NULL ? maybe_make_authority(maker, cluster) : KVCTL_EXIT_OK;
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
@@ -314,7 +316,10 @@ static enum kvctl_exit make_for_file(const struct kvctl_options *options,
                           "keygen: certificates are stored beside a cluster file; give --cluster");
     } else if (code == KVCTL_EXIT_OK) {
         code = arguments.count > 0
-                   ? make_named(&maker, target.config->name, arguments)
+                   ? make_named(&maker,
+                                target.config->security == NODE_SECURITY_NONE ? target.config->name
+                                                                              : NULL,
+                                arguments)
                    : kvctl_keygen_missing(options, directory.text, target.config, maker.made);
     }
     kvctl_target_close(&target);
