@@ -101,7 +101,7 @@ check_python() {
     echo "  Python: ${1%%$'\n'*}"
     {
         echo 'import functools, sys, kvclient'
-        [ -z "${KV_SECURE:-}" ] ||
+        [ -z "${KV_SECURE:-}" ] || [[ "$1" == *'"kvctl", "cluster"'* ]] || # That example has a cluster of its own.
             echo "kvclient.Client = functools.partial(kvclient.Client, user='gate', password='$(cat "$KV_CLUSTER/gate/password")')"
         echo 'kv = kvclient.Client(sys.argv[1])'
         echo "$1"

@@ -4,7 +4,7 @@
 import asyncio
 import inspect
 import math
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 from ._forms import awaited, held, listed, streamed
@@ -135,7 +135,7 @@ class AsyncClient:
                 if not task.get_loop().is_closed():
                     task.cancel()
             value = task.result()
-            if isinstance(value, Coroutine) or inspect.isasyncgen(value):
+            if inspect.iscoroutine(value) or inspect.isasyncgen(value):
                 raise TypeError("the function of transact has returned work instead of awaiting it")
             return value
 

@@ -66,19 +66,34 @@ def awaited(
     return run
 
 
-class Pending(Coroutine[Any, Any, T]):
+class Proxy:
+    """Passes for the object that it wraps, so that `inspect` and mocks treat both alike."""
+
+    def __init__(self, work: Any) -> None:
+        self._work = work
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._work, name)
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        return type(self._work)
+
+
+class Pending(Proxy, Coroutine[Any, Any, T]):
     """A coroutine to which a subclass adds a second way to take its result."""
 
-    def __init__(self, work: Coroutine[Any, Any, T]) -> None:
-        self._work = work
+    _work: Coroutine[Any, Any, T]
 
     def __await__(self) -> Generator[Any, None, T]:
         return self._work.__await__()
 
+    __iter__ = __await__
+
     def send(self, value: Any) -> Any:
         return self._work.send(value)
 
-    def throw(self, *error: Any) -> Any:  # type: ignore[override]
+    def throw(self, *error: Any) -> Any:
         return self._work.throw(*error)
 
     def close(self) -> None:
@@ -104,38 +119,30 @@ class PendingList(Pending[list[T]]):
             yield element
 
 
-class PendingForm(functools.partial[Any]):
-    """Wraps the coroutine of an async method in `kind`.
+class PendingForm(Proxy):
+    """An async method whose coroutine is wrapped in `kind`."""
 
-    `inspect` and mocks see through a partial, so the method stays a coroutine function for them.
-    """
-
-    kind: Callable[[Any], Any]
+    def __init__(self, method: Callable[..., Any], kind: Callable[[Any], Any]) -> None:
+        super().__init__(awaited(method))
+        self._kind, self.__doc__ = kind, method.__doc__
 
     def __get__(self, instance: object, owner: object = None) -> Any:
-        return self.func if instance is None else types.MethodType(self, instance)
+        return self._work if instance is None else types.MethodType(self, instance)
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        return self.kind(self.func(*args, **kwargs))
-
-
-def pending(method: Callable[..., Any], kind: Callable[[Any], Any]) -> Any:
-    form = PendingForm(awaited(method))
-    form.kind = kind
-    describe_as(method, form)
-    return form
+        return self._kind(self._work(*args, **kwargs))
 
 
 def held(
     method: Callable[Concatenate[Any, P], H],
 ) -> Callable[Concatenate[Any, P], PendingHold[H]]:
-    return cast(Callable[..., Any], pending(method, PendingHold))
+    return PendingForm(method, PendingHold)
 
 
 def listed(
     method: Callable[Concatenate[Any, P], list[T]],
 ) -> Callable[Concatenate[Any, P], PendingList[T]]:
-    return cast(Callable[..., Any], pending(method, PendingList))
+    return PendingForm(method, PendingList)
 
 
 def streamed(

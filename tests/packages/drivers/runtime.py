@@ -1,5 +1,6 @@
 """What the Python package needs of its runtime. Any supported Python runs this, with a gateway's URL in GATE."""
 import asyncio
+import functools
 import inspect
 import os
 import socket
@@ -37,7 +38,12 @@ class Runtime(unittest.TestCase):
         async def main() -> None:
             async with kvclient.AsyncClient(GATE) as kv:
                 for take, *arguments in (kv.lock, "forms"), (kv.lease, 60), (kv.elect, "forms", "me"):
-                    self.assertTrue(inspect.iscoroutinefunction(take))
+                    self.assertTrue(inspect.iscoroutinefunction(take) and inspect.iscoroutinefunction(functools.partial(take, *arguments)))
+                    self.assertTrue(inspect.iscoroutine(unused := take(*arguments)))
+                    unused.close()
+                    with mock.patch.object(kvclient.AsyncClient, take.__name__, autospec=True) as patched:
+                        await getattr(kv, take.__name__)(*arguments)
+                        patched.assert_awaited_once_with(kv, *arguments)
                     async with take(*arguments) as first:
                         self.assertTrue(first.held)
                     async with await take(*arguments) as second:
