@@ -5,13 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const [source, url, ...numbers] = process.argv.slice(2);
 const [tasks, start, seconds] = numbers.map(Number);
-const { Client } = await import(`${source}/src/index.js`);
-const kv = new Client(url, { timeout: 60000 });
 const isOver = () => Date.now() / 1000 >= start + seconds;
 let commits = 0;
 let passed = 0;
 
-async function caller() {
+async function caller(/** @type {any} */ kv) {
   while (!isOver()) {
     /** @type {number[]} */
     const seen = [];
@@ -27,6 +25,9 @@ async function caller() {
   }
 }
 
-await sleep(Math.max(0, 1000 * start - Date.now()));
-await Promise.all(Array.from({ length: tasks }, caller));
-process.stdout.write(`${commits} ${passed}\n`);
+import(`${source}/src/index.js`).then(async ({ Client }) => {
+  const kv = new Client(url, { timeout: 60000 });
+  await sleep(Math.max(0, 1000 * start - Date.now()));
+  await Promise.all(Array.from({ length: tasks }, () => caller(kv)));
+  process.stdout.write(`${commits} ${passed}\n`);
+});
