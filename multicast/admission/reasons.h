@@ -29,7 +29,7 @@ enum admit_scope { ADMIT_SCOPE_LANE, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST
     X(THREAD,     "procedure",  REQUEST,    true)  /* a thread for its call; key: the line */      \
     X(LOCK,       "lock",       REQUEST,    false) /* an unlock; key: the lock's clock */          \
     X(SNAPSHOT,   "snapshot",   REQUEST,    false) /* the end of a snapshot's pause */             \
-    X(PROPOSAL,   "turn",       REQUEST,    true)  /* another group to begin it, once refused */    \
+    X(PROPOSAL,   "turn",       REQUEST,    true)  /* another group to begin it, once refused */   \
     X(TRANSACTION, "transaction", REQUEST,  false) /* the end of a transaction's turn */
 /* clang-format on */
 

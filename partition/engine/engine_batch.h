@@ -91,8 +91,8 @@ kv_slice engine_tag_name(const struct engine_tag *tag);
  * may be the batch itself. */
 const struct engine_run *engine_tag_first_joint(const struct engine_batch *batch);
 
-/* [BC11] Return whether the batch can run early now. *ret, whose keys have room for `most`, then has
- * those that it must not use; they are borrowed until the next step. */
+/* [BC11] Return whether the batch can run early now. *ret, whose keys have room for `most`, then
+ * has those that it must not use; they are borrowed until the next step. */
 bool engine_tag_can_pass(const struct engine_batch *batch, uint32_t most, struct wire_spared *ret);
 
 /* ---- engine_batch.c ---- */

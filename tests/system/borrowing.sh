@@ -122,7 +122,7 @@ beside_loan() { # This fails if the loan has not begun, or has ended too early.
     local status=$?
     call '{e}' total >"$work/total"
     wait $!
-    return $status
+    return "$status"
 }
 await 60 beside_loan
 same "the other row, and a listing that has the lent key" "2 3" "$(cat "$work/peeked" "$work/total" | xargs)"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_transact: repeats a transaction until it commits. After a conflict, each attempt waits for a
- * turn (kv_tx_turns.c). The body may throw a C++ exception, so this file is compiled with -fexceptions,
- * and cleans up by attributes. */
+ * turn (kv_tx_turns.c). The body may throw a C++ exception, so this file is compiled with
+ * -fexceptions, and cleans up by attributes. */
 #include "client/lib/tx/kv_tx.h"
 #include "client/lib/tx/kv_tx_internal.h"
 

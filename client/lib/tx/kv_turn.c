@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_turn: see the header.
  *
- * TU9.  A client waits in the lines of the partitions that have what it reads, in ascending order of
- *       their numbers. So two transactions never wait for each other.
- * TU10. A writer of several partitions is ordered once any of their leaders admits it. After further
- *       conflicts, the client therefore also asks all other leaders, and waits for them only briefly.
- *       After still more, it asks for the whole tags of what it reads, if its user may. */
+ * TU9.  A client waits in the lines of the partitions that have what it reads, in ascending order
+ *       of their numbers. So two transactions never wait for each other.
+ * TU10. A writer of several partitions is ordered once any of their leaders admits it. After
+ *       further conflicts, the client therefore also asks all other leaders, and waits for them
+ *       only briefly. After still more, it asks for the whole tags of what it reads, if its user
+ *       may. */
 #include "client/lib/tx/kv_turn.h"
 
 #include <string.h>
@@ -227,14 +228,19 @@ static void try_quietly(kv_client *client, void (*work)(kv_client *client, void 
     kv_buffer_close(&taking->scratch);
 }
 
+static bool has_turns(kv_client *client, uint64_t until_us)
+{
+    if (client->sealed == NULL && client->discovery.welcomes == 0) {
+        (void)kv_find_cluster(client, until_us);
+    }
+    return client->sealed == NULL && client_level(client->core).number >= WIRE_LEVEL_TURNS;
+}
+
 struct kv_turn_grant kv_turn_take(kv_client *client, const struct kv_turn_wish *wish)
 {
     struct taking taking = {.wish = wish};
     kv_begin_call(client);
-    if (client->sealed == NULL && client->discovery.welcomes == 0) {
-        (void)kv_find_cluster(client, wish->until_us);
-    }
-    if (client->sealed == NULL && client_level(client->core).number >= WIRE_LEVEL_TURNS) {
+    if (has_turns(client, wish->until_us)) {
         try_quietly(client, take_work, &taking);
     }
     return taking.turn;
@@ -247,9 +253,13 @@ void kv_turn_name(kv_client *client, uint64_t turn)
 
 void kv_turn_end(kv_client *client, struct kv_turn_grant *turn)
 {
-    if (turn->id != 0) {
-        client->turn.named = 0;
-        try_quietly(client, end_work, &(struct taking){.turn = *turn});
-        *turn = (struct kv_turn_grant){0};
+    if (turn->id == 0) {
+        return;
     }
+    client->turn.named = 0;
+    if (has_turns(client, deadline_after(client, ASK_US))) { /* A gateway takes any name. */
+        turn->groups.bits &= kv_group_set_up_to(client_partitions(client->core)).bits;
+        try_quietly(client, end_work, &(struct taking){.turn = *turn});
+    }
+    *turn = (struct kv_turn_grant){0};
 }

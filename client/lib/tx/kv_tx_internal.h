@@ -123,8 +123,8 @@ kv_status kv_tx_fetch(kv_tx *tx, kv_op op, struct kv_variant variant, const kv_r
 kv_status kv_tx_fetch_command(kv_tx *tx, kv_policy policy, const kv_result **ret);
 void kv_tx_forget_fetched(kv_tx *tx);
 
-/* [SN26] Execute client->command, a SCAN with versions whose bounds are in other memory. Say whether
- * the page is known to hold at one moment with all earlier reads. */
+/* [SN26] Execute client->command, a SCAN with versions whose bounds are in other memory. Say
+ * whether the page is known to hold at one moment with all earlier reads. */
 kv_status kv_tx_fetch_page(kv_tx *tx, const kv_result **ret, bool *ret_is_checked);
 
 /* [SN12] Check that all reads so far hold at one moment. */

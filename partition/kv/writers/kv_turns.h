@@ -16,7 +16,7 @@
  * TU6. A request that names a running turn passes every hold, so holders never wait for each other.
  * TU7. A waiter is answered after KV_TURN_POLL_US, and loses its place unless it asks again.
  * TU8. A transaction may ask before it has had a conflict. TU4 does not count waits in the line, so
- *      after each KV_TURN_SLOW_US of a turn, one such waiter is denied, and writes the keys meanwhile.
+ *      after each KV_TURN_SLOW_US of a turn, one such waiter is denied, and writes meanwhile.
  *
  * Inputs are borrowed until the call returns. Tests. tests/unit/kv/test_turns.c */
 #ifndef PARTITION_KV_WRITERS_KV_TURNS_H
