@@ -142,7 +142,9 @@ func (tx *Tx) run(function func(*Tx) error) error {
 		tx.ended.Store(true)
 		tx.client.closeSnapshot(tx.snapshot)
 	}()
+	tx.turns.began = time.Now()
 	err := function(tx)
+	tx.turns.took = time.Since(tx.turns.began)
 	return first(tx.err, err)
 }
 

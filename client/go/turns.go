@@ -41,7 +41,8 @@ type uses struct {
 type turns struct {
 	line               line
 	uses               uses
-	end                time.Time
+	end, began         time.Time
+	took, attempt      time.Duration // These are the last run of the function, and a typical one.
 	conflicts          int
 	hasRead, hasWaited bool
 	name               string // This is the present turn, or empty.
@@ -60,6 +61,7 @@ func (p *plan) beforeRead(read ...string) {
 	if time.Now().Before(busy.until) {
 		p.turns.uses = busy
 		p.takeTurn()
+		p.turns.began = time.Now()
 	}
 }
 
@@ -82,6 +84,10 @@ func (tx *Tx) noteUses() {
 	u := &tx.turns.uses
 	if tx.err == nil || u.guards == nil {
 		*u = uses{guards: map[[3]string]Step{}, written: map[string]bool{}}
+		tx.turns.attempt = 0
+	}
+	if tx.turns.took > tx.turns.attempt {
+		tx.turns.attempt = tx.turns.took
 	}
 	for _, guard := range tx.guards {
 		if guard[0] == "version" {
@@ -122,8 +128,9 @@ func (p *plan) takeTurn() {
 	}
 	fields := txn.fields()
 	fields["timeout_ms"] = milliseconds(wait)
-	r := request{path: "/v1/turns", query: params{"conflicts": strconv.Itoa(t.conflicts)},
-		expects: "turn", timeout: time.Nanosecond, quiet: wait}
+	r := request{path: "/v1/turns", expects: "turn", timeout: time.Nanosecond, quiet: wait}
+	r.query = params{"conflicts": strconv.Itoa(t.conflicts),
+		"attempt_ms": strconv.FormatInt(t.attempt.Milliseconds(), 10)}
 	var answer struct {
 		Turn   string
 		Waited bool

@@ -29,20 +29,27 @@ bool wire_turn_next_use(struct wire_reader *uses, struct wire_turn_use *ret)
     return uses->status == STATUS_OK;
 }
 
-void wire_turn_begin(struct wire_command *command, uint64_t id, uint32_t attempt, kv_slice uses,
-                     uint8_t room[sizeof(uint64_t)])
+void wire_turn_begin(struct wire_command *command, struct wire_turn turn,
+                     uint8_t room[WIRE_TURN_KEY_BYTES])
 {
-    kv_le_put_u64(room, id);
+    kv_le_put_u64(room, turn.id);
+    kv_le_put_u32(room + sizeof turn.id, turn.attempt_us);
     wire_command_begin(command, WIRE_OP_TURN);
-    command->keys[command->key_count++] = kv_slice_of(room, sizeof id);
-    command->values[command->value_count++] = uses;
-    command->number = attempt;
+    command->keys[command->key_count++] = kv_slice_of(room, WIRE_TURN_KEY_BYTES);
+    command->values[command->value_count++] = turn.uses;
+    command->number = turn.attempt;
+}
+
+uint32_t wire_turn_attempt_us(const struct wire_command *command)
+{
+    KV_ASSERT(command->keys[0].size == WIRE_TURN_KEY_BYTES);
+    return kv_le_get_u32(command->keys[0].data + sizeof(uint64_t));
 }
 
 uint64_t wire_turn_id(const struct wire_command *command)
 {
     KV_ASSERT(command->op == WIRE_OP_TURN);
-    if (command->keys[0].size != sizeof(uint64_t) ||
+    if (command->keys[0].size != WIRE_TURN_KEY_BYTES ||
         command->values[0].size > WIRE_TURN_BYTES_MAX) {
         return 0;
     }

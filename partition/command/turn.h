@@ -2,14 +2,18 @@
 /* turn: the TURN with which a transaction that has had conflicts asks a leader for its turn.
  * [docs/internals/protocol/turns.md] Pure.
  *
- * Its key is the turn's id, and its value lists the keys and ranges that the transaction uses. Its
- * `number` is that of the attempt, which is 1 before any conflict; with 0, it ends the turn. The
- * `number` of the answer is an enum wire_turn_answer. */
+ * Its key has the turn's id, and the time that the last attempt took before its commit. Its value
+ * lists the keys and ranges that the transaction uses. Its `number` is that of the attempt, which
+ * is 1 before any conflict; with 0, it ends the turn. The `number` of the answer is an enum
+ * wire_turn_answer. */
 #ifndef PARTITION_COMMAND_TURN_H
 #define PARTITION_COMMAND_TURN_H
 
 #include "multicast/wire/reader.h"
 #include "partition/command/command.h"
+
+/* A turn lasts at most this long. */
+#define WIRE_TURN_US 1000000
 
 /* A list of uses has at most this many items and bytes. A longer one must be coarsened. */
 #define WIRE_TURN_USES_MAX  1024
@@ -38,11 +42,19 @@ void wire_turn_add_use(struct kv_buffer *uses, struct wire_turn_use use);
  * failed. */
 bool wire_turn_next_use(struct wire_reader *uses, struct wire_turn_use *ret);
 
-/* The command borrows from `uses` and `room`. */
-void wire_turn_begin(struct wire_command *command, uint64_t id, uint32_t attempt, kv_slice uses,
-                     uint8_t room[sizeof(uint64_t)]);
+struct wire_turn {
+    uint64_t id;
+    uint32_t attempt, attempt_us;
+    kv_slice uses;
+};
+
+/* The command borrows from the uses and `room`. */
+#define WIRE_TURN_KEY_BYTES (sizeof(uint64_t) + sizeof(uint32_t))
+void wire_turn_begin(struct wire_command *command, struct wire_turn turn,
+                     uint8_t room[WIRE_TURN_KEY_BYTES]);
 
 /* Return the id of a decoded TURN, or 0 if its id or its list is invalid. */
 uint64_t wire_turn_id(const struct wire_command *command);
+uint32_t wire_turn_attempt_us(const struct wire_command *command); /* The TURN is valid. */
 
 #endif

@@ -184,7 +184,7 @@ static struct kv_turn_grant take_turn(kv_client *own, const char *key)
     struct kv_buffer uses = {0};
     wire_turn_add_use(&uses, (struct wire_turn_use){.range.from = kv_slice_of_text(key)});
     const struct kv_turn_grant turn = kv_turn_take(
-        own, &(struct kv_turn_wish){kv_buffer_slice(&uses), 1, UINT64_MAX, NULL, NULL});
+        own, &(struct kv_turn_wish){kv_buffer_slice(&uses), 1, .until_us = UINT64_MAX});
     kv_buffer_close(&uses);
     assert_int_not_equal(turn.id, 0);
     return turn;

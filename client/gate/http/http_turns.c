@@ -31,12 +31,12 @@ static bool is_wanted(void *context)
 }
 
 static void take_turn(struct http_request *request, const struct kvctl_operation *txn,
-                      uint32_t conflicts)
+                      struct kv_turn_wish wish)
 {
     const uint64_t latest_us = request->arrived_us + 1000 * request->gate->timeout_ms;
-    const uint64_t until_us = txn->op.deadline_us != 0 ? txn->op.deadline_us : latest_us;
-    const struct kv_turn_wish wish = {
-        .conflicts = conflicts, .until_us = until_us, .is_wanted = is_wanted, .context = request};
+    wish.until_us = txn->op.deadline_us != 0 ? txn->op.deadline_us : latest_us;
+    wish.is_wanted = is_wanted;
+    wish.context = request;
     struct kv_turn_grant turn = {0};
     if (gate_caller_begin_wait(&request->caller, /* for_lock */ false) == KV_OK) {
         turn = request_turn_take(request->caller.base.client, &txn->op, wish);
@@ -51,24 +51,32 @@ static void take_turn(struct http_request *request, const struct kvctl_operation
                                   "waited", turn.has_waited)));
 }
 
-void http_on_take_turn(struct http_request *request)
+/* *number stays as it is without that parameter. */
+static bool read_number(const struct http_request *request, const char *name, uint64_t *number)
 {
     struct kv_buffer text = {0};
+    const bool is_valid = !http_parameter(request, name, &text) ||
+                          format_number_parse((const char *)text.data, UINT32_MAX, number);
+    kv_buffer_close(&text);
+    return is_valid;
+}
+
+void http_on_take_turn(struct http_request *request)
+{
     struct kvctl_operation operation = {0};
-    uint64_t conflicts = 1;
-    if (http_parameter(request, "conflicts", &text) &&
-        !format_number_parse((const char *)text.data, UINT32_MAX, &conflicts)) {
-        http_send_bad(request, "conflicts must be a whole number");
+    uint64_t conflicts = 1, attempt_ms = 0;
+    if (!read_number(request, "conflicts", &conflicts) ||
+        !read_number(request, "attempt_ms", &attempt_ms)) {
+        http_send_bad(request, "conflicts and attempt_ms must be whole numbers");
     } else if (http_parse(request, "txn", &operation)) {
         if (strcmp(format_op_name(operation.op.code), "txn") == 0 && operation.ignored == NULL) {
-            take_turn(request, &operation, (uint32_t)conflicts);
+            take_turn(request, &operation, (struct kv_turn_wish){.conflicts = (uint32_t)conflicts, .attempt_us = 1000 * attempt_ms});
         } else {
             http_send_bad(request, "a turn is for a transaction with \"guards\" and \"ops\", and "
                                    "this one has an unknown field or another \"op\"");
         }
     }
     format_operation_close(&operation);
-    kv_buffer_close(&text);
 }
 
 void http_on_end_turn(struct http_request *request)

@@ -173,10 +173,12 @@ export class Transaction {
 }
 
 export class Attempt {
-  /** @param {Plan} plan @param {(read: string) => Promise<void>} beforeRead */
+  /** @param {Plan} plan @param {(attempt: Attempt, read: string) => Promise<void>} beforeRead */
   constructor(plan, beforeRead) {
     this.plan = plan;
     this.beforeRead = beforeRead;
+    this.began = 0;
+    this.took = 0;
     this.checks = 0;
     this.ended = false;
     /** @type {string | undefined} */
@@ -218,6 +220,7 @@ export class Attempt {
   /** @template T @param {(tx: Transaction) => T | Promise<T>} body */
   async run(body) {
     let value;
+    this.began = now();
     try {
       value = await body(new Transaction(this));
     } catch (error) {
@@ -225,6 +228,7 @@ export class Attempt {
       throw hasCode(this.failure, 'SNAPSHOT_TOO_OLD') ? this.failure : error;
     } finally {
       this.ended = true;
+      this.took = now() - this.began;
       await this.turn;
       await closeSnapshot(this.plan.http, this.snapshot, this.plan.call);
     }
@@ -331,7 +335,7 @@ export class Attempt {
     const names = [...new Set(wanted)].filter((name) => !this.values.has(name));
     if (!names.length) return;
     for (const name of names) this.requireInside(name);
-    await this.beforeRead(String(names));
+    await this.beforeRead(this, String(names));
     const keys = names.map(fromHex);
     const present = this.snapshot ? undefined : await this.check(keys);
     const query = { snapshot: this.snapshot };
@@ -389,7 +393,7 @@ export class Attempt {
     /** @type {Entry[]} */
     const entries = [];
     const asked = [low, high];
-    await this.beforeRead(`${asked} ${reverse}`);
+    await this.beforeRead(this, `${asked} ${reverse}`);
     for (let more = !high || low < high; more && entries.length < limit;) {
       const rows = String(Math.min(limit - entries.length, PAGE_ROWS));
       const range = { from: fromHex(low), to: fromHex(high), limit: rows };

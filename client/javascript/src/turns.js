@@ -42,11 +42,12 @@ export class Turns {
     this.leave = undefined;
     this.hasWaited = false;
     this.conflicts = 0;
+    this.attemptMs = 0;
     this.name = '';
   }
 
-  /** @param {string} read */
-  async beforeRead(read) {
+  /** @param {Attempt} attempt @param {string} read */
+  async beforeRead(attempt, read) {
     if (this.firstRead !== undefined) return;
     this.firstRead = read;
     const line = `${read} ${this.plan.http.busy.size && this.body}`;
@@ -54,6 +55,7 @@ export class Turns {
     if (!busy || !this.plan.http.busy.delete(line) || now() >= busy.until) return;
     ({ reads: this.reads, writes: this.writes } = busy);
     await this.take();
+    attempt.began = now();
   }
 
   /** @param {Attempt} attempt */
@@ -74,8 +76,9 @@ export class Turns {
 
   /** An attempt that ended early has not shown all that the function uses.
    * @param {Attempt} attempt */
-  noteUses({ failure, guards, scans, writes, addends }) {
-    if (!failure) [this.reads, this.writes] = [new Map(), new Set()];
+  noteUses({ failure, guards, scans, writes, addends, took }) {
+    if (!failure) [this.reads, this.writes, this.attemptMs] = [new Map(), new Set(), 0];
+    this.attemptMs = Math.max(this.attemptMs, Math.floor(took));
     for (const [name, guard] of guards) if (guard[0] === 'version') this.reads.set(name, guard);
     for (const [name, guard] of scans) this.reads.set(name, guard);
     for (const name of [...writes.keys(), ...addends.keys()]) this.writes.add(name);
@@ -94,7 +97,7 @@ export class Turns {
       ops: [...this.writes].map((name) => ['delete', fromHex(name)]),
       timeout_ms: Math.ceil(wait),
     });
-    const query = { conflicts: String(this.conflicts) };
+    const query = { conflicts: String(this.conflicts), attempt_ms: String(this.attemptMs) };
     const request = { method: 'POST', path: '/v1/turns', query, body, expects: 'turn' };
     try {
       const answer = parse(await send(http, { ...request, timeout: 0, quiet: wait }, call));

@@ -69,7 +69,10 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
         }
         attempts.tx->attempts = &attempts;
         kv_status failure = KV_OK;
-        status = kv_tx_conclude(attempts.tx, body(attempts.tx, context), &failure);
+        attempts.began_us = kv_now_us();
+        status = body(attempts.tx, context);
+        attempts.body_us = kv_now_us() - attempts.began_us;
+        status = kv_tx_conclude(attempts.tx, status, &failure);
         if (status == KV_OK) {
             kv_tx_note_commit(&attempts);
         }

@@ -124,13 +124,17 @@ static void on_answer(void *context, kv_status status, kv_result *result)
 static void ask(kv_client *client, struct taking *taking, kv_group_set groups, bool ends,
                 uint64_t until_us)
 {
-    const uint32_t attempt = ends ? 0 : MIN(taking->wish->conflicts, UINT16_MAX) + 1;
-    const kv_slice uses = ends ? (kv_slice){0} : kv_buffer_slice(&taking->uses);
+    struct wire_turn turn = {.id = taking->turn.id};
+    if (!ends) {
+        turn.attempt = MIN(taking->wish->conflicts, UINT16_MAX) + 1;
+        turn.attempt_us = (uint32_t)taking->wish->attempt_us;
+        turn.uses = kv_buffer_slice(&taking->uses);
+    }
     taking->turn.groups.bits |= groups.bits;
     while (groups.bits != 0) {
         const struct client_aim aim = {.group = kv_group_set_take(&groups)};
-        uint8_t room[sizeof(uint64_t)];
-        wire_turn_begin(client->command, taking->turn.id, attempt, uses, room);
+        uint8_t room[WIRE_TURN_KEY_BYTES];
+        wire_turn_begin(client->command, turn, room);
         taking->outstanding++;
         const kv_status status = kv_submit_command(
             client, (struct kv_sending){.deadline_us = until_us, .aim = &aim}, on_answer, taking);
@@ -240,7 +244,7 @@ struct kv_turn_grant kv_turn_take(kv_client *client, const struct kv_turn_wish *
 {
     struct taking taking = {.wish = wish};
     kv_begin_call(client);
-    if (has_turns(client, wish->until_us)) {
+    if (wish->attempt_us < WIRE_TURN_US && has_turns(client, wish->until_us)) {
         try_quietly(client, take_work, &taking);
     }
     return taking.turn;

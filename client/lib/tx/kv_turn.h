@@ -33,12 +33,14 @@ struct kv_turn_state {
 struct kv_turn_wish {
     kv_slice uses; /* made by wire_turn_add_use, and of any length */
     uint32_t conflicts;
+    uint64_t attempt_us; /* the time of the last attempt, without its commit */
     uint64_t until_us;
     bool (*is_wanted)(void *context); /* asked while it waits; may be NULL */
     void *context;
 };
 
-/* Wait for a turn. The result is zero if there is none to be had in time. */
+/* Wait for a turn. The result is zero if there is none to be had in time, or if an attempt would
+ * outlast it. */
 struct kv_turn_grant kv_turn_take(kv_client *client, const struct kv_turn_wish *wish);
 
 /* Let the client's requests name this turn from now on, as in wire_request; 0: none. */

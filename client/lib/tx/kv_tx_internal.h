@@ -37,6 +37,8 @@ struct tx_attempts {
     kv_client *client;
     uint64_t until_us, pause_us;
     uint32_t conflicts;
+    uint64_t began_us, body_us; /* when the last attempt's body began, and how long it ran */
+    uint64_t attempt_us;        /* as in kv_turn_wish */
     uint64_t first_read; /* a hash of the body's address, and then of its first read too */
     bool has_read;
     struct kv_buffer uses;

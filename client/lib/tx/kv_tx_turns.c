@@ -4,6 +4,7 @@
  * TU11. An attempt asks after a conflict. If a transaction has had to wait behind others, the next
  *       one would lose to them. So that one asks before its first read, if it has the same body and
  *       the same first read, and begins within BUSY_US. */
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "client/lib/tx/kv_tx_internal.h"
@@ -45,6 +46,7 @@ static void note_uses_work(kv_client *client, void *context)
     if (attempts->tx->ended || attempts->uses.size > USES_BYTES_MAX) {
         kv_buffer_clear(&attempts->uses);
     }
+    attempts->attempt_us = MAX(attempts->tx->ended ? 0 : attempts->attempt_us, attempts->body_us);
     list_uses(attempts->tx, attempts->conflicts >= KV_TURN_EVERYWHERE_AFTER, &attempts->uses);
 }
 
@@ -57,7 +59,7 @@ static bool may_take(const struct tx_attempts *attempts)
 static void take(struct tx_attempts *attempts)
 {
     const struct kv_turn_wish wish = {.uses = kv_buffer_slice(&attempts->uses),
-                                      .conflicts = attempts->conflicts,
+                                      .conflicts = attempts->conflicts, .attempt_us = attempts->attempt_us,
                                       .until_us = attempts->until_us};
     attempts->turn = kv_turn_take(attempts->client, &wish);
     kv_turn_name(attempts->client, attempts->turn.id);
@@ -84,6 +86,7 @@ void kv_tx_before_read(struct tx_attempts *attempts)
         last->until_us = 0;
         swap_uses(attempts);
         take(attempts);
+        attempts->began_us = kv_now_us();
         attempts->tx->until_us = kv_deadline_of(attempts->client, attempts->tx->op);
     }
 }

@@ -92,8 +92,10 @@ def bounds(prefix: bytes, start: bytes, end: bytes) -> tuple[bytes, bytes]:
 class Transaction:
     """One attempt of `transact`. Its reads see one moment, and its own writes."""
 
-    def __init__(self, plan: Plan, before_read: Callable[[Hashable], Awaitable[None]]) -> None:
-        self._before_read = before_read
+    def __init__(
+        self, plan: Plan, before_read: Callable[["Transaction", Hashable], Awaitable[None]]
+    ) -> None:
+        self._before_read, self._began, self._took_s = before_read, 0.0, 0.0
         self._plan, self._snapshot, self._checks, self._ended = plan, "", 0, False
         self._blocks = plan.call.blocks
         self._failure: Error | None = None
@@ -206,6 +208,7 @@ class Transaction:
         raise error
 
     async def _run(self, function: Callable[["Transaction"], Awaitable[T]]) -> T:
+        self._began = time.monotonic()
         try:
             value = await function(self)
         except Exception:
@@ -213,7 +216,7 @@ class Transaction:
             if not (self._failure and self._failure.code == "SNAPSHOT_TOO_OLD"):
                 raise
         finally:
-            self._ended = True
+            self._ended, self._took_s = True, time.monotonic() - self._began
             await close_snapshot(self._plan.gateways, self._snapshot, self._plan.call)
         if self._failure:
             raise self._failure
@@ -302,7 +305,7 @@ class Transaction:
     async def _read(self, keys: Sequence[bytes]) -> list[Entry | None]:
         for key in keys:
             self._require_inside(key)
-        await self._before_read(tuple(keys))
+        await self._before_read(self, tuple(keys))
         if not await self._has_snapshot() and (entries := await self._check(keys)):
             return entries
         query = {"snapshot": self._snapshot}
@@ -353,7 +356,7 @@ class Transaction:
 
     async def _scan(self, low: bytes, high: bytes, limit: int, reverse: bool) -> list[Entry]:
         entries: list[Entry] = []
-        await self._before_read((low, high, reverse))
+        await self._before_read(self, (low, high, reverse))
         snapshot = self._snapshot if await self._has_snapshot() else None
         more, asked = not high or low < high, (low, high)
         while more and len(entries) < limit:

@@ -41,15 +41,17 @@ class Turns:
         self._first_read: Hashable = None
         self._place: Place | None = None
         self._has_waited = False
+        self._attempt_s = 0.0
         self.conflicts, self.name = 0, ""
 
-    async def before_read(self, read: Hashable) -> None:
+    async def before_read(self, tx: Transaction, read: Hashable) -> None:
         if self._first_read is None:
             self._first_read = read
             busy = self._gateways.process.busy.pop((self._function, read), None)
             if busy and time.monotonic() < busy[0]:
                 _, self._reads, self._writes = busy
                 await self.take()
+                tx._began = time.monotonic()
 
     def note_conflict(self, tx: Transaction) -> None:
         self.conflicts += 1
@@ -67,7 +69,8 @@ class Turns:
     def _note_uses(self, tx: Transaction) -> None:
         """An attempt that ended early has not shown all that the function uses."""
         if not tx._failure:
-            self._reads, self._writes = {}, set()
+            self._reads, self._writes, self._attempt_s = {}, set(), 0
+        self._attempt_s = max(self._attempt_s, tx._took_s)
         self._reads |= {guard[1]: guard for guard in tx._guards if guard[0] == "version"}
         self._reads |= tx._scans
         self._writes.update(tx._writes, tx._addends)
@@ -80,12 +83,14 @@ class Turns:
         wait_s = QUEUE_PART * min(self._end - time.monotonic(), call.left(), gateways.patience)
         if wait_s <= 0 or plan.lock_token or time.monotonic() < gateways.refused_until["turn"]:
             return
+        attempt_ms = int(1000 * self._attempt_s)
         fields = {
             "guards": list(self._reads.values()),
             "ops": [("delete", key) for key in self._writes],
             "timeout_ms": 1 + int(1000 * wait_s),
         }
-        request = Request("POST", "/v1/turns", query={"conflicts": str(self.conflicts)})
+        request = Request("POST", "/v1/turns")
+        request.query = {"conflicts": str(self.conflicts), "attempt_ms": str(attempt_ms)}
         request.body, request.expects = to_json(fields), "turn"
         request.timeout, request.quiet = 0, wait_s
         try:

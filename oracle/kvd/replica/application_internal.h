@@ -115,7 +115,7 @@ bool application_changes(const void *state, uint64_t position, const struct node
 
 /* ---- turns.c ---- */
 
-/* Step the line, and carry out its effects. */
+/* Step the line if that is due, and carry out its effects. */
 void application_follow_turns(struct application *application, const struct node_port *port);
 
 /* Take the TURN that was just decoded. */

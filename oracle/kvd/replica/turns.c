@@ -8,7 +8,9 @@ void application_follow_turns(struct application *application, const struct node
 {
     struct kv_turns *turns = &application->turns;
     const struct node_log_marks log = node_port_log_marks(port);
-    kv_turns_step(turns, (struct kv_turns_moment){port->now, log.last, log.delivered});
+    if (kv_instant_reached(turns->due, port->now) || kv_turns_are_delivered(turns, log.delivered)) {
+        kv_turns_step(turns, (struct kv_turns_moment){port->now, log.last, log.delivered});
+    }
     const struct kv_turn_reply *replies = (const void *)turns->replies.data;
     for (size_t i = 0; i < turns->replies.size / sizeof *replies; i++) {
         const kv_slice body =

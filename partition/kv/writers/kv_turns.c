@@ -17,6 +17,9 @@
 #define PATIENCE_US        UINT64_C(250000)
 #define PATIENCE_DOUBLINGS 6
 
+/* Each conflict after the first counts as having arrived this much earlier. */
+#define HEAD_START_US UINT64_C(100000)
+
 /* An entry that delivers nothing to the application causes no step, so the log is also polled. */
 #define LOG_POLL_US 1000
 
@@ -26,7 +29,6 @@ enum phase {
     DRAINING,  /* The turn holds writers, and awaits `index`. */
     RUNNING,
     COMMITTING, /* The turn awaits `index`, which the next step sets. */
-    RESTING,
     OVER
 };
 
@@ -41,7 +43,9 @@ struct kv_turn {
     uint32_t conflicts;
     enum phase phase;
     bool holds, has_waited;
-    const struct kv_turn *blocker; /* A waiter is not looked at again while this one blocks. */
+    bool stops; /* A writer waits for this turn. */
+    struct kv_turn *blocker; /* A waiter is not looked at again while this one blocks. */
+    struct kv_turn *root; /* scratch: the running turn at the end of the chain of blockers */
     kv_index index;
     kv_group_set destinations; /* the groups of its commit */
 
@@ -49,10 +53,10 @@ struct kv_turn {
     uint64_t token;
     uint64_t lapse_us;
     kv_instant client_due;    /* for that reply, or else for the client's next request */
-    kv_instant until;         /* the end of its patience, its turn or its rest */
-    kv_instant slow_at;       /* [TU8] */
-    kv_instant stopped_since; /* 0: it holds no writer now */
-    uint64_t stopped_us;
+    kv_instant until;      /* the end of its patience or its turn */
+    int64_t rank_us;       /* its arrival, less its head start */
+    uint64_t attempt_us;   /* the time of its last attempt */
+    kv_instant began, slow_at; /* [TU8] */
 
     size_t bytes;
     struct ranges reads, writes; /* The arrays and bounds follow in the same allocation. */
@@ -115,6 +119,10 @@ static bool meets_range(struct ranges ranges, struct wire_range range)
 
 static bool meet(struct ranges a, struct ranges b)
 {
+    if (a.count == 0 || b.count == 0 || ends_before(a.of[a.count - 1], b.of[0].from) ||
+        ends_before(b.of[b.count - 1], a.of[0].from)) {
+        return false;
+    }
     for (uint32_t i = 0, j = 0; i < a.count && j < b.count;) {
         if (ends_before(a.of[i], b.of[j].from)) {
             i++;
@@ -205,25 +213,49 @@ static void maybe_reply(struct kv_turns *turns, struct kv_turn *turn, enum wire_
     }
 }
 
+/* [TU4] A node that was itself stopped meanwhile does not pay for that time. */
 static void release_writers(struct kv_turns *turns, struct kv_turn *turn, kv_instant now)
 {
-    if (turn->stopped_since.us != 0) {
-        turn->stopped_us += MAX(now.us, turn->stopped_since.us + 1) - turn->stopped_since.us;
-        turn->stopped_since.us = 0;
-        turns->resumes = true;
+    if (!turn->stops) {
+        return;
+    }
+    turn->stops = false;
+    turns->resumes = true;
+    turns->stops--;
+    if (turns->stops == 0) {
+        const uint64_t us = now.us - MIN(now.us, turns->stopped_since.us);
+        turns->rest_until.us = MAX(turns->rest_until.us, now.us) +
+                               KV_TURN_RESTS * MIN(us, KV_TURN_US + KV_TURN_WINDOW_US);
     }
 }
 
-/* [TU2, TU4] A node that was stopped meanwhile does not pay for that time. */
+static void stop_writer(struct kv_turns *turns, struct kv_turn *turn, kv_instant now)
+{
+    if (turns->stops == 0) {
+        turns->stopped_since = now;
+        if (kv_instant_reached(turns->rest_until, now) &&
+            kv_instant_reached(turns->window_until, now)) {
+            turns->window_until = kv_instant_add(now, KV_TURN_WINDOW_US);
+        }
+    }
+    turns->stops += !turn->stops;
+    turn->stops = true;
+}
+
+static bool allows_hold(const struct kv_turns *turns, kv_instant now)
+{
+    return !kv_instant_reached(turns->window_until, now) ||
+           (turns->stops == 0 && kv_instant_reached(turns->rest_until, now));
+}
+
+/* [TU2] */
 static void end(struct kv_turns *turns, struct kv_turn *turn, kv_instant now)
 {
     maybe_reply(turns, turn, WIRE_TURN_ASK_AGAIN, now);
     release_writers(turns, turn, now);
     turns->holds -= turn->holds;
     turn->holds = false;
-    turn->phase = turn->stopped_us > 0 ? RESTING : OVER;
-    turn->until = kv_instant_add(now, KV_TURN_RESTS * MIN(turn->stopped_us, KV_TURN_US));
-    turn->client_due = KV_INSTANT_NEVER;
+    turn->phase = OVER;
 }
 
 /* ---- The line ---- */
@@ -252,11 +284,13 @@ static struct kv_turn *join(struct kv_turns *turns, const struct wire_command *c
     const uint64_t patience_us =
         insists(turn) ? PATIENCE_US << (turn->conflicts - KV_TURN_INSISTS_AFTER) : 0;
     turn->until = kv_instant_add(now, patience_us);
+    turn->rank_us = (int64_t)now.us - (int64_t)((MAX(turn->conflicts, 1) - 1) * HEAD_START_US);
+    turn->attempt_us = wire_turn_attempt_us(command);
     if (turns->line == NULL) {
         turns->line = kv_alloc(KV_TURNS_MAX * sizeof(struct kv_turn *));
     }
     uint32_t at = turns->count++;
-    for (; at > 0 && MAX(turns->line[at - 1]->conflicts, 1) < turn->conflicts; at--) {
+    for (; at > 0 && turns->line[at - 1]->rank_us > turn->rank_us; at--) {
         turns->line[at] = turns->line[at - 1];
     }
     turns->line[at] = turn;
@@ -270,6 +304,8 @@ void kv_turns_ask(struct kv_turns *turns, const struct wire_command *command, ui
     const uint64_t id = wire_turn_id(command);
     KV_ASSERT(id != 0);
     struct kv_turn *turn = find(turns, id);
+    const bool only_polls = turn != NULL && is_waiting(turn) && command->number != 0;
+    turns->due = only_polls ? kv_instant_min(turns->due, kv_instant_add(now, KV_TURN_POLL_US)) : now;
     if (command->number == 0) {
         if (turn != NULL) {
             end(turns, turn, now);
@@ -306,11 +342,11 @@ static bool clash(const struct kv_turn *a, const struct kv_turn *b)
 }
 
 /* [TU1] The nearest one ahead is preferred, so that the end of a turn wakes only its successor. */
-static const struct kv_turn *find_blocker(const struct kv_turns *turns, uint32_t at)
+static struct kv_turn *find_blocker(const struct kv_turns *turns, uint32_t at)
 {
     for (uint32_t i = 1; i < turns->count; i++) {
         const bool is_ahead = i <= at;
-        const struct kv_turn *other = turns->line[is_ahead ? at - i : i];
+        struct kv_turn *other = turns->line[is_ahead ? at - i : i];
         if ((is_active(other) || (is_ahead && other->phase == WAITING)) &&
             clash(turns->line[at], other)) {
             return other;
@@ -319,27 +355,21 @@ static const struct kv_turn *find_blocker(const struct kv_turns *turns, uint32_t
     return NULL;
 }
 
-/* [TU3, TU5] Those that are postponed ahead of it get the next hold. */
-static bool may_hold(const struct kv_turns *turns, uint32_t at)
+static bool is_patient(const struct kv_turn *turn, kv_instant now)
 {
-    for (uint32_t i = 0; i < turns->count; i++) {
-        const struct kv_turn *other = turns->line[i];
-        if ((other->holds || other->phase == RESTING || (i < at && other->phase == POSTPONED)) &&
-            meet(turns->line[at]->reads, other->reads)) {
-            return false;
-        }
-    }
-    return true;
+    return is_waiting(turn) && !kv_instant_reached(turn->until, now);
 }
 
-static void maybe_begin(struct kv_turns *turns, uint32_t at, struct kv_turns_moment moment)
+/* [TU3, TU5] `is_reserved` says that some transaction waits to hold. */
+static void maybe_begin(struct kv_turns *turns, uint32_t at, struct kv_turns_moment moment,
+                        bool is_reserved)
 {
     struct kv_turn *turn = turns->line[at];
     if (turn->blocker != NULL && (is_active(turn->blocker) || turn->blocker->phase == WAITING)) {
         return;
     }
     turn->blocker = NULL;
-    if (!kv_instant_reached(turn->until, moment.now) && !may_hold(turns, at)) {
+    if (is_patient(turn, moment.now) && !allows_hold(turns, moment.now)) {
         turn->phase = POSTPONED;
         return;
     }
@@ -348,7 +378,8 @@ static void maybe_begin(struct kv_turns *turns, uint32_t at, struct kv_turns_mom
     turn->has_waited |= turn->blocker != NULL;
     if (turn->blocker == NULL) {
         turn->slow_at = kv_instant_add(moment.now, KV_TURN_SLOW_US);
-        turn->holds = may_hold(turns, at);
+        turn->began = moment.now;
+        turn->holds = allows_hold(turns, moment.now) && (insists(turn) || !is_reserved);
         turns->holds += turn->holds;
         turn->phase = turn->holds ? DRAINING : RUNNING;
         turn->index = moment.last;
@@ -365,24 +396,24 @@ static void maybe_end(struct kv_turns *turns, struct kv_turn *turn, struct kv_tu
     const bool has_lapsed = !turn->is_asked && kv_instant_reached(turn->client_due, moment.now);
     const bool has_committed =
         turn->phase == COMMITTING && turn->index.value <= moment.delivered.value;
-    if (turn->phase == RESTING && is_late) {
-        turn->phase = OVER;
-    } else if (has_lapsed || has_committed || (is_active(turn) && is_late)) {
+    if (has_lapsed || has_committed || (is_active(turn) && is_late)) {
         end(turns, turn, moment.now);
     }
 }
 
-/* [TU8] */
-static void deny_early_asker(struct kv_turns *turns, struct kv_turn *slow, kv_instant now)
+/* [TU8] A waiting blocker stands ahead, so its root is up to date. */
+static void maybe_deny(struct kv_turns *turns, struct kv_turn *turn, kv_instant now)
 {
-    slow->slow_at = kv_instant_add(now, KV_TURN_SLOW_US);
-    for (uint32_t i = 0; i < turns->count; i++) {
-        struct kv_turn *turn = turns->line[i];
-        if (turn->conflicts == 0 && is_waiting(turn) && clash(turn, slow)) {
-            maybe_reply(turns, turn, WIRE_TURN_DENIED, now);
-            end(turns, turn, now);
-            return;
-        }
+    struct kv_turn *root = turn->blocker;
+    if (root != NULL && !is_active(root)) {
+        root = root->root;
+    }
+    turn->root = root;
+    if (root != NULL && is_active(root) && kv_instant_reached(root->slow_at, now) &&
+        KV_TURN_QUICKER * turn->attempt_us < now.us - root->began.us) {
+        root->slow_at = kv_instant_add(now, KV_TURN_SLOW_US);
+        maybe_reply(turns, turn, WIRE_TURN_DENIED, now);
+        end(turns, turn, now);
     }
 }
 
@@ -402,7 +433,13 @@ static void follow(struct kv_turns *turns, struct kv_turn *turn, struct kv_turns
     }
     turns->due = kv_instant_min(turns->due, turn->client_due);
     if (is_active(turn)) {
+        if (kv_instant_reached(turn->slow_at, moment.now)) {
+            turn->slow_at = kv_instant_add(moment.now, KV_TURN_SLOW_US);
+        }
         turns->due = kv_instant_min(turns->due, turn->slow_at);
+    }
+    if (turn->phase == POSTPONED && turns->stops == 0) {
+        turns->due = kv_instant_min(turns->due, turns->rest_until);
     }
     if (turn->phase != WAITING) {
         turns->due = kv_instant_min(turns->due, turn->until);
@@ -411,16 +448,18 @@ static void follow(struct kv_turns *turns, struct kv_turn *turn, struct kv_turns
 
 void kv_turns_step(struct kv_turns *turns, struct kv_turns_moment moment)
 {
+    bool is_reserved = false;
     for (uint32_t i = 0; i < turns->count; i++) {
-        struct kv_turn *turn = turns->line[i];
-        maybe_end(turns, turn, moment);
-        if (is_active(turn) && kv_instant_reached(turn->slow_at, moment.now)) {
-            deny_early_asker(turns, turn, moment.now);
-        }
+        maybe_end(turns, turns->line[i], moment);
+        is_reserved |= is_patient(turns->line[i], moment.now);
     }
     for (uint32_t i = 0; i < turns->count; i++) {
-        if (is_waiting(turns->line[i])) {
-            maybe_begin(turns, i, moment); /* No blocker is OVER after this. */
+        struct kv_turn *turn = turns->line[i];
+        if (is_waiting(turn)) {
+            maybe_begin(turns, i, moment, is_reserved); /* No blocker is OVER after this. */
+        }
+        if (turn->phase == WAITING) {
+            maybe_deny(turns, turn, moment.now);
         }
     }
     turns->awaited.value = UINT64_MAX;
@@ -499,8 +538,8 @@ bool kv_turns_hold(struct kv_turns *turns, const struct wire_command *command,
         const bool follows =
             turn->phase == COMMITTING && (turn->destinations.bits & ~destinations.bits) == 0;
         if (turn->holds && !follows && could_spoil(command, turn)) {
-            if (waits && turn->stopped_since.us == 0) {
-                turn->stopped_since = now;
+            if (waits) {
+                stop_writer(turns, turn, now);
             }
             return true;
         }

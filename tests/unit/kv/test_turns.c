@@ -16,6 +16,7 @@ static struct kv_turns_moment moment;
 static struct wire_command command;
 static struct kv_buffer uses;
 static int answers[IDS];
+static uint32_t attempt_us;
 static const kv_group_set one_group = {2}, two_groups = {6};
 
 static int reset(void **state)
@@ -23,6 +24,7 @@ static int reset(void **state)
     (void)state;
     kv_turns_close(&turns);
     kv_buffer_close(&uses);
+    attempt_us = KV_TURN_US / 2;
     moment = (struct kv_turns_moment){{1000000}, {10}, {10}};
     return 0;
 }
@@ -42,7 +44,7 @@ static void step(uint64_t us)
 
 static void make_turn(uint64_t who, uint32_t attempt, const char *text)
 {
-    static uint8_t room[sizeof who];
+    static uint8_t room[WIRE_TURN_KEY_BYTES];
     kv_buffer_clear(&uses);
     for (const char *at = text; *at != '\0'; at += strspn(at, " ")) {
         const char key = (char)tolower(*at);
@@ -53,7 +55,7 @@ static void make_turn(uint64_t who, uint32_t attempt, const char *text)
         wire_turn_add_use(&uses, use);
         at += strcspn(at, " ");
     }
-    wire_turn_begin(&command, 2 * who, attempt, kv_buffer_slice(&uses), room);
+    wire_turn_begin(&command, (struct wire_turn){2 * who, attempt, attempt_us, kv_buffer_slice(&uses)}, room);
 }
 
 static int ask(uint64_t who, uint32_t conflicts, const char *text)
@@ -107,7 +109,7 @@ CASE(only_transactions_that_clash_wait_for_each_other)
     assert_int_equal(answers[4], NONE);
 }
 
-CASE(more_conflicts_come_first_and_then_earlier_arrivals)
+CASE(more_conflicts_give_a_head_start)
 {
     const uint32_t conflicts[] = {0, 1, 0, 1, 2};
     for (uint64_t who = 1; who <= 4; who++) {
@@ -119,6 +121,19 @@ CASE(more_conflicts_come_first_and_then_earlier_arrivals)
         end(order[i - 1]);
         assert_int_equal(answers[order[i]], WIRE_TURN_WAITED);
     }
+}
+
+CASE(no_number_of_conflicts_passes_one_that_has_waited_long)
+{
+    assert_int_equal(ask(1, 1, "A"), WIRE_TURN_GRANTED);
+    for (int i = 0; i < 9; i++) {
+        assert_int_equal(ask(2, 1, "A"), NONE);
+        step(100000);
+    }
+    assert_int_equal(ask(2, 1, "A"), NONE);
+    assert_int_equal(ask(3, 1000, "A"), NONE);
+    end(1);
+    assert_int_equal(answers[2], WIRE_TURN_WAITED);
 }
 
 CASE(a_turn_holds_exactly_the_writers_of_what_it_reads)
@@ -164,20 +179,21 @@ CASE(a_dead_holder_has_one_second_and_a_dead_waiter_loses_its_place)
     assert_false(kv_turns_note_request(&turns, 2, one_group, moment.now));
 }
 
-CASE(careless_holders_stop_a_writer_for_at_most_a_fifth_of_the_time)
+CASE(careless_holders_stop_a_writer_of_all_their_keys_for_at_most_a_fifth_of_the_time)
 {
+    const char *const lists[] = {"A", "B", "c A"};
     uint64_t stopped_us = 0;
-    const uint64_t tick_us = 10000, all_us = 50 * KV_TURN_US;
+    const uint64_t tick_us = 10000, all_us = 200 * KV_TURN_US;
     for (uint64_t us = 0; us < all_us; us += tick_us) {
         for (uint64_t who = 1; who <= 3; who++) {
-            if (us == 0 || answers[who] != NONE) {
-                (void)ask(who, 4 * (uint32_t)who - 3, who == 2 ? "a B" : "A");
+            if (us / tick_us == 30 * (who - 1) || (us >= KV_TURN_US && answers[who] != NONE)) {
+                (void)ask(who, 4 * (uint32_t)who - 3, lists[who - 1]);
             }
         }
-        stopped_us += holds("a") ? tick_us : 0;
+        stopped_us += holds("a") || holds("b") || holds("c") ? tick_us : 0;
         step(tick_us);
     }
-    assert_in_range(stopped_us, all_us / 10, all_us / 5);
+    assert_in_range(stopped_us, all_us / 10, all_us / 5 + 2 * KV_TURN_US); /* The last is unpaid. */
 }
 
 CASE(after_more_conflicts_a_transaction_waits_until_it_may_hold)
@@ -197,12 +213,13 @@ CASE(after_more_conflicts_a_transaction_waits_until_it_may_hold)
     assert_true(holds("a"));
 }
 
-CASE(a_slow_turn_sends_away_a_waiter_that_has_had_no_conflict)
+CASE(a_slow_turn_sends_away_only_much_quicker_waiters)
 {
     assert_int_equal(ask(1, 1, "A"), WIRE_TURN_GRANTED);
     assert_int_equal(ask(2, 1, "A"), NONE);
-    assert_int_equal(ask(3, 0, "A"), NONE);
-    assert_int_equal(await(3, 0, "A"), KV_TURN_SLOW_US);
+    attempt_us = 2000;
+    assert_int_equal(ask(3, 1, "A"), NONE);
+    assert_int_equal(await(3, 1, "A"), 2 * KV_TURN_SLOW_US);
     assert_int_equal(answers[3], WIRE_TURN_DENIED);
     assert_int_equal(answers[2], NONE);
 }
