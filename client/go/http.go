@@ -171,7 +171,7 @@ func (c *Client) silence(a *answer) string {
 	if a.copies.Load() == 0 {
 		return text + " while connecting; check the URL"
 	}
-	return text + "; a key may be locked, even by this program, " +
+	return text + "; a key may be locked or in a transaction's turn, even by this program, " +
 		"or a partition or the gateway may be down"
 }
 

@@ -70,7 +70,9 @@ void http_on_take_turn(struct http_request *request)
         http_send_bad(request, "conflicts and attempt_ms must be whole numbers");
     } else if (http_parse(request, "txn", &operation)) {
         if (strcmp(format_op_name(operation.op.code), "txn") == 0 && operation.ignored == NULL) {
-            take_turn(request, &operation, (struct kv_turn_wish){.conflicts = (uint32_t)conflicts, .attempt_us = 1000 * attempt_ms});
+            take_turn(request, &operation,
+                      (struct kv_turn_wish){.conflicts = (uint32_t)conflicts,
+                                            .attempt_us = 1000 * attempt_ms});
         } else {
             http_send_bad(request, "a turn is for a transaction with \"guards\" and \"ops\", and "
                                    "this one has an unknown field or another \"op\"");

@@ -246,7 +246,7 @@ export class Gateways {
 function silenceOf(url, connected) {
   if (!connected) return `no answer from ${url.host} while connecting; check ${url.origin}`;
   return (
-    `no answer from ${url.host}; a key may be locked, even by this program, ` +
-    'or a partition or the gateway may be down'
+    `no answer from ${url.host}; a key may be locked or in a transaction's turn, ` +
+    'even by this program, or a partition or the gateway may be down'
   );
 }

@@ -39,7 +39,7 @@ struct tx_attempts {
     uint32_t conflicts;
     uint64_t began_us, body_us; /* when the last attempt's body began, and how long it ran */
     uint64_t attempt_us;        /* as in kv_turn_wish */
-    uint64_t first_read; /* a hash of the body's address, and then of its first read too */
+    uint64_t first_read;        /* a hash of the body's address, and then of its first read too */
     bool has_read;
     struct kv_buffer uses;
     struct kv_turn_grant turn;

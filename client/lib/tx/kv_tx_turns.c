@@ -59,7 +59,8 @@ static bool may_take(const struct tx_attempts *attempts)
 static void take(struct tx_attempts *attempts)
 {
     const struct kv_turn_wish wish = {.uses = kv_buffer_slice(&attempts->uses),
-                                      .conflicts = attempts->conflicts, .attempt_us = attempts->attempt_us,
+                                      .conflicts = attempts->conflicts,
+                                      .attempt_us = attempts->attempt_us,
                                       .until_us = attempts->until_us};
     attempts->turn = kv_turn_take(attempts->client, &wish);
     kv_turn_name(attempts->client, attempts->turn.id);

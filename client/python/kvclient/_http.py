@@ -156,7 +156,7 @@ class Gateways:
             text = f"no answer from {url.netloc}" + (
                 f" while connecting; check {url.geturl()}"
                 if phase == "connects"
-                else "; a key may be locked, even by this program, "
+                else "; a key may be locked or in a transaction's turn, even by this program, "
                 "or a partition or the gateway may be down"
             )
             call.check(text)

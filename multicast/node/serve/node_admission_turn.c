@@ -38,7 +38,18 @@ static void give_up(struct node *node, struct admit_request *queued)
         .now = node->now,
         .queued = queued,
         .is_backed_up = net_server_is_backed_up(node->net, &queued->arrival.route)};
-    send_refusal(node, admit_give_up(node->serve->admit, &facts));
+    const bool awaits_transaction = admit_held_for(queued) == ADMIT_TRANSACTION;
+    const struct admit_refusal refusal = admit_give_up(node->serve->admit, &facts);
+    if (!awaits_transaction) {
+        send_refusal(node, refusal);
+        return;
+    }
+    const kv_slice why = kv_slice_of_text(
+        "an interactive transaction has its turn on the key or tag, which lasts at "
+        "most a second; try again, or allow more time");
+    for (uint32_t i = 0; i < refusal.copies; i++) {
+        node_answer_stuck(node, &refusal.route, refusal.group, refusal.id, why);
+    }
 }
 
 /* ---- One request ---- */

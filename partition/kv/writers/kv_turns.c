@@ -43,19 +43,20 @@ struct kv_turn {
     uint32_t conflicts;
     enum phase phase;
     bool holds, has_waited;
-    bool stops; /* A writer waits for this turn. */
+    bool holds_calls;        /* [TU12] if it holds at all */
+    bool stops;              /* A writer waits for this turn. */
     struct kv_turn *blocker; /* A waiter is not looked at again while this one blocks. */
-    struct kv_turn *root; /* scratch: the running turn at the end of the chain of blockers */
+    struct kv_turn *root;    /* scratch: the running turn at the end of the chain of blockers */
     kv_index index;
     kv_group_set destinations; /* the groups of its commit */
 
     bool is_asked; /* The read with `token` awaits its reply. */
     uint64_t token;
     uint64_t lapse_us;
-    kv_instant client_due;    /* for that reply, or else for the client's next request */
-    kv_instant until;      /* the end of its patience or its turn */
-    int64_t rank_us;       /* its arrival, less its head start */
-    uint64_t attempt_us;   /* the time of its last attempt */
+    kv_instant client_due;     /* for that reply, or else for the client's next request */
+    kv_instant until;          /* the end of its patience or its turn */
+    int64_t rank_us;           /* its arrival, less its head start */
+    uint64_t attempt_us;       /* the time of its last attempt */
     kv_instant began, slow_at; /* [TU8] */
 
     size_t bytes;
@@ -281,6 +282,7 @@ static struct kv_turn *join(struct kv_turns *turns, const struct wire_command *c
     struct kv_turn *turn = turn_new(command->values[0]);
     turn->conflicts =
         (uint32_t)MIN(command->number - 1, KV_TURN_INSISTS_AFTER + PATIENCE_DOUBLINGS);
+    turn->holds_calls = insists(turn) && (command->number - 1) % KV_TURN_CALLS_PASS_EVERY != 0;
     const uint64_t patience_us =
         insists(turn) ? PATIENCE_US << (turn->conflicts - KV_TURN_INSISTS_AFTER) : 0;
     turn->until = kv_instant_add(now, patience_us);
@@ -305,7 +307,8 @@ void kv_turns_ask(struct kv_turns *turns, const struct wire_command *command, ui
     KV_ASSERT(id != 0);
     struct kv_turn *turn = find(turns, id);
     const bool only_polls = turn != NULL && is_waiting(turn) && command->number != 0;
-    turns->due = only_polls ? kv_instant_min(turns->due, kv_instant_add(now, KV_TURN_POLL_US)) : now;
+    turns->due =
+        only_polls ? kv_instant_min(turns->due, kv_instant_add(now, KV_TURN_POLL_US)) : now;
     if (command->number == 0) {
         if (turn != NULL) {
             end(turns, turn, now);
@@ -506,7 +509,7 @@ static bool could_spoil(const struct wire_command *command, const struct kv_turn
 {
     uint8_t room[KV_KEY_BYTES_MAX];
     const kv_slice tag = wire_command_called_tag(command);
-    if (tag.size > 0 && insists(turn) &&
+    if (tag.size > 0 && turn->holds_calls &&
         meets_range(turn->reads, wire_range_of_prefix(tag, room))) {
         return true;
     }

@@ -14,11 +14,13 @@
  *      is stopped, and during a *rest* of KV_TURN_RESTS times as long.
  * TU5. From KV_TURN_INSISTS_AFTER conflicts on, a transaction waits until it may hold, and others
  *      pass it meanwhile, without holds. That wait is limited, and the limit doubles with each
- *      further conflict. Only such a turn holds the calls of a tag, which may not use its keys.
+ *      further conflict.
  * TU6. A request that names a running turn passes every hold, so holders never wait for each other.
  * TU7. A waiter is answered after KV_TURN_POLL_US, and loses its place unless it asks again.
  * TU8. TU4 does not count waits in the line. So after each KV_TURN_SLOW_US of a turn, one waiter
  *      whose own attempts are KV_TURN_QUICKER times as quick is denied, and runs without a turn.
+ * TU12. Only a turn of TU5 holds the calls of a tag, which may not use its keys. Some such
+ *      turns let calls pass, because the transaction's own function may make one.
  *
  * Inputs are borrowed until the call returns. Tests. tests/unit/kv/test_turns.c */
 #ifndef PARTITION_KV_WRITERS_KV_TURNS_H
@@ -38,6 +40,9 @@
 
 /* Earlier attempts are often enough, and cost the other writers nothing during a rest. */
 #define KV_TURN_INSISTS_AFTER 3
+
+/* [TU12] The attempt after one that has outlasted its turn gets none, so 2 would not be enough. */
+#define KV_TURN_CALLS_PASS_EVERY 3
 
 /* This is well below the time after which a client takes a node for silent. */
 #define KV_TURN_POLL_US 80000

@@ -55,7 +55,8 @@ static void make_turn(uint64_t who, uint32_t attempt, const char *text)
         wire_turn_add_use(&uses, use);
         at += strcspn(at, " ");
     }
-    wire_turn_begin(&command, (struct wire_turn){2 * who, attempt, attempt_us, kv_buffer_slice(&uses)}, room);
+    wire_turn_begin(&command,
+                    (struct wire_turn){2 * who, attempt, attempt_us, kv_buffer_slice(&uses)}, room);
 }
 
 static int ask(uint64_t who, uint32_t conflicts, const char *text)
@@ -96,6 +97,20 @@ static bool holds_put(const char *key, kv_group_set groups)
 static bool holds(const char *key)
 {
     return holds_put(key, one_group);
+}
+
+CASE(some_turns_hold_calls_and_some_let_the_call_of_their_own_function_pass)
+{
+    static const bool held[] = {false, false, false, false, true, true,
+                                false, true,  true,  false, true};
+    for (uint32_t conflicts = 0; conflicts < sizeof held; conflicts++) {
+        assert_int_equal(ask(1, conflicts, "z-~"), WIRE_TURN_GRANTED);
+        wire_command_begin(&command, WIRE_OP_CALL);
+        command.keys[command.key_count++] = kv_slice_of_text("{t}");
+        assert_int_equal(kv_turns_hold(&turns, &command, one_group, /* waits */ false, moment.now),
+                         held[conflicts]);
+        end(1);
+    }
 }
 
 CASE(only_transactions_that_clash_wait_for_each_other)
