@@ -55,8 +55,8 @@ struct kv_turn {
     uint64_t lapse_us;
     kv_instant client_due;     /* for that reply, or else for the client's next request */
     kv_instant until;          /* the end of its patience or its turn */
-    int64_t rank_us;           /* its arrival, less its head start */
-    uint64_t attempt_us;       /* the time of its last attempt */
+    int64_t rank_us;           /* the arrival, less the head start */
+    uint64_t attempt_us;       /* the time of the last attempt */
     kv_instant began, slow_at; /* [TU8] */
 
     size_t bytes;
