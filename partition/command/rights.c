@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "partition/command/frozen.h"
-#include "partition/command/turn.h"
 #include "partition/command/receipt.h"
 
 /* These are the bytes in front of the user's key. */
@@ -112,6 +111,25 @@ static bool reaches_uses(const struct wire_user *user, kv_slice list)
         }
     }
     return true;
+}
+
+/* A range that the user reaches can meet a part of a tag only if it begins in that tag. */
+bool wire_command_narrow_turn(struct wire_command *command, const struct wire_user *user,
+                              uint8_t room[WIRE_TURN_KEY_BYTES])
+{
+    if (command->op != WIRE_OP_TURN || user->prefix_count == 0 || wire_turn_id(command) == 0) {
+        return false;
+    }
+    struct wire_turn_use use;
+    for (struct wire_reader uses = wire_reader_of(command->values[0]);
+         wire_turn_next_use(&uses, &use);) {
+        const kv_slice key = use.range.from;
+        if (wire_has_tag(key) && !wire_user_reaches_key(user, wire_tag_of(key))) {
+            wire_turn_let_calls_pass(command, room);
+            return true;
+        }
+    }
+    return false;
 }
 
 const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)

@@ -6,6 +6,7 @@
 
 #include "multicast/wire/users.h"
 #include "partition/command/footprint.h"
+#include "partition/command/turn.h"
 
 /* A gateway keeps a user's key of another Redis database, and the pages of a large collection,
  * under this prefix, a letter, a fixed number of bytes and then the user's key. [gate.md, R24] */
@@ -26,6 +27,11 @@ bool wire_command_needs_gateway(const struct wire_command *command, const struct
  * so, and counts none. Give such a read the prefixes of the user, from whom it then borrows.
  * False: the user may see everything. */
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user);
+
+/* [turns.md, TU12] Let calls pass a TURN that uses a tag which its user may not call. Return
+ * whether the command has changed; it then borrows from `room`. */
+bool wire_command_narrow_turn(struct wire_command *command, const struct wire_user *user,
+                              uint8_t room[WIRE_TURN_KEY_BYTES]);
 
 struct wire_database_prefixes {
     uint8_t bytes[WIRE_USER_PREFIXES_MAX][KV_KEY_BYTES_MAX];

@@ -2,11 +2,15 @@
 /* turn: see the header. A use is packed as its flags and its two bounds. */
 #include "partition/command/turn.h"
 
+#include <string.h>
+
 #include "multicast/base/assert.h"
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/packer.h"
 
 enum { USE_WRITES = 1, USE_IS_RANGE = 2 };
+
+#define CALLS_PASS_AT (WIRE_TURN_KEY_BYTES - 1)
 
 void wire_turn_add_use(struct kv_buffer *uses, struct wire_turn_use use)
 {
@@ -34,6 +38,7 @@ void wire_turn_begin(struct wire_command *command, struct wire_turn turn,
 {
     kv_le_put_u64(room, turn.id);
     kv_le_put_u32(room + sizeof turn.id, turn.attempt_us);
+    room[CALLS_PASS_AT] = false;
     wire_command_begin(command, WIRE_OP_TURN);
     command->keys[command->key_count++] = kv_slice_of(room, WIRE_TURN_KEY_BYTES);
     command->values[command->value_count++] = turn.uses;
@@ -44,6 +49,20 @@ uint32_t wire_turn_attempt_us(const struct wire_command *command)
 {
     KV_ASSERT(command->keys[0].size == WIRE_TURN_KEY_BYTES);
     return kv_le_get_u32(command->keys[0].data + sizeof(uint64_t));
+}
+
+void wire_turn_let_calls_pass(struct wire_command *command, uint8_t room[WIRE_TURN_KEY_BYTES])
+{
+    KV_ASSERT(command->keys[0].size == WIRE_TURN_KEY_BYTES);
+    memcpy(room, command->keys[0].data, CALLS_PASS_AT);
+    room[CALLS_PASS_AT] = true;
+    command->keys[0].data = room;
+}
+
+bool wire_turn_lets_calls_pass(const struct wire_command *command)
+{
+    KV_ASSERT(command->keys[0].size == WIRE_TURN_KEY_BYTES);
+    return command->keys[0].data[CALLS_PASS_AT] != 0;
 }
 
 uint64_t wire_turn_id(const struct wire_command *command)

@@ -2,10 +2,10 @@
 /* turn: the TURN with which a transaction that has had conflicts asks a leader for its turn.
  * [docs/internals/protocol/turns.md] Pure.
  *
- * Its key has the turn's id, and the time that the last attempt took before its commit. Its value
- * lists the keys and ranges that the transaction uses. Its `number` is that of the attempt, which
- * is 1 before any conflict; with 0, it ends the turn. The `number` of the answer is an enum
- * wire_turn_answer. */
+ * Its key has the turn's id, the time that the last attempt took before its commit, and a byte
+ * that lets calls pass. Its value lists the keys and ranges that the transaction uses. Its `number`
+ * is that of the attempt, which is 1 before any conflict; with 0, it ends the turn. The `number` of
+ * the answer is an enum wire_turn_answer. */
 #ifndef PARTITION_COMMAND_TURN_H
 #define PARTITION_COMMAND_TURN_H
 
@@ -49,12 +49,16 @@ struct wire_turn {
 };
 
 /* The command borrows from the uses and `room`. */
-#define WIRE_TURN_KEY_BYTES (sizeof(uint64_t) + sizeof(uint32_t))
+#define WIRE_TURN_KEY_BYTES (sizeof(uint64_t) + sizeof(uint32_t) + 1)
 void wire_turn_begin(struct wire_command *command, struct wire_turn turn,
                      uint8_t room[WIRE_TURN_KEY_BYTES]);
 
 /* Return the id of a decoded TURN, or 0 if its id or its list is invalid. */
 uint64_t wire_turn_id(const struct wire_command *command);
 uint32_t wire_turn_attempt_us(const struct wire_command *command); /* The TURN is valid. */
+
+/* Keep a valid TURN from holding the calls of a tag. The command then borrows from `room`. */
+void wire_turn_let_calls_pass(struct wire_command *command, uint8_t room[WIRE_TURN_KEY_BYTES]);
+bool wire_turn_lets_calls_pass(const struct wire_command *command);
 
 #endif

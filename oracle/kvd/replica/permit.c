@@ -110,7 +110,9 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     if (narrowed) {
         wire_command_enter_database(command, &prefixes);
     }
-    if (narrowed || wire_command_has_view(command) || command->receipt.size > 0 ||
+    uint8_t turn_key[WIRE_TURN_KEY_BYTES];
+    if (wire_command_narrow_turn(command, permit->user, turn_key) || narrowed ||
+        wire_command_has_view(command) || command->receipt.size > 0 ||
         (command->op == WIRE_OP_SESSIONS && restricted)) {
         kv_buffer_clear(room);
         wire_command_encode(command, room);

@@ -282,7 +282,8 @@ static struct kv_turn *join(struct kv_turns *turns, const struct wire_command *c
     struct kv_turn *turn = turn_new(command->values[0]);
     turn->conflicts =
         (uint32_t)MIN(command->number - 1, KV_TURN_INSISTS_AFTER + PATIENCE_DOUBLINGS);
-    turn->holds_calls = insists(turn) && (command->number - 1) % KV_TURN_CALLS_PASS_EVERY != 0;
+    turn->holds_calls = insists(turn) && !wire_turn_lets_calls_pass(command) &&
+                        (command->number - 1) % KV_TURN_CALLS_PASS_EVERY != 0;
     const uint64_t patience_us =
         insists(turn) ? PATIENCE_US << (turn->conflicts - KV_TURN_INSISTS_AFTER) : 0;
     turn->until = kv_instant_add(now, patience_us);

@@ -20,7 +20,8 @@
  * TU8. TU4 does not count waits in the line. So after each KV_TURN_SLOW_US of a turn, one waiter
  *      whose own attempts are KV_TURN_QUICKER times as quick is denied, and runs without a turn.
  * TU12. Only a turn of TU5 holds the calls of a tag, which may not use its keys. Some such
- *      turns let calls pass, because the transaction's own function may make one.
+ *      turns let calls pass, because the transaction's own function may make one. So do all
+ *      turns of a user who may not call the tag (rights.h).
  *
  * Inputs are borrowed until the call returns. Tests. tests/unit/kv/test_turns.c */
 #ifndef PARTITION_KV_WRITERS_KV_TURNS_H

@@ -99,16 +99,20 @@ static bool holds(const char *key)
     return holds_put(key, one_group);
 }
 
+static bool holds_call(void)
+{
+    wire_command_begin(&command, WIRE_OP_CALL);
+    command.keys[command.key_count++] = kv_slice_of_text("{t}");
+    return kv_turns_hold(&turns, &command, one_group, /* waits */ false, moment.now);
+}
+
 CASE(some_turns_hold_calls_and_some_let_the_call_of_their_own_function_pass)
 {
     static const bool held[] = {false, false, false, false, true, true,
                                 false, true,  true,  false, true};
     for (uint32_t conflicts = 0; conflicts < sizeof held; conflicts++) {
         assert_int_equal(ask(1, conflicts, "z-~"), WIRE_TURN_GRANTED);
-        wire_command_begin(&command, WIRE_OP_CALL);
-        command.keys[command.key_count++] = kv_slice_of_text("{t}");
-        assert_int_equal(kv_turns_hold(&turns, &command, one_group, /* waits */ false, moment.now),
-                         held[conflicts]);
+        assert_int_equal(holds_call(), held[conflicts]);
         end(1);
     }
 }
@@ -269,6 +273,26 @@ CASE(only_a_writer_of_all_its_keys_may_ask_for_a_turn)
     assert_non_null(wire_command_forbidden(&command, &user));
     command.values[0].size--;
     assert_int_equal(wire_turn_id(&command), 0);
+}
+
+CASE(only_a_user_who_may_call_a_tag_holds_its_calls)
+{
+    static const char *const prefixes[] = {"{t}ann/", "{t}", "{"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
+        struct wire_user user = {.role = WIRE_USER_WRITER, .prefix_count = 1};
+        user.prefixes[0] = kv_slice_of_text(prefixes[i]);
+        make_turn(1, KV_TURN_INSISTS_AFTER + 2, "");
+        wire_turn_add_use(&uses,
+                          (struct wire_turn_use){.range.from = kv_slice_of_text("{t}ann/1")});
+        command.values[0] = kv_buffer_slice(&uses);
+        uint8_t room[WIRE_TURN_KEY_BYTES];
+        assert_int_equal(wire_command_narrow_turn(&command, &user, room), i == 0);
+        answers[1] = NONE;
+        kv_turns_ask(&turns, &command, 1, /* round_trip_us */ 0, moment.now);
+        step(0);
+        assert_int_equal(holds_call(), i > 0);
+        end(1);
+    }
 }
 
 CASES_MAIN(reset, reset)
