@@ -210,7 +210,9 @@ void oracle_line_look(struct oracle_line *line, struct oracle_waiter *waiter);
 /* [LW5] A request has come that is open; its caller has left; all callers of a client have. */
 void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t budget_ms);
 void oracle_line_dismiss(struct oracle_line *line, struct oracle_waiter *waiter);
-void oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client);
+
+/* Dismiss the waiters of a client session, and return whether it has any. */
+bool oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client);
 
 void oracle_line_tick(struct oracle_machine *machine);
 

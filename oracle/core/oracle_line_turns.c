@@ -125,15 +125,18 @@ void oracle_line_dismiss(struct oracle_line *line, struct oracle_waiter *waiter)
     oracle_line_look(line, waiter);
 }
 
-void oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client)
+bool oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client)
 {
     struct oracle_waiter *waiter;
+    bool has_waiters = false;
     TAILQ_FOREACH(waiter, &line->all, by_ticket)
     {
         if (kv_session_compare(waiter->id.session, client) == 0) {
             oracle_line_dismiss(line, waiter);
+            has_waiters = true;
         }
     }
+    return has_waiters;
 }
 
 /* Record that the waiter's request has arrived again. Keep the earliest deadline, because older

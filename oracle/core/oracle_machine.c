@@ -35,13 +35,17 @@ static void oracle_machine_close_session(struct oracle_machine *machine, struct 
                                  ? (kv_session_id){machine->command.token}
                                  : machine->context.id.session;
     struct oracle_session *session = oracle_session_by_id(&machine->sessions, id);
-    if (session == NULL) {
+    const bool waits = oracle_line_dismiss_client(&machine->line, id);
+    /* [X17] An old session has left the table, but lives on while it waits. */
+    const bool is_old =
+        machine->context.level >= WIRE_LEVEL_AGING &&
+        id.registered.clock.value + MACHINE_SESSION_AGE_US < machine->context.timestamp.clock.value;
+    if (session != NULL) {
+        oracle_session_close(&machine->sessions, session);
+    } else if (!is_old || !waits) {
         ret->verdict = wire_command_has_token(&machine->command) ? WIRE_VERDICT_SESSION_ENDED
                                                                  : WIRE_VERDICT_SESSION_UNKNOWN;
-        return;
     }
-    oracle_session_close(&machine->sessions, session);
-    oracle_line_dismiss_client(&machine->line, id);
 }
 
 /* Commands about a lock or a session: they stand in the line of its token. */

@@ -43,5 +43,5 @@ say "the doctor warns of a limit that is too low"
 expect 0 kvctl cluster stop
 KV_MEMORY_MIB=256 KVD_OPTIONS="--write-buffer-mib 200" start
 await 30 kvctl status
-has "the doctor" "may need 522 MiB under load, but its memory limit is 256 MiB" "$(kvctl doctor)"
+has "the doctor" "may need 542 MiB under load, but its memory limit is 256 MiB" "$(kvctl doctor)"
 done_

@@ -20,8 +20,11 @@
  * lost, and since sessions age. */
 #define REPEAT_US_MAX 60000000
 
-/* Lists are this far apart for each session and partition: about 0.5 MB/s for each replica. */
-#define PACE_US 20
+/* Lists are this far apart for each session and partition, so that they take about 2 kB/s to each
+ * node. Ten times as much delays the recovery of an overloaded narrow link. The longest pause is
+ * below IDLE_US, so that a new waiter is listed before its floor can rise. */
+#define PACE_US      5000
+#define PAUSE_US_MAX 10000000
 
 /* Longer than a client resends a write by default, including the resends in the background. */
 #define IDLE_US 15000000
@@ -209,7 +212,8 @@ static void maybe_send_list(struct engine *engine, uint32_t partitions)
 {
     struct engine_aging *aging = &engine->releases.aging;
     const uint64_t passed_us = engine->now.us - aging->sent_at.us;
-    if (aging->list.size > 0 && passed_us < list_count(&aging->list) * partitions * PACE_US) {
+    if (aging->list.size > 0 &&
+        passed_us < MIN(list_count(&aging->list) * partitions * PACE_US, PAUSE_US_MAX)) {
         return;
     }
     struct kv_buffer list = {0};

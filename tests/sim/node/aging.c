@@ -29,7 +29,8 @@ void aging_draw_world(void)
         drawn.slots_max = (uint32_t)os_between(1, 16);
         drawn.open_max = os_one_in(2) ? (uint32_t)os_between(2, 12) : drawn.open_max;
     }
-    if (world.sessions_max != 0) { /* Only these worlds expect that live clients lose sessions. */
+    /* Only these worlds expect that live clients lose sessions. */
+    if (world.sessions_max != 0 && !world.clocks) {
         drawn.idle_us = os_spread(10 * OS_MS, 3 * OS_SECOND);
         drawn.age_us = os_spread(OS_SECOND, 30 * OS_SECOND);
     }

@@ -250,6 +250,27 @@ CASE(a_waiter_gets_its_lock_after_days_and_under_the_budget)
     assert_int_equal(admission_of(together, holds.session, 2), ENGINE_SESSION_UNKNOWN);
 }
 
+CASE(an_operator_ends_a_client_that_has_waited_for_days)
+{
+    struct together *together = *state;
+    order_level(together, WIRE_LEVEL_AGING);
+    const kv_message_id holds = {open_client(together), 1, 0};
+    const kv_message_id waits = {open_client(together), 1, 0};
+    lock_begin(together, KEY, 1)->ttl_ms = 10000;
+    order(together, holds);
+    (void)order_lock(together, waits, KEY, 1);
+    run_for(together, SECOND_US);
+    jump(together, 48 * HOUR_US);
+    const kv_message_id ends = {open_client(together), 1, 0};
+    run_for(together, SECOND_US);
+    assert_true(waits_in_line(together));
+    command_begin(together, WIRE_OP_SESSION_CLOSE)->token = waits.session.registered;
+    (void)together_order(together, ends, kv_group_set_up_to(TOGETHER_PARTITIONS));
+    run_for(together, SECOND_US / 2);
+    assert_int_equal(verdict_of(together, ends), WIRE_VERDICT_OK);
+    assert_false(waits_in_line(together));
+}
+
 CASE(above_the_budget_resting_clients_lose_their_records_but_not_their_sessions)
 {
     struct together *together = *state;
