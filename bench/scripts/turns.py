@@ -23,7 +23,7 @@ HERE = Path(__file__).resolve().parent
 LOADS = {"1 task": (1, 1), "32 tasks": (32, 1), "16 processes": (1, 16)}
 
 
-async def transfers(url: str, tasks: int, start: float, seconds: float) -> None:
+async def transfers(url: str, tasks: int, seconds: float) -> None:
     """Print the commits, and the most commits that have passed one of them."""
     import kvclient
     kv, passed = kvclient.AsyncClient(url, timeout=60), [0]
@@ -45,7 +45,10 @@ async def transfers(url: str, tasks: int, start: float, seconds: float) -> None:
                 passed.append(0)
             passed[-1] = max(passed[-1], seen[-1] - seen[0])
 
-    await asyncio.sleep(start - time.time())
+    await kv.get("alice")
+    print("ready", flush=True)
+    sys.stdin.read()
+    start = time.time()
     await asyncio.gather(*(caller() for _ in range(tasks)))
     print(len(passed) - 1, max(passed))
 
@@ -54,10 +57,15 @@ def run(source: Path, language: str, url: str, load: str, seconds: int) -> tuple
     tasks, processes = LOADS[load]
     command = {"python": [sys.executable, "-B", __file__, "--caller"],
                "javascript": ["node", f"{HERE}/packages/transfers.mjs", f"{source}/javascript"]}
-    job = [url, str(tasks), str(time.time() + 0.3 + 0.15 * processes), str(seconds)]
-    callers = [subprocess.Popen(command[language] + job, stdout=subprocess.PIPE, text=True,
-                                env={**os.environ, "PYTHONPATH": f"{source}/python"})
+    job = [url, str(tasks), str(seconds)]
+    gate, opener = os.pipe()  # All callers begin when this is closed.
+    callers = [subprocess.Popen(command[language] + job, stdin=gate, stdout=subprocess.PIPE,
+                                text=True, env={**os.environ, "PYTHONPATH": f"{source}/python"})
                for _ in range(processes)]
+    for caller in callers:
+        assert caller.stdout and caller.stdout.readline() == "ready\n"
+    os.close(gate)
+    os.close(opener)
     rows = [[int(word) for word in caller.communicate()[0].split()] for caller in callers]
     return sum(row[0] for row in rows) / seconds, max(row[1] for row in rows)
 
@@ -98,6 +106,6 @@ def main() -> None:
 
 if __name__ == "__main__":
     if sys.argv[1:2] == ["--caller"]:
-        asyncio.run(transfers(sys.argv[2], int(sys.argv[3]), *map(float, sys.argv[4:])))
+        asyncio.run(transfers(sys.argv[2], int(sys.argv[3]), float(sys.argv[4])))
     else:
         main()

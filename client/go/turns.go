@@ -30,10 +30,11 @@ type line struct {
 type uses struct {
 	guards  map[[3]string]Step
 	written map[string]bool
-	until   time.Time // A client remembers them so long.
+	attempt time.Duration // A run of the function takes about this long.
+	until   time.Time     // A client remembers them so long.
 }
 
-// turns is what a transaction does after a conflict: it waits for its turn at the cluster's leaders.
+// turns is what a transaction does after a conflict: it waits for its turn at the leaders.
 //
 // A turn is only a hint. If the gateway gives none, for whatever reason, the transaction pauses.
 // If it had to wait behind others, the next run of its function would lose to them. So that run
@@ -42,7 +43,7 @@ type turns struct {
 	line               line
 	uses               uses
 	end, began         time.Time
-	took, attempt      time.Duration // These are the last run of the function, and a typical one.
+	took               time.Duration // This is the last run of the function.
 	conflicts          int
 	hasRead, hasWaited bool
 	name               string // This is the present turn, or empty.
@@ -84,10 +85,9 @@ func (tx *Tx) noteUses() {
 	u := &tx.turns.uses
 	if tx.err == nil || u.guards == nil {
 		*u = uses{guards: map[[3]string]Step{}, written: map[string]bool{}}
-		tx.turns.attempt = 0
 	}
-	if tx.turns.took > tx.turns.attempt {
-		tx.turns.attempt = tx.turns.took
+	if tx.turns.took > u.attempt {
+		u.attempt = tx.turns.took
 	}
 	for _, guard := range tx.guards {
 		if guard[0] == "version" {
@@ -130,7 +130,7 @@ func (p *plan) takeTurn() {
 	fields["timeout_ms"] = milliseconds(wait)
 	r := request{path: "/v1/turns", expects: "turn", timeout: time.Nanosecond, quiet: wait}
 	r.query = params{"conflicts": strconv.Itoa(t.conflicts),
-		"attempt_ms": strconv.FormatInt(t.attempt.Milliseconds(), 10)}
+		"attempt_ms": strconv.FormatInt(t.uses.attempt.Milliseconds(), 10)}
 	var answer struct {
 		Turn   string
 		Waited bool

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The callers of turns.py. Prints the commits, and the most commits that have passed one of them.
+import { once } from 'node:events';
 import process from 'node:process';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 const [source, url, ...numbers] = process.argv.slice(2);
-const [tasks, start, seconds] = numbers.map(Number);
-const isOver = () => Date.now() / 1000 >= start + seconds;
+const [tasks, seconds] = numbers.map(Number);
+let end = 0;
+const isOver = () => Date.now() >= end;
 let commits = 0;
 let passed = 0;
 
@@ -27,7 +28,10 @@ async function caller(/** @type {any} */ kv) {
 
 import(`${source}/src/index.js`).then(async ({ Client }) => {
   const kv = new Client(url, { timeout: 60000 });
-  await sleep(Math.max(0, 1000 * start - Date.now()));
+  await kv.get('alice');
+  process.stdout.write('ready\n');
+  await once(process.stdin.resume(), 'end');
+  end = Date.now() + 1000 * seconds;
   await Promise.all(Array.from({ length: tasks }, () => caller(kv)));
   process.stdout.write(`${commits} ${passed}\n`);
 });

@@ -76,7 +76,8 @@ export class Gateways {
     /** A parameter that a gateway has refused is not sent before this time. */
     this.refusedUntil = { once: 0, key: 0, turn: 0 };
     /** These are the lines that turns.js remembers.
-     * @type {Map<string, {until: number, reads: Map<string, any>, writes: Set<string>}>} */
+     * @type {Map<string, {until: number, reads: Map<string, any>, writes: Set<string>,
+     *   attemptMs: number}>} */
     this.busy = new Map();
     /** Until then a gateway's calls get no slot.
      * @type {Map<number, number>} */

@@ -53,7 +53,7 @@ export class Turns {
     const line = `${read} ${this.plan.http.busy.size && this.body}`;
     const busy = this.plan.http.busy.get(line);
     if (!busy || !this.plan.http.busy.delete(line) || now() >= busy.until) return;
-    ({ reads: this.reads, writes: this.writes } = busy);
+    ({ reads: this.reads, writes: this.writes, attemptMs: this.attemptMs } = busy);
     await this.take();
     attempt.began = now();
   }
@@ -69,9 +69,10 @@ export class Turns {
     if (!this.hasWaited) return;
     this.noteUses(attempt);
     const { busy } = this.plan.http;
-    const { reads, writes } = this;
+    const { reads, writes, attemptMs } = this;
     if (busy.size >= BUSY_MAX) busy.clear();
-    busy.set(`${this.firstRead} ${this.body}`, { until: now() + BUSY_MS, reads, writes });
+    const until = now() + BUSY_MS;
+    busy.set(`${this.firstRead} ${this.body}`, { until, reads, writes, attemptMs });
   }
 
   /** An attempt that ended early has not shown all that the function uses.

@@ -26,7 +26,7 @@ struct kv_turn_grant {
 struct kv_turn_state {
     uint64_t named; /* by its requests, as in wire_request */
     /* [TU11] The last transaction has waited for its turn. These say what it was and used. */
-    uint64_t first_read, until_us;
+    uint64_t first_read, until_us, attempt_us;
     struct kv_buffer uses;
 };
 

@@ -85,6 +85,7 @@ void kv_tx_before_read(struct tx_attempts *attempts)
     if (last->first_read == attempts->first_read && kv_now_us() < last->until_us &&
         may_take(attempts)) {
         last->until_us = 0;
+        attempts->attempt_us = last->attempt_us;
         swap_uses(attempts);
         take(attempts);
         attempts->began_us = kv_now_us();
@@ -104,6 +105,7 @@ void kv_tx_note_commit(struct tx_attempts *attempts)
     if (attempts->turn.has_waited && attempts->tx->writes > 0 &&
         kv_try(attempts->client, note_uses_work, attempts)) {
         attempts->client->turn.first_read = attempts->first_read;
+        attempts->client->turn.attempt_us = attempts->attempt_us;
         attempts->client->turn.until_us = kv_now_us() + BUSY_US;
         swap_uses(attempts);
     }

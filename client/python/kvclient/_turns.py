@@ -49,7 +49,7 @@ class Turns:
             self._first_read = read
             busy = self._gateways.process.busy.pop((self._function, read), None)
             if busy and time.monotonic() < busy[0]:
-                _, self._reads, self._writes = busy
+                _, self._reads, self._writes, self._attempt_s = busy
                 await self.take()
                 tx._began = time.monotonic()
 
@@ -64,7 +64,8 @@ class Turns:
             if len(busy) >= BUSY_MAX:
                 busy.clear()
             until = time.monotonic() + BUSY_S
-            busy[self._function, self._first_read] = until, self._reads, self._writes
+            line = self._function, self._first_read
+            busy[line] = until, self._reads, self._writes, self._attempt_s
 
     def _note_uses(self, tx: Transaction) -> None:
         """An attempt that ended early has not shown all that the function uses."""
