@@ -66,8 +66,8 @@ static bool describe(gnutls_x509_crt_t certificate, const struct keys_who *who, 
                                                             : GNUTLS_KEY_DIGITAL_SIGNATURE) == 0;
 }
 
-/* Strict verifiers, such as Python's from 3.13 on, demand that a certificate names its issuer's key,
- * and that the issuer names its own. */
+/* Strict verifiers, such as Python's from 3.13 on, demand that a certificate names its issuer's
+ * key, and that the issuer names its own. */
 static bool name_issuer(gnutls_x509_crt_t certificate, gnutls_x509_crt_t issuer)
 {
     uint8_t id[KEY_ID_BYTES_MAX];

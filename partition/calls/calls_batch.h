@@ -5,7 +5,8 @@
  * An outcome is msgpack, with a checksum behind it. Equal results give equal bytes.
  *
  *     count, then for each call, in an order in which they could have run one by one:
- *         its place in the batch, verdict + 256 * receipt, text, signals as bytes: name, how many ...
+ *         its place in the batch, verdict + 256 * receipt, text, signals as bytes:
+ *         name, how many ...
  *     for each changed row, ascending: key, value or nil; or key, true, expiry date, value */
 #ifndef PARTITION_CALLS_CALLS_BATCH_H
 #define PARTITION_CALLS_CALLS_BATCH_H

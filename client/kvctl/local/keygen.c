@@ -135,7 +135,8 @@ static bool is_host(const char *text)
             size <= HOST_BYTES_MAX && name[size] == '\0');
 }
 
-/* The file has the name of the first host, so that each gateway has its own. `cluster` names a new authority. It is NULL for a cluster with TLS, which has one somewhere. */
+/* The file has the name of the first host, so that each gateway has its own. `cluster` names a
+ * new authority. It is NULL for a cluster with TLS, which has one somewhere. */
 static enum kvctl_exit make_gateway(const struct maker *maker, const char *cluster,
                                     struct kvctl_arguments arguments)
 {

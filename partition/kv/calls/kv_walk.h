@@ -3,7 +3,7 @@
  *
  * RC5 Only moves, weights and saved states see the receipts of calls. A walk passes all those of a
  *     tag with one seek, so they count towards no limit. Changes of receipts reach no watch and no
- *     history (kv_places.c), and a COUNT omits them (kv_bonds.c). A member's status counts all rows.
+ *     history (kv_places.c), and a COUNT omits them (kv_bonds.c). A status counts all rows.
  *
  * Tests. tests/gate/test_calls.py, tests/sim/node/scripts.c */
 #ifndef PARTITION_KV_CALLS_KV_WALK_H

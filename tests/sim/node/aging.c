@@ -79,7 +79,7 @@ OS_WRAP(oracle_session_close, void,
     __real_oracle_session_close(sessions, session);
 }
 
-/* A restored or salvaged cluster has no open session, even if its clocks are behind the old ones. */
+/* A restored or salvaged cluster has no open session, even with clocks behind the old ones. */
 static void close_all(void)
 {
     for (uint32_t i = 0; i < registered_count; i++) {

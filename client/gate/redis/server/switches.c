@@ -257,8 +257,8 @@ static void run_round(struct server_job *job)
 
 /* ---- On the loop's thread ---- */
 
-/* Send the subscribers from the gateway `gone` to the agreed masters of these names, or else to this
- * gateway. */
+/* Send the subscribers from the gateway `gone` to the agreed masters of these names, or else to
+ * this gateway. */
 static void announce(struct server *server, const char *gone, const char *const *names,
                      uint32_t count)
 {
