@@ -23,11 +23,12 @@ open() {
 limit() {
     local port
     port=$(status_of '.nodes[2].endpoint | split(":") | last')
-    tc qdisc add dev lo root handle 1: htb &&
-        tc class add dev lo parent 1: classid 1:2 htb rate 1gbit quantum 1500 &&
-        tc qdisc add dev lo parent 1:2 tbf rate "$1" burst 16k latency 50ms &&
-        tc filter add dev lo parent 1: protocol ip u32 match ip dport "$port" 0xffff flowid 1:2 ||
-        skip "tc cannot limit the rate of a link here"
+    {
+        tc qdisc add dev lo root handle 1: htb &&
+            tc class add dev lo parent 1: classid 1:2 htb rate 1gbit quantum 1500 &&
+            tc qdisc add dev lo parent 1:2 tbf rate "$1" burst 16k latency 50ms &&
+            tc filter add dev lo parent 1: protocol ip u32 match ip dport "$port" 0xffff flowid 1:2
+    } || skip "tc cannot limit the rate of a link here"
 }
 has_carried() { [ "$(tc -s qdisc show dev lo | awk '$1 == "Sent" { last = $2 } END { print last }')" -gt "$1" ]; }
 fill() {
@@ -56,9 +57,10 @@ expect 0 kvctl put '{a}large' "@$work/value" --endpoints "$endpoints"
 await 60 has_carried 100000
 is_replaced_within 2600 kvctl cluster pause 1 -q
 
+places() { grep -abo the-only-value "$1" | cut -d: -f1; }
 damage() {
     local file="$KV_CLUSTER/node-1/data/state/1/data.mdb"
-    for place in $(grep -abo the-only-value "$file" | cut -d: -f1); do
+    for place in $(places "$file"); do
         printf X | dd of="$file" bs=1 seek="$place" conv=notrunc status=none
     done
     kvctl get '{a}row' --endpoints "$endpoints" -q >/dev/null &

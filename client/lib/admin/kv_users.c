@@ -11,7 +11,6 @@
 #include "client/lib/admin/kv_inspect.h"
 #include "client/core/client_parts.h"
 #include "client/lib/kv_internal.h"
-#include "multicast/base/note.h"
 #include "multicast/base/clock.h"
 #include "multicast/base/note.h"
 
