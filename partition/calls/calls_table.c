@@ -227,6 +227,7 @@ static void drop_tag(struct calls_table *table, struct calls_tag *tag)
         change(table, tag, TAILQ_FIRST(&tag->entries), WIRE_VERDICT_STALE, (kv_slice){0});
     }
     tag->closing.expected = tag->closing.batches = tag->closing.borrowing = 0;
+    tag->closing.awaited = 0;
     calls_table_tidy(table, tag);
 }
 
