@@ -96,6 +96,9 @@ static void engine_on_event(struct engine *engine, const struct engine_event *ev
         break;
     case ENGINE_EVENT_TICK:
         engine_on_tick(engine);
+        if (kv_instant_reached(engine->releases.aging.at, engine->now)) {
+            engine_aging_check(engine, event->directory);
+        }
         break;
     }
 }
@@ -164,9 +167,6 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     }
     if (engine->sessions.bytes > KV_GROUP_RECORD_BYTES_MAX) {
         engine_release_trim(engine);
-    }
-    if (kv_instant_reached(engine->releases.aging.at, engine->now)) {
-        engine_aging_check(engine, event->directory);
     }
     if (event->paused) {
         engine->errands.at = KV_INSTANT_NEVER; /* the end of the pause brings a TICK */

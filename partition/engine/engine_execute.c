@@ -122,7 +122,7 @@ bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_grou
 }
 
 /* Open a read at this group as it is. */
-bool engine_open_read(struct engine *engine, kv_slice body)
+inline bool engine_open_read(struct engine *engine, kv_slice body)
 {
     const struct machine_context context = {.group = engine->group,
                                             .destinations = kv_group_set_of(engine->group),

@@ -4,9 +4,10 @@
  * 1. One record for each sequence: that of its latest attempt that was delivered. An attempt n+1 exists only after a
  *    definitive NO to attempt n (X2), so the record of n has served; a late duplicate of it is refused
  *    (engine_judge.c). A message that has to wait has a record without verdict from its delivery on.
- * 2. Records sit in a ring addressed by sequence. It grows with the distance between the floor and
- *    the highest sequence, which is at most KV_SESSION_OUTSTANDING_MAX (E5), and goes back to nothing
- *    when a burst is over.
+ * 2. A ring of small numbers finds a record by its sequence. It grows with the distance between the
+ *    floor and the highest sequence, which is at most KV_SESSION_OUTSTANDING_MAX (E5). The slots grow
+ *    only with the records, because most sequences belong to other partitions. Both go back to
+ *    nothing when a burst is over.
  * 3. Small answers sit in the record, others on the heap. A large one is kept while it and all large ones of its session that
  *    were delivered behind it are within KV_SESSION_RECORD_BYTES_MAX: a function of what was delivered and
  *    answered, not of the order in which messages finished; so one counts even if it finishes when nobody needs its record.
@@ -18,10 +19,11 @@
 /* A ring of more slots than this is freed when it is empty: it was grown for a burst. */
 #define ENGINE_RECORD_SLOTS_KEPT 64
 
-static struct engine_record *engine_record_slot(const struct engine_records *records,
-                                                uint64_t sequence)
+_Static_assert(KV_SESSION_OUTSTANDING_MAX <= UINT16_MAX, "a place can name every slot");
+
+static uint16_t *engine_record_place(const struct engine_records *records, uint64_t sequence)
 {
-    return &records->slots[sequence & (records->capacity - 1)];
+    return &records->places[sequence & (records->span - 1)];
 }
 
 struct engine_record *engine_record_find(const struct engine_session *session, uint64_t sequence)
@@ -30,7 +32,7 @@ struct engine_record *engine_record_find(const struct engine_session *session, u
     if (records->count == 0) {
         return NULL;
     }
-    struct engine_record *record = engine_record_slot(records, sequence);
+    struct engine_record *record = &records->slots[*engine_record_place(records, sequence)];
     return sequence != 0 && record->sequence == sequence ? record : NULL;
 }
 
@@ -107,38 +109,56 @@ static void engine_record_lose_body(struct engine_sessions *sessions,
 }
 
 /* Make the ring large enough for sequences that are up to `span` above the floor. */
-static void engine_record_ensure_capacity(struct engine_sessions *sessions,
-                                          struct engine_records *records, uint64_t span)
+static void engine_record_widen(struct engine_records *records, uint64_t span)
 {
-    KV_ASSERT(span >= 1 && span <= KV_SESSION_OUTSTANDING_MAX);
-    if (records->capacity >= span) {
-        return;
+    KV_ASSERT(span <= KV_SESSION_OUTSTANDING_MAX);
+    records->span = ENGINE_RECORD_SLOTS_MIN;
+    while (records->span < span) {
+        records->span *= 2;
     }
-    struct engine_records grown = *records;
-    grown.capacity = ENGINE_RECORD_SLOTS_MIN;
-    while (grown.capacity < span) {
-        grown.capacity *= 2;
-    }
-    grown.slots = kv_alloc_zero(grown.capacity, sizeof(*grown.slots));
+    kv_free(records->places);
+    records->places = kv_alloc_zero(records->span, sizeof *records->places);
     for (uint32_t i = 0; i < records->capacity; i++) {
         if (records->slots[i].sequence != 0) {
-            *engine_record_slot(&grown, records->slots[i].sequence) = records->slots[i];
+            *engine_record_place(records, records->slots[i].sequence) = (uint16_t)i;
         }
     }
-    sessions->slots += grown.capacity - records->capacity;
-    kv_free(records->slots);
-    *records = grown;
 }
 
-/* The slot of a sequence above the floor, free or holding that sequence. */
+static void engine_record_add_slots(struct engine_sessions *sessions,
+                                    struct engine_records *records)
+{
+    const uint32_t added = records->capacity == 0 ? ENGINE_RECORD_SLOTS_MIN : records->capacity;
+    records->next = records->capacity;
+    records->capacity += added;
+    records->slots = kv_realloc(records->slots, records->capacity * sizeof *records->slots);
+    memset(&records->slots[records->next], 0, added * sizeof *records->slots);
+    sessions->slots += added;
+}
+
+/* The slot of a sequence above the floor, free or holding that sequence. Records mostly go in the
+ * order in which they came, so the next slot is mostly free. */
 static struct engine_record *engine_record_room(struct engine_sessions *sessions,
                                                 struct engine_session *session, uint64_t sequence)
 {
+    struct engine_records *records = &session->records;
     KV_ASSERT(sequence > session->floor); /* E3 */
-    engine_record_ensure_capacity(sessions, &session->records, sequence - session->floor);
-    struct engine_record *record = engine_record_slot(&session->records, sequence);
-    KV_ASSERT(record->sequence == 0 || record->sequence == sequence);
-    return record;
+    struct engine_record *record =
+        sequence > records->highest ? NULL : engine_record_find(session, sequence);
+    if (record != NULL) {
+        return record;
+    }
+    if (sequence - session->floor > records->span) {
+        engine_record_widen(records, sequence - session->floor);
+    }
+    if (records->count == records->capacity) {
+        engine_record_add_slots(sessions, records);
+    }
+    while (records->slots[records->next].sequence != 0) {
+        records->next = (records->next + 1) & (records->capacity - 1);
+    }
+    *engine_record_place(records, sequence) = (uint16_t)records->next;
+    return &records->slots[records->next];
 }
 
 void engine_record_begin(struct engine_sessions *sessions, struct engine_session *session,
@@ -312,7 +332,7 @@ void engine_record_prune(struct engine_sessions *sessions, struct engine_session
         }
     }
     session->floor = floor;
-    if (records->capacity > ENGINE_RECORD_SLOTS_KEPT) {
+    if (records->span > ENGINE_RECORD_SLOTS_KEPT) {
         engine_record_shrink(sessions, session);
     }
 }
@@ -323,6 +343,7 @@ void engine_record_shrink(struct engine_sessions *sessions, struct engine_sessio
     if (records->count == 0) {
         sessions->slots -= records->capacity;
         kv_free(records->slots);
+        kv_free(records->places);
         *records = (struct engine_records){0};
     }
 }

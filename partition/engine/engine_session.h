@@ -69,12 +69,15 @@ struct engine_record {
     } answer;
 };
 
-/* The records of one session: a ring with the record of sequence s in slot s % capacity. All
- * sequences are in (floor, highest], and capacity, a power of two, is never below highest - floor:
- * no two share a slot. */
+/* The records of one session, in any of its slots. A ring finds them: places[s % span] is the slot
+ * of sequence s, if that has a record. All sequences are in (floor, highest], and span, a power of
+ * two, is never below highest - floor, so no two share a place. */
 struct engine_records {
     struct engine_record *slots;
-    uint32_t capacity;
+    uint16_t *places;
+    uint32_t capacity; /* slots; a power of two */
+    uint32_t span;
+    uint32_t next; /* the search for a free slot begins here */
     uint32_t count;
     uint64_t highest;                       /* no record is above it */
     uint32_t bytes_of[ENGINE_ANSWER_SIZES]; /* of the answers outside their records */
@@ -106,7 +109,7 @@ struct engine_sessions {
     struct engine_session_list by_age; /* oldest delivery first */
     uint32_t count;
     uint32_t max;
-    uint64_t slots;                         /* of all their rings; replicas may differ in it */
+    uint64_t slots;                         /* for all their records; replicas may differ in it */
     kv_session_id floor;                    /* the largest id that was ever dropped */
     uint64_t bytes_of[ENGINE_ANSWER_SIZES]; /* of all their records */
     uint64_t bytes;                         /* of all sizes together */
@@ -185,7 +188,7 @@ void engine_record_trim_finished(struct engine_sessions *sessions, struct engine
 void engine_record_prune(struct engine_sessions *sessions, struct engine_session *session,
                          uint64_t floor);
 
-/* Free the session's ring if it has no records. */
+/* Free the session's slots if it has no records. */
 void engine_record_shrink(struct engine_sessions *sessions, struct engine_session *session);
 
 /* ---- engine_judge.c ---- */

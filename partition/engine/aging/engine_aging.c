@@ -276,7 +276,7 @@ static bool has_running_record(const struct engine_session *session)
 static uint64_t floor_of_finished(const struct engine_session *session)
 {
     uint64_t floor = session->floor;
-    for (uint32_t above = 1; above <= session->records.capacity; above++) {
+    for (uint32_t above = 1; above <= session->records.span; above++) {
         const struct engine_record *record = engine_record_find(session, session->floor + above);
         if (record != NULL && (record->running || may_be_repeated(record->verdict))) {
             break;

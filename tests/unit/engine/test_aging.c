@@ -4,8 +4,7 @@
 #include <string.h>
 
 #include "oracle/core/oracle_machine.h"
-#include "partition/engine/aging/engine_aging.h"
-#include "partition/engine/waits/engine_withdraw.h"
+#include "partition/engine/engine_internal.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
@@ -290,6 +289,22 @@ CASE(above_the_budget_resting_clients_lose_their_records_but_not_their_sessions)
     assert_int_equal(admission_of(together, resting, 8), ENGINE_REFUSED);
     assert_int_equal(admission_of(together, resting, 9), ENGINE_ADMIT);
     assert_int_equal(admission_of(together, retrying, 1), ENGINE_RECORDED);
+}
+
+/* Most sequence numbers of a client with many writes in flight belong to other partitions. */
+CASE(records_take_memory_by_their_number_and_not_by_their_distance)
+{
+    struct together *together = *state;
+    const kv_session_id client = open_client(together);
+    for (uint64_t i = 0; i < 60; i++) {
+        increment(together, client, 1 + i * 37 % 60 * 16);
+    }
+    run_for(together, 0);
+    assert_int_equal(together_leader(together, 1)->engine->sessions.slots, 64);
+    for (uint64_t sequence = 1; sequence <= 960; sequence++) {
+        assert_int_equal(admission_of(together, client, sequence),
+                         sequence % 16 == 1 ? ENGINE_RECORDED : ENGINE_ADMIT);
+    }
 }
 
 /* ---- Slow TICKs ---- */
