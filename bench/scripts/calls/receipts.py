@@ -89,7 +89,9 @@ def measure_space(gate: str, work: str, tags: int) -> None:
 def main() -> None:
     rounds, tags = (int(word) for word in [*sys.argv[2:], *["3", "100000"][len(sys.argv) - 2:]])
     with tempfile.TemporaryDirectory(prefix="kv-bench-") as work:
-        os.environ.update(KV_CLUSTER=work + "/cluster", KV_ENDPOINTS="", KVD_PROCEDURES=os.path.abspath(sys.argv[1] + "/procedures"))
+        for name in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+            os.environ.pop(name, None)
+        os.environ.update(KV_CLUSTER=work + "/cluster", KVD_PROCEDURES=os.path.abspath(sys.argv[1] + "/procedures"))
         started = kvctl("cluster", "start", "--nodes", 3, "--partitions", 2, "--timeout=2m")
         try:
             pathlib.Path(work, "p.lua").write_text(PROGRAM)

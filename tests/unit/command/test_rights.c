@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "partition/command/turn.h"
 #include "partition/command/rights.h"
 #include "tests/support/cases.h"
 
@@ -77,7 +78,8 @@ static void add_op(const char *name, enum wire_op op, uint32_t keys_max)
 {
     wire_command_begin(&command, op);
     command.key_count = keys_max < 3 ? keys_max : 3;
-    if (op != WIRE_OP_TXN && op != WIRE_OP_VIEW && op != WIRE_OP_PAST) { /* see below */
+    if (op != WIRE_OP_TXN && op != WIRE_OP_VIEW && op != WIRE_OP_PAST &&
+        op != WIRE_OP_TURN) { /* see below */
         add_command(name, wire_op_lists_keys(op) ? "rows of the answer"
                           : keys_max > 0         ? "keys"
                                                  : "no key");
@@ -127,7 +129,12 @@ static bool may_use(const struct wire_user *user, enum wire_op op, struct wire_r
     command.number = op == WIRE_OP_SCAN ? WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE : 0;
     command.ranges.count = has_ranges;
     command.ranges.of[0] = (struct wire_range_step){.use = use, .range = range};
-    return wire_command_forbidden(&command, user) == NULL;
+    struct kv_buffer uses = {0};
+    wire_turn_add_use(&uses, (struct wire_turn_use){.is_range = true, .range = range});
+    command.values[0] = kv_buffer_slice(&uses);
+    const bool may = wire_command_forbidden(&command, user) == NULL;
+    kv_buffer_close(&uses);
+    return may;
 }
 
 static void add_range(const char *name, enum wire_op op, enum wire_range_use use)
@@ -153,6 +160,7 @@ static void add_ranges(void)
     add_range("a TXN's range guard", WIRE_OP_TXN, WIRE_RANGE_GUARD);
     add_range("an MGET's range", WIRE_OP_MGET, WIRE_RANGE_GUARD);
     add_range("a TXN's range delete", WIRE_OP_TXN, WIRE_RANGE_DELETE_ELSE);
+    add_range("a TURN's keys and ranges", WIRE_OP_TURN, WIRE_RANGE_GUARD);
 }
 
 CASE(a_range_must_lie_within_one_prefix)

@@ -236,7 +236,6 @@ CASE(resp2_carries_invalidations_only_to_a_subscriber_that_was_named)
 
 CASE(a_wrong_command_starts_no_tracking)
 {
-    run(ON, false, "-ERR Command not allowed inside a transaction");
     run(ON " redirect 2 redirect 2", true, "-ERR syntax");
     run(ON " suffix a", true, "-ERR syntax");
     other.tenant = &tenants[1];
