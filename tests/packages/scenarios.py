@@ -3,7 +3,6 @@ import itertools
 import json
 import posixpath
 import re
-import subprocess
 import tempfile
 import threading
 import time
