@@ -20,10 +20,10 @@
  * lost, and since sessions age. */
 #define REPEAT_US_MAX 60000000
 
-/* Lists are this far apart for each session and partition, so that they take about 2 kB/s to each
- * node. Ten times as much delays the recovery of an overloaded narrow link. The longest pause is
+/* Lists are this far apart for each session and partition, so that they take about 0.5 kB/s to each
+ * node. A few kB/s delay the recovery of an overloaded narrow link. The longest pause is
  * below IDLE_US, so that a new waiter is listed before its floor can rise. */
-#define PACE_US      5000
+#define PACE_US      20000
 #define PAUSE_US_MAX 10000000
 
 /* Longer than a client resends a write by default, including the resends in the background. */
