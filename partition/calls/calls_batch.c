@@ -82,13 +82,11 @@ void calls_outcome_seal(struct kv_buffer *ret)
     kv_le_write_u64(ret, XXH3_64bits(ret->data, ret->size));
 }
 
-/* Take a `true`, if that comes next. */
+/* Take a `true`, if that comes next. Most rows have none, so this looks at the byte first. */
 static bool take_true(struct wire_reader *reader)
 {
-    struct wire_reader ahead = *reader;
-    const bool is_true = wire_read_bool(&ahead);
-    *reader = is_true ? ahead : *reader;
-    return is_true;
+    enum { MSGPACK_TRUE = 0xc3 };
+    return reader->at < reader->end && *reader->at == MSGPACK_TRUE && wire_read_bool(reader);
 }
 
 bool calls_outcome_next_row(struct wire_reader *rows, struct calls_change *ret)
