@@ -33,6 +33,12 @@ cut_link() {
     done < <(grep -xFf <(ports_of "$2" | awk '{ print $2, $1 }') <(ports_of "$1"))
 }
 
+# A connection that the last round has broken may come back only now, so each look cuts again.
+loses_followers() {
+    for node in 4 5 6; do [ "$node" = "$1" ] || cut_link "$1" "$node"; done
+    is_replaced "$1"
+}
+
 repair_links() { while ip rule del pref 10 2>/dev/null; do :; done; }
 
 start_apart
@@ -52,8 +58,7 @@ for round in {1..4}; do
     say "cut $round"
     await 60 has_calls $(($(count_calls) + 10))
     leader="$(leader_of 2)"
-    for node in 4 5 6; do [ "$node" = "$leader" ] || cut_link "$leader" "$node"; done
-    await 60 is_replaced "$leader"
+    await 60 loses_followers "$leader"
     await 60 has_calls $(($(count_calls) + 10))
     repair_links
     for node in {1..6}; do expect 0 runs "$node"; done
