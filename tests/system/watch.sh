@@ -90,6 +90,10 @@ same "keys that were moved" yes "$([ "$(cut -f3 "$work/watch" | sort -u | while 
 say "a gap where nobody knows any more, and none where nothing was missed"
 end="$(sed -n 's/^kvctl: watch: ends; --from //p' "$work/watch.err")"
 expect 0 kvctl checkpoint
+# Entries that forget closed clients take positions too, and may have come since that end.
+expect_soon 5 "nothing has changed" kvctl watch n: --from "$end" --timeout 1s
+same "changes or gaps before the restart" "" "$out$(grep gap "$work/err")"
+end="$(sed -n 's/^kvctl: watch: ends; --from //p' "$work/err")"
 expect 0 kvctl cluster stop
 start
 await 30 kvctl status
