@@ -174,6 +174,7 @@ class Expiry(CallCase):
             self.expect(200, "DELETE", f"/v1/leases/{lease}")
             until(lambda: not kvctl("scan", "--keys-only", "--prefix", key))
             self.put(key, ttl_ms=1)  # It stays stored for a moment after its date.
+            until(lambda: self.send("GET", "/v1/key?key=" + quote(key)).getresponse().status == 404)
             self.put(key, keep_ttl=True)
             self.assertEqual(self.life(key), (None, None))
 
