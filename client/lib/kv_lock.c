@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/lib/calls/kv_sequence.h"
 #include "client/lib/kv_internal.h"
 #include "client/lib/kv_shared.h"
+#include "client/lib/operations/kv_sequence.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 

@@ -492,7 +492,7 @@ mutate(client/core/client_learn.c
 mutate(client/core/client_confirmers.c
   "*awaited = 0;"
   "@OLD@ if (PLANTED(ONE_CONFIRMER_AWAITED)) { confirming->awaited = (struct wire_confirmers){0}; }")
-mutate(client/lib/calls/kv_order.c
+mutate(client/lib/operations/kv_order.c
   "marked.submit.is_kept_back = ahead.serial != 0;"
   "marked.submit.is_kept_back = ahead.serial != 0 && !PLANTED(BUNDLE_OVERTAKEN);")
 mutate(multicast/admission/queue.c
@@ -515,7 +515,7 @@ mutate(partition/placement/placement_tally.c
 mutate(partition/kv/kv_bundled.c
   "tally->branches[b] = met;"
   "if (!PLANTED(MEMBER_STEP_IGNORED)) { tally->branches[b] = met; }")
-mutate(client/lib/calls/kv_order.c
+mutate(client/lib/operations/kv_order.c
   "const bool joins = ret_free != NULL && call->may_join && !has_follower(order, kept);"
   "static uint64_t once;
    const bool is_ahead = PLANTED(MEMBER_JOINS_AHEAD) && once != order->serial;
@@ -543,10 +543,10 @@ mutate(partition/kv/history/history_rows.c
   "if (index < track->floor) {"
   "if (!PLANTED(H6_BELOW_FLOOR) && index < track->floor) {")
 
-mutate(client/lib/calls/kv_sequence.c
+mutate(client/lib/operations/kv_sequence.c
   "return own->awaited > 0;"
   "return own->awaited > 0 && !PLANTED(KO1_NOT_KEPT);")
-mutate(client/lib/calls/kv_sequence.c
+mutate(client/lib/operations/kv_sequence.c
   "|| command->ranges.count > 0"
   "|| (command->ranges.count > 0 && !PLANTED(KO1_RANGE_ESCAPES))")
 mutate(partition/kv/history/history_tracks.c

@@ -7,7 +7,7 @@
 #ifndef CLIENT_LIB_CALLS_KV_SEQUENCE_H
 #define CLIENT_LIB_CALLS_KV_SEQUENCE_H
 
-#include "client/lib/calls/kv_call.h"
+#include "client/lib/operations/kv_call.h"
 #include "partition/command/command.h"
 
 /* NULL is a client that has not kept any order yet. */

@@ -9,7 +9,7 @@
  * Kept writes are released in the order of their submission. A released write may join a new bundle
  * only if no other write waits behind it. So no write ever waits for a bundle that was opened after
  * it was submitted. */
-#include "client/lib/calls/kv_order.h"
+#include "client/lib/operations/kv_order.h"
 
 #include <sys/param.h>
 #include <xxhash.h>

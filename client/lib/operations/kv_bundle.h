@@ -10,7 +10,7 @@
 #include <sys/queue.h>
 
 #include "client/core/client.h"
-#include "client/lib/calls/kv_order.h"
+#include "client/lib/operations/kv_order.h"
 
 /* The writes come first. */
 enum kv_bundle_kind {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_members: see the header. */
-#include "client/lib/calls/kv_members.h"
+#include "client/lib/operations/kv_members.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

@@ -2,11 +2,11 @@
 /* kv_bundle: combines small operations, the members, into one command, a bundle. kv_bundle.h has
  * the interface, and docs/internals/protocol/bundles.md the rules. Each member has its own kv_call
  * from the start, so a client that runs out of memory can complete it like any other operation. */
-#include "client/lib/calls/kv_bundle.h"
+#include "client/lib/operations/kv_bundle.h"
 
 #include <sys/param.h>
 
-#include "client/lib/calls/kv_members.h"
+#include "client/lib/operations/kv_members.h"
 #include "client/lib/kv_internal.h"
 #include "partition/command/removal.h"
 

@@ -7,7 +7,7 @@
 #define CLIENT_LIB_CALLS_KV_MEMBERS_H
 
 #include "client/core/client.h"
-#include "client/lib/calls/kv_call.h"
+#include "client/lib/operations/kv_call.h"
 #include "partition/command/bundle.h"
 
 /* The guards of a TXN, and its two branches. */

@@ -4,7 +4,7 @@
 #ifndef CLIENT_LIB_CALLS_KV_HELD_H
 #define CLIENT_LIB_CALLS_KV_HELD_H
 
-#include "client/lib/calls/kv_call.h"
+#include "client/lib/operations/kv_call.h"
 
 struct kv_held;
 

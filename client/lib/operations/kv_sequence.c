@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_sequence: see the header. Two operations meet if they have a key in common, which a hash table
  * finds. Ranges and unlocks name no keys, so they are compared with every operation in flight. */
-#include "client/lib/calls/kv_sequence.h"
+#include "client/lib/operations/kv_sequence.h"
 
 #include "client/core/client_closing.h"
 #include "client/lib/kv_internal.h"

@@ -11,7 +11,7 @@
 #include <sys/queue.h>
 
 #include "client/core/client.h"
-#include "client/lib/calls/kv_call.h"
+#include "client/lib/operations/kv_call.h"
 
 /* This stands for the bundles within these partitions, up to this serial number. Zero is none. */
 struct kv_ahead {
