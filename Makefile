@@ -106,10 +106,8 @@ test-change: ## the tests of any tier that belong to your changes; SINCE=COMMIT 
 soak: deps-all ## all other tests, in pieces that can be resumed; MINUTES=30 and AREA="backup restore" limit it
 	@$(RUN) --soak
 
-release-check: deps-all ## CI, what the soak has not passed since the last feature, and Kubernetes (root)
-	@MAKEFLAGS= .ci/run
-	@$(RUN) --soak --release
-	@$(MAKE) --no-print-directory kubernetes
+release-check: deps-all ## in a second clone: this release's part of the soak, CI and Kubernetes (root); MINUTES limits it
+	@AREA='$(AREA)' MINUTES='$(MINUTES)' tests/release_check.sh $(BUILD)
 
 test-zeromq: deps-ci ## all system tests that apply to it, with libzmq as every process's transport
 	@KV_TRANSPORT=zeromq $(RUN) -L '^(system|story)$$' -LE '^direct$$' -E '_long|_all|impatient'

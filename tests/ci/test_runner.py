@@ -1,5 +1,6 @@
 """The runner's verdicts, retries and ledger, on stand-in tests that use the real rigs."""
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -235,6 +236,35 @@ class Runner(unittest.TestCase):
         self.assertIn("8 pieces", self.says(1, program="check_tiers.py"))
         self.assertIn("8 passed", self.says(0, "--soak", "--release"))
         self.says(0, program="check_tiers.py")
+
+    def release(self, version):
+        """Commits everything as the release before this version, and begins this one."""
+        self.commit()
+        commit = subprocess.check_output(["git", "-C", self.top, "rev-parse", "HEAD"], text=True).strip()
+        changelog, released = self.top / "CHANGELOG.md", re.search(r"VERSION (\S+)", (self.top / "CMakeLists.txt").read_text())[1]
+        changelog.write_text(f"## {released} ({commit})\n{changelog.read_text()}")
+        (self.top / "CMakeLists.txt").write_text(f"project(kv VERSION {version} LANGUAGES C)")
+        return set(self.says(0, "--soak", "--release", "--list").split())
+
+    def test_unchanged_pieces_take_turns_from_release_to_release(self):
+        names = {f"piece{i}" for i in range(20)}
+        for name in *names, "ci.tsan":
+            self.declare(name, "true", tier="soak")
+        first, second, third = map(self.release, ("1.0.1", "1.1.0", "2.0.0"))
+        self.assertEqual((first | second, first & second, third), (names | {"ci.tsan"}, {"ci.tsan"}, first))
+        self.assertTrue(5 < len(first) < 16, first)
+
+    def test_a_release_needs_what_is_changed_new_or_failed_whoever_has_the_turn(self):
+        self.make_history()
+        self.script("broken", "expect 0 false", tier="soak")
+        self.says(1, "--soak", "--area=broken")
+        for version in "1.1.0", "1.2.0":
+            self.release(version)
+            self.append("oracle/a.c", "a change")
+            new = {f"new{i}_{version}" for i in range(8)}
+            for name in new:
+                self.declare(name, "true", tier="soak")
+            self.assertLessEqual({"far", "near", "near@loaded", "broken", *new}, set(self.says(0, "--soak", "--release", "--list").split()))
 
     def test_ci_has_a_budget_and_no_seed_from_the_clock(self):
         self.append("CHANGELOG.md", "## 1.0.0 (not released)")

@@ -8,7 +8,8 @@ unset MAKEFLAGS
 # A copy of the entry points, in which the tests are listed instead of run.
 cd "$work" && mkdir -p tests/operate/kubernetes cmake build || exit 1
 cp -r "$project"/{Makefile,CMakeLists.txt,.ci} .
-cp -r "$project"/tests/{runner,tiers.txt} tests
+cp -r "$project"/tests/{runner,release_check.sh,tiers.txt} tests
+touch CHANGELOG.md
 ln -s /bin/true cmake/install-dependencies.sh
 ln -s /bin/true tests/operate/kubernetes/run.sh
 echo "subdirs(\"$KV_BIN/..\")" >build/CTestTestfile.cmake
@@ -26,10 +27,17 @@ same "what CI lacks of make test" "" "$(comm -23 quick gate)"
 same "the linters that CI lacks" "" "$(grep '^tidy' all | comm -23 - gate)"
 expect 0 grep -x "$(grep '^compat.rolling_' all | sort -V | tail -n 1)" gate
 same "tests that no tier runs" "" "$(sort -u gate pieces | comm -23 all -)"
-same "make release-check" "$(cat all)" "$(names make -s release-check)"
 git init -q 2>/dev/null
-git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -q --allow-empty -m change
+git add Makefile CMakeLists.txt CHANGELOG.md .ci cmake tests build
+git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -q -m change
 same "CI after a commit" "$(cat gate)" "$(names .ci/run)"
+
+say "the check of a first release runs everything, on the last commit"
+chmod -x tests/run.sh
+same "make release-check" "$(cat all)" "$(names make -s release-check 2>warning | grep -v '^Checking ')"
+expect 0 grep 'not committed' warning
+same "its ledger" "$PWD/tests/ledger.txt" "$(readlink build/release-check/tests/ledger.txt)"
+chmod +x tests/run.sh
 
 say "the targets of earlier versions"
 same "make check" "$(cat quick)" "$(names make -s check)"

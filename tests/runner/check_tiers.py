@@ -1,11 +1,12 @@
 """usage: check_tiers.py BUILD
 
 Every test has a tier, the tiers keep their budgets, only the soak takes seeds from the clock, and a
-version that is being released has passed the whole soak.
+version that is being released has passed its part of the soak.
 """
 import sys
 from pathlib import Path
 
+import release
 import schedule
 import tables
 
@@ -26,7 +27,7 @@ def faults(tests, tiers):
         if (total := sum(tables.cost_of(tiers, test) for test in chosen)) > budget:
             yield f"the tests of {' and '.join(names)} take {total:.0f} CPU seconds, of at most {budget}; move some to a later tier"
     is_released = f"## {tables.version()} (not released)" not in (tables.TOP / "CHANGELOG.md").read_text()
-    if is_released and "FROZEN" in (ledger := tables.Ledger()) and (owed := ledger.owed(tables.pieces_of(tests))):
+    if is_released and "FROZEN" in tables.Ledger() and (owed := release.owed(tables.pieces_of(tests))):
         yield (f"CHANGELOG.md calls {tables.version()} released, but {len(owed)} pieces of the soak have not passed; "
                "mark it '(not released)' until 'make release-check' passes, and delete tests/ledger.txt after the release")
 

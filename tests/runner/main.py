@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 
 import related
+import release
 import schedule
 import tables
 
@@ -23,7 +24,7 @@ def parse():
     parser.add_argument("build", type=Path)
     parser.add_argument("--strict", action="store_true", help="a skip fails, unless tests/skips.txt lists it")
     parser.add_argument("--soak", action="store_true", help="run the soak's pieces, and note each in tests/ledger.txt")
-    parser.add_argument("--release", action="store_true", help="of the soak, run what has not passed since the last feature")
+    parser.add_argument("--release", action="store_true", help="of the soak, run what the release needs and has not passed")
     parser.add_argument("--minutes", type=float, default=math.inf, help="with --soak or --since, start no test after that time")
     parser.add_argument("--area", default="", help="only names that contain one of these words")
     parser.add_argument("--since", help="only the tests of real processes that belong to the changes since this commit")
@@ -145,7 +146,7 @@ def main():
     if options.soak:
         if options.release and not options.list:
             ledger.freeze()
-        chosen = ledger.by_urgency(ledger.owed(chosen) if options.release else ledger.unfinished(chosen, source) or chosen)
+        chosen = release.in_order(tests, chosen) if options.release else ledger.by_urgency(ledger.unfinished(chosen, source) or chosen)
     chosen = schedule.fixtures_first(chosen, tests)
     if options.needs:
         return print(needs_of(chosen))
@@ -153,7 +154,7 @@ def main():
         return print(*(test.name for test in chosen), sep="\n")
     report = run_soak(chosen, options, source) if options.soak else run_once(chosen, options)
     print(f"The tests took {time.monotonic() - began:.0f} s, and {sum(result.cpu_seconds for result in report.results.values()):.0f} s of CPU time.")
-    if owed := options.release and tables.Ledger().owed(tests):
+    if owed := options.release and release.owed(tests):
         report.notes.append(f"The release still needs {len(owed)} pieces to pass, such as {owed[0].name}.")
     return report.close() or int(bool(owed))
 

@@ -11,10 +11,6 @@ TOP = Path(__file__).resolve().parents[2]
 Run = collections.namedtuple("Run", "result date source seconds seed product test cause", defaults=[""] * 8)
 WAIT_S_MIN = 10  # A shorter wait hardly delays the end of a run.
 PRODUCT_FOLDERS = "bench", "client", "cmake", "multicast", "oracle", "partition"
-# A release needs these pieces after the last change to its product: the sanitizers, fresh seeds of
-# every simulator profile, the live application, the upgrades with their rollbacks, and the data of all releases.
-FINAL = re.compile(r"ci\.(asan|tsan|clang)|sim\.(easy|provoked)_planted|sim\.(node_)?fresh[\w.-]*"
-                   r"|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|data|backups)[\w.]*")
 # Runs and editors write these files.
 NO_SOURCE = re.compile(r"(ledger|tiers)\.txt|.*\.pyc|\..*\.sw[a-p]|.*~|\.?#.*")
 EMPTY_LEDGER = """\
@@ -38,9 +34,10 @@ class Table(dict):
         super().__init__((line.split()[0], line.split()[1:]) for line in lines if line.strip() and not line.startswith("#"))
 
     def save(self):
-        new = self.path.with_suffix(".new")
+        path = self.path.resolve()  # The ledger of a release check's clone is a link to the checkout's.
+        new = path.with_suffix(".new")
         new.write_text("\n".join([*self.comments, *(" ".join([name, *self[name]]).rstrip() for name in sorted(self)), ""]))
-        new.replace(self.path)
+        new.replace(path)
 
 
 def durations_of(result):
@@ -157,13 +154,3 @@ class Ledger(Table):
         if self.get("FROZEN", [""])[0] != version():
             self["FROZEN"] = [version(), now()]
             self.save()
-
-    def owed(self, pieces):
-        """Those that have not passed since this version's last feature, and the final ones that have not passed on this product."""
-        (frozen, since), product = self.get("FROZEN", ["", ""]), product_hash()
-
-        def counts(piece):
-            last = self.last(piece)
-            return last.result in ("passed", "excused") and last.date >= since and (last.product == product or not FINAL.fullmatch(piece.name))
-
-        return [piece for piece in pieces if frozen != version() or not counts(piece)]
