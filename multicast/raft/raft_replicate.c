@@ -300,10 +300,15 @@ void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link)
         peer->advanced_at = link.behind || link.crowded ? raft->now : peer->advanced_at;
         peer->heard_at = link.behind || link.arriving ? raft->now : peer->heard_at;
         peer->chunk_at = link.behind ? raft->now : peer->chunk_at;
+        if (link.behind && !link.full) {
+            /* Other APPENDs may wait in the bulk lane, and PINGs overtake them. */
+            raft_send_bare_heartbeat(raft, peer);
+        }
     } else if (raft->role == RAFT_FOLLOWER && link.arriving && kv_node_equal(node, raft->leader) &&
                raft->now.us - raft->heard_at.us < RAFT_ARRIVING_US_MAX &&
                link.passed_at.us <= raft->heard_at.us + raft->settings.heartbeat_us) {
-        /* PINGs and heartbeats leave in order. If only PINGs come, that node leads no longer. */
+        /* PINGs and bare heartbeats leave in order, so a node that sends only PINGs has ceased to
+         * lead. */
         raft->election_at = kv_instant_add(raft->now, raft->settings.election_timeout_us);
     }
 }

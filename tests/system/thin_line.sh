@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A leader that fails is replaced soon, although one voter's line is thin and full.
+# A leader that fails is replaced soon, and a healthy one is not, although one voter's line is thin and full.
 # shellcheck disable=SC2317 # await calls the functions
 . "$(dirname "$0")/own_network.sh"
 ip link set lo mtu 1500
@@ -49,6 +49,23 @@ is_replaced_within() {
     kvctl cluster destroy -q
     wait
 }
+
+say "a healthy leader stays while the large values of six partitions share the line"
+start --nodes 3 --partitions 6 --tags --timeout 60s
+truncate -s 160000 "$work/part"
+for group in {1..6}; do
+    lead "$group" --to 1
+    expect 0 kvctl move --tag "{t$group}" --to "$group" --timeout 60s
+done
+endpoints=$(status_of '.nodes[0].endpoint')
+candidacies() { grep -c 'is a candidate' "$KV_CLUSTER/node-3/log"; }
+before=$(candidacies)
+limit 1mbit
+for group in {1..6}; do kvctl put "{t$group}large" "@$work/part" --endpoints "$endpoints" -q & done
+await 60 has_carried 1000000
+same "candidacies of node 3" "$before" "$(candidacies)"
+wait
+kvctl cluster destroy -q
 
 say "the leader hangs in the middle of a large value"
 open 2

@@ -467,6 +467,18 @@ static void a_full_link_carries_heartbeats_and_no_entries_until_it_is_free(void 
     cluster_close(&cluster);
 }
 
+static void a_link_that_is_behind_gets_heartbeats_that_may_overtake(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster_settle(&cluster);
+    tell_link(1, 3, (struct raft_link){.arriving = true});
+    assert_int_equal(cluster.bag_count, 0);
+    tell_link(1, 3, (struct raft_link){.behind = true});
+    assert_int_equal(cluster.bag_count, 1);
+    cluster_close(&cluster);
+}
+
 static void bytes_that_move_keep_a_leader_and_only_while_they_do(void **state)
 {
     (void)state;
@@ -583,6 +595,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_full_link_carries_heartbeats_and_no_entries_until_it_is_free),
+        cmocka_unit_test(a_link_that_is_behind_gets_heartbeats_that_may_overtake),
         cmocka_unit_test(bytes_that_move_keep_a_leader_and_only_while_they_do),
         cmocka_unit_test(a_follower_that_receives_from_its_leader_elects_no_other),
         cmocka_unit_test(bytes_do_not_keep_a_leader_from_a_candidate_that_has_them),
