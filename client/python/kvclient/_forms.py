@@ -88,7 +88,11 @@ class Pending(Proxy, Coroutine[Any, Any, T]):
     def __await__(self) -> Generator[Any, None, T]:
         return self._work.__await__()
 
-    __iter__ = __await__
+    def __iter__(self) -> Generator[Any, None, T]:
+        """Like a real coroutine, it serves only `yield from` in a generator-based coroutine."""
+        if not sys._getframe(1).f_code.co_flags & inspect.CO_ITERABLE_COROUTINE:
+            raise TypeError("'coroutine' object is not iterable; use 'await' or 'async for'")
+        return self.__await__()
 
     def send(self, value: Any) -> Any:
         return self._work.send(value)

@@ -1,5 +1,6 @@
 """What the Python package needs of its runtime. Any supported Python runs this, with a gateway's URL in GATE."""
 import asyncio
+import contextlib
 import functools
 import inspect
 import os
@@ -7,6 +8,7 @@ import socket
 import subprocess
 import sys
 import threading
+import types
 import unittest
 from typing import Any
 from unittest import mock
@@ -35,6 +37,14 @@ class Runtime(unittest.TestCase):
         async def forget(tx: kvclient.AsyncTransaction) -> Any:
             return tx.items()
 
+        async def loop(tx: kvclient.AsyncTransaction) -> Any:
+            with contextlib.closing(tx.items("none/")) as pending:
+                return any(pending)
+
+        @types.coroutine
+        def delegate(pending: Any) -> Any:
+            return (yield from pending)
+
         async def main() -> None:
             async with kvclient.AsyncClient(GATE) as kv:
                 for take, *arguments in (kv.lock, "forms"), (kv.lease, 60), (kv.elect, "forms", "me"):
@@ -53,8 +63,10 @@ class Runtime(unittest.TestCase):
                     self.assertFalse(second.held)
                 await kv.put("forms/a", "1")
                 self.assertEqual(await kv.transact(count, prefix="forms/"), ([b"forms/a"], 1, 1))
-                with self.assertRaises(TypeError):
-                    await kv.transact(forget)
+                await (await delegate(kv.lease(60))).arelease()
+                for slip in forget, loop:
+                    with self.assertRaises(TypeError):
+                        await kv.transact(slip)
 
         asyncio.run(main())
 
