@@ -182,12 +182,12 @@ kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
     copy_all_rights(&round, /* of_admins */ true);
     copy_all_rights(&round, /* of_admins */ false);
     remove_others(&round);
-    copy_removals(&round);
     if (round.status == KV_OK) {
         wire_users_close(&round.target);
         round.status = kv_users_fetch(mirror->options.target, &round.target);
     }
     copy_passwords(&round);
+    copy_removals(&round); /* This comes last, because it fails if the target's table is full. */
     wire_users_close(&round.source);
     wire_users_close(&round.target);
     return round.status;

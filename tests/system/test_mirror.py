@@ -605,7 +605,10 @@ class Surprises(Case):
         source("user add copier --role reader --password <<<weak")
         source("user password new <<<newer")
         said = self.exits(0, target, copy, "the mirror's own user, who is no admin at the source")
-        self.assertNotIn("copied the password", said)
+        self.assertNotRegex(said, "copied the password|secure the source")
+        file = pathlib.Path(f"{source}/cluster.yaml")
+        file.write_text(file.read_text().replace("security: keys", "security: both"))
+        until(lambda: "the source does not require mutual TLS" in self.exits(0, target, copy))
 
     def test_a_promotion_lists_users_without_their_password_and_copying_replaces_the_last_admin(self) -> None:
         east, west = self.pair()

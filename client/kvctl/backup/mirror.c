@@ -329,11 +329,11 @@ static enum kvctl_exit copy(struct run *run)
             return code;
         }
     }
-    if (run->settings.copies_users && !kv_has_identity(run->settings.source) &&
-        kv_has_identity(run->settings.target)) {
-        kvctl_warn(run->options,
-                   "mirror: the source has no mutual TLS, so anybody can add an admin there, and "
-                   "--copy-users adds it to the target; secure the source");
+    if (run->settings.copies_users && kv_has_identity(run->settings.target) &&
+        !kv_requires_identity(run->settings.source)) {
+        kvctl_warn(run->options, "mirror: the source does not require mutual TLS, so anybody can "
+                                 "add an admin there, and "
+                                 "--copy-users adds it to the target; secure the source");
     }
     status = mirror_run(run->mirror, &facts);
     if (status != KV_OK) {
