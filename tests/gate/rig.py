@@ -98,9 +98,17 @@ def partition_metric(name, label=""):
     return sum(float(line.split()[-1]) for line in lines)
 
 
+def partition_count(field):
+    """A count of the first node's partitions. Metrics may be a moment old, but this is not."""
+    return sum(group["members"][0][field] for group in json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"][1:])
+
+
 def ordered_commands():
-    """How many commands the first node's partitions have executed. Metrics may be a moment old, but this is not."""
-    return sum(group["members"][0]["commands"] for group in json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"][1:])
+    return partition_count("commands")
+
+
+def served_reads():
+    return partition_count("reads")
 
 
 def client(address, **options):

@@ -10,7 +10,7 @@ import time
 from unittest import mock
 from urllib.parse import quote
 
-from rig import PATIENCE_S, Gate, client, kvctl, partition_metric, place, program, until
+from rig import PATIENCE_S, Gate, client, kvctl, place, program, served_reads, until
 from web import WebCase, events
 
 DAY_S = 86400
@@ -130,9 +130,9 @@ class Forms(WebCase):
     def test_a_level_of_names_costs_what_it_shows(self):
         names = ["l/", "l/a", "l/a/", "l/b/", "l/c", "l/d/", "l/é/"]
         fill({key: "v" for key in ["l/", "l/a", "l/a/", "l/c", "l/é/x/y", "l0"] + [f"l/{name}/{i}" for name in "abd" for i in range(10000)]})
-        before = partition_metric("kv_group_reads_total")
+        before = served_reads()
         self.assertEqual(kvctl("ls", "l/").splitlines(), names)
-        self.assertLess(partition_metric("kv_group_reads_total") - before, 40)
+        self.assertIn(served_reads() - before, range(1, 40))
         for more in "", "&limit=1", "&limit=2&snapshot=new&versions=true", "&keys_only=true":
             pages = list(self.pages("prefix=l/&delimiter=/" + more))
             self.assertEqual([row[0] for page in pages for row in page["result"]], ["l/", "l/a", "l/c"])

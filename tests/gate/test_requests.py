@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 
 import zmq
 
-from rig import PATIENCE_S, Gate, Wire, client, kvctl, partition_metric, place, until
+from rig import PATIENCE_S, Gate, Wire, client, kvctl, ordered_commands, place, until
 from web import WebCase
 
 READS = 30
@@ -37,10 +37,10 @@ class Requests(RequestCase):
     def assert_unordered(self, read, calls=READS):
         """Partitions also order commands of their own, ten a second while a key can expire."""
         def adds_fewer_commands_than_reads():
-            before = partition_metric("kv_group_commands_total")
+            before = ordered_commands()
             for _ in range(calls):
                 read()
-            return partition_metric("kv_group_commands_total") - before < READS
+            return ordered_commands() - before < READS
 
         until(adds_fewer_commands_than_reads)
 

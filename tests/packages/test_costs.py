@@ -2,16 +2,9 @@
 import json
 
 from harness import Stage, drivers_of_checkout
-from rig import Case, kvctl, ordered_commands, partition_metric, until
+from rig import Case, kvctl, ordered_commands, served_reads
 
 CALLS = 100
-
-
-def settled_reads():
-    """Metrics may be a moment old. Once they have the last commit, they have its reads too."""
-    commands = ordered_commands()
-    until(lambda: partition_metric("kv_group_commands_total") >= commands)
-    return partition_metric("kv_group_reads_total")
 
 
 def log_entries():
@@ -42,7 +35,7 @@ class Costs(Packages):
         for language, client in self.clients.items():
             self.check(f"{language}, commands for a put", ordered_commands, lambda i: client.put(key=f"a{i}", value="10"), 1.1)
             self.check(f"{language}, commands for an incr", ordered_commands, lambda i: client.incr(key=f"b{i}", by="1"), 1.1)
-            self.check(f"{language}, reads for a transfer", settled_reads, lambda i: client.add(keys=[f"a{i}", f"b{i}"], amounts=[-1, 1]), 4)
+            self.check(f"{language}, reads for a transfer", served_reads, lambda i: client.add(keys=[f"a{i}", f"b{i}"], amounts=[-1, 1]), 4)
 
 
 class InTag(Packages):
