@@ -122,7 +122,7 @@ const char *format_hint(kv_status status)
     case KV_SESSION_ENDED:
         return "see 'kvctl session list'";
     case KV_UNSUPPORTED:
-        return "see 'kvctl procedures list'";
+        return "see 'kvctl procedures list'; a Lua procedure is named PROGRAM.FUNCTION";
     case KV_TIMED_OUT:
         return "raise --wait to wait longer";
     case KV_CONFLICT:

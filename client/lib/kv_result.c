@@ -95,6 +95,16 @@ static kv_status kv_status_of_receipt(const struct wire_answer *answer)
     return (answer->number & WIRE_RECEIPT_DECLINED) != 0 ? KV_DECLINED : KV_OK;
 }
 
+/* The text of KV_LOCKED speaks of the option no_wait, which a call does not have. */
+static kv_slice kv_why_call_failed(const struct wire_answer *answer, kv_status status)
+{
+    if (status == KV_LOCKED) {
+        return kv_slice_of_text("the call uses, lists or borrows a locked key, and calls never "
+                                "wait for locks; not executed");
+    }
+    return answer->row_count > 0 ? answer->rows[0].value : kv_slice_of_text(kv_status_text(status));
+}
+
 /* One for each key, in the caller's order. */
 static void kv_make_places(kv_client *client, const struct kv_call *call,
                            const struct wire_answer *answer)
@@ -273,8 +283,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         status = call->each ? kv_status_of_each(client, status) : status;
         status = call->of_procedure && status == KV_OK ? kv_status_of_receipt(answer) : status;
         if (call->of_procedure && status != KV_OK) {
-            const kv_slice why = answer->row_count > 0 ? answer->rows[0].value
-                                                       : kv_slice_of_text(kv_status_text(status));
+            const kv_slice why = kv_why_call_failed(answer, status);
             kv_set_error(client, "%.*s", (int)why.size, why.size > 0 ? (const char *)why.data : "");
         } else if (status == KV_TOO_LARGE && call->has_ranges) {
             kv_set_error(client,

@@ -455,6 +455,9 @@ kv_status request_execute(struct request_caller *caller, const kv_op *op, kv_res
         (is_write_on_keys(op) || is_read_on_keys(op) || is_on_each_key(op))) {
         find_uncovered(caller, op);
     }
+    if (status == KV_LOCKED && op->code == KV_OP_CALL) {
+        caller->reason.is_whole = true; /* The status's text speaks of an option not to wait. */
+    }
     const bool queued = status == KV_IN_DOUBT && op->code != KV_OP_LOCK;
     const bool held = request_may_be_locked(&sent, status, caller->reason.error) &&
                       request_find_holder(caller, op).clock != 0;

@@ -58,7 +58,7 @@ for key in '{b}bob' '{c}cy' '{a}ann'; do
     target="${key/'{a}ann'/'{b}bob'}"
     refused 4 LOCKED kvctl lock "$key" -- env -u KV_LOCK_TOKEN kvctl call '{a}' pay "ann $target 1" --borrow "$target"
 done
-refused 4 LOCKED kvctl lock '{a}ann' -- kvctl call '{a}' total
+refused 4 'LOCKED: the call uses, lists or borrows a locked key, and calls never wait' kvctl lock '{a}ann' -- kvctl call '{a}' total
 expect 0 kvctl lock '{a}al' '{b}other' '{c}other' -- kvctl call '{a}' shift '{b}bob {c}cy' --borrow '{b}bob' --borrow '{c}cy'
 for key in '{b}bob' '{c}cy'; do
     expect 0 kvctl lock --shared "$key" -- kvctl call '{a}' peek "$key" --borrow-read "$key"

@@ -55,15 +55,17 @@ static enum kvctl_exit offer(const struct kvctl_elastic *elastic, struct kvctl_s
     strays->moves =
         isatty(STDIN_FILENO) == 1 &&
         kvctl_agrees(elastic->options, STDIN_FILENO,
-                     "%llu keys are not in their tag's partition, such as%s\nMove them there?",
+                     "Enabling hash tags is permanent, and moves each tagged key to its tag's "
+                     "partition: %llu in all, such as%s\nMove them there?",
                      (unsigned long long)strays->count, (const char *)strays->named.data);
     return strays->moves
                ? KVCTL_EXIT_OK
-               : kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                            "%s: nothing was changed; use --yes to move the %llu keys that are not "
-                            "in their tag's partition, such as%s",
-                            elastic->command->name, (unsigned long long)strays->count,
-                            (const char *)strays->named.data);
+               : kvctl_fail(
+                     elastic->options, KVCTL_EXIT_CONDITION,
+                     "%s: nothing was changed; use --yes to enable hash tags permanently, and "
+                     "to move each tagged key to its tag's partition: %llu in all, such as%s",
+                     elastic->command->name, (unsigned long long)strays->count,
+                     (const char *)strays->named.data);
 }
 
 static enum kvctl_exit leave_as_it_is(struct kvctl_elastic *elastic, struct wire_wanted *wanted)

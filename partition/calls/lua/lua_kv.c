@@ -499,7 +499,8 @@ static int on_print(lua_State *lua)
 
 static int on_unknown_field(lua_State *lua)
 {
-    return luaL_error(lua, "'kv.%s' is not defined", luaL_tolstring(lua, 2, NULL));
+    return luaL_error(lua, "'kv.%s' is not defined; for rows, use get, put, remove and list",
+                      luaL_tolstring(lua, 2, NULL));
 }
 
 static const struct function {
