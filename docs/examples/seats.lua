@@ -13,3 +13,14 @@ function buy(a)
   kv.put(a.seat, {user = a.user, bought = true})
   return "bought"
 end
+
+-- No code runs when a hold expires, so the free seats are counted, not stored.
+function free(a)
+  local taken, after = 0, nil
+  repeat
+    local rows = kv.list("", {limit = 1000, after = after})
+    taken = taken + #rows
+    after = rows[1000] and rows[1000].name
+  until not after
+  return a.seats - taken
+end

@@ -145,15 +145,11 @@ for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/
     done
 done
 
-say "the README's procedure"
-{
-    echo '#include "kv_procedure.h"'
-    sed -n '/^static void pay/,/^}$/p' "$root/README.md"
-    echo 'KV_PROCEDURES({"pay", pay});'
-} >readme.c
+say "the README's Lua program"
+# shellcheck disable=SC2016 # the backquotes are Markdown
+sed -n '/^```lua$/,/^```$/{/^```/d; p}' "$root/README.md" >shop.lua
 expect 0 kvctl cluster restart 2 --timeout 60s
-expect 0 cc -Wall -Werror -shared -fPIC -o "$KV_CLUSTER/procedures/readme.so" readme.c
-expect 0 kvctl procedures use readme --timeout 60s
+expect 0 eval "$(grep -o "kvctl procedures load [^\`]*" "$root/README.md") --timeout 60s"
 expect 0 kvctl put '{bank}ann' 7 --timeout 60s
 expect 0 eval "$(grep -o "kvctl call '{bank}'[^\`]*" "$root/README.md") --timeout 60s"
 same "the balances" "2 5" "$(kvctl mget '{bank}ann' '{shop}till' --timeout 60s | cut -f2 | xargs)"
