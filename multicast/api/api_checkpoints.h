@@ -2,8 +2,13 @@
 /* api_checkpoints: the checkpoints of one replica of a service, as node_checkpoint_ops.
  *
  * Model.      The node's thread copies the whole state into memory, and the writer thread makes the
- *             copy durable as DIR/state/GROUP/checkpoint. A snapshot is the same bytes. A copy is
- *             made when the node wants one, or when a restart would repeat a second of work.
+ *             copy durable as DIR/state/GROUP/checkpoint. A snapshot is the same bytes. The node
+ *             offers each moment at which a copy could be made (NODE_EVENT_COPY), and this module
+ *             chooses one. A copy is due when the node wants one. Bytes of log say little about the
+ *             time of a replay, so it is also due when a restart would repeat a second of work. A
+ *             threaded service that wants a copy pauses for one iteration after a batch.
+ * Damage.     A scrub or a snapshot that finds the file damaged causes a new checkpoint. Damage at
+ *             a start is an error, and suspends no replica.
  * Invariants. SV1 The file is replaced only by a whole and durable one, and by a snapshot only
  *                 after the service has loaded that.
  *             SV2 A copy holds the effect of every delivered message, or else the message itself.

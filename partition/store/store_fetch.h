@@ -18,7 +18,7 @@ void store_await(struct store *store, const struct store_need *need);
 
 /* A sampler decides whether fetching pays. Checking a key's pages costs about as much as reading
  * the key from memory. So while they are found, only one key in STORE_SAMPLE_KEYS is checked; after
- * a miss, the next STORE_COLD_KEYS all are. Zero-initialise. */
+ * a miss or a start, the next STORE_COLD_KEYS all are. Zero-initialise. */
 struct store_sampler {
     uint32_t passed; /* keys since the last sample */
     uint32_t cold;   /* keys that are still to be looked for */

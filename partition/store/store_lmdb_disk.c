@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* store_lmdb_disk: the part of a scrub that reads past the page cache (Z14).
  *
- * A walk verifies a cached page without touching the disk, where it may have gone bad long ago. So
- * the scrub then reads those pages with O_DIRECT, and compares them with the cache. A page that
- * differs or cannot be read is written again from the cache, which may hold the last good copy.
- * But the cached copy may be the bad one, so the whole generation has to verify first. */
+ * A walk verifies a cached page without touching the disk, where it may have gone bad long ago.
+ * So the scrub then reads those pages with O_DIRECT, where the file system allows that, and
+ * compares them with the cache. A page that differs or cannot be read is written again from the
+ * cache, which may hold the last good copy, and the node logs an ALARM. But the cached copy may
+ * be the bad one, so the whole generation has to verify first. If that or the write fails, the
+ * checkpoint is damaged. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

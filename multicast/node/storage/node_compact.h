@@ -5,6 +5,16 @@
  * The writer thread copies the last checkpoint while the replica serves. The content does not
  * change, so neither Raft nor any other replica is involved.
  *
+ * Besides `kvctl compact`, free pages start a compaction: more than half of the file if the
+ * replica has been quiet for QUIET_US, and otherwise more than seven eighths. Random writes
+ * alone keep up to two thirds free, and reuse those pages at once. An automatic compaction must
+ * gain --checkpoint-mib divided by GAIN_PART, and PAUSE_TIMES limits its share of the time. A
+ * node compacts one replica at a time.
+ *
+ * The copy must fit above the disk reserve, or into a quarter of the free space. Otherwise the
+ * node punches holes over the old file's free pages. It also does that after every checkpoint
+ * while the disk is almost full.
+ *
  * Threads. The node's own. */
 #ifndef KV_NODE_COMPACT_H
 #define KV_NODE_COMPACT_H

@@ -6,6 +6,8 @@
  *    far it has the log. The report is an APPEND_REPLY of term 0, which every release ignores.
  * 2. It gives up what would cost more to replay than a snapshot, unless a replica is catching up
  *    from a snapshot right now, or is a service's replica that has not said that it can load one.
+ *    A few entries can keep many shared segments on disk, so that cost also counts the size of
+ *    those files, divided by SEGMENT_BYTES_PER_SENT_BYTE.
  * 3. The kept log yields to --log-mib-max and to the disk's reserve.
  * 4. The node itself needs nothing in the kept segments, so damage there does not stop it.
  *
