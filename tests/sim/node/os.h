@@ -100,6 +100,7 @@ void os_digest(const void *data, size_t size);
 /* The scenario decides what happens: the cluster, the faults, and what clients and operator do.
  * Each process name has a stream of its own for each site, so a draw moves no other site's draws.
  * A site is named by its function and its arguments' text, which outlast most edits of a file.
+ * A site gets another stream if that function is renamed, or the arguments are rewritten.
  *
  * Uniform in [low, high]; spread evenly over the orders of magnitude; true once in `times`. */
 #define os_between(low, high) kv_prng_between(os_stream(__func__, #low "," #high), low, high)
