@@ -1,13 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* names: the keys of the store under which the gateway keeps databases and pages.
- * [gate.md, R4, R24, R32]
+/* names: the keys of the store under which the gateway keeps databases and pages. [gate.md, R4]
  *
  *   ~D database key                         a key of databases 1 to 15
  *   ~G database generation key              the record of a paged collection
  *   ~P database generation page-id key      one of its pages
  *
- * ~ is REDIS_OWN_PREFIX. The user's key comes last, where the nodes check it against the user's
- * prefixes (partition/command/rights.c). Pure. */
+ * ~ is REDIS_OWN_PREFIX. Pure.
+ *
+ * R24 A key of databases 1 to 15 is stored as `~D database key` (the gateway's bind.c). In all
+ *     three forms the user's key comes last, and the nodes check a user's prefixes against that
+ *     trailing key (partition/command/rights.c). So commands still run as the user. A scan by a
+ *     user with prefixes shows ~D keys only within the database in which it starts.
+ * R32 A page is stored as `~P database generation page-id key`. Its id is the epoch of its commit,
+ *     a random number and an index. Each generation has a *record*, `~G database generation key`.
+ *
+ * Tests. tests/gate/test_queues.py, tests/gate/test_secure.py */
 #ifndef CLIENT_GATE_REDIS_NAMES_H
 #define CLIENT_GATE_REDIS_NAMES_H
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* request_key: one key with its version and expiry, read or written under a condition.
+/* request_key: one key with its version and expiry, read or written under a condition. [gate.md]
  *
- * The functions block, and borrow their arguments. Threads: that of the caller. */
+ * The functions block, and borrow their arguments. Threads: that of the caller.
+ *
+ * R55 Not every condition can be a guard of a TXN. Any other is checked against the key's version,
+ *     which then guards the write.
+ *
+ * Tests. tests/gate/test_http.py, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_REQUEST_REQUEST_KEY_H
 #define CLIENT_REQUEST_REQUEST_KEY_H
 

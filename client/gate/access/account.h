@@ -7,10 +7,13 @@
  * refuses them whatever the gateway believes. The gateway does decide about the channels of users
  * with prefixes. [gate.md, R70]
  *
- * A thread compares the accounts with the cluster's users five times a second, so a change reaches
- * what the gateway decides itself, and what is waiting, within a second. [gate.md, R22]
+ * Any thread. Accounts last until gate_accounts_close.
  *
- * Any thread. Accounts last until gate_accounts_close. */
+ * R22 The nodes authorize every operation. For the gateway's own decisions, a thread fetches the
+ *     user table every REVIEW_PAUSE_MS while anyone is logged in, and compares the accounts with
+ *     it. So a change reaches those decisions, and what is waiting, within a second.
+ *
+ * Tests. tests/gate/test_secure.py */
 #ifndef CLIENT_GATE_ACCOUNT_H
 #define CLIENT_GATE_ACCOUNT_H
 

@@ -1,11 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* budget: the gateway's limits, and the threads that wait for them; the driver of admission.h.
- * [gate.md, R23]
+ * [gate.md]
  *
  * A request reserves its worst case before it parses or executes anything, and gives back the rest
- * once the size of its answer is known. So a request without room has not been executed.
+ * once the size of its answer is known. So a request without room has not been executed. Part of
+ * the budget of HTTP and ZeroMQ is reserved for small requests, and a pipe runs fewer lines at once
+ * when memory is short.
  *
- * Threads: any, one at a time for each share. */
+ * Threads: any, one at a time for each share.
+ *
+ * R23 An HTTP or ZeroMQ request claims its place, its client and its worst-case memory before it
+ *     executes (GA1 to GA5 of admission.h). It stops waiting for them when its caller has gone or
+ *     its `timeout_ms` has passed. HTTP answers are serialized only as fast as the client reads
+ *     them.
+ * R58 A cgroup charges the kernel's socket buffers to the process. So under a memory limit, each
+ *     Redis and HTTP connection gets an equal share of an eighth of the limit (LIMIT_PARTS in
+ *     socket_buffer.c), rounded down to a power of two, and at least SHARE_BYTES_MIN. That share
+ *     bounds its receive buffer and its unsent bytes from its next use on. From SHARE_BYTES_MAX on,
+ *     the kernel tunes them. Below that, a kernel without SO_BUF_LOCK grants at most twice
+ *     net.core.rmem_max. A node does the same with its clients' receive buffers
+ *     (multicast/net/link_accept.c).
+ *
+ * Tests. tests/gate/test_memory.py (HTTP only), tests/gate/test_memory_limit.py,
+ * tests/unit/net/test_socket_buffer.c */
 #ifndef CLIENT_GATE_BUDGET_H
 #define CLIENT_GATE_BUDGET_H
 

@@ -1,11 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* caller: a request's way to the cluster, on a thread that may wait for it. [gate.md, R50]
+/* caller: a request's way to the cluster, on a thread that may wait for it. [gate.md]
  *
  * It uses its user's shared client (shared.h), unless it takes one of its own. It holds the
  * request's share of the budgets. An operation is abandoned when its user has been
  * revoked, or when its caller has gone and others need the room.
  *
- * Threads: one at a time. It must stay in place from gate_caller_init on. */
+ * Threads: one at a time. It must stay in place from gate_caller_init on.
+ *
+ * R50 Requests that wait for a failed partition must not keep others out. So an HTTP request that
+ *     has waited beyond the patience (lane.h) does not count among the WORKING_MAX in progress,
+ *     while the pool ADMISSION_STALLED has room for it (budget.c). A caller that has closed only
+ *     its sending side looks like one that has gone. Its request is therefore abandoned, or not
+ *     begun, only if more than KEPT_REQUESTS_MAX are in progress, a quarter of the budget is
+ *     reserved (KEPT_MEMORY_PARTS), or a caller has left a window's line (R57) within
+ *     QUIET_AFTER_US.
+ *
+ * Tests. tests/gate/test_overload.py, tests/stories/gateway_isolation.sh */
 #ifndef CLIENT_GATE_CALLER_H
 #define CLIENT_GATE_CALLER_H
 

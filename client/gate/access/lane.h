@@ -1,9 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lane: the requests that name the same partitions. They wait for the same failures, so a listener
- * limits each lane, and keeps room for the others. [gate.md, R47]
+ * limits each lane, and keeps room for the others. [gate.md]
  *
  * A set of partitions has bit p for partition p, and bit 0 for one that is not known. Call these on
- * the client's thread. */
+ * the client's thread.
+ *
+ * The *patience* is GATE_PATIENCE_US and GATE_PATIENCE_ROUND_TRIPS round trips. A partition is
+ * *silent* for a user's queue if it has been asked, and has answered nothing for that long. No
+ * safety rule depends on either.
+ *
+ * R47 Requests that name the same partitions form a *lane*, and no lane may take all the room.
+ *     - Of a user's BATCHES_MAX Redis batches, a lane may have LANE_SHARE times as many as are
+ *       free. Once the user has CROWDED_BATCHES, a lane with a silent partition gets only
+ *       PROBING_BATCHES. Commands share a batch only if they name the same silent partitions
+ *       (queue.c).
+ *     - A partition gets RUNNING_MAX KV.CALLs at once (procedures.c).
+ *     - A ZeroMQ lane may have as many operations as are free of OUTSTANDING_MAX, and
+ *       LANE_BYTES_MAX of memory (zeromq.c).
+ *
+ * Tests. tests/stories/gateway_isolation.sh, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_GATE_LANE_H
 #define CLIENT_GATE_LANE_H
 

@@ -1,11 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shared: one thread runs the plain operations of many callers on one client for each user, so that
- * they share frames, a session and connections to the nodes. [gate.md, R53]
+ * they share frames, a session and connections to the nodes. [gate.md]
  *
- * When that client is full, another one opens.
- * Renewals and unlocks have a second client, so they queue behind no other request of their user.
+ * Threads: any; a job has one owner.
  *
- * Threads: any; a job has one owner. */
+ * R53 The plain HTTP requests of one user share one client, and so frames. So do transactions of up
+ *     to SHARED_BODY_BYTES_MAX. When that client is full, at OUTSTANDING_MAX operations at the
+ *     latest, another one opens. A user has up to USER_CLIENTS_MAX, within the budget of
+ *     descriptors. Renewals and unlocks share a second client, so they queue behind no other
+ *     request of their user. Short listings share a third (http_ranges.c).
+ *
+ * Tests. tests/gate/test_http.py, tests/gate/test_overload.py, tests/gate/test_listings.py */
 #ifndef CLIENT_GATE_SHARED_H
 #define CLIENT_GATE_SHARED_H
 

@@ -6,6 +6,7 @@
  * A claim names the part of the limit that it may fill, so large or long claims leave room for
  * small and brief ones. Under a memory limit a pool also has a lower, soft limit. That one only
  * makes claims wait, and one ticket at a time may exceed it, so no request is too large for it.
+ * Where users share a pool, a further part of it is kept for those who hold little (GA2).
  *
  * Model.      admission_step(event) -> effects; no I/O, clock or allocation; one thread at a time.
  * Invariants. GA1 A pool's use is the sum of what its tickets hold. So is a user's.
@@ -15,7 +16,10 @@
  *             GA4 A claim does not overtake a waiting one of a user who holds less, unless its user
  *                 is light or it may fill the whole pool.
  *             GA5 No claim waits that could be granted, and none is granted after its deadline.
- * Ownership.  The caller owns users and tickets. A ticket must stay in place while it waits. */
+ * Ownership.  The caller owns users and tickets. A ticket must stay in place while it waits.
+ *
+ * Tests. tests/unit/gate/test_admission.c; tests/gate/test_overload.py for GA2 and GA5;
+ * tests/gate/test_memory_limit.py for GA3 */
 #ifndef CLIENT_GATE_ADMISSION_ADMISSION_H
 #define CLIENT_GATE_ADMISSION_ADMISSION_H
 

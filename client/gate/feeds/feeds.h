@@ -16,7 +16,10 @@
  *             HW6 A transaction of an ordered watch is one item. A watcher gets it if it wants any
  *                 of its parts, and is sent only those. What such feeds hold back counts in HW4.
  * Ownership.  The caller owns feeds and watchers, and their prefixes. They stay in place from their
- *             first event until the effect that closes them. The core owns the items. */
+ *             first event until the effect that closes them. The core owns the items.
+ *
+ * Tests. tests/sim/gate/watchers.c for HW1 to HW5; tests/gate/test_watches.py for HW2, HW4 and HW5;
+ * tests/gate/test_ordered.py for HW6 */
 #ifndef CLIENT_GATE_FEEDS_FEEDS_H
 #define CLIENT_GATE_FEEDS_FEEDS_H
 

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http_locks: locks and leases. The oracle has all of their state, so any gateway can renew or end
- * one, and none does so by itself. */
+ * one, and none does so by itself. [gate.md]
+ *
+ * R66 Nobody could release a grant whose token was never sent, so the gateway ends it. A caller
+ *     that has closed its sending side may or may not have gone. It gets the response's head first,
+ *     and the token only if its socket does not answer that with a reset.
+ *
+ * Tests. tests/gate/test_locks.py */
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

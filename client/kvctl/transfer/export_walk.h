@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* export_walk: the rows that 'kvctl export' writes, from one snapshot. [gate.md, R44]
+/* export_walk: the rows that 'kvctl export' writes, from one snapshot. [gate.md]
  *
  * A prefix selects keys in every Redis database. The record and pages of a paged collection come
  * directly before its head. Pages that no head reaches, and the gateway's transient keys, are left
- * out. */
+ * out.
+ *
+ * R44 An export writes a head together with a record and the pages that the head reaches, all from
+ *     one snapshot. It omits messages, subscriptions, cursors and the setting of R42.
+ *
+ * Tests. tests/gate/test_export.py */
 #ifndef CLIENT_KVCTL_TRANSFER_EXPORT_WALK_H
 #define CLIENT_KVCTL_TRANSFER_EXPORT_WALK_H
 

@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* import_paged: stores the paged Redis collections of a file, each whole or not at all.
- * [gate.md, R35, R40]
+/* import_paged: stores the paged Redis collections of a file, each whole or not at all. [gate.md,
+ * R35]
  *
  * The rows of a collection may stand anywhere in the file, and a sweeper deletes pages whose head
  * is not there. So they wait in a temporary file until the input has ended. Each collection is then
  * written as a gateway writes a new one: under a new generation, staged, and with its head last.
  *
- * Memory grows by about 60 bytes per page, and by its key and 100 bytes per collection. */
+ * Memory grows by about 60 bytes per page, and by its key and 100 bytes per collection.
+ *
+ * R40 An import holds records, pages and heads back until its input has ended. It checks that a
+ *     head has all its pages, and then stages them as in R35 under a new generation, so that no
+ *     sweeper and no earlier state of the collection can interfere.
+ *
+ * Tests. tests/gate/test_export.py, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_KVCTL_TRANSFER_IMPORT_PAGED_H
 #define CLIENT_KVCTL_TRANSFER_IMPORT_PAGED_H
 

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bundle: direct tasks as one MGET, or one TXN. [gate.md, R14]
+/* bundle: direct tasks as one MGET, or one TXN. [gate.md]
  *
  * Unrelated clients share a bundle, so it never waits long for a locked or stuck key. If one
  * step cannot be executed, none is. Its tasks then run in rounds, where each waits or fails on its
- * own. */
+ * own.
+ *
+ * R14 Reads, SET, MSET, DEL and INCR need no round, because the store has steps for them
+ *     (direct.h). Those that arrive for one partition in one event-loop iteration are sent as one
+ *     operation, a *bundle*.
+ *
+ * Tests. tests/gate/test_same_as_redis.py */
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
 #include "client/lib/kv_read.h"

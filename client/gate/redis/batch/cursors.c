@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cursors: the numbers by which SCAN in a script names its positions. [gate.md, R76]
+/* cursors: the numbers by which SCAN in a script names its positions. [gate.md]
  *
- * A cursor is a hash of its position, so a script that runs again gets the same one. The store
- * keeps the position in one of a fixed number of slots. The hash shows whether it is still there.
- */
+ * R76 A script that runs again must get the same cursor. So a cursor is a hash, of 40 bits
+ *     (CURSOR_MAX), of the key at which the next page begins. Before the round's commit, the
+ *     gateway stores that key under its own identity, in the one of SLOTS slots that the cursor
+ *     selects. If a disk refuses that, a round that deletes keys and adds none commits without it.
+ *     Another cursor may take the slot later: a cursor whose slot lacks a key with its hash begins
+ *     the scan again.
+ *
+ * Tests. tests/gate/test_script_scan.py */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

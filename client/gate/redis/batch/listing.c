@@ -1,8 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* listing: KEYS and SCAN in a script. [gate.md, R62]
+/* listing: KEYS and SCAN in a script. [gate.md]
  *
- * The round lists the keys with the pattern's prefix, from the cursor on and as far as the script
- * asks. A range guard of its commit then checks that exactly those keys exist there. */
+ * R62 The round lists the keys with the pattern's prefix, from the cursor on and as far as the
+ *     script asks. Its commit gets a range guard on their names, which checks that exactly those
+ *     keys exist there [snapshots.md, SN14]. If a TXN could not hold all guards, the prefixes of
+ *     each database are replaced by their common one, and the script runs again. A TXN with a range
+ *     cannot run under a lock, so a round that holds a lock (R9) releases it just before its
+ *     commit.
+ *
+ * Tests. tests/gate/test_scripts.py, tests/gate/test_script_scan.py */
 #include <string.h>
 #include <sys/param.h>
 

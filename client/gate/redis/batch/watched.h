@@ -1,8 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* watched: the keys that Redis connections have named in WATCH. [gate.md, R10]
+/* watched: the keys that Redis connections have named in WATCH. [gate.md]
  *
- * An absent key has no version, so the store cannot tell whether it has existed in between. The
- * gateway therefore counts its own writes of each watched key. Use these on the loop's thread. */
+ * Use these on the loop's thread.
+ *
+ * R10 WATCH records the versions of its keys, and EXEC is a round that compares them (round.c). An
+ *     absent key has no version, so the store cannot tell whether it has existed in between. For
+ *     such a key, EXEC therefore also compares the number of this gateway's own writes.
+ *
+ * Tests. tests/gate/test_redis.py, tests/gate/test_same_as_redis.py, the simulator in
+ * tests/sim/gate/run.h */
 #ifndef CLIENT_GATE_BATCH_WATCHED_H
 #define CLIENT_GATE_BATCH_WATCHED_H
 

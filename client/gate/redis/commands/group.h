@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* group: a consumer group, as items of its stream's fourth tree. [gate.md, R61]
+/* group: a consumer group, as items of its stream's fourth tree. [gate.md]
  *
  *   name                              value
  *   G 00 group                        the last ID that was delivered
@@ -14,7 +14,11 @@
  *                a C item. A command that was left may break this, but its view is never written.
  *
  * Pure; one thread at a time. Any function may leave (pager.h). Changes mark the key's entry. Times
- * are Unix ms. Names that are returned last until the pager is cleared. */
+ * are Unix ms. Names that are returned last until the pager is cleared.
+ *
+ * R61 A stream with consumer groups has a fourth tree for them, also in its flat form.
+ *
+ * Tests. tests/gate/test_same_as_redis.py, tests/gate/test_groups.py */
 #ifndef CLIENT_GATE_REDIS_GROUP_H
 #define CLIENT_GATE_REDIS_GROUP_H
 

@@ -2,9 +2,13 @@
 /* messages: PUBLISH and SPUBLISH write one key, REDIS_OWN_KEY("messages"), which every gateway with
  * subscribers watches. So all of them see all messages in one order.
  *
- * The value has the channels and texts of one round, as strings of MessagePack. A sharded message
- * begins with a mark, at which a gateway of 0.6 stops reading. So the sharded messages of a value
- * follow all its plain ones. Pure. */
+ * The value has the channels and texts of one round, as strings of MessagePack. Pure. [gate.md]
+ *
+ * R71 A sharded message begins with a mark, at which a gateway of 0.6 stops reading. So the sharded
+ *     messages of a value follow all its plain ones. Sharded subscriptions have a second list
+ *     (R37), whose key sorts after all first ones.
+ *
+ * Tests. tests/gate/test_redis.py */
 #ifndef CLIENT_GATE_REDIS_MESSAGES_H
 #define CLIENT_GATE_REDIS_MESSAGES_H
 

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pattern: after a mismatch only the last star takes one more byte, so matching never backtracks
- * further. [gate.md, R6] */
+/* pattern: matches keys and channels against the patterns of Redis. [gate.md]
+ *
+ * R6  Patterns are matched without backtracking: after a mismatch, only the last star takes one
+ *     more byte.
+ *
+ * Tests. tests/unit/gate/test_redis.c */
 #include "client/gate/redis/commands/pattern.h"
 
 #include <string.h>

@@ -1,13 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* channels: subscriptions. While a tenant has subscribers it watches the key of messages
- * (messages.h), and for keyspace notifications all keys. A subscriber that would miss
- * something is disconnected, because the protocol cannot report a gap.
+ * (messages.h), and for keyspace notifications all keys. A subscriber that would miss something is
+ * disconnected, because the protocol cannot report a gap. [gate.md]
  *
- * The nodes deny the key of messages to a user with prefixes. The gateway then watches it under its
- * own identity, and passes on only the user's channels. [gate.md, R70]
+ * R21 PUBLISH is answered once its message has come back through the watches of this gateway's
+ *     subscribers, and the reply counts those who received it. So whatever a subscriber does after
+ *     that reply comes after the message.
+ * R70 The key `~messages` has the messages of all channels, so the nodes deny it to a user with
+ *     prefixes. The gateway therefore checks that user's channels itself. It watches the key under
+ *     its own identity, and filters by prefix. It relays the user's messages in a write of its own,
+ *     after their task and all earlier ones of the connection (relay.h). It does neither on
+ *     permissions that are older than `--timeout`, except that it relays after a commit that the
+ *     nodes have just accepted.
  *
- * PUBLISH is answered when its message has come back through those watches, and counts who got it.
- * So whatever a subscriber does after that reply comes after the message. [gate.md, R21] */
+ * Tests. tests/gate/test_promises.py, tests/gate/test_secure.py */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,8 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* connection: bytes in and out. [gate.md, R15]
+/* connection: bytes in and out. [gate.md]
  *
  * Many clients write a whole pipeline before they read its first reply, so input is still taken, up
- * to a bound, while no command can begin. An idle connection has no buffers. */
+ * to a bound, while no command can begin. An idle connection has no buffers.
+ *
+ * R15 One connection must not take unbounded memory. So it starts no further command while it has
+ *     TASKS_MAX unanswered commands (READING_TASKS_MAX if they may return values or search a
+ *     collection), TASK_BYTES_MAX in unanswered commands, or OUTPUT_BYTES_MAX of unsent replies.
+ *     session.c has the first three limits. A connection that reads nothing for STALLED_S is
+ *     closed. So is the largest connection when all together hold GATE_ROOM_BYTES (server.c).
+ * R49 A queued command counts against that budget until it ends, with WORK_COPIES times its size
+ *     and WORK_KEY_BYTES for each key (room.c).
+ *     - While commands take half of the budget, or the budget is full, connections whose requests
+ *       need more than GATE_ROOM_SMALL_WORK_BYTES wait in line before they are parsed further. That
+ *       spares users whose commands take at most a sixteenth of the budget.
+ *     - While the budget is full, a connection that needs more than GATE_ROOM_TINY_WORK_BYTES waits
+ *       too, and is read no further. RESUMED_MAX of a user's connections at a time may then finish
+ *       a request. A sender may be slow, so those that take more than RESUMED_PAUSE_US no longer
+ *       count among them.
+ * R72 Libraries log in only when they connect. So a connection whose login has ended takes no
+ *     further request, and closes once its earlier ones are answered. One that has never logged in
+ *     stays open, and gets NOAUTH. The `--anonymous` user is logged in again as soon as it exists
+ *     (account.c); the connections of its old login then close too.
+ *
+ * Tests. tests/gate/test_redis.py, tests/unit/gate/test_room.c, tests/gate/test_secure.py */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

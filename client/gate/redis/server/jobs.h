@@ -1,5 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* jobs: threads for work that blocks. Unless noted, call these on the loop's thread. */
+/* jobs: threads for work that blocks. Unless noted, call these on the loop's thread. [gate.md]
+ *
+ * R46 Work that waits for a failed partition must not take all threads. So blocking work has three
+ *     pools of THREADS threads each: for commands that need every partition, for logins, and for
+ *     brief work such as finding a script or a plain INFO. The heartbeat for Sentinel clients has a
+ *     thread of its own. A free thread takes the oldest job of the user who has the fewest threads.
+ *     A job's timeout starts at its arrival. HELLO without AUTH needs no thread. A login that the
+ *     gateway already knows waits for the oracle only for a tenth of `--timeout` (CHECK_PARTS in
+ *     greeting.c).
+ *
+ * Tests. tests/stories/gateway_isolation.sh */
 #ifndef CLIENT_GATE_REDIS_SERVER_JOBS_H
 #define CLIENT_GATE_REDIS_SERVER_JOBS_H
 

@@ -1,5 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHALL and INFO's counts, page by page, as jobs. */
+/* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHALL and INFO's counts, page by page, as jobs.
+ * [gate.md]
+ *
+ * R5  Outside scripts (R76), a SCAN cursor is a random number, under which the store keeps the
+ *     scan's position. So the scan can go on at another gateway.
+ * R43 INFO counts the keys of all databases at a bounded cost (key_counts.h), and the gateway keeps
+ *     the counts for each user. Clients send a plain INFO whenever they connect. So that waits at
+ *     most PLAIN_INFO_WAIT_US for the cluster. It counts again only after RECOUNT_FACTOR times as
+ *     long as the last count took, and at least RECOUNT_US_MIN.
+ *
+ * Tests. tests/gate/test_redis.py, tests/gate/test_queues.py */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>

@@ -1,8 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* paging: whether a gateway without --paging converts large collections. [gate.md, R42]
+/* paging: whether a gateway without --paging converts large collections. [gate.md]
  *
- * The cluster's setting is a reserved key, so upgrades and backups keep it. The first gateway
- * stores it if the cluster's id says that it is new, or if the cluster has no keys. */
+ * The cluster's setting is a reserved key, so upgrades and backups keep it.
+ *
+ * R42 Without `--paging`, a gateway pages if the key `~paging` exists. At its start it lists one
+ *     key, and then reads `~paging`. It writes that key if the cluster's id says that the cluster
+ *     is new (multicast/wire/founding.h), or if there are no keys, because no program of an earlier
+ *     release can then depend on the collections. It tries until the cluster answers, and does not
+ *     page meanwhile. In a local cluster with the file `gate/paging` it pages at once, and writes
+ *     the key when its first Redis client connects.
+ *
+ * Tests. tests/gate/test_paging_default.py */
 #include "client/gate/redis/server/paging.h"
 
 #include <unistd.h>

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pubsub: PUBSUB, over all gateways. Each gateway that has subscribers keeps a list of their
- * subscriptions in a key of its own, which expires soon after the gateway has gone. PUBSUB reads
- * the lists of the others, and adds this gateway's subscriptions as they are. [gate.md, R37]
+/* pubsub: PUBSUB, over all gateways. [gate.md]
  *
  * A list is MessagePack: for each name its kind, the name, and its subscribers. The kind is a
  * boolean that says whether it is a pattern, or SERVER_BY_SHARD. A gateway of 0.6 reads all lists
  * as one, and stops at that number. So sharded channels have a second list, whose key sorts after
- * all first ones. */
+ * all first ones.
+ *
+ * R37 A gateway with subscribers lists their subscriptions, up to LISTED_BYTES_MAX, under `~U id`.
+ *     That key expires after LIST_LAST_MS unless it is renewed, so it goes soon after the gateway
+ *     has gone. PUBSUB reads the lists of the others, and adds this gateway's subscriptions as they
+ *     are.
+ *
+ * Tests. tests/gate/test_queues.py */
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>

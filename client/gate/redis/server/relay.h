@@ -9,7 +9,9 @@
  *             RL2 A task's messages are relayed at most once, after it and all earlier tasks of
  *                 its connection have been executed, and in the order of those tasks.
  *
- * On the loop's thread. */
+ * On the loop's thread.
+ *
+ * Tests. tests/gate/test_secure.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_RELAY_H
 #define CLIENT_GATE_REDIS_SERVER_RELAY_H
 

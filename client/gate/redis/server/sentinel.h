@@ -1,7 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sentinel: each gateway is a Redis Sentinel that names itself as the master, so a client can list
  * several gateways and fail over between them. With --sentinel-agree, it names the master of
- * switches.h instead. On the loop's thread. [gate.md, R74] */
+ * switches.h instead. On the loop's thread. [gate.md]
+ *
+ * R74 From its first SENTINEL command on, a gateway probes the cluster every PROBE_PAUSE_US. It is
+ *     *cut off* if neither the oracle nor any partition answers, each within half of `--timeout`.
+ *     It then stops naming itself. It also ends its connections, so that their clients ask again,
+ *     if it has named itself since it last ended them. Any user may subscribe to the channels of
+ *     Sentinel's events; R70 still filters the messages.
+ *
+ * Tests. tests/gate/test_sentinel.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_SENTINEL_H
 #define CLIENT_GATE_REDIS_SERVER_SENTINEL_H
 

@@ -1,13 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* switches: +switch-master, the event on which Jedis and other Sentinel clients leave a master.
- * [gate.md, R78]
+ * [gate.md]
  *
  * Model.      A gateway that has subscribers of that channel renews its entry in the nodes' lists
  *             of gateways, and reads those lists. It announces itself to its subscribers, once, for
  *             each such gateway that has stopped or fallen silent. With --sentinel-agree, a gateway
  *             always does these rounds, and announces the oldest *candidate*: a gateway that has
  *             that option and is not cut off. On the loop's thread.
- * Ownership.  The server owns one. */
+ * Ownership.  The server owns one.
+ *
+ * R78 A gateway with subscribers of +switch-master is *watched*. Every ROUND_US it does a *round*:
+ *     it renews its entry in the nodes' lists of gateways, which are in memory, and reads them.
+ *     - It announces itself once for each watched gateway whose entry says *stopped*, or of which
+ *       no node has heard for SILENT_ROUNDS_MAX successful rounds. For the latter, a group must
+ *       answer the announcing gateway, which might otherwise be the one that is cut off. A fresh
+ *       entry with the same name or address that is not *stopped* prevents the announcement.
+ *     - Applications subscribe to patterns for other reasons too. So a subscriber by pattern makes
+ *       a gateway watched only after a SENTINEL command. Until a gateway has seen a watched one,
+ *       its rounds are LOOK_US apart, except for LINGER_US after a subscription.
+ *     - With --sentinel-agree, a gateway is always watched, and always probes (R74). Unless it is
+ *       cut off, its entry has the time of its start. The entry with the earliest time is the
+ *       master, which such gateways name and announce instead of themselves.
+ *     - For a master's name other than `kv`, only the entries with the hash of that name count, and
+ *       those of 0.11, which have no hash.
+ *
+ * Tests. tests/unit/gate/test_switches.c, tests/gate/test_sentinel.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_SWITCHES_H
 #define CLIENT_GATE_REDIS_SERVER_SWITCHES_H
 

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tracking: CLIENT TRACKING, which tells clients what to drop from their caches.
- * [gate.md, R75, R77]
+/* tracking: CLIENT TRACKING, which tells clients what to drop from their caches. [gate.md, R77]
  *
  * Model.      While any connection tracks, the gateway has one feed of all keys. A connection
  *             tracks the keys with its prefixes (BCAST), or those that it has read. On the loop's
@@ -9,7 +8,16 @@
  *             invalidation of that key or of all keys, or by the end of the connection.
  *             An invalidation follows the replies that may still have the older value.
  *             A connection's own write is also invalidated directly after its reply.
- * Ownership.  A connection owns its tracker. */
+ * Ownership.  A connection owns its tracker.
+ *
+ * R75 A gateway has one watch of all keys under its own identity, and filters it by each user's
+ *     prefixes. If its permissions are older than `--timeout`, it invalidates all keys instead of
+ *     naming one. An invalidation waits for the replies of the tasks that its connection has begun,
+ *     except for a blocking one. A client would otherwise cache an older value for good. The watch
+ *     opens without the partitions that have not answered within WATCH_PARTLY_US, and each of those
+ *     begins with a gap.
+ *
+ * Tests. tests/unit/gate/test_tracking.c, tests/gate/test_tracking.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_TRACKING_H
 #define CLIENT_GATE_REDIS_SERVER_TRACKING_H
 
