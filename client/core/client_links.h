@@ -1,9 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_links: a request waits in the core until its link is nearly empty (A27 and A28 of
- * docs/internals/protocol/admission.md). There it can still be withdrawn, and is not in doubt.
+/* client_links: a request waits in the core until its link is nearly empty
+ * (docs/internals/protocol/admission.md). There it can still be withdrawn, and is not in doubt.
  *
- * The core sends a node CLIENT_LINK_BYTES, and holds further requests until its owner says that the
- * link has room. None of this applies without `watches_links` in the settings. */
+ * The core's owner says when a link has room. None of this applies without `watches_links` in the
+ * settings.
+ *
+ * A27 A client gives a link CLIENT_LINK_BYTES of requests, and more only when that link is not
+ *     backed up (A9). The other requests are *held* in their order. If their time runs out there,
+ *     they end as not executed. A request states the time that is left when it leaves. Small
+ *     requests to the oracle are not held. A held request tries another node when nothing has moved
+ *     at IDLE_LOOKS_MAX checks in a row, which are CLIENT_TIMEOUT_US apart.
+ * A28 A held request is passed over when it has less time left than NEEDED_ANSWERS response times
+ *     and CLIENT_TIMEOUT_US, unless one of its groups may have it already. That never happens in
+ *     the first half of its time. It is still sent if no other request is held, so a deep pipeline
+ *     can use all of its time. The remaining parts of an MGET are never passed over.
+ *
+ * Tests. tests/unit/client/test_client_links.c, tests/sim/bounds/burst.c */
 #ifndef KV_CLIENT_CLIENT_LINKS_H
 #define KV_CLIENT_CLIENT_LINKS_H
 

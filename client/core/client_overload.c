@@ -1,10 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_overload: once requests have expired in a group's queue, the client sends that group
- * little more than it answers [admission.md, A18].
+ * little more than it answers [admission.md].
  *
  * Refusing a request costs a node about an eighth of a small write. Callers that retry their
  * failures can offer ten times a node's capacity, and the node would spend all of it on refusals. A
- * deep pipeline or a stuck key makes no request expire in the queue, so neither is slowed. */
+ * deep pipeline or a stuck key makes no request expire in the queue, so neither is slowed.
+ *
+ * A18 A group counts as overloaded once a request other than a call has expired in its queue. At
+ *     the oracle, this rule covers only locks, new lease sessions, creates and moves. The client
+ *     then sends that group three new requests for every two answers. It also sends one *probe*
+ *     every CLIENT_PROBE_US in any case, unless that request was refused before and is now too
+ *     late. It treats the other requests as refused, until that has not been necessary for
+ *     CLIENT_OVERLOAD_US. Commands on several partitions are always sent, because a group that has
+ *     one would wait for the others.
+ *
+ * Tests. tests/unit/client/test_client_overload.c */
 #include "client/core/client_overload.h"
 
 /* Each answer earns credit, and each request spends some. Two answers pay for three requests. */

@@ -1,9 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_spanning: under overload, a client runs only a few *spanning reads* at a time, which are
- * scans and MGETs of several partitions (docs/internals/protocol/admission.md, A31). Pure.
+ * scans and MGETs of several partitions (docs/internals/protocol/admission.md). Pure.
  *
  * Overloaded partitions would each refuse the parts of other reads, so that hardly any read got all
- * of its parts. Only the client can decide for all parts at once. */
+ * of its parts. Only the client can decide for all parts at once.
+ *
+ * A31 For LIMITS_US after a part of such a read has expired in a group's queue, a client runs only
+ *     a few of the spanning reads that need that group, and starts the newest first. The limit
+ *     begins at RUNNING_MIN. It grows with each read that takes at most an eighth of its time
+ *     (PROMPT_PART), and shrinks with each that takes a quarter. A read that takes longer stops
+ *     counting, since it may wait for a failed group.
+ *
+ * Tests. tests/unit/client/test_client_overload.c */
 #ifndef KV_CLIENT_CLIENT_SPANNING_H
 #define KV_CLIENT_CLIENT_SPANNING_H
 

@@ -20,7 +20,13 @@
  *             AD5 A request waits only for groups that it names, or for a resource of the whole
  *                 node. Commands that wait for a failed group hold such a resource only briefly.
  * Ownership.  Inputs are borrowed until the call returns. The core owns an admit_request, which is
- *             valid until it is finished, removed, refused or given up. */
+ *             valid until it is finished, removed, refused or given up.
+ *
+ * Tests. tests/unit/admission/test_core.c; the planted bugs refused_is_ordered (AD1, in
+ * node_admission_turn.c) and expired_is_begun (AD2, in decide.c); tests/sim/scale/overload.sh and
+ * tests/unit/node/test_node_lines.c (AD3, in node_admission.c and large.c);
+ * tests/unit/node/test_node_fetch.c (AD4, in node_admission_turn.c);
+ * tests/unit/node/test_node_heavy.c (AD3 and AD5, in large.c) */
 #ifndef KV_ADMISSION_ADMISSION_H
 #define KV_ADMISSION_ADMISSION_H
 

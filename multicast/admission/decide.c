@@ -1,7 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* decide: decides whether a request begins, waits or is refused, and how long it may wait. Nothing
- * here changes any state. A request's budget is the time that its client will wait for the
- * answer. */
+ * here changes any state. A request's budget is the time that its client will wait for the answer.
+ * [docs/internals/protocol/admission.md]
+ *
+ * A1  A leader orders a write at once while its group's window has room and no other write waits.
+ *     The write still waits in the queue while a checkpoint paces the group's writes [storage.md],
+ *     or while committed commands wait for a slice of execution [execution.md].
+ * A7  One iteration of the event loop runs reads until their work is TURN_READ_TIMES that of the
+ *     least window (admission.c). Further reads wait. A read is never interrupted, so the last one
+ *     may exceed that limit.
+ * A13 A request is refused with BUSY when too little of its budget is left for an answer to arrive.
+ *     That margin is a tenth of its budget (MARGIN_PART), but at least MARGIN_US. To this come the
+ *     time that recent writes took until their delivery, SHARED_LAGS times for a write to several
+ *     groups, and BACKED_UP_US if its connection is backed up (A9). A request may always wait for
+ *     half of its budget. An earlier refusal would let a pipeline fail that is merely deep.
+ * A19 A page fault would stop the whole event loop. So a read whose pages are not in memory
+ *     [storage.md] requests up to ADMIT_REQUEST_PAGES_MAX of them, is held, and is checked again
+ *     every ADMIT_DISK_POLL_US. Each page counts as PAGE_WORK of its connection's work. While
+ *     ADMIT_DISK_PAGES_MAX pages are on their way, other such reads wait for their turn. After a
+ *     second without progress, a read runs and takes its page faults.
+ * A25 A write whose pages are not in memory waits for them like a read (A19), before it is ordered.
+ *     Once ordered, it would hold up its group. Later writes of its client request their own pages,
+ *     and then wait behind it, because they may have the same key. When the pages have come, these
+ *     writes go first only while the group has room. The rest take their connection's turns again,
+ *     or one cold write would carry a whole backlog past the other clients.
+ * A30 A resend gets its old place (A12), so under overload resends would use the capacity and still
+ *     be answered too late. So for a second after the queue has given up a write whose connection
+ *     was not backed up, its group refuses at once any write that has less time left than recent
+ *     writes took. A group with an empty window takes any write, and so measures that time again.
+ *
+ * Tests. tests/unit/admission/test_core.c, tests/unit/node/test_node_fetch.c,
+ * tests/sim/scale/overload.sh */
 #include <sys/param.h>
 
 #include "multicast/admission/admission_internal.h"

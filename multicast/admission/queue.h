@@ -18,7 +18,29 @@
  *             AQ3 Between two turns of a connection, no other connection of its user, and no other
  *                 user, is served more than a quantum and one request in each round.
  *             Asserted in admit_queue_check; AQ3 is tested.
- * Ownership.  Requests are copied in. An admit_request is valid until finish or remove. */
+ * Ownership.  Requests are copied in. An admit_request is valid until finish or remove.
+ *
+ * A6  A write that meets a snapshot's pause [snapshots.md] or a transaction's turn [turns.md], or
+ *     that must wait for a lock [lock-waits.md], is held, and goes first when that wait has ended.
+ *     While the group has room (A1), its turn also comes before a command that another group then
+ *     names (A5).
+ *     - A write that is held for a lock is refused only after its deadline, and does not count as
+ *       overload.
+ *     - Writes that come from a pause go first only while the group has room, and then take their
+ *       connections' turns again, as in A25. Pauses take a tenth of the time at most, so they
+ *       cannot starve those writes. Their client's later writes stay behind them, even after a wait
+ *       for a lock.
+ * A10 Each group's writes have a lane, and all reads share one. In a lane, users take turns, and
+ *     then each user's connections. A turn is ADMIT_QUANTUM_WORK, and an excess is deducted from
+ *     later turns. The callers of one gateway who are one user share a connection.
+ * A11 A light client should not wait for a whole round of turns. So a connection that had no
+ *     backlog goes first, with ADMIT_FIRST_WORK. At most ADMIT_QUEUE_JUMPS_MAX do so between two
+ *     ordinary turns.
+ * A12 A connection's requests are served in the order of their ids, so one that is sent again after
+ *     a refusal gets its old place. Requests of different sessions keep the order of their arrival.
+ *
+ * Tests. tests/unit/admission/test_queue.c, tests/unit/admission/test_routes.c,
+ * tests/unit/node/test_node_lines.c; the planted bug backlog_goes_first (AQ3) */
 #ifndef KV_ADMISSION_QUEUE_H
 #define KV_ADMISSION_QUEUE_H
 

@@ -1,6 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* turn: chooses the waiting requests that one iteration of the event loop (a turn) takes, and
- * computes when the next turn is due. */
+ * computes when the next turn is due. [docs/internals/protocol/admission.md]
+ *
+ * A14 A waiting request is refused not only for its time (A13), but also when its connection has
+ *     closed, or its user has changed. If the queue exceeds its limit (docs/limits.md), the
+ *     connection with the most bytes loses its newest requests.
+ * A24 While a checkpoint holds back writes [storage.md], each group has a small *allowance*, which
+ *     each checkpoint of the node renews. A connection still gets its turn if its backlog in the
+ *     lane fits LIGHT_TIMES into what is left of that allowance. Other connections are passed over.
+ *
+ * Tests. tests/unit/admission/test_core.c, tests/unit/node/test_node_memory.c,
+ * tests/sim/scale/overload.sh */
 #include "multicast/admission/admission_internal.h"
 
 /* A paused connection is checked again after this time. */

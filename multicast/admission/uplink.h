@@ -1,10 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* uplink: finds out that many connections share a narrow link of the node, and then lets only a
- * few large replies leave at a time (docs/internals/protocol/admission.md, A32). Pure.
+/* uplink: finds out that many connections share a narrow link of the node, and then lets only a few
+ * large replies leave at a time (docs/internals/protocol/admission.md). Pure.
  *
  * One reply for each connection can take longer than any caller waits, and then all bytes are
  * wasted. Slow clients look alike, but their replies arrive, and so do those of fast clients. So
- * the node watches some replies, and takes only failures as evidence. */
+ * the node watches some replies, and takes only failures as evidence.
+ *
+ * A32 Many connections can share a narrow link of the node, although each has only one reply under
+ *     way, so that A9 sees nothing. When large replies keep missing their deadlines, the node sends
+ *     only ADMIT_UPLINK_LEAVING_MAX at a time, so that some of them arrive. It refuses the other
+ *     reads with large replies, and treats a write with a large answer as a large command.
+ *
+ * Tests. tests/unit/admission/test_uplink.c, tests/sim/bounds/burst.c */
 #ifndef KV_ADMISSION_UPLINK_H
 #define KV_ADMISSION_UPLINK_H
 

@@ -6,7 +6,20 @@
  * where nothing can be refused or overtaken. So it follows the time that commits take.
  *
  * Invariants. AW1 least <= size <= most.
- *             AW2 `open` is the work of all marks, and that which is not marked yet. */
+ *             AW2 `open` is the work of all marks, and that which is not marked yet.
+ *
+ * A2  Work counts against the window until it is committed, and never until it is answered.
+ *     Otherwise commands that wait for a failed group would fill the window, and keep out the
+ *     request that frees them.
+ * A3  A full window grows while commits take less than ADMIT_WINDOW_SLACK_US plus three times their
+ *     time without load, and shrinks otherwise. It is at least ADMIT_WINDOW_WORK. It is at most an
+ *     eighth of the write buffer (WINDOW_BUFFER_PART), or FIRST_TIMES the least size if that is
+ *     more. The time without load is an estimate. Only time in which the event loop slept raises
+ *     it, and only up to ADMIT_WINDOW_SLACK_US plus the nodes' round trip without load and the
+ *     leader's own syncs. Otherwise load on the CPU or the links would count as distance, and
+ *     justify more load.
+ *
+ * Tests. tests/unit/admission/test_queue.c */
 #ifndef KV_ADMISSION_WINDOW_H
 #define KV_ADMISSION_WINDOW_H
 

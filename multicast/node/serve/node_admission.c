@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_admission: gathers facts for the admission core. */
+/* node_admission: gathers facts for the admission core. [docs/internals/protocol/admission.md]
+ *
+ * A4  Only new work waits. A resend of what is in the log passes, because its client must learn the
+ *     result. At the oracle, renewals, unlocks, withdrawals, registrations and deletes pass, so
+ *     that no lease is lost to a queue. Locks, leases, creates and moves wait like other writes.
+ *
+ * Tests. tests/sim/scale/overload.sh */
 #include "multicast/node/serve/node_admission.h"
 
 #include "multicast/node/serve/serve_internal.h"

@@ -10,7 +10,9 @@
  *    ones get a new allowance, if the write buffer has room, and slices until the time is up.
  *
  * Invariants. SL1 A replica that is behind is due.
- *             SL2 A due replica that does not wait for the write buffer keeps the loop awake. */
+ *             SL2 A due replica that does not wait for the write buffer keeps the loop awake.
+ *
+ * Tests. tests/unit/node/test_node_slices.c */
 #include <sys/param.h>
 
 #include "multicast/node/serve/serve_internal.h"
