@@ -1,7 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_bundle: combines small operations, the members, into one command, a bundle. kv_bundle.h has
- * the interface, and docs/internals/protocol/bundles.md the rules. Each member has its own kv_call
- * from the start, so a client that runs out of memory can complete it like any other operation. */
+ * the interface, and docs/internals/protocol/bundles.md the idea. Each member has its own kv_call
+ * from the start, so a client that runs out of memory can complete it like any other operation.
+ *
+ * BU1 An operation joins a bundle only while another operation is in flight. It must be a put of at
+ *     most VALUE_BYTES_MAX or a linearizable get, without a token, lease, TTL, target or `no_wait`.
+ *     Gets that ask for the key's version, as those of the HTTP gateway do, form bundles of their
+ *     own. The Redis gateway has its own batches. A bundle leaves when it has
+ *     WIRE_BUNDLE_MEMBERS_MAX puts or GETS_MAX gets, and otherwise at the end of the turn. If it
+ *     has only one member, that leaves as itself.
+ * BU2 A bundle has the earliest deadline of its members. Each member loses at most
+ *     DEADLINE_SLACK_US by that, and at most one of DEADLINE_SLACK_PARTS parts of its time.
+ * BU8 A program submits new operations as answers arrive. The successors of each answer would
+ *     divide among the partitions again, and the bundles would shrink to a few members. So while a
+ *     bundle of the same kind and partitions is in flight, the next one waits for its answer, for
+ *     up to its kind's `gather_us`. It does not wait if that bundle has left for lack of room.
+ * BU9 MPUTs and TXNs are bundled only with the client's option `bundle_transactions`. The reason is
+ *     that an ordered watch knows a transaction by its position and timestamp [watches.md]. It
+ *     therefore shows a bundle as one event, which released watchers could not divide.
+ *     - The members of a bundle have the same kind and exactly the same partitions. Beyond BU1, a
+ *       member needs the policy `exchange`. It has at most MEMBER_ITEMS_MAX keys, as many guards
+ *       and steps, and MEMBER_BYTES_MAX.
+ *     - A TXN must write, with no other steps than PUT, INCR, APPEND and REPLACE. So a write with a
+ *       receipt leaves by itself, and a bundle never needs the oracle.
+ *     - A bundle is full at WIRE_BUNDLE_MEMBERS_MAX members, WIRE_BUNDLE_ITEMS_MAX keys or steps,
+ *       or its kind's `full_bytes`.
+ *     - The client makes no such bundle while the planner is on, which must see the keys of each
+ *       command.
+ *
+ * Tests. tests/system/bundles.c, tests/sim/node/provoked_bundles.c */
 #include "client/lib/operations/kv_bundle.h"
 
 #include <sys/param.h>

@@ -1,10 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_order: keeps a write from overtaking a bundled one of the same key. A bundle that is refused
  * for one key sends all of its members again, so later writes of their keys wait for its answer.
- * [docs/internals/protocol/bundles.md, BU4]
+ * [docs/internals/protocol/bundles.md]
  *
  * Everything here runs on the client's thread. What allocates or steps the core runs inside of
- * kv_try, and leaves it to the caller to carry out the effects. */
+ * kv_try, and leaves it to the caller to carry out the effects.
+ *
+ * BU4 A write never overtakes a bundled write of the same key, so members share no key. The client
+ *     keeps the write back until that bundle has ended, or its members have left singly (BU5).
+ *     - The write may then join another bundle, unless later writes of its keys wait too. Those
+ *       leave singly, so that a hot key stays pipelined.
+ *     - A transaction with ranges, or a procedure call, does not name all its keys. So the former
+ *       waits for all earlier bundles, and the latter for those of its partition. A command under a
+ *       token never waits.
+ *     - The open bundles of writes leave before any operation that cannot be bundled.
+ *     - A bundle that spans partitions holds back only writes that name all of them, so an outage
+ *       does not spread.
+ *
+ * Tests. tests/sim/node/provoked_bundles.c, tests/sim/node/provoked_placement.c */
 #ifndef CLIENT_LIB_CALLS_KV_ORDER_H
 #define CLIENT_LIB_CALLS_KV_ORDER_H
 
