@@ -1,17 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* balance: decides from measurements which buckets are to move, and whether their targets have
- * room. Pure; inputs are borrowed. docs/internals/protocol/balance.md has the rules, and spread.h
+ * room. Pure; inputs are borrowed. docs/internals/protocol/balance.md has the idea, and spread.h
  * the terms *level* and *peak*.
  *
- * BA4  A placed tag stays, unless its partition retires.
- * BA5  With the same partitions, data moves only if a peak is above BALANCE_PEAK_EVEN, and the plan
- *      also pays in a period of load that it has not seen. With fixed weights no layout returns.
- * BA6  By default, `even` moves no bucket that has only untagged keys or needs splits, no plan
- *      changes a bucket's zones, and load alone does not decide what new partitions get.
- * BA7  No plan fills a partition beyond BALANCE_FULL_SHARE of its limit, unless it must.
- * BA8  `even` gives up no evenness of the load for that of the sizes, unless a partition is nearly
- *      full or it is asked to.
- * BA9  Repeated rounds plan for the load of many rounds, and a round without load forgets none. */
+ * A measure counts only if the mean partition has BYTES_MIN, or SAMPLES_MIN samples in each of two
+ * periods.
+ *
+ * BA4 A placed tag stays, unless its partition retires.
+ * BA5 A plan must not chase chance, or undo the last plan. So with the same partitions, data moves
+ *     only if a peak is above BALANCE_PEAK_EVEN, and the product of the two peaks, of size and of
+ *     load, falls by the factor GAIN_MIN, plus half of the share of the bytes that move
+ *     (GAIN_FOR_ALL_BYTES). That must hold in both periods of load, and the search sees only one.
+ *     So under constant weights no layout returns. A plan is also dropped if it raises the peak of
+ *     the sizes, or of the unseen period, by GAIN_MIN and to over BALANCE_PEAK_EVEN. If partitions
+ *     come or go while the load is unknown, no data moves between the others.
+ * BA6 Without `--by`, four kinds of moves are left out:
+ *     - `even` moves no bucket that has only untagged keys. The planner and the gateway put such
+ *       keys beside others, and would undo the move.
+ *     - A bucket whose names come near the limit of a HANDOVER (NAME_BYTES_MAX) would need a split.
+ *       It stays, unless its partition retires, or partitions are added while splits are on.
+ *     - If partitions come or go and the size does not count, the buckets are spread by number, and
+ *       not by load alone. One hot key would otherwise cost its partition all its buckets, and so
+ *       its share of future keys.
+ *     - A bucket moves only between partitions with the same zones and leader preference. If
+ *       partitions that differ in those come or go, the buckets are spread by number.
+ * BA7 No plan fills a partition beyond BALANCE_FULL_SHARE of its limit, unless a retiring partition
+ *     leaves no choice. A bucket is taken to need its share of its partition's checkpoint: between
+ *     once and STORED_TIMES_MAX its weight (balance_room.c). The placed keys of a retiring
+ *     partition count evenly at the others. kvctl refuses any new homes that would take a partition
+ *     beyond the limit itself. It weighs the buckets for that check only if the checkpoints of a
+ *     target and all its sources, plus UNWRITTEN_BYTES_MAX each, reach BALANCE_FULL_SHARE of the
+ *     limit.
+ *
+ * Tests. tests/unit/balance/test_plan.c; tests/system/balance.sh for BA5;
+ * tests/system/size_limit.sh for BA7 */
 #ifndef CLIENT_BALANCE_BALANCE_H
 #define CLIENT_BALANCE_BALANCE_H
 

@@ -1,7 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* balance_memory: the load for which `even --every` plans. A plan must pay both in the latest round
- * and in the average of those before it. A burst is in only one of the two at a time, and a lasting
- * shift in both. [docs/internals/protocol/balance.md, BA9] */
+/* balance_memory: the load for which `even --every` plans. [docs/internals/protocol/balance.md]
+ *
+ * BA9 With `--every`, the two periods of BA5 are the latest round and a moving average of the
+ *     earlier ones. A burst is in only one of them at a time, and a lasting shift in both. A usual
+ *     round replaces one of PARTS parts of the average, a lighter one less, and a heavier one at
+ *     most WORK_TIMES_MAX parts. A shorter memory chases jobs that last for several rounds, and a
+ *     longer one follows a shift too slowly to gain on two partitions. What is usual falls in each
+ *     round, at most by the factor FALL_TIMES_MIN, so a load that stays lighter soon counts. A
+ *     round without a measurement changes neither period. The memory is that of the process, so its
+ *     first round plans as a single `even` does.
+ *
+ * Tests. tests/unit/balance/test_days.c */
 #include <sys/param.h>
 
 #include "client/balance/balance.h"

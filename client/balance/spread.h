@@ -1,9 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* spread: chooses the homes of buckets by their weights. It is the search of balance.h, which
- * decides what may move. Pure; inputs are borrowed. [docs/internals/protocol/balance.md, BA3]
+ * decides what may move. Pure; inputs are borrowed. [docs/internals/protocol/balance.md]
  *
  * A partition's *level* is its bytes, or its work, divided by the mean of the serving partitions.
- * The *peak* is the highest level. */
+ * The *peak* is the highest level.
+ *
+ * BA3 The search lowers the sum of the squares by which levels exceed GOAL, and pays a price for
+ *     each byte that moves. It loosely evens the number of tenants too. Moves disturb a cluster
+ *     that has load, so the price is then PRICE_BUSY instead of PRICE_IDLE. Empty buckets finally
+ *     even out the counts, so that spreading by number leaves the result alone.
+ * BA8 The load comes before the sizes, and the number of tenants stands for the load that has not
+ *     been seen. So `even` searches twice, and each search has *caps* above which the cost rises
+ *     steeply.
+ *     - The first search evens the load, beginning with small hot buckets. The cap of the sizes is
+ *       their peak, or SIZE_SLACK.
+ *     - The second evens the sizes. The caps of the load and of the number of tenants are their
+ *       peaks, so it gives up no evenness of the load. Without load it also tries applying the cap
+ *       last, and keeps the cheaper plan.
+ *     - `add` and `retire` search once. They cap the number of buckets in use at what hashing would
+ *       give, which keeps future keys spread.
+ *     - No cap applies with `--by size` or `--by load`, or while a partition's checkpoint is at
+ *       BALANCE_FULL_SHARE of its limit. In the latter case `even` first tries a plan by size
+ *       alone. Without caps, BA5 does not charge for the bytes.
+ *
+ * Tests. tests/unit/balance/test_plan.c, tests/unit/balance/test_days.c */
 #ifndef CLIENT_BALANCE_SPREAD_H
 #define CLIENT_BALANCE_SPREAD_H
 

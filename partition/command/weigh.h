@@ -1,9 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* weigh: the sums that a WEIGH reads, which are the bytes of a partition's rows by bucket.
- * [docs/internals/protocol/balance.md, BA1] Pure; inputs are borrowed.
+ * [docs/internals/protocol/balance.md] Pure; inputs are borrowed.
  *
- * A WEIGH reads one page, which ends where that of a count does. Its answer has one row. The key
- * is where the next page begins, and the value has the page's encoded sums. */
+ * A WEIGH's answer has one row. The key is where the next page begins, and the value has the page's
+ * encoded sums.
+ *
+ * BA1 A WEIGH sums one page of a partition's rows by bucket. A page ends where that of a count
+ *     does. Keys that are not at their home go into one further sum for the partition, because they
+ *     stay when a bucket moves. Each sum also has the bytes of the keys' names, and the largest
+ *     tag. The client reads all partitions at once, one page each (kv_weigh.h).
+ *
+ * Tests. tests/unit/balance/test_weigh.c */
 #ifndef PARTITION_COMMAND_WEIGH_H
 #define PARTITION_COMMAND_WEIGH_H
 
