@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* batch: collects writes, and sends them with the position in one TXN. [mirror.md, MI2, MI5] */
+/* batch: collects writes, and sends them with the position in one TXN. [mirror.md, MI2]
+ *
+ * MI5 A batch ends between two of the source's transactions, at STEPS_AIM steps or BYTES_AIM, or
+ *     when nothing more waits. A transaction that exceeds one command is divided. The position's
+ *     state is `partial` meanwhile, and its token stays before that transaction.
+ *
+ * Tests. tests/unit/mirror/test_mirror.c, tests/system/test_mirror.py */
 #include <string.h>
 
 #include "client/mirror/mirror_internal.h"

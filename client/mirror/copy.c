@@ -1,7 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* copy: compares the keys of both clusters, and counts or writes the differences. [mirror.md, MI4]
  *
- * It scans in reverse, because those rows tell their expiry without a snapshot. */
+ * It scans in reverse, because those rows tell their expiry without a snapshot.
+ *
+ * MI11 A restore skips the target's leased keys, in the first copy and in the replay. Its copy
+ *      therefore differs from its source, and the position says so: no mirror follows on from it.
+ *      The position also has the freeze that the mirror's own has replaced, and `promote` sets that
+ *      again.
+ *
+ * Tests. tests/system/test_mirror.py */
 #include <inttypes.h>
 #include <string.h>
 #include <xxhash.h>

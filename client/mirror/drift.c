@@ -1,7 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* drift: records at the target what an operator must know of the source, also after its loss: its
  * users and settings, and the outage that its history covers. It also repeats the source's
- * revocations. [mirror.md, MI10, MI12, MI13] */
+ * revocations. [mirror.md]
+ *
+ * MI10 The target has a *record* of the source's users and settings (settings.h). The mirror
+ *      compares them every COMPARE_US, and renews the record in a batch if it has changed. The
+ *      position has the time of the last comparison.
+ *      - Readers compare the record with the target's present settings, so a difference that has
+ *        been mended ends without the source.
+ *      - Password hashes have salts, and so cannot be compared. The record follows each user's
+ *        generation at both clusters instead. It also notes which revocation at the target only
+ *        repeated the source's.
+ *      - A failback begins with the new source's record, reversed.
+ *      - Nodes let only admins name the record or the position in a write. A record that a range
+ *        has deleted counts as a difference.
+ * MI12 With `--revoke`, the mirror repeats the source's removals and revocations of users at the
+ *      target. It does so before each comparison, and every COMPARE_US while it copies or catches
+ *      up. It passes on the source's time, so each is repeated once, and later certificates stay
+ *      valid. It spares one admin. It checks the freeze before each change, so that a mirror that
+ *      wakes after a promotion changes no user.
+ * MI13 The record also describes each user of the target. After the mirror's end, a difference
+ *      counts only while that user's rights, password or last revocation are as described. So the
+ *      cluster's own changes raise no note. `--dismiss` deletes these descriptions.
+ *
+ * Tests. tests/unit/mirror/test_mirror.c, tests/system/test_mirror.py */
 #include <sys/param.h>
 
 #include "client/lib/admin/kv_directory.h"

@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* follow: takes over the target's position, and applies the source's transactions after it.
- * [mirror.md, MI2, MI5, MI7, MI9] */
+ * [mirror.md, MI2, MI5]
+ *
+ * MI7 The mirror asks for the source's present every MIRROR_TICK_US, by a round of OW2 [watches.md]
+ *     that begins after the question. So an idle source differs from a dead one.
+ * MI9 A procedure call that was ordered before a freeze may still write. So at a frozen source,
+ *     `--once` waits until no leader has a call on a frozen tag. A leader's status note has their
+ *     number.
+ *
+ * Tests. tests/unit/mirror/test_mirror.c, tests/system/test_mirror.py */
 #include <stdio.h>
 #include <sys/param.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mirror: copies a prefix from one cluster's history to another cluster, and promotes that copy.
- * The rules MI1 to MI13 are in docs/internals/protocol/mirror.md.
+ * docs/internals/protocol/mirror.md has the idea, and leads to the rules MI1 to MI14.
  *
  * The target's prefix is frozen for all other writers. A reserved key there, the *position*, says
  * how far the copy is. Each batch is one transaction that guards and replaces the position.
@@ -18,7 +18,10 @@
  *   KV_SNAPSHOT_TOO_OLD  the source's history lacks changes that the copy needs
  *   KV_REFUSED           no admin, too low a feature level, or no history for a first copy
  *   KV_INVALID           source and target are the same cluster, or the prefix is reserved
- * The other statuses are those of the clients. */
+ * The other statuses are those of the clients.
+ *
+ * Tests. tests/unit/mirror/test_mirror.c, tests/system/test_mirror.py,
+ * tests/packages/test_live_mirror.py. batch.c and follow.c enforce the invariants at each batch. */
 #ifndef CLIENT_MIRROR_MIRROR_H
 #define CLIENT_MIRROR_MIRROR_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* position: a mirror's keys, and the key that says how far it is. [mirror.md, MI2, MI6]
+/* position: a mirror's keys, and the key that says how far it is. [mirror.md, MI2]
  *
  * The value is one line, and any of the further ones. A reader skips those that it does not know.
  *
@@ -9,7 +9,15 @@
  *   restores FREEZE-KIND
  *   promoted | thawed
  *
- * It is stored data, so later versions must read this form. Pure. */
+ * It is stored data, so later versions must read this form. Pure.
+ *
+ * MI6 A prefix includes its Redis databases, records and pages, as it does for rights. The empty
+ *     prefix also includes receipts and scripts. A history of only the prefix lacks those other
+ *     keys. With such a history, the mirror stops before it applies the head of a paged collection.
+ *     It also looks for keys in other databases at its start, every NARROW_CHECK_US, and before
+ *     `--once` ends (follow.c).
+ *
+ * Tests. tests/system/test_mirror.py */
 #ifndef CLIENT_MIRROR_POSITION_H
 #define CLIENT_MIRROR_POSITION_H
 

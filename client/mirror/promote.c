@@ -1,6 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* promote: marks the position, waits for the target's clock, and thaws. It also fences the
- * mirror of a prefix that was thawed without that. [mirror.md, MI8] */
+/* promote: marks the position, waits for the target's clock, and thaws. It also fences the mirror
+ * of a prefix that was thawed without that. [mirror.md]
+ *
+ * MI8 `promote` marks the position, waits until the target's clock has passed the source's, and
+ *     then thaws the prefix. Each step can be repeated.
+ *     - The mark is an APPEND that guards only the position's state, so a busy mirror cannot starve
+ *       it.
+ *     - The start of a lease is ordered in all groups. So `promote` starts leases until one's
+ *       timestamp exceeds the highest one in the position.
+ *     - `kvctl freeze` marks the position too, before it changes a mirror's freeze, so that a batch
+ *       on its way fails its guard. It marks it again afterwards, for a mirror with `--again` that
+ *       began meanwhile.
+ *     - A mark may use half of a full disk's reserve; below that, `freeze` deletes the position. A
+ *       freeze that refuses the mark refuses the batches too. With `--yes`, `freeze` goes on
+ *       without a mark, because the position may be in a partition that is down.
+ *
+ * Tests. tests/unit/mirror/test_mirror.c, tests/system/test_mirror.py */
 #include <stdio.h>
 
 #include "client/lib/history/kv_past.h"

@@ -13,7 +13,9 @@
  *   MR4  The rows ascend strictly by kind and name.
  *   MR5  What is written has nothing that is derived from a password, and fits into one value.
  *
- * Pure. Zero is an empty table; a table owns its rows until it is closed. */
+ * Pure. Zero is an empty table; a table owns its rows until it is closed.
+ *
+ * Tests. tests/system/test_mirror.py */
 #ifndef CLIENT_MIRROR_SETTINGS_H
 #define CLIENT_MIRROR_SETTINGS_H
 
