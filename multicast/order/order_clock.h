@@ -2,7 +2,24 @@
 /* order_clock: the time with which a member dates its entries. [docs/internals/protocol/clocks.md]
  *
  * That is the wall time plus an offset. Other groups and the log raise the offset, and it then
- * shrinks by itself. Pure; zero-initialise. All times are microseconds. */
+ * shrinks by itself. Pure; zero-initialise. All times are microseconds.
+ *
+ * CK3 A SOFT raises the offset until this member's `now` is the sender's, unless that is more than
+ *     HEARD_AHEAD_US_MAX ahead. New timestamps must exceed the committed reach, so they stand still
+ *     while that is ahead of `now`. A reach that is more than ORDER_LEAD_US ahead therefore raises
+ *     the offset too, so they stand still for at most that distance. A smaller distance does not
+ *     count, since clients may cause it [watches.md, OW7].
+ * CK4 A forward step of the wall time, seen against the monotonic clock, is subtracted from the
+ *     offset. So `now` does not jump when a slow clock is set right.
+ * CK5 The offset shrinks by one of ORDER_LEAD_LASTS parts of the time that passes, down to the
+ *     distance from the fastest node's wall time. The part above that distance is the *lead*.
+ *
+ * At a rate of r, a lead lasts 1/r times its size, and TTLs last 1/(1 - r) times theirs meanwhile.
+ * The rate must exceed 1/12, at which chrony may slew a slow clock, since CK4 cannot see slewing. A
+ * half instead of a quarter would end a lead twice as soon, but would double the TTLs on which
+ * applications rely.
+ *
+ * Tests. tests/unit/order/test_order_clock.c, tests/sim/node/clocks.c */
 #ifndef MULTICAST_ORDER_ORDER_CLOCK_H
 #define MULTICAST_ORDER_ORDER_CLOCK_H
 

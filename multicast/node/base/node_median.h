@@ -3,7 +3,20 @@
  * [docs/internals/protocol/clocks.md]
  *
  * A wall clock is kept as its difference from this node's monotonic clock, so it runs on between
- * two readings. Pure; zero-initialise. All times are microseconds. */
+ * two readings. Pure; zero-initialise. All times are microseconds.
+ *
+ * CK2 The *wall time* is the node's own clock, limited to within NODE_MEDIAN_TOLERANCE_US of the
+ *     median of all known clocks. With an even number of clocks, the median is the value between
+ *     the middle two that is nearest to the last median, so the jump of one of two clocks changes
+ *     nothing. At first it is the lower one, because the higher might delete keys. Nodes on one
+ *     machine share a clock. So if the cluster has three machines or more, nodes with one machine
+ *     label count once, with their newest reading (node_pings.c).
+ * CK6 All clocks may jump together, as when a laptop wakes. The median then lags until the next
+ *     PINGs, and its old time would end new keys early. So if the node's own clock jumps more than
+ *     JUMP_WAIT_US beyond the limit of CK2, new writes wait until the median follows, for at most
+ *     JUMP_WAIT_US.
+ *
+ * Tests. tests/unit/node/test_node_turn.c, tests/sim/node/clocks.c, tests/system/clocks.sh */
 #ifndef MULTICAST_NODE_NODE_MEDIAN_H
 #define MULTICAST_NODE_NODE_MEDIAN_H
 
