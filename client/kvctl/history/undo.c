@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* undo: makes a plan from the history, shows it, and writes exactly that. Each write is guarded
- * by the version that the plan has seen. [docs/internals/protocol/history.md, H12] */
+/* undo: makes a plan from the history, shows it, and writes exactly that. Each write is guarded by
+ * the version that the plan has seen. [docs/internals/protocol/history.md]
+ *
+ * H12 Undo writes the old values of H11, guarded by the versions of the last changes. It leaves out
+ *     keys that already have their old value and expiry, which it compares by a hash, so a second
+ *     run does only the rest. An absent key has no version to guard, so undo also reads the changes
+ *     that came while it asked. It skips a key that has a lease in the plan's snapshot.
+ *
+ * Tests. tests/system/undo.sh, tests/system/undo_safety.sh */
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>

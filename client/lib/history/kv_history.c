@@ -1,6 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_history: sets which histories are kept, and asks the partitions how far they reach.
- * [docs/internals/protocol/history.md, H5 and H9] */
+ * [docs/internals/protocol/history.md, H5 and H9]
+ *
+ * H15 After a wrong clock, a change's timestamp can be later than the moment when it was made. A
+ *     time is refused if that makes its place among the changes unknown.
+ *     - A partition's *lead* is its latest timestamp minus the present. The present is that of the
+ *       leaders' clocks, or that of the client's if it is more than OWN_SKEW_US behind them.
+ *     - A lead counts only if it exceeds both KV_PAST_LEAD_US and one of LEAD_AGE_PARTS parts of
+ *       the time's age.
+ *     - In such a partition, the range's next change after the time may really be older than the
+ *       time if it is dated in the future, or within the lead after the time. The time is then
+ *       refused.
+ *     - A change's own timestamp is always accepted. So is a time in the future, which can only
+ *       come from the history.
+ *
+ * Tests. tests/system/undo_safety.sh, tests/system/clocks.sh */
 #include <stdio.h>
 #include <sys/param.h>
 #include <time.h>

@@ -11,7 +11,15 @@
  *             HI2 Every change with a timestamp after `since_us` has an index from the floor on.
  *             HI3 `bytes` is the sum over the track's records.
  *             HI4 At most one track records for a setting.
- * Pure; threads: as the machine. An index counts WIRE_WATCH_WHOLE_PLACES for each position. */
+ * Pure; threads: as the machine. An index counts WIRE_WATCH_WHOLE_PLACES for each position.
+ *
+ * H8  One command records at most HISTORY_OLD_BYTES_MAX of old values in a track. The leader
+ *     refuses a larger range delete with TOO_LARGE. For any other command, the records beyond that
+ *     limit say that they lack the value.
+ *
+ * Tests. tests/sim/history/historian.c for HI1 and HI2; tests/system/undo.sh for HI3, which
+ * history_rows.c asserts at each trim; tests/system/history_slips.sh for HI4, which
+ * history_tracks.c asserts. The node simulator runs those assertions too. */
 #ifndef PARTITION_KV_HISTORY_HISTORY_H
 #define PARTITION_KV_HISTORY_HISTORY_H
 

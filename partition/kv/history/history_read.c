@@ -1,5 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* history_read: answers ordered watches and PAST from a track's rows. [history.md, H3, H4, H9] */
+/* history_read: answers ordered watches and PAST from a track's rows. [history.md]
+ *
+ * H3  An ordered watch needs each change's `in_order` [watches.md]. That depends on timing, and so
+ *     cannot be stored in a replicated row; readers derive it. A command that was passed
+ *     [isolation.md] leaves a *mark* with its timestamp, unless a later mark is lower. A record is
+ *     in order if its timestamp is neither above the next mark, nor above the time up to which all
+ *     commands have finished.
+ * H4  An ordered watch reads the rows where the changes in memory have a gap. Both give a change
+ *     the same index. With WIRE_WATCH_RECORDED it reads only the rows.
+ * H9  A time becomes a position by binary search, since serials ascend and no timestamp exceeds its
+ *     serial. The read PAST (partition/command/past.h) gives that position, and the old values of a
+ *     key range's changes from there on.
+ * H16 With WIRE_WATCH_EXPIRIES, a recorded put tells its expiry, or that it has a lease. A TTL
+ *     becomes the command's timestamp plus the time that was left. Changes in memory have no
+ *     expiry, so this needs WIRE_WATCH_RECORDED.
+ *
+ * Tests. tests/sim/history/historian.c, tests/system/undo.sh; tests/system/test_mirror.py for
+ * H16 */
 #include <sys/param.h>
 
 #include "partition/kv/history/history_rows.h"

@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* history_rows: a track's rows in the store `ends`; private to this directory.
+/* history_rows: a track's rows in the store `ends`; private to this directory. [history.md]
  *
  *   '0' slot index        a record; its version is the command's timestamp
  *   '0' slot index 1      its new value, if the record is large
  *   '0' slot index 2      its old value, likewise
  *   '1' slot index        a mark: the command was passed, and no later one has a lower timestamp
  *
- * They sort before all other rows, whose searches so never pass over them. */
+ * They sort before all other rows, whose searches so never pass over them.
+ *
+ * H1  A change is one record, named by its track and its watch index. It has the kind, key,
+ *     timestamp and serial, and the new and old values with their expiry. Large values get rows of
+ *     their own. A range delete records each key.
+ *
+ * Tests. tests/sim/history/historian.c */
 #ifndef PARTITION_KV_HISTORY_HISTORY_ROWS_H
 #define PARTITION_KV_HISTORY_HISTORY_ROWS_H
 

@@ -1,6 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* history_tracks: the commands that start, stop and trim tracks, and the leader's part in ordering
- * them. [history.md, H5 to H7] */
+ * them. [history.md]
+ *
+ * H5  The cluster map has the setting, but arrives by gossip, at another position in each replica.
+ *     So each leader orders KEEP_HISTORY, which takes effect at its delivery for all later
+ *     positions. The track is complete from that command's serial on. A new partition orders it
+ *     before BIRTH, and so misses nothing.
+ * H6  The leader orders TRIM_HISTORY by age and size, for at most HISTORY_STEP_ROWS rows or about
+ *     HISTORY_OLD_BYTES_MAX. That command raises the track's *floor* at its delivery, and a command
+ *     that executes later records nothing below the floor. The track is then complete from the
+ *     highest serial that was deleted.
+ * H7  History yields to data. A leader whose disk has less than 9/8 of its reserve free orders
+ *     KEEP_HISTORY without prefixes, and trims the stopped tracks. With twice the reserve free, it
+ *     starts new ones (node_space.c).
+ * H17 A track that `--forget` has replaced serves mirrors for another HISTORY_HANDOVER_US. It ends
+ *     at its successor's floor, so a watch with WIRE_WATCH_EXPIRIES and without previous values
+ *     passes from one to the other. The leader trims it only afterwards. That time is each
+ *     replica's own, and decides no result.
+ *
+ * Tests. tests/unit/kv/test_history.c, tests/system/history_slips.sh;
+ * tests/system/undo_full_disk.sh for H7; tests/system/test_mirror.py for H17 */
 #include <sys/param.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
