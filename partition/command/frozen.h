@@ -1,7 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* frozen: which commands a freeze stops. [docs/internals/protocol/freeze.md, FZ3 and FZ4] Pure.
+/* frozen: which commands a freeze stops. [docs/internals/protocol/freeze.md] Pure.
  *
- * Replicas judge delivered commands by this, so only a feature level may change its results. */
+ * Replicas judge delivered commands by this, so only a feature level may change its results.
+ *
+ * FZ3 A command is *stopped* if it may change a frozen key in either branch, deletes a range that
+ *     meets one, or calls a procedure on a tag that shares keys with the prefix. Keys of other
+ *     Redis databases, and pages, count with their user's key. Moves, locks, expiry and the end of
+ *     a lease are not stopped. Nor is the removal of pages outside a mirror, which the sweeper
+ *     needs, or a gateway's housekeeping: cursors, scripts, subscriptions and messages. A deletion
+ *     that goes page by page checks the list first.
+ * FZ4 There are two exceptions. A prefix that allows deletes passes what a full disk passes,
+ *     including a TXN that is marked as a removal [log.md]. A mirrored prefix passes a TXN that
+ *     changes its position key, which only an admin may send, and so do the prefixes within it.
+ *     Neither a mark nor a position counts in a bundle, where it would cover the other members.
+ *
+ * Tests. tests/unit/command/test_frozen.c, tests/system/freeze.sh */
 #ifndef PARTITION_COMMAND_FROZEN_H
 #define PARTITION_COMMAND_FROZEN_H
 

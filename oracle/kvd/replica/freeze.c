@@ -1,6 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* freeze: what a leader does about frozen prefixes before it orders a request.
- * [docs/internals/protocol/freeze.md, FZ2 and FZ8] The guarantee does not depend on this file. */
+ * [docs/internals/protocol/freeze.md, FZ2] The guarantee does not depend on this file.
+ *
+ * FZ8 TAGS, which enables hash tags [tags.md], fails while any tagged key is away from its tag's
+ *     home, or locked. Busy clients could keep that so for ever. So a revision of the list may also
+ *     *hold* tagged keys, for at most WIRE_HOLD_MS_MAX. During a hold, leaders queue the commands
+ *     that may create or lock such a key, except those under a lock. Each replica times the hold by
+ *     its own clock, so it ends even if kvctl dies. It also ends when tags are enabled. Safety does
+ *     not depend on it. kvctl gives up once a lock has outlasted a hold (procedures_tags.c).
+ *
+ * Tests. tests/system/tags_live.sh */
 #include <stdio.h>
 
 #include "multicast/base/assert.h"
