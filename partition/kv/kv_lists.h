@@ -8,14 +8,25 @@
  *    is *opened* into a hash table, which also knows the versions that were copied.
  * 3. Lists that do not fit in memory are dropped, and their buckets wait for another walk.
  * 4. The list of a bucket that moves in parts has only the keys from its edge up to an end. Only
- *    the next part of it is opened. [splits.md, SP7, SP8]
+ *    the next part of it is opened. [splits.md]
  *
  * Invariants. BL1 Once the walk is over, a list that is kept and does not overflow lacks no key
  *                 between its edge and its end. It may have keys that are gone.
  *             BL2 No list is dropped for memory unless `count_min` remain.
  *             BL3 The packed lists take at most `lists_bytes`, or are at most `count_min`.
  *             kv_lists_check asserts BL3.
- * Threads.    One at a time. Keys are copied in. */
+ * Threads.    One at a time. Keys are copied in.
+ *
+ * SP7 The list of a bucket that moves in parts holds all keys from the edge up to an *end*. When it
+ *     exceeds KV_SIGNAL_BYTES_MAX by an eighth (EXCESS_SHARE), its highest keys are dropped and the
+ *     end is lowered. A walk reads only where some list still takes keys. Later walks serve the
+ *     split buckets first, so they advance together (kv_drive.c).
+ * SP8 A part takes the lowest keys of the list: KV_PART_BYTES of names, counting KV_PART_KEY_BYTES
+ *     more for each, or PART_VALUE_BYTES of values. That bounds the number of its keys, apart from
+ *     those that are created while it is copied.
+ *
+ * Tests. tests/unit/kv/test_lists.c; for BL1 also the simulator's check of places, and the mutants
+ * elastic_unlisted, split_unlisted and split_end_forgotten */
 #ifndef PARTITION_KV_KV_LISTS_H
 #define PARTITION_KV_KV_LISTS_H
 

@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_parts: where a sorted run of a bucket's keys is cut, to make a part or to shorten a list.
- * [docs/internals/protocol/splits.md, SP7 to SP9]
+ * [docs/internals/protocol/splits.md, SP7, SP8]
  *
- * Nothing is changed. The keys are borrowed, ascending and distinct. */
+ * Nothing is changed. The keys are borrowed, ascending and distinct.
+ *
+ * SP9 A tag's calls cannot run while an edge divides it (SP10). So an edge lies inside a tag only
+ *     if the tag's names take more than KV_TAG_BYTES, counted as in SP8, or its values more than
+ *     KV_WHOLE_VALUE_BYTES. A smaller tag moves in one part. The leader finishes a divided tag
+ *     before any other bucket (kv_drive.c).
+ *
+ * Tests. tests/unit/engine/test_splits.c */
 #ifndef PARTITION_KV_KV_PARTS_H
 #define PARTITION_KV_KV_PARTS_H
 

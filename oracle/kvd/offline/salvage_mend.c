@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* salvage_mend: P1 from the rows alone, for states that are not of one moment. It reaches into the
- * machines: no command may do this. */
+ * machines: no command may do this.
+ *
+ * SP16 A split [splits.md] from partition P to Q stays if the bucket's home is still P. Its edge is
+ *      the highest that a surviving partition has. If Q has neither that edge nor the whole bucket,
+ *      the keys below it count as lost, and the oracle's edge counts too. Each side of the edge is
+ *      then mended like a bucket.
+ *
+ * Tests. tests/stories/large_buckets.sh */
 #include <string.h>
 #include <sys/param.h>
 
