@@ -1,7 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement_prune: removes, in steps, the entries that enabling tags has made outdated. These are a
  * partition's forwarding entries and the oracle's placed rows, for keys with a tag.
- * [docs/internals/protocol/tags.md, TG5 to TG7] Pure. */
+ * [docs/internals/protocol/tags.md, TG5] Pure.
+ *
+ * TG6 TAGS removes the first PLACEMENT_PRUNE_ROWS outdated entries of each group, and each PRUNE as
+ *     many of the next ones. A PRUNE shares a variable with TAGS, so it runs after TAGS at every
+ *     replica.
+ * TG7 A leader that finds an outdated entry sends PRUNE to its own group, and then pauses for three
+ *     times as long as that took. Until no such entry is left, a partition gives away no bucket
+ *     (kv_drive.c), and the oracle moves no key of its own accord (oracle_drive.c). This needs no
+ *     client, and goes on after a restart or a restore.
+ *
+ * Tests. tests/unit/engine/test_prune.c, and both simulators */
 #ifndef PARTITION_PLACEMENT_PLACEMENT_PRUNE_H
 #define PARTITION_PLACEMENT_PLACEMENT_PRUNE_H
 
