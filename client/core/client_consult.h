@@ -7,7 +7,27 @@
  * of them is in doubt. The answer is only a hint.
  *
  * Invariant. client_invariants.c asserts it.
- *   C7 A client has at most one question, and commands wait only for one that is under way. */
+ *   C7 A client has at most one question, and commands wait only for one that is under way.
+ *
+ * The question is a stale WHERE, which any replica of the oracle answers. One question serves all
+ * commands that wait, with up to QUESTION_KEYS_MAX keys.
+ *
+ * A client that learns nothing new must stop asking. So one command may ask after a session's
+ * registration has said that some key is placed, and CREDIT_AFTER_NEWS commands after each new
+ * location.
+ *
+ * Later ordered commands wait behind the one that asks, and are routed again in their order. The
+ * client does not ask for a key of a command in flight, because the key's next command would then
+ * overtake that one. For the same reason, it ignores the answer while a command is in flight to a
+ * partition that its key is known to have left.
+ *
+ * The commands wait for at most HOLD_US and HOLD_ROUND_TRIPS round trips, and at most a quarter of
+ * the time that any of them has left (HOLD_PART). Then they are routed with what the client knows.
+ * A late answer is ignored. The next question waits for the end of that one, and for at least
+ * REST_US.
+ *
+ * Tests. tests/unit/client/test_client_places.c, tests/unit/client/test_client_model.c, the
+ * simulator */
 #ifndef KV_CLIENT_CLIENT_CONSULT_H
 #define KV_CLIENT_CLIENT_CONSULT_H
 

@@ -2,7 +2,26 @@
 /* client_large: a client does not flood nodes with copies of large commands
  * (docs/internals/protocol/client.md, "Large commands"). Pure; for the client core's files.
  *
- * The *weight* of an attempt is its body once for each of its groups. */
+ * The *weight* of an attempt is its body once for each of its groups. The next three rules apply
+ * from a weight of LARGE_BYTES on.
+ *
+ * An attempt on several groups starts only while the client's other such attempts weigh less than
+ * FLIGHT_BYTES. Those that have been under way for FLIGHT_US do not count. Smaller commands do not
+ * wait.
+ *
+ * While its leader stays, an ordered attempt is resent only after the time for its weight at
+ * EXECUTED_BYTES_PER_US. That time is at most PATIENCE_US_MAX, and at most a third of the
+ * operation's time (PATIENCE_PARTS). An attempt that all its groups have refused with BUSY rests
+ * for up to that time.
+ *
+ * An attempt on several groups that has waited, or is due again, is sent only while enough time is
+ * left for its answer. So it ends as not executed, rather than in doubt. It needs NEEDED_ANSWERS
+ * times the last such response time, and at least the time for its weight at NEEDED_BYTES_PER_US,
+ * but at most half of its time.
+ *
+ * The first pause after BUSY is the time for the body at RESENT_BYTES_PER_US.
+ *
+ * Tests. tests/unit/client/test_client_large.c */
 #ifndef KV_CLIENT_CLIENT_LARGE_H
 #define KV_CLIENT_CLIENT_LARGE_H
 

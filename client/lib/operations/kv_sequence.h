@@ -1,9 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_sequence: the order of kv_client_keep_order. [docs/internals/protocol/client.md, KO1 to KO5]
+/* kv_sequence: the order of kv_client_keep_order. [docs/internals/protocol/client.md]
  *
  * Each operation counts the earlier ones that it must follow, and the core keeps it back until that
  * count is zero. Adding and removing run inside of kv_try, and leave it to the caller to
- * carry out the core's effects. */
+ * carry out the core's effects.
+ *
+ * KO1 An operation is sent only when all earlier ones that share a key with it have ended.
+ *     Linearizability then gives the order. If one of two operations has a range, they are compared
+ *     by the smallest ranges that contain all their keys.
+ * KO2 A lock's holder must not wait behind an operation that waits for that lock. So an operation
+ *     with a token waits only for others with a token, which never wait for a lock. Nothing waits
+ *     for a LOCK or an UNLOCK.
+ * KO3 A write that ends in doubt may still take effect later. So all that waits for it fails as not
+ *     executed, except an UNLOCK.
+ * KO4 When an operation is answered, the default timeouts of all later ones that still wait start
+ *     again. A long queue therefore ends at its deadline only if it makes no progress, and new
+ *     traffic prolongs no wait.
+ * KO5 A lock or lease is renewed until an UNLOCK that had to wait has ended, even if its caller has
+ *     cancelled it. A closing client runs for up to 1 s for its UNLOCKs, and then sends them out of
+ *     order.
+ *
+ * Tests. tests/sim/node/pipeline.c, tests/system/libkv_calls.c */
 #ifndef CLIENT_LIB_CALLS_KV_SEQUENCE_H
 #define CLIENT_LIB_CALLS_KV_SEQUENCE_H
 
