@@ -1,10 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* order_offer: placing and vetoing offers. [isolation.md, I3, I4, I6, I7, I10]
+/* order_offer: placing and vetoing offers. [isolation.md, I3, I4, I6, I10]
  *
  *   OPEN -> PLACED    a PLACE, or its RESOLVE, is committed first
  *   OPEN -> VETOED    a VETO is committed first
  *
- * No replica delivers an open offer, so its group has not voted on it and may still reject it. */
+ * No replica delivers an open offer, so its group has not voted on it and may still reject it.
+ *
+ * I7  A leader waits for another group's fact for the *patience*, and then vetoes (I6). The
+ *     patience is ORDER_PATIENCE_US, doubled for each earlier attempt of the command up to
+ *     DOUBLINGS_MAX times, plus twice the expected wait for that group's facts.
+ *     - The expected wait is the last one, or a recent peak that halves every PEAK_HALF_LIFE_US,
+ *       and at most FACT_US_MAX. It is at least the longest round trip between nodes [mesh.md].
+ *     - If PINGs reach no majority of a group, its patience is only ORDER_PATIENCE_US and two round
+ *       trips.
+ *     - The patience starts when the offer is committed and a large request can have arrived
+ *       [multicast.md, rule 47].
+ *
+ * Tests. tests/protocol/test_multicast_isolation.c */
 #ifndef KV_ORDER_OFFER_H
 #define KV_ORDER_OFFER_H
 
