@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_watch_open: finds the partitions of a new watch and their positions, in steps that never
- * wait. */
+/* kv_watch_open: finds the partitions of a new watch and their positions, in steps that never wait.
+ * [docs/internals/protocol/watches.md]
+ *
+ * OW13 Stored positions that are for other partitions give a gap, in both kinds of watch. But if
+ *      they name more partitions than the client's map, the map may be old. So the gap comes only
+ *      after every leader has answered, and a further map still lacks those partitions; otherwise
+ *      the caller must try again. A token with too few partitions is refused as cut short only if
+ *      the partitions accept its positions.
+ *
+ * Tests. tests/gate/test_positions.py */
 #include <string.h>
 #include <sys/param.h>
 

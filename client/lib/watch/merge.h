@@ -1,12 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* merge: puts the changes of all partitions together to whole transactions, in a serial order.
- * docs/internals/protocol/watches.md has the rules OW3 to OW6 and OW8, which this core keeps.
+/* merge: puts the changes of all partitions together to whole transactions, in a serial order. This
+ * core keeps the rules below, and OW3, OW4 and OW8 of docs/internals/protocol/watches.md.
  *
  * The driver tells it what each partition has sent, and asks the questions of its rounds. A round
  * asks every partition for its position, and ends when all have answered.
  *
  * Pure; one thread at a time. Inputs are borrowed until the call returns. Places in a partition are
- * positions in its delivered sequence, not indexes of changes. */
+ * positions in its delivered sequence, not indexes of changes.
+ *
+ * OW5 The client's map may lack a new partition. So a round includes every partition that an answer
+ *     names: the highest that rows have left for [snapshots.md, SN7], or that a waiting command
+ *     addresses. A new partition is read from its beginning, and a retired one still answers.
+ * OW6 A watch must begin between transactions. One that begins from a snapshot or a token does. One
+ *     that begins "now" may have only a part of its first transactions, so it drops transactions
+ *     until it holds nothing of its first round.
+ *
+ * Tests. tests/unit/client/test_merge.c, tests/sim/node/ordered_copy.c */
 #ifndef CLIENT_LIB_WATCH_MERGE_H
 #define CLIENT_LIB_WATCH_MERGE_H
 
