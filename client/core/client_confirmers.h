@@ -3,7 +3,20 @@
  * whether its leader still leads. [docs/internals/protocol/confirmers.md]
  *
  * Invariant. C6 An answer that has a term is used only after every confirmer that the read has
- *               named has told that same term, in reply to a question with the read's id. */
+ *               named has told that same term, in reply to a question with the read's id.
+ *
+ * CF7 If the leader has answered and a confirmer disagrees, or is late, the client sends the read
+ *     again without confirmers. A confirmer is late after SLACK_US beyond twice the leader's time
+ *     or its own surveyed time, whichever is longer. A late one is not asked again before the next
+ *     survey. So a slow or dead follower delays one read by a few round trips.
+ * CF8 The client chooses its confirmers by a *survey*: a read that takes the leader's round, while
+ *     the client asks all voters for their term. It then uses the quickest ones, unless they were
+ *     clearly slower than that read. A client surveys a group after SURVEY_READS_FIRST reads there,
+ *     three more times soon after, and then at most once in SURVEY_US and once in SURVEY_READS
+ *     reads. A client with more than OUTSTANDING_MAX operations in flight names confirmers only for
+ *     bundles [bundles.md].
+ *
+ * Tests. tests/sim/confirmers/test_confirmers.c */
 #ifndef CLIENT_CORE_CLIENT_CONFIRMERS_H
 #define CLIENT_CORE_CLIENT_CONFIRMERS_H
 
