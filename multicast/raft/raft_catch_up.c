@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_catch_up: replicas that are behind. [docs/internals/protocol/raft.md, rules 22 to 25 and 31
- * to 34]
+/* raft_catch_up: replicas that are behind. [docs/internals/protocol/raft.md, rules 22 to 25 and 31]
  *
  * 1. Entries at or below the snapshot index are no longer in memory. The driver may keep them on
  *    disk, and reads them when the leader asks. Otherwise the replica gets a snapshot.
@@ -9,7 +8,23 @@
  * 3. A snapshot that is being sent outlasts later ones, as long as the driver has its image and the
  *    entries after it.
  * 4. Leader and follower each judge whether the follower is behind: by time and not by a number of
- *    entries, which would mean different things at different loads. */
+ *    entries, which would mean different things at different loads.
+ *
+ * Rule 32. A replica that is behind gets messages of RAFT_CATCH_UP_BYTES_MAX, at most
+ * RAFT_BURST_MAX in a flush, and none while the driver calls its link crowded. The window of
+ * unanswered messages begins at RAFT_WINDOW_FIRST. While at least half of it is used, it grows by
+ * one with each answer that took less than half an election timeout, up to KV_APPEND_INFLIGHT_MAX.
+ * It shrinks with each slower answer.
+ *
+ * Rule 33. For the leader, a replica is *behind* if it needs a snapshot, or lacks the commit index
+ * of one to two election timeouts ago. Such a replica gets no leadership, and does not count
+ * towards the majority that the removal of a voter must leave.
+ *
+ * Rule 34. A follower considers itself *recovering* after its start, while it has no leader, and
+ * when it has lacked a commit index of its leader for an election timeout. That ends when it
+ * reaches such an index in time, with an entry of the leader's term.
+ *
+ * Tests. tests/unit/raft/test_raft_catch_up.c */
 #include "multicast/raft/raft_internal.h"
 
 /* ---- Who is behind ---- */

@@ -4,7 +4,24 @@
  *
  * DEVIATION: the thesis detects a failure only by silence. No rule here uses a lease, so safety
  * does not depend on when a replica stands. A wrong report costs only pre-votes, because the
- * replicas that still hear the leader deny them. */
+ * replicas that still hear the leader deny them.
+ *
+ * Once a follower's leader counts as gone, the next three rules apply for EARLY_TIMEOUTS election
+ * timeouts, or until a leader speaks.
+ *
+ * The follower stops protecting the leader by the page's rules 2 and 4. The voters stand one after
+ * the other, so that they do not split the vote. The interval of heartbeats has HEARTBEAT_TURNS
+ * turns. A follower stands after FREE_TURNS of them, and one more for each voter before it in the
+ * group's order.
+ *
+ * A pre-candidate that is denied stands again after the same time, because the other voter may
+ * notice the failure later, or only by its timeout. A candidate does so once it has lost.
+ *
+ * A replica that grants a pre-vote gives way, and waits for a whole timeout. Of two pre-candidates
+ * with equal logs, the earlier one in the order continues. So distant replicas rarely split the
+ * vote.
+ *
+ * Tests. tests/unit/raft/test_raft_early.c */
 #include "multicast/raft/raft_internal.h"
 
 /* After this many election timeouts, every replica has noticed the silence by itself. */
