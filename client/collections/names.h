@@ -11,8 +11,8 @@
  *     three forms the user's key comes last, and the nodes check a user's prefixes against that
  *     trailing key (partition/command/rights.c). So commands still run as the user. A scan by a
  *     user with prefixes shows ~D keys only within the database in which it starts.
- * R32 A page is stored as `~P database generation page-id key`. Its id is the epoch of its commit,
- *     a random number and an index. Each generation has a *record*, `~G database generation key`.
+ * R32 A page has the form ~P. Its id is the epoch of its commit, a random number and an index. Each
+ *     generation has a *record*, of the form ~G.
  *
  * Tests. tests/gate/test_queues.py, tests/gate/test_secure.py */
 #ifndef CLIENT_GATE_REDIS_NAMES_H

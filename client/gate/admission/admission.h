@@ -6,7 +6,6 @@
  * A claim names the part of the limit that it may fill, so large or long claims leave room for
  * small and brief ones. Under a memory limit a pool also has a lower, soft limit. That one only
  * makes claims wait, and one ticket at a time may exceed it, so no request is too large for it.
- * Where users share a pool, a further part of it is kept for those who hold little (GA2).
  *
  * Model.      admission_step(event) -> effects; no I/O, clock or allocation; one thread at a time.
  * Invariants. GA1 A pool's use is the sum of what its tickets hold. So is a user's.

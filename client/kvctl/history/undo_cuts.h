@@ -2,15 +2,13 @@
 /* undo_cuts: finds the transactions of which an undo takes back only a part.
  * [docs/internals/protocol/history.md]
  *
- * A key is *back* if it has its earlier value after the undo, even without a write. A transaction
- * is *cut* if it has changed a key that is back and one that is not. Only keys with a history that
- * the user may read are seen. The search holds 8 bytes for each key that is back, and 16 for each
- * of their transactions.
+ * H14 A key is *back* if it has its old value after an undo. A transaction is *partly undone*
+ *     (`cut` in the code) if it has changed a key that is back and one that is not. Two more passes
+ *     over the history find those, in all kept prefixes that the user may read. A key that is back
+ *     without a write counts, and so do transactions after `--until`, because money may have passed
+ *     through that key.
  *
- * H14 A transaction is *partly undone* (`cut` in the code) if, after an undo, only some of its keys
- *     have their old values. Two more passes over the history find those, in all kept prefixes. A
- *     key that already has its old value counts, and so do transactions after `--until`, because
- *     money may have passed through that key.
+ * The search holds 8 bytes for each key that is back, and 16 for each of their transactions.
  *
  * Tests. tests/system/undo.sh, tests/system/undo_full_disk.sh, tests/system/undo_safety.sh */
 #ifndef CLIENT_KVCTL_HISTORY_UNDO_CUTS_H

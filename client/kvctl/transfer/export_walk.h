@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* export_walk: the rows that 'kvctl export' writes, from one snapshot. [gate.md]
  *
- * A prefix selects keys in every Redis database. The record and pages of a paged collection come
- * directly before its head. Pages that no head reaches, and the gateway's transient keys, are left
- * out.
+ * A prefix selects keys in every Redis database.
  *
- * R44 An export writes a head together with a record and the pages that the head reaches, all from
- *     one snapshot. It omits messages, subscriptions, cursors and the setting of R42.
+ * R44 A paged collection's record, and the pages that its head reaches, come directly before that
+ *     head, all from one snapshot. An export omits other pages, and also messages, subscriptions,
+ *     cursors and the setting of R42.
  *
  * Tests. tests/gate/test_export.py */
 #ifndef CLIENT_KVCTL_TRANSFER_EXPORT_WALK_H

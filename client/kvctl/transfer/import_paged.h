@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* import_paged: stores the paged Redis collections of a file, each whole or not at all. [gate.md,
- * R35]
- *
- * The rows of a collection may stand anywhere in the file, and a sweeper deletes pages whose head
- * is not there. So they wait in a temporary file until the input has ended. Each collection is then
- * written as a gateway writes a new one: under a new generation, staged, and with its head last.
+/* import_paged: stores the paged Redis collections of a file, each whole or not at all.
+ * [gate.md]
  *
  * Memory grows by about 60 bytes per page, and by its key and 100 bytes per collection.
  *
- * R40 An import holds records, pages and heads back until its input has ended. It checks that a
- *     head has all its pages, and then stages them as in R35 under a new generation, so that no
+ * R40 The rows of a collection may stand anywhere in the file, and a sweeper deletes pages whose
+ *     head is not there. So records, pages and heads wait in a temporary file until the input has
+ *     ended. The import checks that a head has all its pages. It then writes the collection as a
+ *     gateway writes a new one (R35): under a new generation, staged, and with its head last. So no
  *     sweeper and no earlier state of the collection can interfere.
  *
  * Tests. tests/gate/test_export.py, the simulator in tests/sim/gate/run.h */

@@ -2,11 +2,8 @@
 /* switches: +switch-master, the event on which Jedis and other Sentinel clients leave a master.
  * [gate.md]
  *
- * Model.      A gateway that has subscribers of that channel renews its entry in the nodes' lists
- *             of gateways, and reads those lists. It announces itself to its subscribers, once, for
- *             each such gateway that has stopped or fallen silent. With --sentinel-agree, a gateway
- *             always does these rounds, and announces the oldest *candidate*: a gateway that has
- *             that option and is not cut off. On the loop's thread.
+ * Model.      A gateway announces itself to its subscribers of that channel when another gateway
+ *             has stopped or fallen silent. On the loop's thread.
  * Ownership.  The server owns one.
  *
  * R78 A gateway with subscribers of +switch-master is *watched*. Every ROUND_US it does a *round*:
@@ -19,8 +16,8 @@
  *       a gateway watched only after a SENTINEL command. Until a gateway has seen a watched one,
  *       its rounds are LOOK_US apart, except for LINGER_US after a subscription.
  *     - With --sentinel-agree, a gateway is always watched, and always probes (R74). Unless it is
- *       cut off, its entry has the time of its start. The entry with the earliest time is the
- *       master, which such gateways name and announce instead of themselves.
+ *       cut off, it is a *candidate*, and its entry has the time of its start. The oldest candidate
+ *       is the master, which such gateways name and announce instead of themselves.
  *     - For a master's name other than `kv`, only the entries with the hash of that name count, and
  *       those of 0.11, which have no hash.
  *
