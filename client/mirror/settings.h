@@ -15,7 +15,7 @@
  *
  * Pure. Zero is an empty table; a table owns its rows until it is closed.
  *
- * Tests. tests/system/test_mirror.py */
+ * Tests. tests/system/test_mirror.py. settings.c enforces the invariants when it writes. */
 #ifndef CLIENT_MIRROR_SETTINGS_H
 #define CLIENT_MIRROR_SETTINGS_H
 

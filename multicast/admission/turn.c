@@ -9,8 +9,8 @@
  *     each checkpoint of the node renews. A connection still gets its turn if its backlog in the
  *     lane fits LIGHT_TIMES into what is left of that allowance. Other connections are passed over.
  *
- * Tests. tests/unit/admission/test_core.c, tests/unit/node/test_node_memory.c,
- * tests/sim/scale/overload.sh */
+ * Tests. tests/unit/admission/test_queue.c and tests/unit/admission/test_core.c for A14;
+ * tests/unit/node/test_node_memory.c for A24 */
 #include "multicast/admission/admission_internal.h"
 
 /* A paused connection is checked again after this time. */

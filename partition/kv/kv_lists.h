@@ -17,13 +17,13 @@
  *             kv_lists_check asserts BL3.
  * Threads.    One at a time. Keys are copied in.
  *
- * SP7 The list of a bucket that moves in parts holds all keys from the edge up to an *end*. When it
- *     exceeds KV_SIGNAL_BYTES_MAX by an eighth (EXCESS_SHARE), its highest keys are dropped and the
- *     end is lowered. A walk reads only where some list still takes keys. Later walks serve the
- *     split buckets first, so they advance together (kv_drive.c).
+ * SP7 The list [elastic.md, B7] of a bucket that moves in parts holds all keys from the edge up to
+ *     an *end*. When it exceeds KV_SIGNAL_BYTES_MAX by an eighth (EXCESS_SHARE), its highest keys
+ *     are dropped and the end is lowered. A walk reads only where some list still takes keys. Later
+ *     walks serve the split buckets first, so they advance together (kv_drive.c).
  * SP8 A part takes the lowest keys of the list: KV_PART_BYTES of names, counting KV_PART_KEY_BYTES
- *     more for each, or PART_VALUE_BYTES of values. That bounds the number of its keys, apart from
- *     those that are created while it is copied.
+ *     more for each, or PART_VALUE_BYTES of values. So it has at most KV_PART_BYTES /
+ *     KV_PART_KEY_BYTES keys, and those that are created while it is copied.
  *
  * Tests. tests/unit/kv/test_lists.c; for BL1 also the simulator's check of places, and the mutants
  * elastic_unlisted, split_unlisted and split_end_forgotten */

@@ -10,7 +10,7 @@
  *     descriptors. Renewals and unlocks share a second client, so they queue behind no other
  *     request of their user. Short listings share a third (http_ranges.c).
  *
- * Tests. tests/gate/test_http.py, tests/gate/test_overload.py, tests/gate/test_listings.py */
+ * Tests. tests/gate/test_slots.py, tests/gate/test_listings.py */
 #ifndef CLIENT_GATE_SHARED_H
 #define CLIENT_GATE_SHARED_H
 

@@ -10,7 +10,7 @@
  *
  * The search holds 8 bytes for each key that is back, and 16 for each of their transactions.
  *
- * Tests. tests/system/undo.sh, tests/system/undo_full_disk.sh, tests/system/undo_safety.sh */
+ * Tests. tests/system/undo_safety.sh, tests/system/history_slips.sh */
 #ifndef CLIENT_KVCTL_HISTORY_UNDO_CUTS_H
 #define CLIENT_KVCTL_HISTORY_UNDO_CUTS_H
 

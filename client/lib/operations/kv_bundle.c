@@ -14,7 +14,8 @@
  * BU8 A program submits new operations as answers arrive. The successors of each answer would
  *     divide among the partitions again, and the bundles would shrink to a few members. So while a
  *     bundle of the same kind and partitions is in flight, the next one waits for its answer, for
- *     up to its kind's `gather_us`. It does not wait if that bundle has left for lack of room.
+ *     up to its kind's `gather_us`, but no longer than its first member may lose by BU2. It does
+ *     not wait if that bundle has left for lack of room.
  * BU9 MPUTs and TXNs are bundled only with the client's option `bundle_transactions`. The reason is
  *     that an ordered watch knows a transaction by its position and timestamp [watches.md]. It
  *     therefore shows a bundle as one event, which released watchers could not divide.
@@ -28,7 +29,7 @@
  *     - The client makes no such bundle while the planner is on, which must see the keys of each
  *       command.
  *
- * Tests. tests/system/bundles.c, tests/sim/node/provoked_bundles.c */
+ * Tests. tests/system/bundles.sh, tests/sim/node/provoked_bundles.c */
 #include "client/lib/operations/kv_bundle.h"
 
 #include <sys/param.h>

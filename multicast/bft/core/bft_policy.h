@@ -27,8 +27,8 @@ enum { BFT_ENTRY_PACKETS = 1, BFT_ENTRY_CONFIG = 2, BFT_ENTRY_POLICY = 3, BFT_EN
 #define BFT_DELAY_MS_DEFAULT 100
 #define BFT_DELAY_MS_MAX     1000
 
-/* [rule 28] The time between two ticks. The state machine adds this much to every lifetime,
- * because the first tick may come at once. */
+/* [rule 28] The time between two ticks. [rule 30] Every lifetime gets one more tick, because the
+ * first may come at once. From version 3 on it gets two, because the clock may also gain one. */
 #define BFT_TICK_US 400000
 
 enum bft_mode { BFT_MODE_ORDER, BFT_MODE_DECLARED, BFT_MODE_TURNS, BFT_MODE_AUTO };

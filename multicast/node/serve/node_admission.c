@@ -5,7 +5,7 @@
  *     result. At the oracle, renewals, unlocks, withdrawals, registrations and deletes pass, so
  *     that no lease is lost to a queue. Locks, leases, creates and moves wait like other writes.
  *
- * Tests. tests/sim/scale/overload.sh */
+ * Tests. tests/unit/node/test_node_heavy.c, tests/sim/scale/overload.sh */
 #include "multicast/node/serve/node_admission.h"
 
 #include "multicast/node/serve/serve_internal.h"

@@ -17,8 +17,8 @@
  *     refuses a larger range delete with TOO_LARGE. For any other command, the records beyond that
  *     limit say that they lack the value.
  *
- * Tests. tests/sim/history/historian.c for HI1 and HI2; tests/system/undo.sh for HI3, which
- * history_rows.c asserts at each trim; tests/system/history_slips.sh for HI4, which
+ * Tests. tests/sim/history/historian.c for HI1 and HI2; tests/system/undo.sh for H8, and for
+ * HI3, which history_rows.c asserts at each trim; tests/system/history_slips.sh for HI4, which
  * history_tracks.c asserts. The node simulator runs those assertions too. */
 #ifndef PARTITION_KV_HISTORY_HISTORY_H
 #define PARTITION_KV_HISTORY_HISTORY_H

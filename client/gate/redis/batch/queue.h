@@ -30,7 +30,8 @@
  *     kinds is refused, its commands run one by one.
  *
  * Tests. tests/gate/test_same_as_redis.py, tests/gate/test_queues.py, tests/gate/test_full_disk.py,
- * tests/stories/gateway_isolation.sh, the simulator in tests/sim/gate/run.h */
+ * tests/stories/gateway_isolation.sh, the simulator in tests/sim/gate/run.h;
+ * tests/gate/test_redis.py for `--pipeline-order key` */
 #ifndef CLIENT_GATE_BATCH_QUEUE_H
 #define CLIENT_GATE_BATCH_QUEUE_H
 

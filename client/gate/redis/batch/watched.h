@@ -7,8 +7,7 @@
  *     absent key has no version, so the store cannot tell whether it has existed in between. For
  *     such a key, EXEC therefore also compares the number of this gateway's own writes.
  *
- * Tests. tests/gate/test_redis.py, tests/gate/test_same_as_redis.py, the simulator in
- * tests/sim/gate/run.h */
+ * Tests. tests/gate/test_redis.py, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_GATE_BATCH_WATCHED_H
 #define CLIENT_GATE_BATCH_WATCHED_H
 

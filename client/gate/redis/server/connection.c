@@ -23,7 +23,8 @@
  *     stays open, and gets NOAUTH. The `--anonymous` user is logged in again as soon as it exists
  *     (account.c); the connections of its old login then close too.
  *
- * Tests. tests/gate/test_redis.py, tests/unit/gate/test_room.c, tests/gate/test_secure.py */
+ * Tests. tests/gate/test_redis.py, tests/unit/gate/test_room.c, tests/gate/test_memory_limit.py,
+ * tests/gate/test_secure.py */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
