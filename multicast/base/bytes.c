@@ -114,16 +114,6 @@ bool kv_slice_equal(kv_slice a, kv_slice b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
-int kv_slice_compare(kv_slice a, kv_slice b)
-{
-    size_t common = a.size < b.size ? a.size : b.size;
-    int order = common == 0 ? 0 : memcmp(a.data, b.data, common);
-    if (order != 0) {
-        return order;
-    }
-    return a.size < b.size ? -1 : a.size > b.size;
-}
-
 void kv_buffer_reserve(struct kv_buffer *buffer, size_t more)
 {
     KV_ASSERT(more <= SIZE_MAX / 4 && buffer->size <= SIZE_MAX / 4);

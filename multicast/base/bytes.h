@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Borrowed bytes; data may be NULL when size is 0. */
 typedef struct {
@@ -54,7 +55,15 @@ void kv_text_tame(char *text);
 bool kv_slice_equal(kv_slice a, kv_slice b);
 
 /* Lexicographic order of unsigned bytes; <0, 0, >0. */
-int kv_slice_compare(kv_slice a, kv_slice b);
+static inline int kv_slice_compare(kv_slice a, kv_slice b)
+{
+    size_t common = a.size < b.size ? a.size : b.size;
+    int order = common == 0 ? 0 : memcmp(a.data, b.data, common);
+    if (order != 0) {
+        return order;
+    }
+    return a.size < b.size ? -1 : a.size > b.size;
+}
 
 /* Make room for `more` bytes behind size. The pointer data may change. */
 void kv_buffer_reserve(struct kv_buffer *buffer, size_t more);
