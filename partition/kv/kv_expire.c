@@ -323,10 +323,6 @@ static void search(struct kv_machine *machine, const struct machine_moment *now)
     struct kv_expires *expires = &machine->expires;
     struct kv_due due;
     uint32_t looks = KV_EXPIRES_LOOKS_MAX;
-    if (expires->stage == KV_EXPIRES_REST && (is_time_for_a_round(expires, now->time_us) ||
-                                              kv_unix_ms(now->cursor) >= expires->next_end_ms)) {
-        begin_round(expires, now->time_us);
-    }
     while (expires->stage != KV_EXPIRES_REST && expires->count < KV_EXPIRES_MAX && looks > 0) {
         const struct kv_bond_place before = expires->place;
         looks--;
@@ -350,6 +346,13 @@ bool kv_expires_next(struct kv_machine *machine, const struct machine_moment *no
                      struct machine_dispatch *ret)
 {
     struct kv_expires *expires = &machine->expires;
+    if (expires->stage == KV_EXPIRES_REST && (is_time_for_a_round(expires, now->time_us) ||
+                                              kv_unix_ms(now->cursor) >= expires->next_end_ms)) {
+        begin_round(expires, now->time_us);
+    }
+    if (expires->stage == KV_EXPIRES_REST && expires->count == 0) {
+        return false; /* Every step of a leader comes here, and most have nothing to do. */
+    }
     give_new_ids(machine, now);
     search(machine, now);
     uint32_t i = 0;
