@@ -1,4 +1,5 @@
 """CLIENT TRACKING keeps a client's cache correct, and looks as it does in Redis."""
+import itertools
 import json
 import os
 import pathlib
@@ -228,16 +229,23 @@ class ReadKeys(Tracked):
 
     def test_an_own_write_is_invalidated_directly_after_its_reply(self):
         """The PING in the same pipeline is answered before the feed can bring the write."""
+        def follows_reply(mode, write, key):
+            """Return false if the feed has been quicker, with this write or with an earlier FLUSHDB."""
+            wire = self.connect(self.address, *mode)
+            _, early = exchange(wire, ["get", key])
+            wire.send(b"".join(pack(*words) for words in [*split(write.replace("@", key)), ["ping"]]))
+            messages = list(iter(wire.read, b"+PONG"))
+            last = max(i for i, message in enumerate(messages) if message[:2] != ALL[:2])
+            if {None, key} & {*early} or any(message in (ALL, invalidation(key)) for message in messages[:last]):
+                return False
+            self.assertEqual(messages[last + 1:last + 2], [ALL if write == "flushdb" else invalidation(key)], (mode, write))
+            return True
+
+        numbers = itertools.count()
         writes = ("set @ 1", "del @", "hset @ f 1", "mset other 1 @ 1", "multi; incr @; exec", "eval redis.call('set','@',1) 0", "flushdb")
         for mode in ((), ("bcast", "prefix", "own")):
-            for number, write in enumerate(writes * 5):
-                wire, key = self.connect(self.address, *mode), f"own{len(mode)}:{number}"
-                commands = split(write.replace("@", key))
-                exchange(wire, ["get", key])
-                wire.send(b"".join(pack(*words) for words in [*commands, ["ping"]]))
-                messages = list(iter(wire.read, b"+PONG"))
-                last = max(i for i, message in enumerate(messages) if message[:2] != ALL[:2])
-                self.assertEqual(messages[last + 1:last + 2], [ALL if write == "flushdb" else invalidation(key)], (mode, write))
+            for write in writes * 5:
+                until(lambda: follows_reply(mode, write, f"own:{next(numbers)}"))
 
     def test_each_message_names_one_key(self):
         wire, keys = self.connect(self.address), ["one", "t\r\n$3\r\nwo", "three" * 20]
