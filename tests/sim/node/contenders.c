@@ -528,7 +528,8 @@ static void run_locked(kv_client *client)
     (void)kv_unlock(client, op.token);
 }
 
-/* Most dates pass within a few operations, and an expired key stays stored for a while. */
+/* Most dates pass within a few operations, and an expired key stays stored for a while. Some
+ * writers borrow their key at that moment, because a call must not see it. */
 static void run_dated_write(kv_client *client)
 {
     if (values_time_us() == 0) {
@@ -547,6 +548,11 @@ static void run_dated_write(kv_client *client)
     contenders.dated = key;
     operation.end_ms = is_far ? 0 : end_ms;
     end(&operation, kv_txn(client, NULL, 0, steps, 2, NULL, 0, NULL));
+    if (!is_far && os_one_in(2)) {
+        const uint64_t now_us = values_time_us();
+        os_sleep(end_ms * OS_MS > now_us ? end_ms * OS_MS - now_us : 1);
+        scripts_read_loan(client, key);
+    }
 }
 
 /* One TXN reads the values, versions and dates of all keys. */

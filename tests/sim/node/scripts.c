@@ -119,6 +119,16 @@ static uint32_t draw_borrowed_key(void)
     return os_one_in(3) ? contenders.dated : (uint32_t)os_between(0, SERIAL_KEYS - 1);
 }
 
+static void borrow_key_of_step(struct call *call, uint32_t i, uint32_t key)
+{
+    struct script_step *step = &call->script.steps[i];
+    call->spans[i].key = key;
+    memcpy(step->key, contenders_names[key], sizeof step->key);
+    call->borrowed[call->borrowed_count++] =
+        (kv_step){step->kind == SCRIPT_GET ? KV_STEP_BORROW_READ : KV_STEP_BORROW,
+                  .key = kv_bytes_of(step->key, strlen(step->key))};
+}
+
 static void draw_step(struct call *call, uint32_t i, struct tag tag)
 {
     struct script_step *step = &call->script.steps[i];
@@ -129,8 +139,8 @@ static void draw_step(struct call *call, uint32_t i, struct tag tag)
     if (is_of_lender && key >= tag.from && key < tag.to) {
         key = tag.to % SERIAL_KEYS;
     }
-    call->spans[i].key = key;
     if (lists) {
+        call->spans[i].key = key;
         call->spans[i].to = (uint32_t)os_between(key + 1, tag.to);
         step->kind = SCRIPT_LIST;
         step->number = (uint32_t)os_between(1, SERIAL_KEYS);
@@ -144,10 +154,7 @@ static void draw_step(struct call *call, uint32_t i, struct tag tag)
     if (step->number != 0 && call->script.end_ms != 0) {
         contenders.dated = key;
     }
-    memcpy(step->key, contenders_names[key], sizeof step->key);
-    call->borrowed[call->borrowed_count++] =
-        (kv_step){step->kind == SCRIPT_GET ? KV_STEP_BORROW_READ : KV_STEP_BORROW,
-                  .key = kv_bytes_of(step->key, strlen(step->key))};
+    borrow_key_of_step(call, i, key);
 }
 
 static void see(struct serial_operation *operation, uint32_t key, uint32_t value)
@@ -283,6 +290,17 @@ static struct tag await_loan(kv_client *client, const struct call *call)
     return tag_of(call->spans[0].key);
 }
 
+static void prepare(struct call *call, kv_slice tag, kv_bytes procedure)
+{
+    call->operation = (struct serial_operation){.what = "call", .began = record_moment()};
+    call->op = (kv_op){KV_OP_CALL,
+                       .key = kv_bytes_of(tag.data, tag.size),
+                       .expect = procedure,
+                       .value = kv_bytes_of(&call->script, sizeof call->script),
+                       .steps = call->borrowed,
+                       .step_count = call->borrowed_count};
+}
+
 void scripts_run(kv_client *client)
 {
     struct call calls[CALLS_AT_ONCE_MAX] = {0};
@@ -317,15 +335,10 @@ void scripts_run(kv_client *client)
         if (call->refuses) {
             call->script.steps[count].kind = SCRIPT_REFUSE;
         }
-        call->operation = (struct serial_operation){.what = "call", .began = record_moment()};
-        call->op = (kv_op){KV_OP_CALL,
-                           .key = kv_bytes_of(tag.name.data, tag.name.size),
-                           .expect = is_verified || (calls_lender && c > first)
-                                         ? kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT))
-                                         : programs_draw_name(PROCEDURES_SCRIPT),
-                           .value = kv_bytes_of(&call->script, sizeof call->script),
-                           .steps = call->borrowed,
-                           .step_count = call->borrowed_count};
+        prepare(call, tag.name,
+                is_verified || (calls_lender && c > first)
+                    ? kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT))
+                    : programs_draw_name(PROCEDURES_SCRIPT));
         if (call->takes_receipt) {
             send_copies(client, call, os_between(1, COPIES_MAX));
         } else {
@@ -340,4 +353,19 @@ void scripts_run(kv_client *client)
             conclude(call);
         }
     }
+}
+
+void scripts_read_loan(kv_client *client, uint32_t key)
+{
+    const kv_slice tag = any_tag().name;
+    if (kv_slice_equal(tag, verified_tag)) {
+        return;
+    }
+    struct call call = {.borrows = true, .status = KV_UNAVAILABLE};
+    call.script.version_min = programs_version();
+    call.script.steps[0].kind = SCRIPT_GET;
+    borrow_key_of_step(&call, 0, key);
+    prepare(&call, tag, programs_draw_name(PROCEDURES_SCRIPT));
+    (void)kv_submit(client, &call.op, on_answer, &call);
+    await_answers(client);
 }

@@ -16,4 +16,7 @@ void scripts_begin(void);
 /* Run a few calls on one tag at once, so that they can share a batch. */
 void scripts_run(kv_client *client);
 
+/* Run one call on any tag, which borrows that key and reads it. */
+void scripts_read_loan(kv_client *client, uint32_t key);
+
 #endif
