@@ -95,12 +95,17 @@ static kv_term raft_term_before_next(const struct raft *raft, const struct raft_
 
 /* A heartbeat for a member whose log cannot be continued: it says that we lead and claims
  * nothing about the log. Its commit index only tells the member how far behind it is. */
-static void raft_send_bare_heartbeat(struct raft *raft, struct raft_peer *peer)
+static void raft_emit_bare_heartbeat(struct raft *raft, const struct raft_peer *peer)
 {
     struct wire_message *message =
         raft_emit_message(raft, WIRE_MESSAGE_APPEND, peer->node, 0 /* after */);
     message->as.append =
         (struct wire_append){.term = raft->term, .commit = raft->commit, .round = raft->round};
+}
+
+static void raft_send_bare_heartbeat(struct raft *raft, struct raft_peer *peer)
+{
+    raft_emit_bare_heartbeat(raft, peer);
     peer->round_sent = raft->round;
     peer->sent_at = raft->now;
 }
@@ -301,8 +306,9 @@ void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link)
         peer->heard_at = link.behind || link.arriving ? raft->now : peer->heard_at;
         peer->chunk_at = link.behind ? raft->now : peer->chunk_at;
         if (link.behind && !link.full) {
-            /* Other APPENDs may wait in the bulk lane, and PINGs overtake them. */
-            raft_send_bare_heartbeat(raft, peer);
+            /* Other APPENDs may wait in the bulk lane, and PINGs overtake them. This replaces no
+             * ordinary heartbeat, because only those reveal a lost APPEND. */
+            raft_emit_bare_heartbeat(raft, peer);
         }
     } else if (raft->role == RAFT_FOLLOWER && link.arriving && kv_node_equal(node, raft->leader) &&
                raft->now.us - raft->heard_at.us < RAFT_ARRIVING_US_MAX &&

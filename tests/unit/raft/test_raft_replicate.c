@@ -479,6 +479,22 @@ static void a_link_that_is_behind_gets_heartbeats_that_may_overtake(void **state
     cluster_close(&cluster);
 }
 
+static void a_lost_append_is_repeated_while_all_links_are_behind(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster_settle(&cluster);
+    assert_int_equal(cluster_propose(&cluster, 1, 5), STATUS_OK);
+    cluster_drop_all(&cluster);
+    for (uint64_t us = 0; us < 2 * CLUSTER_ELECTION_US; us += CLUSTER_HEARTBEAT_US / 2) {
+        tell_link(1, 2, (struct raft_link){.behind = true});
+        tell_link(1, 3, (struct raft_link){.behind = true});
+        cluster_run(&cluster, CLUSTER_HEARTBEAT_US / 2);
+    }
+    assert_int_equal(commit_of(2), 2);
+    cluster_close(&cluster);
+}
+
 static void bytes_that_move_keep_a_leader_and_only_while_they_do(void **state)
 {
     (void)state;
@@ -596,6 +612,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_full_link_carries_heartbeats_and_no_entries_until_it_is_free),
         cmocka_unit_test(a_link_that_is_behind_gets_heartbeats_that_may_overtake),
+        cmocka_unit_test(a_lost_append_is_repeated_while_all_links_are_behind),
         cmocka_unit_test(bytes_that_move_keep_a_leader_and_only_while_they_do),
         cmocka_unit_test(a_follower_that_receives_from_its_leader_elects_no_other),
         cmocka_unit_test(bytes_do_not_keep_a_leader_from_a_candidate_that_has_them),
