@@ -84,7 +84,9 @@ void kv_map_entry_set(struct kv_map_entry *entry, kv_slice value)
     entry->value_size = (uint32_t)value.size;
 }
 
-uint64_t kv_map_row_hash(kv_slice key, kv_slice value, kv_timestamp version)
+/* Every write comes here. Inlined, the hash of `parts` loses its tests of the length. */
+__attribute__((flatten)) uint64_t kv_map_row_hash(kv_slice key, kv_slice value,
+                                                  kv_timestamp version)
 {
     const uint64_t parts[] = {
         XXH3_64bits(key.data, key.size),

@@ -98,7 +98,8 @@ static uint32_t kv_map_node_search(const struct kv_map_node *node, uint32_t from
     return low;
 }
 
-uint32_t kv_map_leaf_position(const struct kv_map_node *leaf, kv_slice key)
+/* Every read and write searches, so leaves and inner nodes each have their own copy of it. */
+__attribute__((flatten)) uint32_t kv_map_leaf_position(const struct kv_map_node *leaf, kv_slice key)
 {
     KV_ASSERT(leaf->level == 0);
     return kv_map_node_search(leaf, 0, key, /* above */ false);
@@ -109,7 +110,8 @@ bool kv_map_leaf_has(const struct kv_map_node *leaf, uint32_t position, kv_slice
     return position < leaf->count && kv_slice_equal(kv_map_entry_key(leaf->keys[position]), key);
 }
 
-uint32_t kv_map_child_position(const struct kv_map_node *inner, kv_slice key)
+__attribute__((flatten)) uint32_t kv_map_child_position(const struct kv_map_node *inner,
+                                                        kv_slice key)
 {
     KV_ASSERT(inner->level > 0 && inner->count > 0);
     if (inner->at_edge && inner->prefix > 0) { /* no fence says that the key has the prefix */
