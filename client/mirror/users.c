@@ -70,21 +70,6 @@ static void add_without_keys(struct round *round, kv_slice name)
            /* done */ NULL);
 }
 
-/* The target may never have had the user, and yet trust its certificates. */
-static void copy_removals(struct round *round)
-{
-    const struct wire_user *user = NULL;
-    for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
-        const struct wire_user own = find(&round->target, user->name);
-        if (user->role == WIRE_USER_NONE && own.role == WIRE_USER_NONE &&
-            own.since_us < user->since_us) {
-            add_without_keys(round, user->name);
-            change(round, WIRE_USER_REMOVE,
-                   (struct wire_user){.name = user->name, .since_us = user->since_us}, "removed");
-        }
-    }
-}
-
 static void copy_rights(struct round *round, struct wire_user user)
 {
     const struct wire_user own = find(&round->target, user.name);
@@ -108,6 +93,32 @@ static void copy_all_rights(struct round *round, bool of_admins)
     const struct wire_user *user = NULL;
     for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
         if (user->role != WIRE_USER_NONE && (user->role == WIRE_USER_ADMIN) == of_admins) {
+            copy_rights(round, *user);
+            /* A full table must not delay removals and passwords. copy_rest tries again. */
+            round->status = round->status == KV_TOO_LARGE ? KV_OK : round->status;
+        }
+    }
+}
+
+/* The target may never have had a removed user, and yet trust its certificates. */
+static void copy_removal(struct round *round, struct wire_user user)
+{
+    const struct wire_user own = find(&round->target, user.name);
+    if (own.role == WIRE_USER_NONE && own.since_us < user.since_us) {
+        add_without_keys(round, user.name);
+        change(round, WIRE_USER_REMOVE,
+               (struct wire_user){.name = user.name, .since_us = user.since_us}, "removed");
+    }
+}
+
+/* This comes last, because it fails if the target's table is full. */
+static void copy_rest(struct round *round)
+{
+    const struct wire_user *user = NULL;
+    for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
+        if (user->role == WIRE_USER_NONE) {
+            copy_removal(round, *user);
+        } else {
             copy_rights(round, *user);
         }
     }
@@ -187,7 +198,7 @@ kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
         round.status = kv_users_fetch(mirror->options.target, &round.target);
     }
     copy_passwords(&round);
-    copy_removals(&round); /* This comes last, because it fails if the target's table is full. */
+    copy_rest(&round);
     wire_users_close(&round.source);
     wire_users_close(&round.target);
     return round.status;
