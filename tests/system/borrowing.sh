@@ -160,6 +160,8 @@ has "no tag" "no hash tag" "$(post '"borrow":["bob"]')"
 redis() { redis-cli -u "redis://$redis" kv.call '{a}' pay 'ann {b}bob 1' "$@"; }
 same "Redis" 7 "$(redis BORROWREAD '{c}cy' BORROW '{b}bob' KEYS ann)"
 has "a key for reading" "only for reading" "$(redis borrowread '{b}bob')"
+has "a lock" "TRYAGAIN not executed: the call uses, lists or borrows a locked key" \
+    "$(kvctl lock '{a}ann' -- redis-cli -u "redis://$redis" kv.call '{a}' total)"
 has "no key" "syntax error" "$(redis borrow)"
 has "no tag" "no hash tag" "$(redis borrow bob)"
 mapfile -t many < <(printf 'borrow\n{b}%d\n' {1..1100})
