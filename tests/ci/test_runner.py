@@ -266,6 +266,20 @@ class Runner(unittest.TestCase):
                 self.declare(name, "true", tier="soak")
             self.assertLessEqual({"far", "near", "near@loaded", "broken", *new}, set(self.says(0, "--soak", "--release", "--list").split()))
 
+    def test_a_release_needs_changed_scripts_and_the_simulators_of_changed_code(self):
+        simulators, scripts = {f"sim.s{i}" for i in range(8)}, {f"app{i}" for i in range(8)}
+        self.make_history()
+        for name in simulators:
+            self.declare(name, "true", tier="soak")
+        self.append("tests/app.sh", "true")
+        for name in scripts:
+            self.declare(name, f'bash "{self.top}/tests/app.sh"', tier="soak")
+        needed = self.release("1.1.0")
+        self.assertTrue(simulators - needed and scripts - needed, needed)
+        self.append("oracle/a.c", "a change")
+        self.append("tests/app.sh", "true")
+        self.assertLessEqual(simulators | scripts, set(self.says(0, "--soak", "--release", "--list").split()))
+
     def test_ci_has_a_budget_and_no_seed_from_the_clock(self):
         self.append("CHANGELOG.md", "## 1.0.0 (not released)")
         self.declare("explores", "true --seeds 1", tier="soak", cost=9999)

@@ -69,10 +69,14 @@ def closeness_of(scripts, changed, weights):
     return closeness
 
 
+def changed_files(base):
+    return set((git("diff", "--name-only", "--no-renames", base) + git("ls-files", "--others", "--exclude-standard")).splitlines())
+
+
 def since(revision, tests):
     """The tests of the changes since that revision, committed or not, with the closest first."""
     base = base_of(revision)
-    changed = set((git("diff", "--name-only", "--no-renames", base) + git("ls-files", "--others", "--exclude-standard")).splitlines())
+    changed = changed_files(base)
     script = {test: script_of(test) for test in tests if {"system", "story", "operate"} & {*test.labels} and not test.requires}
     scripts = set(script.values())
     closeness = closeness_of(scripts, changed, weights_of(scripts, commits(base)))

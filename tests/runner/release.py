@@ -9,6 +9,8 @@ import tables
 # every simulator profile, the live application, the upgrades with their rollbacks, and the data of all releases.
 FINAL = re.compile(r"ci\.(asan|tsan|clang)|sim\.(easy|provoked)_planted|sim\.(node_)?fresh[\w.-]*"
                    r"|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|data|backups)[\w.]*")
+# Every simulator runs most of this code, so any change in it needs them all.
+SIMULATED = "client/core/", "client/lib/", "multicast/", "oracle/", "partition/", "tests/sim/"
 
 
 def earlier_commits():
@@ -19,8 +21,17 @@ def earlier_commits():
 
 def changed_since(commit, pieces):
     """The pieces whose tests are new since that commit, or belong to its later changes."""
-    known = set(related.git("show", f"{related.base_of(commit)}:tests/tiers.txt").split())
-    return {*related.since(commit, pieces), *(piece for piece in pieces if piece.name.split("@")[0] not in known)}
+    base = related.base_of(commit)
+    known = set(related.git("show", f"{base}:tests/tiers.txt").split())
+    changed = related.changed_files(base)
+    paths = {tables.TOP / file for file in changed}
+    has_simulated = any(file.startswith(SIMULATED) for file in changed)
+
+    def is_affected(piece):
+        return (piece.name.split("@")[0] not in known or has_simulated and piece.name.startswith("sim.")
+                or any(file.resolve() in paths for file in tables.files_of(piece)))
+
+    return {*related.since(commit, pieces), *filter(is_affected, pieces)}
 
 
 def needed(pieces):

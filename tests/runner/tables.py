@@ -105,11 +105,14 @@ def product_hash():
     return hash_of(PRODUCT_FOLDERS)
 
 
-def test_hash(test):
-    """The hash covers the scripts, programs and Python modules that its command names, but no shared helper."""
+def files_of(test):
+    """The scripts, programs and Python modules that its command names, but no shared helper."""
     named = [Path(test.directory, name) for word in test.command for name in (word, word.split(".")[0] + ".py")]
-    own = [file for file in named if os.path.isfile(file) and file.name not in ("bash", "unittest.sh")]
-    return hashlib.sha256(b"".join(file.read_bytes() for file in own)).hexdigest()[:10]
+    return [file for file in named if os.path.isfile(file) and file.name not in ("bash", "unittest.sh")]
+
+
+def test_hash(test):
+    return hashlib.sha256(b"".join(file.read_bytes() for file in files_of(test))).hexdigest()[:10]
 
 
 def now():
