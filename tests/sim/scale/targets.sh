@@ -63,12 +63,12 @@ two="$(measure user partitions=2 keys=2 span=100 ms=500)"
 budget "two keys on two partitions" "$two" 147.4
 budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500)" 177.7
 budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500)" 477.0
-budget "two keys on two partitions, bundled" "$(measure user partitions=2 keys=2 span=100 bundle=1)" 27.5
-budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 66.8
+budget "two keys on two partitions, bundled" "$(measure user partitions=2 keys=2 span=100 bundle=1)" 26.8
+budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 64.8
 budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10 bundle=1)" 207.2
 # With ps=10000, each instruction counts ten times.
-budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 79.4
-budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 173.6
+budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 77.8
+budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 164.0
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
 budget "a procedure call" "$call" 132.4
 budget "a slow call, whose outcome is often logged" "$(measure user calls=2 clients=1 records=100 ms=3000)" 144.9
