@@ -41,6 +41,14 @@ void aging_limit(struct engine *engine)
     engine_aging_set_limits(engine, drawn);
 }
 
+void aging_use_real_ages(void)
+{
+    struct engine_aging usual;
+    engine_aging_init(&usual);
+    drawn.idle_us = usual.limits.idle_us;
+    drawn.age_us = usual.limits.age_us;
+}
+
 /* ---- Sessions ---- */
 
 static struct registered {
@@ -189,6 +197,7 @@ OS_WRAP(engine_on_deliver, void, (struct engine * engine, const struct engine_ev
         (engine, event))
 {
     const uint64_t before_us = engine->clock.now_us;
+    aging_limit(engine);
     __real_engine_on_deliver(engine, event);
     struct group_time *time = world.bft || world.mistaken ? NULL : time_of(engine);
     if (time == NULL || kv_timestamp_compare(engine->serial, time->serial) <= 0) {

@@ -149,6 +149,7 @@ static void move_somewhere(kv_client *mover, kv_bytes key)
 
 void attempts_check(void)
 {
+    aging_use_real_ages(); /* Every command below must succeed. */
     static const char names[KEYS][4] = {"~a0", "~a1", "~a2", "~a3", "~a4", "~a5", "~a6", "~a7"};
     kv_client *mover = clients_open(TIMEOUT_MS);
     kv_client *client = clients_open(TIMEOUT_MS);

@@ -288,4 +288,7 @@ struct engine;
 void aging_draw_world(void);
 void aging_limit(struct engine *engine);
 
+/* From each engine's next delivery on, live clients no longer lose their sessions by age. */
+void aging_use_real_ages(void);
+
 #endif
