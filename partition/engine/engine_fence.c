@@ -23,6 +23,7 @@ struct engine_fence {
     bool impatient;
     bool agreed;   /* the decision is committed, and is OK */
     bool met_lock; /* a lock was in front of the fence */
+    bool is_stale; /* a later command may have used one of its keys first */
     kv_instant since, quiet_until;
     uint32_t blocked;         /* run->blocked at the leader's last check */
     kv_instant moved_at;      /* when something in front last made progress */
@@ -207,6 +208,28 @@ void engine_fence_enter(struct engine *engine, struct engine_run *run)
     wait_for_all(fence, &engine->reads);
 }
 
+void engine_fence_make_stale(struct engine_run *run)
+{
+    struct engine_fence *fence = run->fenced.fence;
+    if (fence != NULL && fence->ranges.count > 0 && run->lined) {
+        fence->is_stale = true;
+    }
+}
+
+void engine_fences_overtake(struct engine *engine)
+{
+    const struct machine_footprint *footprint = &engine->footprint;
+    for (uint32_t i = 0; i < footprint->count && !LIST_EMPTY(&engine->fences.all); i++) {
+        const struct engine_queue *queue = engine_queue_find(engine, footprint->variables[i].key);
+        for (const struct engine_place *place = queue == NULL ? NULL : TAILQ_FIRST(&queue->places);
+             place != NULL; place = TAILQ_NEXT(place, link)) {
+            if (place->write || footprint->variables[i].write) {
+                engine_fence_make_stale(place->run);
+            }
+        }
+    }
+}
+
 static void note_pause(struct engine_fences *fences, uint64_t us)
 {
     fences->last_us[fences->pauses.count++ % ENGINE_PAUSES_MAX] = us;
@@ -332,22 +355,23 @@ static enum wire_verdict refusal_of(const struct engine_fence *fence)
     return fence->ranges.count == 0 || is_locked ? WIRE_VERDICT_LOCKED : WIRE_VERDICT_DEFERRED;
 }
 
-/* Append the leader's decision on a fence once nothing is in front of it, it has met a lock, or it
- * has waited too long. Return when to call this again. */
+/* Append the leader's decision on a fence once nothing is in front of it, it has met a lock, it is
+ * stale, or it has waited too long. Return when to call this again. */
 static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence, bool batch_held)
 {
     struct engine_run *run = fence->run;
     const bool first = run->blocked == 1;
+    const bool must_fail = fence->met_lock || fence->is_stale;
     const kv_instant patience = patient_until(engine, fence, batch_held);
     if (!kv_instant_reached(fence->quiet_until, engine->now)) {
         return fence->quiet_until;
     }
-    if (!first && !fence->met_lock && !kv_instant_reached(patience, engine->now)) {
+    if (!first && !must_fail && !kv_instant_reached(patience, engine->now)) {
         return patience;
     }
     enum wire_verdict verdict = refusal_of(fence);
     kv_buffer_clear(&fence->payload);
-    if (first && !fence->met_lock) {
+    if (first && !must_fail) {
         engine_run_open(engine, run);
         verdict = engine->machine.ops->decide(engine->machine.state, &fence->payload);
     }

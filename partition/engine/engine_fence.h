@@ -53,6 +53,13 @@ bool engine_fence_is_stuck(const struct engine *engine, struct machine_variable 
 void engine_fence_enter(struct engine *engine, struct engine_run *run);
 void engine_fence_leave(struct engine *engine, struct engine_run *run);
 
+/* [SN15] If the run is a TXN with ranges, a leader will reject it unless it is already decided. */
+void engine_fence_make_stale(struct engine_run *run);
+
+/* The opened command runs under a lock, and so before the fences that wait for that lock. Those
+ * that conflict with it become stale, because their timestamps are lower. [watches.md, OW1] */
+void engine_fences_overtake(struct engine *engine);
+
 /* If the run is a fence whose decision is there, act on that. */
 void engine_fence_advance(struct engine *engine, struct engine_run *run);
 

@@ -312,6 +312,7 @@ static bool engine_load_place(struct engine *engine, struct engine_run *run)
         engine_lock_reload_waiters(engine, run->serial);
     }
     engine_places_enter(engine, run);
+    engine_fence_make_stale(run); /* A checkpoint does not say who has overtaken it. */
     if (run->state == ENGINE_RUN_QUEUED) {
         return true;
     }

@@ -129,6 +129,8 @@ static void engine_inside_enter(struct engine *engine, struct engine_run *run)
         run->blocked++;
         if (run->releases) {
             engine_lock_wake(engine, lock);
+        } else {
+            engine_fences_overtake(engine);
         }
     } else if (run->refusal == WIRE_VERDICT_OK) {
         run->refusal = WIRE_VERDICT_LOCK_LOST;

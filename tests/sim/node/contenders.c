@@ -241,12 +241,28 @@ static void run_snapshot(kv_client *client)
     kv_snapshot_close(&reader.snapshot);
 }
 
+/* [watches.md, OW1] At the older levels, a write that waits for a lock keeps its timestamp. */
+static void check_version_rises(uint32_t key, const kv_change *change)
+{
+    static uint64_t newest[SERIAL_KEYS];
+    if (change->kind != KV_CHANGE_PUT || world.level_held != 0 || world.old_waits) {
+        return;
+    }
+    if (change->version < newest[key]) {
+        os_fail("versions", "the version of key %u falls to %" PRIu64, key, change->version);
+    }
+    newest[key] = change->version;
+}
+
 static void note_change(struct watched *watched, const kv_change *change)
 {
     const uint32_t key = change->kind == KV_CHANGE_GAP ? 0 : index_of(change->key);
     os_trace("watch %d: c%u=%u at %u:%" PRIu64, (int)(watched - contenders.watches), key,
              number_of(change->value), change->group, change->index);
     values_see_change(key, number_of(change->value), change);
+    if (watched == contenders.watches && !watched->gap) {
+        check_version_rises(key, change);
+    }
     watched_note(watched, key, (uint16_t)number_of(change->value), change);
 }
 

@@ -169,6 +169,45 @@ CASE(a_lock_outside_the_range_stops_only_a_commit_with_that_key)
     assert_int_equal(commit(INSIDE), WIRE_VERDICT_OK);
 }
 
+/* A commit waits for the lock on its key, whose holder may write that key before it unlocks. */
+static enum wire_verdict commit_behind_lock(bool holder_writes)
+{
+    (void)lock_begin(together, OUTSIDE, home);
+    submit();
+    const kv_timestamp token = last(together);
+    run_for(together, WAIT_US);
+    struct wire_command *command = begin_range(WIRE_OP_TXN, WIRE_RANGE_GUARD, home);
+    add_step(command, OUTSIDE, (struct wire_step){.kind = WIRE_STEP_PUT, .value = TAG});
+    submit();
+    const kv_message_id id = command_id(sequence, 1);
+    if (holder_writes) {
+        order_under(together, next_id(), token, OUTSIDE, home, "holder");
+    }
+    order_about(together, next_id(), WIRE_OP_UNLOCK, token);
+    run_for(together, WAIT_US);
+    return verdict_of(together, id);
+}
+
+CASE(a_commit_never_follows_a_write_with_a_higher_timestamp)
+{
+    assert_int_equal(commit_behind_lock(/* holder_writes */ true), WIRE_VERDICT_DEFERRED);
+    assert_string_equal(value_at(together, OUTSIDE, home), "holder");
+    assert_int_equal(commit_behind_lock(/* holder_writes */ false), WIRE_VERDICT_OK);
+}
+
+CASE(a_leader_rejects_an_undecided_commit_from_its_checkpoint)
+{
+    (void)begin_range(WIRE_OP_TXN, WIRE_RANGE_DELETE_THEN, home);
+    submit();
+    struct together_member *follower = together_follower(together, home);
+    apply_all(together, follower);
+    together_restart(together, follower);
+    together_lead(together, group_of(home), follower->number);
+    together_tick(together, follower);
+    run_for(together, WAIT_US);
+    assert_int_equal(verdict_of(together, command_id(sequence, 1)), WIRE_VERDICT_DEFERRED);
+}
+
 CASE(a_slow_write_in_the_range_is_not_called_a_lock)
 {
     begin_stuck_write(INSIDE);
