@@ -221,7 +221,8 @@ void engine_maybe_time(struct engine *engine)
 {
     struct machine_dispatch tick;
     const struct machine_ops *ops = engine->machine.ops;
-    if (ops->tick == NULL || !engine->leads ||
+    /* A TICK names the cursor. A state that a salvage has made up from rows has none at first. */
+    if (ops->tick == NULL || !engine->leads || engine->cursor.clock.value == 0 ||
         !ops->tick(engine->machine.state, 0, engine->cursor, &tick)) {
         engine->time_from = engine->time_at = KV_INSTANT_NEVER;
         engine->time_held_us = 0;
