@@ -5,7 +5,7 @@
 #include "multicast/admission/admission_internal.h"
 
 /* A command is large if it takes this much more than one copy. */
-#define LARGE_BYTES (UINT64_C(64) * 1024)
+#define LARGE_BYTES (UINT64_C(32) * 1024)
 
 /* A MOVE is large from this size of its values, because no window counts them. */
 #define MOVED_BYTES 1024
