@@ -88,38 +88,34 @@ static void copy_rights(struct round *round, struct wire_user user)
            own.role == WIRE_USER_NONE ? "added" : "copied the rights of");
 }
 
-static void copy_all_rights(struct round *round, bool of_admins)
+/* A user that does not fit into the target's table must not delay removals and passwords, so only
+ * the last pass of a round `insists`. */
+static void copy_all_rights(struct round *round, bool insists)
 {
     const struct wire_user *user = NULL;
-    for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
-        if (user->role != WIRE_USER_NONE && (user->role == WIRE_USER_ADMIN) == of_admins) {
+    for (int admins = 1; admins >= 0; admins--) {
+        for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
+            if (user->role == WIRE_USER_NONE || (user->role == WIRE_USER_ADMIN) != admins ||
+                round->status != KV_OK) {
+                continue;
+            }
             copy_rights(round, *user);
-            /* A full table must not delay removals and passwords. copy_rest tries again. */
-            round->status = round->status == KV_TOO_LARGE ? KV_OK : round->status;
+            round->status = round->status == KV_TOO_LARGE && !insists ? KV_OK : round->status;
         }
     }
 }
 
-/* The target may never have had a removed user, and yet trust its certificates. */
-static void copy_removal(struct round *round, struct wire_user user)
-{
-    const struct wire_user own = find(&round->target, user.name);
-    if (own.role == WIRE_USER_NONE && own.since_us < user.since_us) {
-        add_without_keys(round, user.name);
-        change(round, WIRE_USER_REMOVE,
-               (struct wire_user){.name = user.name, .since_us = user.since_us}, "removed");
-    }
-}
-
-/* This comes last, because it fails if the target's table is full. */
-static void copy_rest(struct round *round)
+/* The target may never have had the user, and yet trust its certificates. */
+static void copy_removals(struct round *round)
 {
     const struct wire_user *user = NULL;
     for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
-        if (user->role == WIRE_USER_NONE) {
-            copy_removal(round, *user);
-        } else {
-            copy_rights(round, *user);
+        const struct wire_user own = find(&round->target, user->name);
+        if (user->role == WIRE_USER_NONE && own.role == WIRE_USER_NONE &&
+            own.since_us < user->since_us) {
+            add_without_keys(round, user->name);
+            change(round, WIRE_USER_REMOVE,
+                   (struct wire_user){.name = user->name, .since_us = user->since_us}, "removed");
         }
     }
 }
@@ -143,6 +139,13 @@ static const char *find_reader_of_hashes(const struct round *round)
     const enum wire_user_role role = find(&round->source, round->own).role;
     if (kv_has_identity(options->source) && !kv_requires_identity(options->target)) {
         return "anybody, because it does not require mutual TLS";
+    }
+    const struct wire_user *user = NULL;
+    for (uint32_t i = 1; (user = wire_users_at(&round->target, i)) != NULL; i++) {
+        if (user->role == WIRE_USER_ADMIN && !kv_slice_equal(user->name, round->own) &&
+            find(&round->source, user->name).role != WIRE_USER_ADMIN) {
+            return "an admin whose lower rights do not fit into the table of users";
+        }
     }
     return round->own.size > 0 && role != WIRE_USER_NONE && role != WIRE_USER_ADMIN
                ? "the mirror's own user, who is no admin at the source"
@@ -179,6 +182,14 @@ static void copy_passwords(struct round *round)
     }
 }
 
+static void fetch_target(struct round *round)
+{
+    if (round->status == KV_OK) {
+        wire_users_close(&round->target);
+        round->status = kv_users_fetch(round->mirror->options.target, &round->target);
+    }
+}
+
 kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
 {
     struct round round = {mirror,
@@ -188,17 +199,16 @@ kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
     round.status = kv_users_fetch(mirror->options.source, &round.source);
     if (round.status == KV_OK) {
         *ret_client = mirror->options.target;
-        round.status = kv_users_fetch(mirror->options.target, &round.target);
     }
-    copy_all_rights(&round, /* of_admins */ true);
-    copy_all_rights(&round, /* of_admins */ false);
+    fetch_target(&round);
+    copy_all_rights(&round, /* insists */ false);
     remove_others(&round);
-    if (round.status == KV_OK) {
-        wire_users_close(&round.target);
-        round.status = kv_users_fetch(mirror->options.target, &round.target);
-    }
+    fetch_target(&round);
+    copy_all_rights(&round, /* insists */ false); /* The removals may have made room. */
+    fetch_target(&round);
     copy_passwords(&round);
-    copy_rest(&round);
+    copy_removals(&round);
+    copy_all_rights(&round, /* insists */ true);
     wire_users_close(&round.source);
     wire_users_close(&round.target);
     return round.status;

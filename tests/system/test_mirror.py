@@ -616,14 +616,13 @@ class Surprises(Case):
             cluster("user add bob --role reader --password <<<old")
         source("user password bob <<<new")
         rights = "--role reader " + " ".join(f"--prefix {i:x}{'p' * 479}" for i in range(16))
-        source(f"user add late-and-large {rights}")
+        source(f"user add late-and-large {rights} --password <<<secret")
         for number in itertools.count():
             if (done := run(f"kvctl user add own{number} {rights}", KV_CLUSTER=target.dir)).returncode != 0:
                 break
         self.assertIn("the user table is full", done.stderr)
-        said = self.exits(0, target, f"mirror {source} --once --copy-users")
-        steps = "removed the user 'own0'", "copied the password of the user 'bob'", "added the user 'late-and-large'"
-        self.assertEqual(sorted(steps, key=said.index), list(steps))
+        self.exits(0, target, f"mirror {source} --once --copy-users",
+                   "removed the user 'own0'", "copied the password of the user 'bob'", "copied the password of the user 'late-and-large'")
 
     def test_a_promotion_lists_users_without_their_password_and_copying_replaces_the_last_admin(self) -> None:
         east, west = self.pair()
