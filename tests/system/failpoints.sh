@@ -76,6 +76,7 @@ load 0
 verify 0 1
 lives=0
 unreached() { comm -23 <(sort <<<"$all") <(tr ' ' '\n' <<<"$reached" | sort -u); }
+has_taken_more() { [ "$(taken)" != "$before" ]; }
 # A life may end before a background job has passed its point, so such points get further lives.
 for round in $rounds again; do
     remaining="$all"
@@ -88,6 +89,8 @@ for round in $rounds again; do
         KV_FAILPOINTS="$(spec "${round%:lead}" $remaining)" kvctl cluster restart "$node" >"$work/out" 2>&1
         case "$round" in *:lead) lead_all "$node" ;; esac
         load "$lives"
+        # A node prunes only after its peers have reported, and a fast machine loads sooner than that.
+        [[ -z $patience || $remaining != *prune.* ]] || await 30 has_taken_more
         kvctl cluster restart "$node" >"$work/out" 2>&1 || complain "node $node does not come back: $(cat "$work/out")"
         verify "$lives" $((lives + 1))
         now="$(comm -13 <(sort <<<"$before") <(taken | sort) | sort -u)"

@@ -35,7 +35,8 @@ fill() {
     while [ -d "$KV_CLUSTER" ]; do kvctl put '{b}large' "@$work/value" --endpoints "$endpoints" -q; sleep 0.5; done &
     await 60 has_carried 700000
 }
-elections() { cat "$KV_CLUSTER"/node-[23]/log | grep -c "group 1.*leads"; }
+# A node with a damaged row restarts, and may win the election itself.
+elections() { cat "$KV_CLUSTER"/node-*/log | grep -c "group 1.*leads"; }
 has_elected() { [ "$(elections)" -gt "$before" ]; }
 # is_replaced_within MS COMMAND...
 is_replaced_within() {

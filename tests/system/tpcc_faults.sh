@@ -13,6 +13,7 @@ await_payments() {
 }
 
 start --nodes 3 --partitions 3 --tags
+expect 0 kvctl partition split on # A fast machine enters more orders than can move in one step.
 expect 0 kvbench tpcc "$@" --warehouses 3 --customers 60 --items 1000 --seconds 0
 kvbench tpcc "$@" --terminals 4 --seconds 3600 --timeout 250ms -o json >"$work/report" &
 bench=$!
