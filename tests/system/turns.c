@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "client/lib/kv_internal.h"
+#include "partition/kv/writers/kv_turns.h"
 #include "tests/support/cases.h"
 
 #define TEXT(text) kv_bytes_of(text, strlen(text))
@@ -17,6 +18,7 @@
 
 #define RIVALS_MAX 16
 #define WORK_MS    100
+#define PASSED_MAX 100
 
 static kv_client *client;
 static atomic_bool is_over;
@@ -138,11 +140,19 @@ static void start_rivals(writer *const *write, uint32_t count)
     }
 }
 
-static void await_commits(long long count)
+/* Return the longest time without a commit, in microseconds. */
+static uint64_t await_commits(long long count)
 {
-    for (count += commits; commits < count;) {
+    uint64_t longest_us = 0, since_us = kv_now_us();
+    for (long long seen = commits, last = seen + count; seen < last;) {
         (void)kv_client_run(client, 1);
+        if (commits != seen) {
+            seen = commits;
+            longest_us = MAX(longest_us, kv_now_us() - since_us);
+            since_us = kv_now_us();
+        }
     }
+    return longest_us;
 }
 
 static int64_t alice(void)
@@ -167,15 +177,23 @@ CASE(a_slow_transaction_commits_within_ten_attempts_beside_any_short_writers)
     }
 }
 
+/* A turn that the machine interrupts is a slow one, which others may pass by TU8. So a round with
+ * such a pause is repeated, but one round must keep the limit. */
 CASE(few_commits_pass_any_of_sixteen_clients_whatever_the_order_of_their_keys)
 {
     static writer *const writers[] = {transfer, transfer_back};
     const int64_t before = alice();
-    start_rivals(&writers[0], RIVALS_MAX / 2);
-    start_rivals(&writers[1], RIVALS_MAX / 2);
-    await_commits(600);
-    stop_rivals();
-    assert_in_range(most_passed, 1, 100);
+    for (int round = 0; round < 4; round++) {
+        most_passed = 0;
+        start_rivals(&writers[0], RIVALS_MAX / 2);
+        start_rivals(&writers[1], RIVALS_MAX / 2);
+        const bool has_paused = await_commits(600) >= KV_TURN_SLOW_US;
+        stop_rivals();
+        if (most_passed <= PASSED_MAX || !has_paused) {
+            break;
+        }
+    }
+    assert_in_range(most_passed, 1, PASSED_MAX);
     assert_int_equal(alice(), before + commits);
 }
 
