@@ -35,8 +35,8 @@ struct request_policy request_policy_of(enum request_front front);
 
 /* The explanation of a failed operation. Its texts are empty if nothing is known. */
 struct request_reason {
-    char error[REQUEST_ERROR_BYTES]; /* the text of kv_client_error */
-    bool is_whole; /* `error` is the complete message */
+    char error[REQUEST_ERROR_BYTES];   /* the text of kv_client_error */
+    bool is_whole;                     /* `error` is the complete message */
     char held[REQUEST_LOCK_BYTES];     /* "'k' has been locked for 1.2 s (by 1732700000000.1)" */
     char reserved[REQUEST_LOCK_BYTES]; /* a clause to append, about a lock that still waits */
     kv_token holder;                   /* the token in `held` */

@@ -210,7 +210,7 @@ OS_WRAP(engine_on_deliver, void, (struct engine * engine, const struct engine_ev
         os_count(COUNT_SLOW_TICKS);
     }
     if (!kv_message_id_is_own(event->entry->id)) {
-        /* For the engine, a delivery happens when the node's turn begins. A slow sync may follow. */
+        /* For the engine, a delivery is at the start of the node's turn. A slow sync may follow. */
         const int64_t at_turn_us = lead_us + (int64_t)(os_monotonic_us() - engine->now.us);
         time->lead_us = time->has_command ? MIN(time->lead_us, at_turn_us) : at_turn_us;
         time->has_command = true;
