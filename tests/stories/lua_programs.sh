@@ -54,10 +54,12 @@ make_procedures 'made/add?.so' ''
 install -D made/app.old.so "$KV_CLUSTER/procedures/dotted.so"
 install -D 'made/add?.so' "$KV_CLUSTER/procedures/asking.so"
 expect 4 kvctl procedures use dotted; has "the clash" "would hide the procedure 'app.old'" "$err"
+install -D 'made/add?.so' "$KV_CLUSTER/procedures/app.so"
+expect 4 kvctl procedures use app; has "the clash" "a Lua program has the name 'app'" "$err"
 expect 0 kvctl procedures use asking
 expect 3 kvctl call '{a}' add --try
 expect 3 kvctl get '{a}n'
-expect 4 kvctl procedures load app.lua --name asking --timeout 60s; has "the clash" "asking.so" "$err"
+expect 4 kvctl procedures load app.lua --name asking --timeout 60s; has "the clash" "procedures load: the C procedures of asking.so" "$err"
 expect 0 kvctl procedures drop app
 expect 3 kvctl procedures drop app
 expect 0 kvctl procedures use dotted

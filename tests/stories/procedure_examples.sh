@@ -15,6 +15,7 @@ cd "$work" || exit 1
 declines() {
     expect 0 kvctl mput -- '{bank}ann' "$2" '{bank}bob' "$3" '{shop}bob' "$3"
     expect 4 call '{bank}' transfer "ann bob $4"; has "a transfer of ${*:2}" "$1" "$err"
+    same "values in the refusal" 0 "$(grep -c 'current value' <<<"$err")"
     expect 4 call '{bank}' pay "ann {shop}bob $4" --borrow '{shop}bob'; has "a payment of ${*:2}" "$1" "$err"
     same "what ann has" "$2" "$(kvctl get '{bank}ann')"
 }

@@ -128,6 +128,7 @@ CASE(a_mistake_names_its_line_and_changes_nothing)
         {"kv.list('', {limt = 1})", "", "the options are"},
         {"kv.list('{u}')", "", "own tag"}};
     assert_examples(examples);
+    assert_null(strstr(fixture_run("kv.put(1.5, 1)", ""), "not 'kv:'"));
     assert_null(fixture_get("{t}x"));
     assert_string_equal(fixture_call("p.g", ""), "UNSUPPORTED");
     assert_string_equal(fixture_call("p.print", ""), "UNSUPPORTED");
@@ -208,6 +209,7 @@ CASE(lists_and_listings_give_the_rows_that_were_asked_for)
         {"[\"j/\",{\"after\":\"j/2\",\"reverse\":true}]", "OK \"j/1\""},
         {"[\"j/\",{\"after\":\"z\",\"reverse\":true}]", "OK \"j/3 j/2 j/1\""},
         {"[\"j/\",{\"after\":\"\",\"reverse\":true}]", "OK \"\""},
+        {"[\"\",{\"after\":\"j/2\",\"reverse\":true}]", "OK \"j/1 a\""},
         {"[\"\",{\"after\":\"j/3\"}]", "OK \"k {t}{x}\""}};
     static const char *const keys[] = {"{t}a", "{t}j/1", "{t}j/2", "{t}j/3",
                                        "{t}k", "{t}{x}", "{u}a"};

@@ -210,6 +210,18 @@ CASE(a_node_without_seccomp_refuses_and_is_unfit_while_it_has_programs)
     unsetenv(DENIED_VARIABLE);
 }
 
+CASE(a_group_is_fit_again_once_it_has_given_up_its_held_batch)
+{
+    fixture_load("function f() end");
+    struct calls_batch *batch = fixture_batch("p.f", "", 1);
+    batch->group = (kv_group_id){1};
+    batch->plan.programs.version++;
+    fixture_start(batch);
+    assert_soon(is_unfit());
+    calls_queue_close(&fixture.queue);
+    assert_false(is_unfit());
+}
+
 CASE(a_node_finds_out_by_itself_when_it_cannot_start_a_process_and_when_it_can_again)
 {
     struct rlimit before;

@@ -2,6 +2,7 @@
 /* Whatever a Lua procedure or its process does, only its own call ends. */
 #include <signal.h>
 
+#include "multicast/base/clock.h"
 #include "tests/unit/calls/lua_fixture.h"
 
 static void assert_serves(void)
@@ -17,6 +18,20 @@ CASE(an_endless_loop_ends_its_call_and_its_batch)
     assert_has(fixture_finish(), "TOO_LARGE p.lua:2: a call may use at most 1 s of CPU time");
     assert_int_equal(fixture.outcome.ends[1].verdict, CALLS_PUT_OFF);
     assert_serves();
+}
+
+CASE(an_offender_runs_during_its_rest_if_nothing_else_waits)
+{
+    fixture_load("function f(loops) while loops do end end");
+    bool is_prompt = false; /* The rest is as long as the offence. The machine may pause once. */
+    for (int i = 0; i < 3 && !is_prompt; i++) {
+        const uint64_t began_ns = kv_monotonic_ns();
+        assert_has(fixture_call("p.f", "true"), "TOO_LARGE");
+        const uint64_t ended_ns = kv_monotonic_ns();
+        assert_string_equal(fixture_call("p.f", "false"), "OK null");
+        is_prompt = kv_monotonic_ns() - ended_ns < (ended_ns - began_ns) / 2;
+    }
+    assert_true(is_prompt);
 }
 
 CASE(a_slow_pattern_ends_with_its_line_and_what_it_has_printed)
@@ -128,11 +143,11 @@ static bool signal_and_read(const struct calls_batch *batch, kv_slice key, kv_sl
     return trap.read(batch, key, ret);
 }
 
-static struct calls_batch *start_with_signal(int number)
+static struct calls_batch *start_with_signal(int number, const char *procedure)
 {
     assert_int_equal(fixture_check("function f() end").phase, CALLS_CHECK_GOOD);
     fixture_load("function f() kv.put('x', 1) kv.get('y') end");
-    struct calls_batch *batch = fixture_batch("p.f", "", 1);
+    struct calls_batch *batch = fixture_batch(procedure, "", 1);
     trap.read = batch->read;
     trap.signal = number;
     batch->read = signal_and_read;
@@ -142,24 +157,34 @@ static struct calls_batch *start_with_signal(int number)
 
 CASE(a_process_that_dies_fails_only_its_call)
 {
-    (void)start_with_signal(SIGKILL);
+    (void)start_with_signal(SIGKILL, "p.f");
     assert_has(fixture_finish(), "FAILED p.lua: the process that ran the program has crashed");
     assert_serves();
 }
 
 CASE(a_process_ignores_the_signal_that_stops_its_node)
 {
-    (void)start_with_signal(SIGTERM);
+    (void)start_with_signal(SIGTERM, "p.f");
     assert_string_equal(fixture_finish(), "OK null");
 }
 
-CASE(a_cancelled_batch_does_not_wait_for_a_silent_process)
+static void cancel_while_stopped(const char *procedure)
 {
-    struct calls_batch *batch = start_with_signal(SIGSTOP);
+    struct calls_batch *batch = start_with_signal(SIGSTOP, procedure);
     assert_soon(fixture_stopped_processes() == 1);
     batch->cancelled = true;
     assert_string_equal(fixture_finish(), "PUT_OFF");
     assert_serves();
+}
+
+CASE(a_cancelled_batch_does_not_wait_for_a_silent_process)
+{
+    cancel_while_stopped("p.f");
+}
+
+CASE(a_cancelled_try_is_put_off_and_reports_no_failure)
+{
+    cancel_while_stopped("p.f?");
 }
 
 FIXTURE_MAIN

@@ -157,6 +157,21 @@ CASE(a_list_that_was_lost_comes_again)
     assert_int_equal(sessions_in(together, 1), 0);
 }
 
+CASE(an_unchanged_list_is_sent_ever_more_rarely)
+{
+    struct together *together = *state;
+    order_level(together, WIRE_LEVEL_AGING);
+    come_and_go(together, 1);
+    const struct engine_aging *aging = &together_leader(together, 0)->engine->releases.aging;
+    uint32_t lists = 0;
+    for (int second = 0; second < 30; second++) {
+        const kv_instant before = aging->sent_at;
+        run_for(together, SECOND_US);
+        lists += aging->sent_at.us != before.us;
+    }
+    assert_in_range(lists, 2, 6);
+}
+
 CASE(a_group_that_delivers_nothing_gets_no_pile_of_entries)
 {
     struct together *together = *state;

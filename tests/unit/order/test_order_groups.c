@@ -590,19 +590,20 @@ static bool own_is_proposed(struct fixture *f, uint64_t token)
     return proposed;
 }
 
-static void submit_tick(struct fixture *f, uint64_t sequence, const char *body, bool held)
+static enum status submit_tick(struct fixture *f, uint64_t sequence, const char *body, bool held)
 {
     const struct order_submit tick = {.id = {.sequence = sequence, .attempt = KV_ATTEMPT_OWN},
                                       .destinations = {1u << 1},
                                       .body = kv_slice_of_text(body),
                                       .held = held,
                                       .by_application = true};
-    (void)step(f, (struct order_event){.kind = ORDER_EVENT_SUBMIT, .submit = tick});
+    return step(f, (struct order_event){.kind = ORDER_EVENT_SUBMIT, .submit = tick});
 }
 
 static void a_held_message_comes_once_in_its_last_form_and_before_the_next_one(void **state)
 {
     struct fixture *f = *state;
+    assert_int_equal(submit_tick(f, 1, "0", /* held */ true), STATUS_NOT_LEADER);
     lead(f);
     submit_tick(f, 1, "1", /* held */ true);
     submit_tick(f, 1, "2", /* held */ true);
