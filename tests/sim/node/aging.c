@@ -204,7 +204,7 @@ OS_WRAP(engine_on_deliver, void, (struct engine * engine, const struct engine_ev
         return;
     }
     const int64_t lead_us =
-        (int64_t)engine->clock.now_us - (int64_t)(os.now / 1000 * (1000 + world.drift_permille));
+        (int64_t)engine->clock.now_us - (int64_t)(os.now * (1000 + world.drift_permille) / 1000);
     time->serial = engine->serial;
     if (engine->clock.now_us >= before_us + OS_SECOND) {
         os_count(COUNT_SLOW_TICKS);
