@@ -88,6 +88,16 @@ static void copy_rights(struct round *round, struct wire_user user)
            own.role == WIRE_USER_NONE ? "added" : "copied the rights of");
 }
 
+/* Go on after a user whose rights do not fit. A demoted admin must not stay one meanwhile. */
+static void pass_over(struct round *round, kv_slice name)
+{
+    round->status = KV_OK;
+    if (find(&round->target, name).role == WIRE_USER_ADMIN) {
+        add_without_keys(round, name);
+    }
+    round->status = round->status == KV_TOO_LARGE ? KV_OK : round->status;
+}
+
 /* A user that does not fit into the target's table must not delay removals and passwords, so only
  * the last pass of a round `insists`. */
 static void copy_all_rights(struct round *round, bool insists)
@@ -100,7 +110,9 @@ static void copy_all_rights(struct round *round, bool insists)
                 continue;
             }
             copy_rights(round, *user);
-            round->status = round->status == KV_TOO_LARGE && !insists ? KV_OK : round->status;
+            if (round->status == KV_TOO_LARGE && !insists) {
+                pass_over(round, user->name);
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
 """A mirror makes an exact copy, shows only whole transactions, and destroys no data by a slip."""
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -623,6 +624,28 @@ class Surprises(Case):
         self.assertIn("the user table is full", done.stderr)
         self.exits(0, target, f"mirror {source} --once --copy-users",
                    "removed the user 'own0'", "copied the password of the user 'bob'", "copied the password of the user 'late-and-large'")
+
+    def test_a_demoted_admin_whose_rights_do_not_fit_is_no_admin_and_is_named(self) -> None:
+        source, target = self.pair()
+        rights = "--role reader " + " ".join(f"--prefix {i:x}{'p' * 479}" for i in range(16))
+        for cluster, password in (source, "new"), (target, "old"):
+            cluster("user add root --role admin")
+            cluster(f"user add bob --role reader --password <<<{password}")
+        source("user add gone --role reader")
+        source("user remove gone")
+        target("user add eve --role admin")
+        with concurrent.futures.ThreadPoolExecutor(32) as threads:  # Removed names take room for good.
+            list(threads.map(target, [f"user add r{i:063} --role reader" for i in range(130)]))
+            list(threads.map(target, [f"user remove r{i:063}" for i in range(130)]))
+            list(threads.map(source, [f"user add large{i} {rights}" for i in range(96)]))
+        for number in itertools.count(96):
+            if run(f"kvctl user add large{number} {rights}", KV_CLUSTER=source.dir).returncode != 0:
+                break
+        source(f"user remove large{number - 1}")
+        source(f"user add eve {rights}")
+        self.exits(8, target, f"mirror {source} --once --copy-users",
+                   "copied the password of the user 'bob'", "removed the user 'gone'", "the user table is full", "make room for '")
+        self.assertNotRegex(target("user list"), r"eve\s+admin")
 
     def test_a_promotion_lists_users_without_their_password_and_copying_replaces_the_last_admin(self) -> None:
         east, west = self.pair()

@@ -89,6 +89,15 @@ static kv_status execute_change(kv_client *client, struct change *change, kv_res
                : KV_CLOSED;
 }
 
+static void explain_full_table(kv_client *client, kv_slice name)
+{
+    kv_set_error(
+        client,
+        "the user table is full: it holds %d names, including removed ones, or about 1 MiB; "
+        "to make room for '%.*s', give users fewer or shorter prefixes",
+        WIRE_USERS_MAX, (int)name.size, (const char *)name.data);
+}
+
 kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct wire_user user)
 {
     struct change change = {.kind = kind, .user = user};
@@ -99,6 +108,8 @@ kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct w
     }
     if (status == KV_OK) {
         await_obeyed(client, kv_result_number(result));
+    } else if (status == KV_TOO_LARGE) {
+        explain_full_table(client, user.name);
     }
     kv_result_free(result);
     return status;
@@ -166,10 +177,7 @@ static kv_status send_change(kv_client *client, struct change change, const char
     } else if (status == KV_MISMATCH) {
         kv_set_error(client, "'%s' is the last admin; add another one first", name);
     } else if (status == KV_TOO_LARGE) {
-        kv_set_error(client,
-                     "the user table is full: it holds %d names, including removed ones, or "
-                     "about 1 MiB",
-                     WIRE_USERS_MAX);
+        explain_full_table(client, change.user.name);
     }
     kv_result_free(result);
     return status;
