@@ -174,6 +174,7 @@ class Operator:
         with self.services_ending():
             if len(self.partitions) > 2:
                 kvctl("partition", "retire", self.partitions.pop())
+                until(lambda: self.home() in self.partitions, pause_s=0.5)  # The command does not wait for a locked bucket.
             else:
                 kvctl("partition", "add", "--yes")
                 self.partitions.append(3)

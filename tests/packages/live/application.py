@@ -35,7 +35,7 @@ class Application:
     """The checks use `gate`, which must not be disturbed. Each language has `workers` threads, which rest for `rest_s` after each card.
 
     Under faults, give it a number of `decks`. Endless rivals could starve an optimistic transaction whose requests are delayed.
-    While `may_serve` is false, the services end and none begins, because their locks would nearly always overlap.
+    While `may_serve` is false, the services end and none begins. The locks of cards that gave up outlast a gap, and make gaps rare.
     """
 
     def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05, decks=None, kept=None, gateway_options=()):
