@@ -8,6 +8,8 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 #include "tests/sim/node/bft.h"
+#include "tests/sim/node/network.h"
+#include "tests/sim/node/sizes.h"
 
 #define TASKS_MAX 3
 
@@ -70,12 +72,20 @@ static void look(void)
     }
 }
 
+/* If the world has shrunk the size of a message, a replica may fetch only one entry in a round trip.
+ * That time is not the product's. */
+static uint64_t fetching_us(void)
+{
+    return sizes_bft_bytes < SIZES_BFT_BYTES_REAL ? highest_index * 4 * network.latency_us : 0;
+}
+
 static void insist(bool (*attempt)(void), const char *what)
 {
     const uint64_t calm_at = os.now + RAGE_US_MAX;
+    const uint64_t until = calm_at + CALM_US_MAX + fetching_us();
     os_say("waits until %s", what);
     while (!attempt()) {
-        if (os.now > calm_at + CALM_US_MAX) {
+        if (os.now > until) {
             os_fail("liveness", "all faults are repaired, but the operator still waits until %s",
                     what);
         }
