@@ -72,8 +72,8 @@ static void look(void)
     }
 }
 
-/* If the world has shrunk the size of a message, a replica may fetch only one entry in a round trip.
- * That time is not the product's. */
+/* If the world has shrunk the size of a message, a replica may fetch only one entry in a round
+ * trip. That time is not the product's. */
 static uint64_t fetching_us(void)
 {
     return sizes_bft_bytes < SIZES_BFT_BYTES_REAL ? highest_index * 4 * network.latency_us : 0;
