@@ -268,7 +268,8 @@ class BesideRedis(Case):
             self.assertEqual(self.wire(*command.split()), self.original(*command.split()), command)
 
     def test_questions_about_the_server_get_the_answers_of_redis(self):
-        self.compare("readonly; readwrite; asking; cluster info; cluster slots; role; module list; client getredir; client list type master")
+        self.compare("readonly; readwrite; asking; cluster info; cluster slots; role; client getredir; client list type master")
+        self.assertEqual(self.wire("module", "list"), [b"*"])  # Redis 8 has a module built in.
         self.assertAlmostEqual(int(self.wire("lastsave")[1:]), time.time(), delta=60)
 
     def test_sharded_subscriptions_are_counted_as_in_redis(self):
@@ -294,7 +295,7 @@ class BesideRedis(Case):
         def names_of(row, documents):
             facts = dict(zip(documents[1::2], documents[2::2]))
             name = row[1][1:].decode().split("|")
-            if int(facts[b"$since"][1:2]) > 7 or facts[b"$since"] > b"$7.1" or name[-1] == "help":
+            if facts.get(b"$since", b"$8") > b"$7.1" or name[-1] == "help":
                 return []
             if name[0] not in known:
                 return [name[0]]
