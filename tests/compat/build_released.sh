@@ -18,7 +18,8 @@ case "$version" in
     0.9) commit=4a61d63d0ee700c35172f7a2fc23a9685a1190c1 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
     0.10) commit=76773870ee9908c2b56ec0b2d635483cd6a4a1a1 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
     0.11) commit=8a57a600444be45aaa891a84c3949ae3188baf93 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
-    *) echo "unknown version '$version': the released ones are 0.1 to 0.11" >&2; exit 2 ;;
+    0.12) commit=90ef89d22843fadd17dd2f69b84615472da55c87 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
+    *) echo "unknown version '$version': the released ones are 0.1 to 0.12" >&2; exit 2 ;;
 esac
 [ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags ${targets[*]}" ] && exit 0
 

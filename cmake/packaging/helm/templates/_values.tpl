@@ -45,7 +45,7 @@ earlier chart accepted must still install.
 {{- include "kv.size" (list $ $values "storage") }}
 {{- include "kv.size" (list $ $backup "backup.storage") }}
 {{- if not (kindIs "string" $values.image) }}
-{{- include "kv.warn" (list $ "image must be one string, such as example.org/kv:0.12.0; the pods will not start") }}
+{{- include "kv.warn" (list $ "image must be one string, such as example.org/kv:0.13.0; the pods will not start") }}
 {{- end }}
 {{- if and $values.certManagerIssuer (kindIs "string" $values.certManagerIssuer) }}
 {{- include "kv.warn" (list $ "certManagerIssuer is a string, and is taken as certManagerIssuer.name") }}
