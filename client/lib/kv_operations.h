@@ -21,8 +21,9 @@ kv_status kv_client_keep_order(kv_client *client, bool on);
 
 /* Cancel the operations that were submitted with this callback and context. The callback comes
  * with the next kv_client_run: KV_IN_DOUBT for a write that may have been sent, and otherwise
- * KV_INTERRUPTED. An answer that is already being delivered wins. A lock request is withdrawn, and
- * an unlock goes on without its caller. KV_NOT_FOUND: no such operation is in flight. */
+ * KV_INTERRUPTED. An answer that is already being delivered wins. A lock request or a waiting call
+ * is withdrawn, and an unlock goes on without its caller. KV_NOT_FOUND: no such operation is in
+ * flight. */
 kv_status kv_cancel(kv_client *client, kv_done done, void *context);
 
 /* Return the `to` of the range that has the keys with this prefix; it is empty if that has no end.

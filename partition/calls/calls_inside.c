@@ -435,9 +435,17 @@ static void run_lua(struct calls_task *task)
     calls_scripts_run(task, task->asked->asked.procedure);
 }
 
+/* [LP15] A try changes nothing, so it must not use up the key of the real call. */
+static bool takes_receipt(const struct calls_task *task)
+{
+    const struct wire_call *call = &task->asked->asked;
+    return call->receipt.size > 0 &&
+           !(task->attempt->batch->is_lua && call->procedure.data[call->procedure.size - 1] == '?');
+}
+
 static void run_procedure(struct calls_task *task)
 {
-    if (task->asked->asked.receipt.size > 0 && calls_receipt_answers(task)) {
+    if (takes_receipt(task) && calls_receipt_answers(task)) {
         return;
     }
     if (task->attempt->batch->is_lua) {
@@ -467,7 +475,7 @@ void calls_inside_run(struct calls_task *task)
     if (task->attempt->batch->is_lua) {
         calls_scripts_end(task);
     }
-    if (task->asked->asked.receipt.size > 0) {
+    if (takes_receipt(task)) {
         calls_receipt_write(task);
     }
     calls_suspect.file = NULL; /* also if it has left by longjmp */

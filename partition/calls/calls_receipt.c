@@ -11,6 +11,10 @@
  *     no receipt.
  * RC4 A receipt takes nothing from a call's limits. It lacks the answer if that exceeds
  *     WIRE_RECEIPT_ANSWER_BYTES, or if the outcome has no room for a second copy.
+ * RC6 A freeze, a lock, a mode or a full disk can refuse a repeat before its batch has read the
+ *     receipt. So the leader looks for the receipt when the call arrives, and answers a repeat
+ *     without ordering it (admit.c). A freeze refuses no call whose first copy may still be
+ *     running.
  *
  * Tests. tests/unit/calls/test_receipts.c, tests/sim/node/scripts.c, tests/sim/gate/requests.c;
  *        the planted bug rc2_receipt_ignored */
@@ -18,6 +22,8 @@
 
 #include "multicast/base/little_endian.h"
 #include "partition/calls/calls_internal.h"
+#include "partition/command/borrowing.h"
+#include "partition/command/footprint.h"
 
 #define WHY_ANOTHER "the slot or idempotency key was used for another call on this tag"
 
@@ -33,10 +39,9 @@ static void hash_piece(crypto_generichash_state *state, kv_slice piece)
 }
 
 /* The hash is cryptographic, or a user could find one that matches without the borrowed keys. */
-static struct calls_receipt_head head_of(const struct calls_task *task)
+static struct calls_receipt_head head_of(const struct wire_call *call,
+                                         const struct calls_loan *loans, uint32_t loan_count)
 {
-    const struct calls_batch *batch = task->attempt->batch;
-    const struct wire_call *call = &task->asked->asked;
     struct calls_receipt_head head = {.bits = 0};
     crypto_generichash_state state;
     KV_ASSERT(call->receipt.size == WIRE_RECEIPT_BYTES);
@@ -45,22 +50,52 @@ static struct calls_receipt_head head_of(const struct calls_task *task)
     hash_piece(&state, call->procedure);
     hash_piece(&state, call->argument);
     hash_piece(&state, call->names);
-    for (uint32_t i = 0; i < batch->loan_count; i++) {
-        hash_piece(&state, batch->loans[i].row.key);
-        crypto_generichash_update(&state, &(uint8_t){batch->loans[i].is_writable}, 1);
+    for (uint32_t i = 0; i < loan_count; i++) {
+        hash_piece(&state, loans[i].row.key);
+        crypto_generichash_update(&state, &(uint8_t){loans[i].is_writable}, 1);
     }
     crypto_generichash_final(&state, head.hash, sizeof head.hash);
     return head;
 }
 
+/* [RC6] The loans are those that kv_borrow_take would make. */
+uint8_t calls_receipt_repeat(const struct wire_command *command, kv_slice receipt, kv_slice *ret)
+{
+    const struct wire_call call = wire_command_call(command);
+    struct calls_receipt_head stored;
+    if (receipt.size < sizeof stored ||
+        memcmp(receipt.data, call.receipt.data + WIRE_RECEIPT_OWNER_BYTES, sizeof stored.number) !=
+            0) {
+        return 0;
+    }
+    struct calls_loan *loans = kv_alloc(command->key_count * sizeof *loans);
+    uint32_t loan_count = 0;
+    for (uint32_t i = 0; wire_command_borrows(command) && i < command->key_count; i++) {
+        if (i != command->steps[WIRE_BORROWING_CALL].key) {
+            loans[loan_count++] =
+                (struct calls_loan){.row.key = command->keys[i],
+                                    .is_writable = wire_command_use(command, i) != WIRE_USE_READ};
+        }
+    }
+    const struct calls_receipt_head head = head_of(&call, loans, loan_count);
+    kv_free(loans);
+    memcpy(&stored, receipt.data, sizeof stored);
+    if (memcmp(stored.hash, head.hash, sizeof head.hash) != 0) {
+        return 0;
+    }
+    *ret = kv_slice_of(receipt.data + sizeof stored, receipt.size - sizeof stored);
+    return WIRE_RECEIPT_REPEATED | stored.bits;
+}
+
 bool calls_receipt_answers(struct calls_task *task)
 {
+    const struct calls_batch *batch = task->attempt->batch;
     struct calls_receipt *receipt = &task->receipt;
     uint8_t room[KV_KEY_BYTES_MAX];
     struct calls_receipt_head stored;
-    receipt->head = head_of(task);
-    receipt->touch = calls_inside_read(
-        task, wire_receipt_key(task->attempt->batch->tag, task->asked->asked.receipt, room));
+    receipt->head = head_of(&task->asked->asked, batch->loans, batch->loan_count);
+    receipt->touch =
+        calls_inside_read(task, wire_receipt_key(batch->tag, task->asked->asked.receipt, room));
     task->memory = 0; /* [RC4] */
     const kv_text value = receipt->touch->value;
     if (value.size < sizeof stored) {

@@ -63,6 +63,7 @@ static void count(struct calls_table *table, struct calls_tag *tag, const struct
                               XXH3_64bits(entry->text.data, entry->text.size)};
     table->digest += (uint64_t)sign * XXH3_64bits(parts, sizeof parts);
     table->count += (uint32_t)sign;
+    table->waiting += entry->until_us == 0 ? 0 : (uint32_t)sign;
     table->bytes += (size_t)sign * entry->size;
     *(entry->parked ? &table->parked : &tag->open) += (uint32_t)sign;
 }

@@ -10,6 +10,8 @@
  *     SETTLE  gives a batch its outcome
  *             key: the tag; token: the CLOSE's timestamp; number: 0, or WIRE_SETTLE_REDO
  *             value: the outcome; if that is empty, the batch's calls have FAILED
+ *     WITHDRAW  ends waiting calls whose callers have gone
+ *             key: the tag; value: the calls (calls_callers.c)
  *
  * The names are a sequence of msgpack values, two for each row: whether the call only reads the
  * row, and its name. */
@@ -116,7 +118,7 @@ void wire_spared_sort(struct wire_spared *spared);
 /* Return a copy that owns the bytes of its keys. Release it by calling kv_free on its `keys`. */
 struct wire_spared wire_spared_copy(const struct wire_spared *spared);
 
-/* Return whether a CALL, CLOSE or SETTLE may go to these groups, as wire_command_fits does for
+/* Return whether one of the commands above may go to these groups, as wire_command_fits does for
  * other commands. `execution` says that the cluster itself has sent it, and not a client. */
 bool wire_call_fits(const struct wire_command *command, kv_group_set destinations, bool execution);
 

@@ -75,7 +75,10 @@ void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t mo
 /* [BC7] A leader leaves at most this many borrowing calls of a tag unfinished. */
 #define MACHINE_BORROWING_MAX 32U
 
-/* The next five are for the driver. */
+/* The next six are for the driver. */
+
+/* Return whether the command that engine_fits has just seen has a role in procedure calls. */
+bool engine_is_about_calls(const struct engine *engine);
 
 /* Return BATCH or LOAN if the command that engine_fits has just seen is a borrowing call, and OTHER
  * if it is not. */

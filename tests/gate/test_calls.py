@@ -98,6 +98,29 @@ class Receipts(CallCase):
         kvctl("procedures", "mode", "{a}", "auto")
         until(lambda: self.call(5, "nothing")[:2] == (200, "first"))
 
+    def test_a_repeat_gets_its_answer_although_a_first_copy_would_be_refused(self) -> None:
+        borrows, lock = {"borrow": ["{b}r"], "borrow_read": ["{b}other"]}, []
+        obstacles = [(lambda: kvctl("freeze", "{a}"), lambda: kvctl("freeze", "{a}", "--off"), 403),
+                     (lambda: kvctl("freeze", "{b}"), lambda: kvctl("freeze", "{b}", "--off"), 403),
+                     (lambda: lock.append(self.lock("{b}r")), lambda: self.expect(200, "DELETE", f"/v1/locks/{lock[0]}"), 409),
+                     (lambda: kvctl("procedures", "mode", "{a}", "verify"), lambda: kvctl("procedures", "mode", "{a}", "auto"), 409)]
+        self.assertEqual(self.call(1, "add", "{b}r", borrows), (200, "first", "1"))
+        self.assertEqual(self.call(0, "take", "absent", Idempotency_Key=self.slot[1:]), (409, "first", "DECLINED"))
+        for begin, end, status in obstacles:
+            begin()
+            until(lambda: self.call(0, "nothing", None, borrows)[0] == status)
+            before = ordered_commands()
+            self.assertEqual(self.call(1, "add", "{b}r", borrows), (200, "repeat", "1"))
+            self.assertEqual(self.call(0, "take", "absent", Idempotency_Key=self.slot[1:]), (409, "repeat", "DECLINED"))
+            self.assertEqual(ordered_commands(), before)
+            self.assertEqual(self.call(1, "add", "{b}r", {"borrow": ["{b}r"]})[:2], (status, ""))
+            end()
+            until(lambda: self.call(0, "nothing", None, borrows)[0] == 200)
+
+    def test_a_try_does_not_use_up_its_key(self) -> None:
+        self.assertEqual(self.call(0, "add?", "tried", Idempotency_Key=self.slot)[:2], (200, ""))
+        self.assertEqual(self.call(0, "add", "tried", Idempotency_Key=self.slot), (200, "first", "1"))
+
     def test_a_repeat_needs_no_program_and_may_lack_a_large_result(self) -> None:
         self.assertEqual(len(self.call(1, "large")[2]), 70002)
         self.addCleanup(self.load)

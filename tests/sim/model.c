@@ -201,6 +201,7 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_CALL:
     case WIRE_OP_CLOSE:
     case WIRE_OP_SETTLE:
+    case WIRE_OP_WITHDRAW:
     case WIRE_OP_TAGS:
     case WIRE_OP_PRUNE:
     case WIRE_OP_LOCK:

@@ -5,6 +5,7 @@
  * Such a call has the command as its argument, does the same, and answers the same. The history has
  * the command, so every checker of commands checks calls. Beside them a counter is given to and
  * taken from, whose takers wait. Batches run on the real threads. */
+#include "partition/calls/calls_callers.h"
 #include "partition/calls/calls_run.h"
 #include "partition/kv/kv_internal.h"
 #include "tests/sim/sim.h"
@@ -141,6 +142,13 @@ void sim_calls_on_submit(struct sim *sim, const struct sim_node *node, kv_slice 
     }
 }
 
+/* [Q14] Any guess must be safe, so these are arbitrary. */
+static enum calls_caller guess_caller(const void *now, kv_message_id id)
+{
+    const uint64_t mixed = XXH3_64bits_withSeed(now, sizeof(uint64_t), id.sequence) % 64;
+    return mixed == 0 ? CALLS_CALLER_GONE : mixed == 1 ? CALLS_CALLER_CUT_OFF : CALLS_CALLER_WAITS;
+}
+
 /* [Q5] */
 void sim_calls_check(struct sim *sim, const struct sim_member *member)
 {
@@ -149,6 +157,8 @@ void sim_calls_check(struct sim *sim, const struct sim_member *member)
         machine->calls.table.parked == 0) {
         return;
     }
+    calls_callers_mark(kv_machine_calls(&member->machine),
+                       (struct calls_informant){guess_caller, &sim->now, {sim->now}});
     if (store_get(machine->rows, kv_slice_of_text("{0}q"), &(struct kv_map_row){0})) {
         sim_report_fail(&sim->report, "once",
                         "group %u has a taker who waits, and something to take",

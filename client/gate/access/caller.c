@@ -134,7 +134,8 @@ static int look_ms(const struct gate_caller *caller)
 static bool note_wait(struct gate_caller *caller, uint64_t patience_us)
 {
     struct gate_share *share = &caller->share;
-    if (caller->withdraws && (caller->gate->draining || caller->has_gone(caller->context))) {
+    if ((caller->withdraws && caller->gate->draining) ||
+        ((caller->withdraws || caller->has_waiting_call) && caller->has_gone(caller->context))) {
         return true;
     }
     if (kv_now_us() - caller->waits_since_us < patience_us) {
@@ -304,6 +305,10 @@ static kv_status execute(struct request_caller *base, const kv_op *op, kv_result
     struct gate_caller *caller = (struct gate_caller *)base;
     kv_status status = caller->abandoned ? KV_CLOSED : KV_OK;
     *ret = NULL;
+    caller->has_waiting_call = gate_is_waiting_call(op);
+    if (caller->has_waiting_call && caller->has_gone(caller->context)) {
+        return refuse(caller, GATE_CALLER_GONE_TEXT);
+    }
     for (bool pays = caller->pays_for_results; status == KV_OK;) {
         struct gate_job *job = gate_job_new(caller->gate, caller->account, op);
         job->call_receipt = op->code == KV_OP_CALL ? base->call_receipt : NULL;

@@ -32,12 +32,23 @@ struct gate_caller {
     void *context;
     bool frees;            /* the request renews or ends a lock or lease */
     bool withdraws;        /* the request is abandoned as soon as its caller has gone */
+    bool has_waiting_call; /* as `withdraws`, but it goes on while the gateway drains */
     bool pays_for_results; /* each read reserves memory when its result is back */
     bool has_written; /* the request may have written, so it must no longer be refused for load */
     bool abandoned;   /* every further operation is KV_CLOSED */
     uint64_t revoked_us;     /* when its account was first seen to be invalid; 0: it is valid */
     uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
 };
+
+/* A call with a wait limit could take something that nobody would receive. */
+static inline bool gate_is_waiting_call(const kv_op *op)
+{
+    return op->code == KV_OP_CALL && op->number > 0;
+}
+
+#define GATE_CALLER_GONE_TEXT                                                                      \
+    "not executed: the caller of a waiting call has closed its connection or its sending side; "   \
+    "keep it open until the answer comes"
 
 void gate_caller_init(struct gate_caller *caller, struct gate *gate,
                       bool (*has_gone)(void *context), void *context);

@@ -23,6 +23,8 @@ struct node_timing {
     uint64_t sync_us;
     uint64_t queue_us; /* time spent in the admission queue */
     struct node_label label;
+    kv_instant heard_at; /* when the request last came */
+    bool has_given_up;   /* The request then had no time left. */
 };
 
 /* Note that a request is taken. One that is sent again keeps its first time. */

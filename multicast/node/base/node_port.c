@@ -71,6 +71,19 @@ void node_port_count_keys(const struct node_port *port, uint64_t keys)
     port->node->slices.keys += keys;
 }
 
+struct node_caller node_port_caller(const struct node_port *port, kv_message_id id)
+{
+    const struct net_route *route = NULL;
+    const struct node_timing *timing =
+        node_waiters_find(&port->node->waiters, port->member->group, id, &route);
+    if (timing == NULL) {
+        return (struct node_caller){0};
+    }
+    return (struct node_caller){.heard_at = timing->heard_at,
+                                .has_given_up = timing->has_given_up,
+                                .is_cut_off = net_server_has_lost(port->node->net, route)};
+}
+
 void node_port_dismiss(const struct node_port *port, kv_message_id id)
 {
     struct net_route route;

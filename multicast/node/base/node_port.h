@@ -66,6 +66,14 @@ struct node_port {
 /* Answer a message, if somebody waits for it here. */
 void node_port_answer(const struct node_port *port, const struct node_answer *answer);
 
+/* Return what the node knows of the client that waits here for a message; all zero if none does. */
+struct node_caller {
+    kv_instant heard_at; /* when the request last came */
+    bool has_given_up;   /* The request then had no time left. */
+    bool is_cut_off;     /* The connection has closed. */
+};
+struct node_caller node_port_caller(const struct node_port *port, kv_message_id id);
+
 /* Drop the waiters of a message that is finished here, and that another group answers. */
 void node_port_dismiss(const struct node_port *port, kv_message_id id);
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);

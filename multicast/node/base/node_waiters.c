@@ -89,6 +89,17 @@ struct node_timing *node_waiters_timing(struct node_waiters *waiters, kv_group_i
     return waiter == NULL ? NULL : &waiter->timing;
 }
 
+const struct node_timing *node_waiters_find(const struct node_waiters *waiters, kv_group_id group,
+                                            kv_message_id id, const struct net_route **ret)
+{
+    const struct node_waiter *waiter = find(waiters, group, id);
+    if (waiter == NULL) {
+        return NULL;
+    }
+    *ret = &waiter->route;
+    return &waiter->timing;
+}
+
 const struct node_timing *node_waiters_take(struct node_waiters *waiters, kv_group_id group,
                                             kv_message_id id, struct net_route *ret)
 {

@@ -30,6 +30,10 @@ struct node_timing *node_waiters_add(struct node_waiters *waiters, kv_group_id g
 struct node_timing *node_waiters_timing(struct node_waiters *waiters, kv_group_id group,
                                         kv_message_id id);
 
+/* As node_waiters_timing, and say where the waiter is. */
+const struct node_timing *node_waiters_find(const struct node_waiters *waiters, kv_group_id group,
+                                            kv_message_id id, const struct net_route **ret);
+
 /* Forget the waiter of a message and say where it was; NULL if nobody waits. */
 const struct node_timing *node_waiters_take(struct node_waiters *waiters, kv_group_id group,
                                             kv_message_id id, struct net_route *ret);

@@ -25,7 +25,7 @@ struct kv_calls {
     kv_slice spared[KV_BATCH_KEYS_MAX]; /* room for the keys of such a plan */
 };
 
-/* kv_calls.c: the slots for CALL, CLOSE and SETTLE. */
+/* kv_calls.c: the slots for the commands of call.h. */
 extern const struct machine_calls_ops kv_calls_ops;
 bool kv_calls_open(struct kv_machine *machine, struct machine_footprint *ret);
 bool kv_calls_full(const void *state);

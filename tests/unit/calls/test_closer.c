@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* No call stays open for want of a CLOSE. [docs/internals/protocol/calls.md, G3] */
 #include "multicast/wire/users.h"
+#include "partition/calls/calls_callers.h"
 #include "partition/calls/calls_closer.h"
 #include "partition/engine/engine.h"
 #include "partition/kv/kv_machine.h"
@@ -70,6 +71,100 @@ CASE(the_callers_of_a_slow_parallel_batch_are_awaited_briefly)
     engine_destroy(&engine);
 }
 
+static void raise_level(struct engine *engine, int level)
+{
+    struct engine_effects effects = {0};
+    struct kv_buffer body = {0};
+    wire_level_encode((struct wire_level){(uint16_t)level, {1}}, &body);
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_buffer_slice(&body));
+    entry->id = wire_level_id((kv_clock){(uint64_t)level});
+    engine_step(engine,
+                &(struct engine_event){.kind = ENGINE_EVENT_DELIVER,
+                                       .entry = entry,
+                                       .timestamp = {{(uint64_t)level}, {1}}},
+                &effects);
+    wire_entry_drop(&entry);
+    kv_buffer_close(&body);
+    engine_effects_close(&effects);
+}
+
+/* The context has the state of each call's caller, by its sequence. */
+static enum calls_caller caller_of(const void *callers, kv_message_id id)
+{
+    return ((const enum calls_caller *)callers)[id.sequence];
+}
+
+static void park(struct calls_table *table, struct calls_tag *tag, uint64_t count)
+{
+    for (uint64_t i = 0; i < count; i++) {
+        const struct calls_call call = {.timestamp.clock = {i + 1}};
+        calls_table_apply(
+            table, tag, calls_table_add(table, tag, (kv_message_id){.sequence = i}, call, 9),
+            &(struct calls_end){.verdict = CALLS_PARKED, .text = kv_slice_of_text("job")});
+    }
+}
+
+/* Return whether the leader orders a WITHDRAW next, and put its value in *ret. */
+static bool withdraws(struct calls_table *table, const struct machine_lead *lead,
+                      const enum calls_caller *callers, struct kv_buffer *ret)
+{
+    static struct calls_closer closer = {.sweep_at = {UINT64_MAX}};
+    struct wire_plan plan;
+    calls_callers_mark(table, (struct calls_informant){caller_of, callers, lead->now});
+    struct calls_tag *tag = calls_closer_next(&closer, table, lead, &plan);
+    if (tag == NULL || plan.count > 0) {
+        return false;
+    }
+    kv_buffer_clear(ret);
+    calls_callers_name(tag, lead->now, ret);
+    return true;
+}
+
+/* [Q14, Q15, Q16] */
+CASE(a_call_without_a_caller_is_withdrawn_before_it_runs_and_passes_on_its_signal)
+{
+    static const struct wire_directory directory = {.homes.tags = true};
+    enum calls_caller callers[] = {CALLS_CALLER_CUT_OFF, CALLS_CALLER_WAITS, CALLS_CALLER_GONE};
+    struct engine *engine = engine_new((kv_group_id){1}, kv_machine_new((kv_group_id){1}, 1), 0);
+    struct machine_lead lead = {.engine = engine, .directory = &directory, .now = {1}};
+    struct calls_table table;
+    struct kv_buffer named = {0};
+    calls_table_init(&table);
+    struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
+    park(&table, tag, 3);
+    raise_level(engine, WIRE_LEVEL_WITHDRAWN_CALLS - 1);
+    assert_false(withdraws(&table, &lead, callers, &named));
+    raise_level(engine, WIRE_LEVEL_WITHDRAWN_CALLS);
+
+    callers[0] = CALLS_CALLER_WAITS;
+    assert_true(withdraws(&table, &lead, callers, &named));
+    assert_false(withdraws(&table, &lead, callers, &named));
+    lead.now.us += 1000000;
+    tag->closing.batches = 1; /* The WITHDRAW may wait behind it. */
+    assert_false(withdraws(&table, &lead, callers, &named));
+    tag->closing.batches = 0;
+    assert_true(withdraws(&table, &lead, callers, &named));
+    calls_callers_withdraw(&table, tag, kv_buffer_slice(&named));
+    calls_callers_withdraw(&table, tag, kv_buffer_slice(&named));
+    const struct calls_entry *ended = calls_table_next_ended(&table);
+    assert_true(ended->id.sequence == 2 && ended->verdict == WIRE_VERDICT_STALE);
+    assert_true(table.parked == 2 && table.waiting == 2);
+
+    callers[0] = CALLS_CALLER_CUT_OFF;
+    assert_false(withdraws(&table, &lead, callers, &named));
+    calls_table_apply(&table, tag, TAILQ_FIRST(&tag->entries),
+                      &(struct calls_end){.verdict = CALLS_PUT_OFF});
+    calls_table_stir(&table, tag, true);
+    assert_true(withdraws(&table, &lead, callers, &named));
+    calls_callers_withdraw(&table, tag, kv_buffer_slice(&named));
+    assert_int_equal(calls_table_next_ended(&table)->id.sequence, 0);
+    assert_true(table.parked == 0 && tag->open == 1);
+
+    kv_buffer_close(&named);
+    calls_table_clear(&table);
+    engine_destroy(&engine);
+}
+
 /* Older nodes would run the large batches serially. */
 CASE(calls_run_ahead_only_from_their_feature_level)
 {
@@ -78,29 +173,17 @@ CASE(calls_run_ahead_only_from_their_feature_level)
     const kv_group_id group = {1};
     struct engine *engine = engine_new(group, kv_machine_new(group, 1), 0);
     struct machine_lead lead = {.engine = engine, .directory = &directory};
-    struct engine_effects effects = {0};
     struct calls_table table;
     struct wire_plan plan;
     calls_table_init(&table);
     struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
     calls_table_add(&table, tag, (kv_message_id){.sequence = 1}, (struct calls_call){0}, 0);
     for (int level = WIRE_LEVEL_AHEAD - 1; level <= WIRE_LEVEL_AHEAD; level++) {
-        struct kv_buffer body = {0};
-        wire_level_encode((struct wire_level){(uint16_t)level, {1}}, &body);
-        struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_buffer_slice(&body));
-        entry->id = wire_level_id((kv_clock){(uint64_t)level});
-        engine_step(engine,
-                    &(struct engine_event){.kind = ENGINE_EVENT_DELIVER,
-                                           .entry = entry,
-                                           .timestamp = {{(uint64_t)level}, group}},
-                    &effects);
+        raise_level(engine, level);
         lead.now = closer.sweep_at;
         assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
         assert_int_equal(plan.mode == TURNS_ORDER && plan.width > 1, level == WIRE_LEVEL_AHEAD);
-        wire_entry_drop(&entry);
-        kv_buffer_close(&body);
     }
-    engine_effects_close(&effects);
     calls_table_clear(&table);
     engine_destroy(&engine);
 }

@@ -402,6 +402,7 @@ void server_connection_turn(struct server_connection *connection)
     }
     connection->active_at = ev_now(connection->server->loop);
     server_waiters_check(connection);
+    server_procedures_check(connection);
     server_session_advance(connection);
     server_tracking_send(connection);
     take_requests(connection);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* procedures: KV.CALL tag procedure [argument [WAIT ms] [BORROW key | BORROWREAD key] ...
  * [KEYS name ...]]. It holds up its connection as a job does, but takes no thread: calls that wait
- * must not lock out the calls that would wake them. */
+ * must not lock out the calls that would wake them. A waiting call is withdrawn when its connection
+ * ends [calls.md, Q14]. */
+#include "client/gate/access/caller.h"
 #include "client/gate/access/lane.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "partition/command/borrowing.h"
@@ -35,6 +37,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
     struct redis_reply *reply = &task->calls->reply;
     const kv_bytes text = kv_result_value(result, 0);
     (*count_of(task))--;
+    ((struct server_connection *)task->owner)->waiting_call = NULL;
     if (status == KV_OK) {
         redis_bulk(reply, gate_slice(text));
     } else if (status == KV_TIMED_OUT) {
@@ -111,6 +114,9 @@ static void run_call(struct redis_call *call)
     call->context = task->owner;
     if (!read_options(call, &op, names, borrowed)) {
         server_session_on_done(task);
+    } else if (gate_is_waiting_call(&op) && server_connection_is_deserted(task->owner)) {
+        redis_error(&call->reply, "ERR " GATE_CALLER_GONE_TEXT);
+        server_session_on_done(task);
     } else if (server_tenant_connect(tenant, task)) {
         task->partitions = gate_partition_set(tenant->link.client, op.key);
         for (uint32_t i = 0; i < op.step_count; i++) {
@@ -122,12 +128,23 @@ static void run_call(struct redis_call *call)
             return;
         }
         (*count_of(task))++;
+        ((struct server_connection *)task->owner)->waiting_call =
+            gate_is_waiting_call(&op) ? task : NULL;
         const kv_status status = tenant->waiting_calls > WAITING_MAX
                                      ? KV_BUSY
                                      : kv_submit(tenant->link.client, &op, on_done, task);
         if (status != KV_OK) {
             on_done(task, status, NULL);
         }
+    }
+}
+
+void server_procedures_check(struct server_connection *connection)
+{
+    struct gate_task *task = connection->waiting_call;
+    if (task != NULL && server_connection_is_deserted(connection)) {
+        connection->waiting_call = NULL;
+        (void)kv_cancel(tenant_of(task)->link.client, on_done, task);
     }
 }
 

@@ -152,6 +152,7 @@ struct server_connection {
     uint32_t database, queued_database; /* queued: after the SELECTs since MULTI */
     bool lacks_database;                /* the last SELECT was refused */
     struct server_waiter *waiter;       /* the last task's waiter */
+    struct gate_task *waiting_call;     /* a KV.CALL with WAIT that is in flight, or NULL */
 
     int64_t id;
     ev_tstamp opened_at, asked_at, active_at; /* active: its last turn */
@@ -280,6 +281,7 @@ bool server_info_has_section(const struct redis_call *call, const char *name);
 
 /* ---- procedures.c: start the held calls that have room or are late. ---- */
 void server_procedures_turn(struct server_tenant *tenant);
+void server_procedures_check(struct server_connection *connection); /* as server_waiters_check */
 
 /* ---- wide.c ---- */
 

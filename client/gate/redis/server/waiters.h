@@ -18,7 +18,10 @@ bool server_waiters_park(struct gate_task *task);
 
 void server_waiters_on_change(void *server, kv_slice key);
 
-/* End the wait of a connection whose client or user has gone. */
+/* Return whether the connection's client or user has gone. */
+bool server_connection_is_deserted(const struct server_connection *connection);
+
+/* End the wait of such a connection. */
 void server_waiters_check(struct server_connection *connection);
 
 /* Give the waiters of keys that have changed to their queues. */
