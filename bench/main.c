@@ -130,9 +130,10 @@ static bool is_balance(kv_bytes value)
 }
 
 /* The search ends at a page of kvbench's own records, because there may be very many of those. */
-static void warn_of_foreign_keys(const struct bench_settings *settings, kv_client *client)
+static bool spares_foreign_keys(const struct bench_settings *settings, kv_client *client,
+                                char *error, size_t error_size)
 {
-    enum { PAGES_MAX = 100, PAGE_ROWS = 100, PAUSE_SECONDS = 5 };
+    enum { PAGES_MAX = 100, PAGE_ROWS = 100 };
     const struct bench_naming *naming = &settings->workload->naming;
     char from[BENCH_KEY_BYTES], to[BENCH_KEY_BYTES];
     const kv_op scan = {KV_OP_SCAN, .limit = PAGE_ROWS,
@@ -160,17 +161,14 @@ static void warn_of_foreign_keys(const struct bench_settings *settings, kv_clien
         }
     }
     if (foreign.size > 0) {
-        fprintf(stderr,
-                "kvbench: warning: this run may overwrite keys that kvbench has not written, such "
-                "as '%.*s'; to spare them, choose other names with -p keyprefix=TEXT\n",
-                (int)foreign.size, (const char *)foreign.data);
-    }
-    if (foreign.size > 0 && isatty(STDERR_FILENO) == 1) {
-        fprintf(stderr, "kvbench: it begins in %d s; Ctrl-C stops it\n", PAUSE_SECONDS);
-        sleep(PAUSE_SECONDS);
+        snprintf(error, error_size,
+                 "this run may overwrite keys that kvbench has not written, such as '%.*s'; choose "
+                 "other names with -p keyprefix=TEXT, or add --overwrite",
+                 (int)foreign.size, (const char *)foreign.data);
     }
     bench_values_close(&values);
     kv_cursor_close(&cursor);
+    return foreign.size == 0;
 }
 
 static int run(struct bench_settings *settings)
@@ -203,7 +201,7 @@ static int run(struct bench_settings *settings)
     }
     const double *share = settings->workload->share;
     const bool writes = !settings->no_load || share[BENCH_READ] + share[BENCH_SCAN] < 1;
-    settings->inspect = writes ? warn_of_foreign_keys : NULL;
+    settings->inspect = writes && !settings->overwrites ? spares_foreign_keys : NULL;
     settings->kvctl = find_kvctl();
     settings->directory = directory_of(settings->cluster);
     settings->progress |= isatty(STDERR_FILENO) != 0;

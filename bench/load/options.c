@@ -226,6 +226,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_KEYS:
     case BENCH_OPTION_SEED:
         return set_number(settings, option, text);
+    case BENCH_OPTION_OVERWRITE:
     case BENCH_OPTION_NO_LOAD:
     case BENCH_OPTION_LOAD_ONLY:
     case BENCH_OPTION_TIMELINE:
@@ -244,6 +245,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
 
 static void set_switch(struct bench_settings *settings, enum bench_option option)
 {
+    settings->overwrites |= option == BENCH_OPTION_OVERWRITE;
     settings->no_load |= option == BENCH_OPTION_NO_LOAD;
     settings->load_only |= option == BENCH_OPTION_LOAD_ONLY;
     settings->timeline |= option == BENCH_OPTION_TIMELINE;

@@ -56,6 +56,7 @@ struct bench_driver;
     X(SEED, "seed", 0, "N",                                                                        \
       "random seed; default: 1, so two runs draw the same keys, unlike YCSB's")                    \
     X(TIMEOUT, "timeout", 0, "TIME", "timeout of one operation, such as 500ms or 5s; default: 5s") \
+    X(OVERWRITE, "overwrite", 0, NULL, "also run if keys of other programs may be overwritten")    \
     X(NO_LOAD, "no-load", 0, NULL, "skip loading; the records already exist")                      \
     X(LOAD_ONLY, "load-only", 0, NULL, "load the records, then exit")                              \
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", "nodes of the cluster; default: $KV_ENDPOINTS")  \
@@ -156,6 +157,7 @@ struct bench_settings {
     const char *kvctl;     /* that carries them out; set by main */
     const char *directory; /* of the local cluster, for it; set by main; NULL: it finds it */
     bool no_load;
+    bool overwrites;
     bool load_only;
     uint64_t load_rate, load_seconds; /* limits of `kvbench load`; 0: none */
     bool json, html;                  /* neither: plain */
@@ -165,8 +167,10 @@ struct bench_settings {
     bool timeline;
     const char *driver_name;
     const struct bench_driver *driver; /* what is measured; set by main */
-    /* This is called before the first write to a cluster, unless it is NULL. */
-    void (*inspect)(const struct bench_settings *settings, struct kv_client *client);
+    /* This is called before the first write to a cluster, unless it is NULL. If it returns false,
+     * `error` says why nothing may be written. */
+    bool (*inspect)(const struct bench_settings *settings, struct kv_client *client, char *error,
+                    size_t error_size);
     const char *endpoints; /* borrowed from argv; NULL: not given */
     const char *cluster;
 };

@@ -497,8 +497,9 @@ enum bench_end bench_run(const struct bench_settings *settings, const char *endp
     error[0] = '\0';
     *ret = benchmark.result;
     end = open_all(&benchmark, endpoints, cluster);
-    if (end == BENCH_END_OK && settings->inspect != NULL && benchmark.control != NULL) {
-        settings->inspect(settings, benchmark.control);
+    if (end == BENCH_END_OK && settings->inspect != NULL && benchmark.control != NULL &&
+        !settings->inspect(settings, benchmark.control, error, BENCH_RUN_ERROR_BYTES)) {
+        end = BENCH_END_USAGE;
     }
     bench_end_setup();
     if (end == BENCH_END_OK && !settings->no_load) {

@@ -60,12 +60,13 @@ same "the mix is run" "600 INSERT,READ,SCAN,UPDATE" "$(jq -r '.run | "\(.operati
 say "names of keys, deletes, skew and a file for the report"
 own=(-p keyprefix=own: -p keylength=10 -p insertorder=ordered -p recordcount=100 -threads 8 --timeout 30s)
 expect 0 kvctl put own:000007 precious
-expect 0 kvbench load "${own[@]}" -p exportfile="$work/report"
+expect 2 kvbench load "${own[@]}"
 has "a foreign key is named" "'own:000007'" "$err"
+same "it is kept" precious "$(kvctl get own:000007)"
+expect 0 kvbench load "${own[@]}" --overwrite -p exportfile="$work/report"
 has "the report" "[OVERALL]" "$(cat "$work/report")"
 expect 0 kvbench run "${own[@]}" -p operationcount=200 -p deleteproportion=1 -p updateproportion=0 \
     -p requestdistribution=zipfian -p zipfianconstant=4
-same "its own keys get no warning" 0 "$(grep -c overwrite <<<"$err")"
 same "a few hot keys are deleted" 1 "$(kvctl scan --prefix own: -o json | jq '.result | length' | grep -c '^9.$')"
 
 say "placed keys"
