@@ -28,8 +28,13 @@ expect 0 kvctl node resize 3 --replicas 1 --timeout 60s
 has "the warning" "(1 replica) cannot survive the failure of a node; run 'kvctl node even --replicas 3'" "$err"
 advised "partition 1 (1 replica)"
 
-say "following the advice ends it"
-expect 0 kvctl node even --replicas 3 --timeout 60s
+say "on three machines, node even makes three copies"
+for node in 2 3; do expect 0 kvctl node label "$node" shared; done
+expect 0 kvctl node even --timeout 60s
+has "on two machines" "(1 replica) cannot survive" "$err"
+expect 0 kvctl node label 1 first
+expect 0 kvctl node label 3 third
+expect 0 kvctl node even --timeout 60s
 [[ "$err" != *survive* ]] || complain "a warning is left: $err"
 await 30 status_is '.findings == []'
 
