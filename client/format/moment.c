@@ -45,8 +45,8 @@ struct reading {
     const char *problem;
 };
 
-static const char range_problem[] = "the part after the minus is read as an offset from UTC, and "
-                                    "not as the end of a range; give one time";
+static const char range_problem[] = "the part after the minus may be an offset from UTC or "
+                                    "the end of a range; give one time";
 
 /* ---- The text ---- */
 
@@ -142,7 +142,7 @@ static bool take_date_and_time(const char **text, struct reading *reading)
     }
     const bool has_seconds = take(text, ":%S", date) || is_compact;
     if (!has_seconds && fnmatch("[.,][0-9]*", *text, 0) == 0) {
-        reading->problem = "the digits after the minutes are read as a fraction of a second; write "
+        reading->problem = "the digits after the minutes would be a fraction of a second; write "
                            "seconds after a colon, as in 12:34:56";
     }
     struct tm end = {0};
@@ -246,7 +246,7 @@ static time_t local_seconds(struct reading *reading, struct tm date, time_t as_u
                   "offset such as +01:00"
                 : "that local time does not exist, because the clocks go forward";
     } else if (!is_local_zone_known()) {
-        reading->problem = "TZ names no zone that this machine knows, so local time is UTC; "
+        reading->problem = "TZ names no zone that this machine knows; "
                            "correct TZ, or add an offset such as +01:00";
     }
     return found;
@@ -281,8 +281,7 @@ static bool place_calendar(struct reading *reading)
         return false;
     }
     if (reading->weekday != UNSET && reading->weekday != date.tm_wday) {
-        reading->problem =
-            "that date falls on another weekday, and the weekday is ignored; check the date";
+        reading->problem = "that date falls on another weekday; check the date";
     }
     const time_t seconds =
         reading->has_offset ? as_utc - reading->offset_s : local_seconds(reading, date, as_utc);
@@ -352,12 +351,13 @@ bool format_moment_parse(const char *text, struct format_moment *ret)
     }
     const char *offset = cut_end(copy, " [-+][0-9][0-9]:[0-9][0-9]");
     trim_end(copy);
-    if ((offset != NULL && !take_offset(&offset, &reading)) || !read_moment(copy, &reading)) {
+    if ((offset != NULL && !take_offset(&offset, &reading)) || !read_moment(copy, &reading) ||
+        reading.problem != NULL) {
         ret->problem = reading.problem;
         return false;
     }
     *ret = (struct format_moment){MAX(reading.first_us, 2) - 1,
-                                  MAX(reading.first_us + reading.unit_us, 2) - 1, reading.problem,
-                                  reading.lacks_date};
+                                  MAX(reading.first_us + reading.unit_us, 2) - 1,
+                                  /* problem */ NULL, reading.lacks_date};
     return true;
 }

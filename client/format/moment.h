@@ -16,7 +16,7 @@
 struct format_moment {
     uint64_t before_us;  /* the last one before it, for "since" */
     uint64_t last_us;    /* the last one within it, for "at" and "until" */
-    const char *problem; /* static text: why the time is refused or may be misread; or NULL */
+    const char *problem; /* static text: why the time is refused; or NULL */
     bool lacks_date;     /* The text names only a time of day, which is taken as today's. */
 };
 

@@ -156,6 +156,15 @@ static bool integer_parse(struct kvctl_operation *operation, const char *field, 
     return json == NULL || operation_integer(operation, field, json, min, max, ret);
 }
 
+/* A switch that may be absent. */
+static bool flag_parse(struct kvctl_operation *operation, const char *field, bool *ret)
+{
+    const json_t *json = json_object_get(operation->request, field);
+    *ret = json_is_true(json);
+    return json == NULL || json_is_null(json) || json_is_boolean(json) ||
+           REFUSE(operation, "\"%s\" must be true or false", field);
+}
+
 static bool keys_parse(struct kvctl_operation *operation)
 {
     const json_t *keys = json_object_get(operation->request, "keys");
@@ -229,9 +238,8 @@ static bool scan_parse(struct kvctl_operation *operation)
          !operation_bytes(operation, "to", to, &operation->op.to))) {
         return false;
     }
-    operation->all = json_is_true(json_object_get(operation->request, "all"));
-    operation->keys_only = json_is_true(json_object_get(operation->request, "keys_only"));
-    return limit_parse(operation);
+    return flag_parse(operation, "all", &operation->all) &&
+           flag_parse(operation, "keys_only", &operation->keys_only) && limit_parse(operation);
 }
 
 /* One key, or several that are each on their own. */
@@ -356,8 +364,8 @@ static bool fields_parse(struct kvctl_operation *operation)
         return field_parse(operation, "key", &op->key) &&
                integer_parse(operation, "by", INT64_MIN, INT64_MAX, &op->number);
     case KV_OP_MGET:
-        operation->versions = json_is_true(json_object_get(operation->request, "versions"));
-        return keys_parse(operation) && policy_parse(operation);
+        return flag_parse(operation, "versions", &operation->versions) && keys_parse(operation) &&
+               policy_parse(operation);
     case KV_OP_MPUT:
         return pairs_parse(operation) && policy_parse(operation);
     case KV_OP_SCAN:
@@ -412,7 +420,7 @@ bool operation_ttl(struct kvctl_operation *operation, const json_t *json, int64_
     return true;
 }
 
-/* "lease" is another name for "session". Other stores' numbers under that name stay ignored. */
+/* "lease" is another name for "session". Other stores' numbers are no leases here. */
 static bool takes_lease(const struct kvctl_operation *operation)
 {
     const char *text = json_string_value(json_object_get(operation->request, "lease"));
@@ -496,7 +504,28 @@ static bool is_among(const char *word, const char *words)
     return false;
 }
 
-static void find_ignored(struct kvctl_operation *operation)
+static bool refuse_field(struct kvctl_operation *operation, const char *field)
+{
+#define X(name, text, fields) [KV_OP_##name] = fields,
+    static const char *const own[] = {OP_NAME_MAP(X)};
+#undef X
+    const char *name = format_op_name(operation->op.code);
+    if (strcmp(field, "token") == 0) {
+        return REFUSE(operation,
+                      "%s has no field \"token\"; a fencing token goes in \"lock_token\"", name);
+    }
+    if (is_among(field, "ttl lease") && sets_keys(operation->op.code)) {
+        return REFUSE(operation,
+                      "\"%s\" cannot be used; give one of \"ttl\", \"ttl_ms\" and \"lease\", which "
+                      "is a string such as \"1732700000000.1\"",
+                      field);
+    }
+    return REFUSE(operation, "%s has no field \"%.40s\"; its own are: id %s", name, field,
+                  own[operation->op.code]);
+}
+
+/* With "guard" for "guards", a transaction would run unguarded. */
+static bool check_fields(struct kvctl_operation *operation, bool is_strict)
 {
 #define X(name, text, fields) [KV_OP_##name] = COMMON_FIELDS " " fields,
     static const char *const known[] = {OP_NAME_MAP(X)};
@@ -511,9 +540,13 @@ static void find_ignored(struct kvctl_operation *operation)
             (strcmp(field, "lease") == 0 && takes_lease(operation))) {
             continue;
         }
+        if (is_strict) {
+            return refuse_field(operation, field);
+        }
         operation->ignored = operation->ignored == NULL ? json_array() : operation->ignored;
         json_array_append_new(operation->ignored, json_string(field));
     }
+    return true;
 }
 
 static bool lock_parse(struct kvctl_operation *operation)
@@ -652,13 +685,8 @@ static bool check_pruned(struct kvctl_operation *operation)
     return true;
 }
 
-bool format_operation_parse(struct kvctl_operation *operation, const char *line, size_t size)
-{
-    return format_operation_parse_as(operation, /* op */ NULL, line, size);
-}
-
-bool format_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
-                               size_t size)
+static bool parse(struct kvctl_operation *operation, const char *op, const char *line, size_t size,
+                  bool is_strict)
 {
     memset(operation, 0, sizeof(*operation));
     operation->id = json_null();
@@ -687,13 +715,25 @@ bool format_operation_parse_as(struct kvctl_operation *operation, const char *op
     if (!op_code_parse(json_string_value(name), &operation->op.code)) {
         return REFUSE(operation, "unknown op \"%.40s\"", json_string_value(name));
     }
-    find_ignored(operation);
-    if (!check_pruned(operation) || !common_parse(operation) || !fields_parse(operation)) {
+    if (!check_fields(operation, is_strict) || !check_pruned(operation) ||
+        !common_parse(operation) || !fields_parse(operation)) {
         return false;
     }
     operation->op.keys = operation->keys;
     operation->op.values = operation->values;
     return true;
+}
+
+bool format_operation_parse(struct kvctl_operation *operation, const char *line, size_t size,
+                            bool is_strict)
+{
+    return parse(operation, /* op */ NULL, line, size, is_strict);
+}
+
+bool format_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
+                               size_t size)
+{
+    return parse(operation, op, line, size, /* is_strict */ true);
 }
 
 void format_operation_close(struct kvctl_operation *operation)

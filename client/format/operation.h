@@ -25,9 +25,7 @@
 #define KVCTL_LINE_BYTES_MAX (16 * 1024 * 1024)
 
 /* Brackets open at once: requests need four; an id may be any JSON, but not a bomb. */
-#define KVCTL_NESTING_MAX   16
-
-#define KVCTL_TOKEN_WARNING "the field \"token\" is ignored; a fencing token goes in \"lock_token\""
+#define KVCTL_NESTING_MAX 16
 
 /* One request. Zero-initialised is valid to close. */
 struct kvctl_operation {
@@ -47,9 +45,10 @@ struct kvctl_operation {
 };
 
 /* Read one line. False if it is not a request; error then says why, and id is what could be
- * found. Close it in any case. */
-bool format_operation_parse(struct kvctl_operation *operation, const char *line, size_t size);
-/* The same where a request without "op" is one of that name. Only `op` can ask for a "lock", whose
+ * found. Close it in any case. Unless `is_strict`, unknown fields are listed in `ignored`. */
+bool format_operation_parse(struct kvctl_operation *operation, const char *line, size_t size,
+                            bool is_strict);
+/* The same, always strict, where a request without "op" is one of that name. Only `op` can ask for a "lock", whose
  * timeout_ms is its time to wait, or a "lease". */
 bool format_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
                                size_t size);

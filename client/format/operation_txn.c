@@ -86,13 +86,19 @@ static bool operands_parse(struct kvctl_operation *operation, struct step_place 
     return false;
 }
 
-static bool step_parse(struct kvctl_operation *operation, struct step_place place,
-                       enum kvctl_txn_part part, const json_t *json)
+static bool step_parse(struct kvctl_operation *operation, struct step_place place, bool guard,
+                       const json_t *json, kv_step *ret)
 {
-    const bool guard = part == KVCTL_TXN_GUARDS;
     const json_t *word = json_array_get(json, 0); /* NULL if json is no array */
     if (!json_is_string(word)) {
         return REFUSE(operation, "\"%s\"[%zu] must be an array: [word, key, operand...]",
+                      place.field, place.index);
+    }
+    if (!guard && format_is_delete_all(json_string_value(word))) {
+        ret->code = KV_STEP_DELETE_RANGE;
+        return json_array_size(json) == 1 ||
+               REFUSE(operation,
+                      "\"%s\"[%zu]: delete-all takes no key; for a range, use delete-range",
                       place.field, place.index);
     }
     const struct kvctl_step_form *form = format_step_find(guard, json_string_value(word));
@@ -100,10 +106,10 @@ static bool step_parse(struct kvctl_operation *operation, struct step_place plac
         return REFUSE(operation, "\"%s\"[%zu]: there is no %s \"%.40s\"", place.field, place.index,
                       guard ? "guard" : "step", json_string_value(word));
     }
-    kv_step step = {.code = form->code};
-    return operands_parse(operation, place, form, json, &step) &&
-           (format_txn_add(&operation->txn, part, &step) ||
-            REFUSE(operation, "more than %d guards and steps", KV_TXN_STEPS_MAX));
+    ret->code = form->code;
+    return operands_parse(operation, place, form, json, ret) &&
+           (!format_step_lacks_bounds(ret) ||
+            REFUSE(operation, "\"%s\"[%zu]: " KVCTL_NO_BOUNDS_TEXT, place.field, place.index));
 }
 
 bool operation_txn(struct kvctl_operation *operation)
@@ -115,9 +121,13 @@ bool operation_txn(struct kvctl_operation *operation)
             return REFUSE(operation, "\"%s\" must be an array", fields[part]);
         }
         for (size_t i = 0; i < json_array_size(steps); i++) {
+            kv_step step = {0};
             if (!step_parse(operation, (struct step_place){fields[part], i},
-                            (enum kvctl_txn_part)part, json_array_get(steps, i))) {
+                            part == KVCTL_TXN_GUARDS, json_array_get(steps, i), &step)) {
                 return false;
+            }
+            if (!format_txn_add(&operation->txn, (enum kvctl_txn_part)part, &step)) {
+                return REFUSE(operation, "more than %d guards and steps", KV_TXN_STEPS_MAX);
             }
         }
     }

@@ -29,6 +29,16 @@ static bool is_word(const char *word, const char *name)
     return *word == '\0';
 }
 
+bool format_is_delete_all(const char *word)
+{
+    return is_word(word, "delete-all");
+}
+
+bool format_step_lacks_bounds(const kv_step *step)
+{
+    return step->code == KV_STEP_DELETE_RANGE && step->key.size == 0 && step->value.size == 0;
+}
+
 const struct kvctl_step_form *format_step_find(bool guard, const char *word)
 {
     const struct kvctl_step_form *forms = guard ? guards : steps;
@@ -126,9 +136,6 @@ bool format_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_st
     }
     const uint32_t row = txn->counts[part];
     kv_step halves[2];
-    if (step->code == KV_STEP_DELETE_RANGE && step->key.size == 0 && step->value.size == 0) {
-        txn->deletes_all = true;
-    }
     /* libkv refuses a range delete at any later place. */
     if (step->code != KV_STEP_DELETE_RANGE || row >= WIRE_RANGES_MAX) {
         return add_step(txn, part, step);

@@ -72,6 +72,16 @@ enum kvctl_operands {
     X(STEP_DELETE_RANGE, "delete-range", TO, " TO",                                                \
       "delete the keys from KEY to before TO, print how many; it must be the first step")
 
+/* Two unset variables give two empty bounds, so deleting all keys has a word of its own. */
+#define KVCTL_NO_BOUNDS_TEXT                                                                       \
+    "delete-range has two empty bounds; to delete all keys, write delete-all"
+
+/* Return whether the word is that of the step delete-all, which has no key. */
+bool format_is_delete_all(const char *word);
+
+/* Return whether the step is a range delete without bounds. */
+bool format_step_lacks_bounds(const kv_step *step);
+
 /* A guard or step by name. */
 struct kvctl_step_form {
     kv_step_code code;
@@ -105,8 +115,6 @@ struct kvctl_txn {
     uint32_t counts[KVCTL_TXN_PARTS];
     uint32_t continued[KVCTL_TXN_PARTS]; /* bit N: step N + 1 is the second half of step N */
     bool has_else;                       /* also if it is empty */
-    bool deletes_all;                    /* a step is a range delete without bounds */
-    uint32_t hidden_number_line;         /* the first like "incr a #5"; 0: none */
     struct kv_buffer bytes;
     char error[240]; /* why it is none */
 };

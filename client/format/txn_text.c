@@ -263,19 +263,25 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     case KVCTL_OPERANDS_NUMBER:
     case KVCTL_OPERANDS_NUMBER_OR_ONE:
         step->number = 1;
-        if (optional && reader->hides_number && reader->txn->hidden_number_line == 0) {
-            reader->txn->hidden_number_line = reader->line;
+        if (optional && reader->hides_number) {
+            return REFUSE(reader, "%s",
+                          "# starts a comment, so the step would add 1; remove the # to add that "
+                          "number, or write the 1");
         }
         return optional || number_of(reader, words[0], &step->number);
     }
     return false;
 }
 
-static bool take_step(struct reader *reader)
+static bool read_step(struct reader *reader, bool guard, kv_step *ret)
 {
-    const bool guard = reader->section == SECTION_IF;
     const char *word = reader->words[0].data;
     const bool whole = strlen(word) == reader->words[0].size;
+    if (whole && !guard && format_is_delete_all(word)) {
+        ret->code = KV_STEP_DELETE_RANGE;
+        return reader->word_count == 1 ||
+               REFUSE(reader, "%s", "delete-all takes no key; for a range, use delete-range");
+    }
     const struct kvctl_step_form *form = whole ? format_step_find(guard, word) : NULL;
     if (form == NULL && whole && format_step_find(!guard, word) != NULL) {
         return guard ? REFUSE(reader, "'%s' is a step; steps go after 'then'", word)
@@ -285,8 +291,16 @@ static bool take_step(struct reader *reader)
         return REFUSE(reader, "there is no %s '%s'; see 'kvctl help txn'", guard ? "guard" : "step",
                       shown(reader->words[0]));
     }
-    kv_step step = {.code = form->code};
-    if (!take_operands(reader, form, &step)) {
+    ret->code = form->code;
+    return take_operands(reader, form, ret) &&
+           (!format_step_lacks_bounds(ret) || REFUSE(reader, "%s", KVCTL_NO_BOUNDS_TEXT));
+}
+
+static bool take_step(struct reader *reader)
+{
+    const bool guard = reader->section == SECTION_IF;
+    kv_step step = {0};
+    if (!read_step(reader, guard, &step)) {
         return false;
     }
     if (reader->section == SECTION_START) {

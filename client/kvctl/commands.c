@@ -80,31 +80,6 @@ const struct kvctl_command *kvctl_command_find(const char *const *words, uint32_
     return NULL;
 }
 
-/* The warnings quote no argument but a role, because an address may contain a password. */
-static void warn_of_repeats(const struct kvctl_command *command,
-                            const struct kvctl_options *options)
-{
-    for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
-        const bool is_prefix = option == KVCTL_OPTION_PREFIX;
-        /* Only a user has several prefixes. */
-        if (options->repeated[option] == NULL || option == KVCTL_OPTION_BORROW ||
-            option == KVCTL_OPTION_BORROW_READ ||
-            (is_prefix && kvctl_command_knows(command, KVCTL_OPTION_ROLE))) {
-            continue;
-        }
-        if (option == KVCTL_OPTION_ROLE) {
-            kvctl_warn(options,
-                       "%s: only the last --role is used, so the user is %s for all of its "
-                       "prefixes; for different rights, add one user for each role",
-                       command->name, options->role);
-        } else {
-            kvctl_warn(options, "%s: only the last --%s is used; %s", command->name,
-                       options->repeated[option],
-                       is_prefix ? "run the command once for each" : "give the option once");
-        }
-    }
-}
-
 enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
                                   const struct kvctl_options *options)
 {
@@ -113,13 +88,10 @@ enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    if (!options->traced) {
-        warn_of_repeats(command, options);
+    code = kvctl_fence_begin(command, options);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
     }
-    if (options->output == KVCTL_OUTPUT_TABLE && !command->has_table && !options->traced) {
-        kvctl_warn(options, "%s has no table, so -o table prints the plain output", command->name);
-    }
-    kvctl_fence_begin(command, options);
     /* Only `get` knows --receipt, and only a service signs its answers. */
     code = kvctl_given(options, KVCTL_OPTION_RECEIPT) ? kvctl_run_service(command, options)
                                                       : command->run(command, options);

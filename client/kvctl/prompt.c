@@ -301,10 +301,11 @@ static bool run_line(struct prompt *prompt, const char *typed)
             "a space\n",
             stderr);
     }
-    const bool runs = !prompt->tab_hides_comment && read_as_shell(line);
+    bool runs = !prompt->tab_hides_comment && read_as_shell(line);
     const char *doubt = runs ? kvctl_line_doubt(line) : NULL;
     if (doubt != NULL) {
-        fprintf(stderr, "kvctl: warning: %s\n", doubt);
+        fprintf(stderr, "kvctl: nothing was run, because %s\n", doubt);
+        runs = false;
     }
     tok_reset(prompt->tokenizer);
     const int result = tok_str(prompt->tokenizer, runs ? line : "", &prompt->count, &prompt->words);

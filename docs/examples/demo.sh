@@ -83,7 +83,7 @@ else
 fi
 
 step "A lock: its holder may write the key, and all others wait"
-run kvctl lock account:2 --strict -- sh -c 'kvctl locks && kvctl incr account:2 5'
+run kvctl lock account:2 -- sh -c 'kvctl locks && kvctl incr account:2 5'
 
 step "The leader of the partition that holds 'greeting' is killed with kill -9"
 partition="$(kvctl where -q greeting)"

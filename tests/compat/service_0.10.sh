@@ -11,7 +11,7 @@ printf '%s\n' "service: vault" "kind: process" "faults: 1" "security: keys" "pla
 for i in 1 2 3; do echo "  - {name: p$i, address: '127.0.0.$((i + 1)):7400'}" >>vault.yaml; done
 expect 0 old service deploy vault.yaml --anyway --timeout 200s
 head -c 500000 /dev/zero | tr '\0' x >large
-expect 0 kvctl --timeout 60s put large @large
+expect 0 kvctl --timeout 60s put --read-files large @large
 while [ ! -e enough ]; do old --timeout 120s incr n || echo failed; done >counted &
 counter=$!
 

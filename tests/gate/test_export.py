@@ -47,7 +47,7 @@ class Collections(Case):
         self.zero.rpush("other", *LIST)
 
     def wipe(self):
-        kvctl("txn", "-q", input="delete-range '' ''", stderr=subprocess.DEVNULL)
+        kvctl("txn", "-q", input="delete-all", stderr=subprocess.DEVNULL)
 
     def assert_whole(self):
         """A new gateway has no page in its cache."""
@@ -163,15 +163,16 @@ class Collections(Case):
         self.assertEqual(done.returncode, 1)
         self.assertRegex(done.stderr, "key 'other'.*lacks pages")
 
-    def test_an_export_of_the_past_that_lacks_a_database_keeps_the_earlier_file(self) -> None:
+    def test_an_export_of_the_past_that_would_lack_a_database_is_refused(self) -> None:
         file = pathlib.Path(self.work, "past")
         kvctl("keep-history", "past:", "--for", "1h")
         self.addCleanup(kvctl, "keep-history", "past:", "--off")
         self.three.set("past:k", "in database 3")
         kvctl("export", "-q", "--prefix=past:", file)
-        result = json.loads(kvctl("export", "--prefix=past:", "--at=now", "-o", "json", file))
-        self.assertTrue(result["lacks_databases"])
-        self.assertIn("in database 3", pathlib.Path(result["kept"]).read_text())
+        with self.assertRaises(subprocess.CalledProcessError):
+            kvctl("export", "--prefix=past:", "--at=now", file)
+        self.assertIn("in database 3", file.read_text())
+        self.assertEqual(kvctl("export", "-q", "--prefix=past:", "--at=now", "--skip-databases"), "")
 
     def http(self, method, target, body=None):
         text = body and json.dumps(body).encode()

@@ -30,6 +30,8 @@ class Habits(Case):
         type_until("delete tmp   # keep config, it's needed\n", "kv> ")
         type_until("delete tmp\t# keep config\n", "a tab stood before #", "kv> ")
         type_until("delete tmp \u00a0# keep config\n", "no-break space", "kv> ")
+        type_until('put config {"a":1}\n', "nothing was run", "kv> ")
+        type_until("put config @/etc/passwd\n", "--read-files", "kv> ")
         for operator in (">", ">>", "|", ";"):
             type_until(f"delete user:bob {operator} config\n", "not a shell", "kv> ")
         self.assertEqual(kvctl("mget", "config", "#", "user:bob").split(), "config #ff0000 # | user:bob second".split())
@@ -38,33 +40,6 @@ class Habits(Case):
         type_until("exit\n")
         self.assertEqual(os.waitpid(pid, 0)[1], 0)
         self.assertEqual(os.stat(self.work + "/.kvctl_history").st_mode & 0o777, 0o600)
-
-    def test_deleting_all_keys_is_confirmed_at_a_terminal_but_not_in_a_script(self):
-        def run(words, *exchanges):
-            pid, terminal = pty.fork()
-            if pid == 0:
-                os.execv(words[0], words)
-            for prompt, keys in exchanges:
-                seen = b""
-                while not seen.endswith(prompt):
-                    self.assertTrue(select.select([terminal], [], [], PATIENCE_S)[0], (prompt, seen))
-                    seen += os.read(terminal, 1)
-                os.write(terminal, keys)
-            code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-            os.close(terminal)
-            return code, kvctl("scan", "--prefix=precious")
-
-        file, line, question = self.work + "/everything", b"delete-range '' ''\n", b"[y/N] "
-        with open(file, "wb") as text:
-            text.write(line)
-        txn = [program("kvctl"), "txn", file]
-        kvctl("put", "precious", 1)
-        self.assertEqual(run(txn, (question, b"\n")), (1, "precious\t1"))
-        self.assertEqual(run([program("kvctl"), "begin"], (b"tx> ", line), (question, b"n\n"), (b"tx> ", b"commit\n")), (0, "precious\t1"))
-        self.assertEqual(run(txn, (question, b"y\n")), (0, ""))
-        for words in ([*txn, "--yes"], ["/bin/sh", "-c", '"$@"; exit', "sh", *txn]):
-            kvctl("put", "precious", 1)
-            self.assertEqual(run(words), (0, ""))
 
     def test_the_demo_runs_on_a_cluster_of_its_own_and_leaves_nothing(self):
         before = os.listdir(self.work)

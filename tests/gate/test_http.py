@@ -144,11 +144,13 @@ class Http(Case):
         def answers(text):
             return [{**json.loads(line), "index": 0, "timestamp": 0} for line in text.splitlines()]
 
-        lines = "\ufeff" + "".join(f'{{"id":{i},"op":"put","key":"l{i}","value":"ä","tll":1}}\r\n\n' for i in range(300))
+        lines = "\ufeff" + "".join(f'{{"id":{i},"op":"put","key":"l{i}","value":"ä"{extra}}}\r\n\n'
+                                   for i, extra in enumerate(["", "", ',"tll":1'] * 100))
         lines += '[\n {"op":"get","key":"none"},\n]\njunk'
         for encoding in ("utf-8", "utf-16-le"):
             self.assertCountEqual(answers(self.ask("POST", "/v1/pipe", lines.encode(encoding), **JSON).read()),
-                                  answers(kvctl("pipe", "-q", input=lines)))
+                                  answers(kvctl("pipe", "-q", input=lines, check=False)))
+        self.assertEqual(kvctl("scan", "--prefix=l2", "--limit=1", "--keys-only", "-q"), "l201")
 
     def test_a_watch_resumes_behind_its_last_event(self):
         def next_change(stream):

@@ -199,15 +199,14 @@ class Warnings(WebCase):
         self.assertIsNone(self.send("POST", "/v1/leases", {"ttl": 1}, gate=gate).getresponse().getheader("Kv-Warning"))
         until(lambda: not self.expect(200, "GET", "/v1/locks?key=l")["result"])
 
-    def test_deleting_all_keys_is_not_silent(self) -> None:
+    def test_only_its_own_word_deletes_all_keys(self) -> None:
         for path in "/v1/txn", "/v1/pipe":
-            gate, log = self.logging_gate()
-            for end in "a", "":
-                kvctl("put", "k", 1)
-                response = self.send("POST", path, {"op": "txn", "ops": [["delete-range", "", end]]}, gate=gate).getresponse()
-                self.assertEqual(json.loads(response.read())["rows"][0][1], "0" if end else "1")
-                self.assertEqual("deletes all keys" in log(), not end)
-                self.assertEqual("deletes all keys" in response.getheader("Kv-Warning", ""), not end and path == "/v1/txn")
+            kvctl("put", "k", 1)
+            refusal, answer = (json.loads(self.send("POST", path, {"op": "txn", "ops": [step]}).getresponse().read())
+                               for step in (["delete-range", "", ""], ["delete-all"]))
+            self.assertIn("write delete-all", refusal["text"])
+            self.assertNotEqual(answer["rows"][0][1], "0")
+            self.assertEqual(kvctl("scan"), "")
 
 
 class Restored(WebCase):

@@ -189,7 +189,7 @@ class Import(Case):
         self.assertIn("one node of a Redis Cluster", errors)
         self.assertEqual((code, client(self.gate.redis).hlen("h")), (0, 2))
         errors, code, _ = self.import_from_script({**replies, "HPTTL": "-ERR the proxy does not support this command|"})
-        self.assertEqual((code, "refuses HPTTL" in errors), (0, True))
+        self.assertEqual((code, "refuses HPTTL" in errors), (1, True))
 
     def start_etcd(self):
         """etcd names a Unix socket like a host and port, and makes it in its working directory."""

@@ -77,7 +77,6 @@ class Drawn:
     def pairs(self, parts):
         if self.random.choice([False, True]):
             self.random.choice(parts).insert(0, ("Key", "Value"))
-            self.rows["Key"] = "Value"
             self.doubt = "looks like a header"
         return list(map(self.dump, parts))
 
@@ -109,7 +108,7 @@ class Inputs(Case):
 
     def check(self, data, words, rows, cause, code=0, **options):
         """The command stores these rows, unless they are None. Without a cause it prints no message."""
-        self.assertEqual(run("delete-range '' ''", "txn")[0], 0)
+        self.assertEqual(run("delete-all", "txn")[0], 0)
         status, out, err = run(data, *words, **options)
         self.assertEqual(status, code, err)
         if cause is None:
@@ -124,55 +123,63 @@ class Inputs(Case):
         for seed in range(*map(int, os.environ.get("KV_SEEDS", "0:100").split(":"))):
             drawn = Drawn(seed)
             with self.subTest(seed=seed, options=drawn.options):
-                # If columns change places unnoticed, an empty value becomes a key, and is refused.
-                code = 0 if drawn.exact else min(1, run(drawn.data, "import", "-", "--dry-run", *drawn.options)[0])
+                code = int(drawn.doubt == "looks like a header")
                 self.check(drawn.data, ["import", "-", *drawn.options], drawn.rows if drawn.exact else None, drawn.doubt, code)
 
-    def test_a_doubtful_file_is_stored_with_a_warning(self):
+    def test_a_safe_guess_gets_a_warning(self):
+        for data, rows, cause, *options in [
+            ('{"kvs":[{"key":"YQ==","value":"MQ=="}]}', {"a": "1"}, "decoded from base64"),
+            ("sep=;\na,1", {"a": "1"}, "sep= is ignored", "--format=comma", *NUMBERS),
+            ("key,value, note\na,  x,y", {"a": "x"}, "spaces at the start"),
+            ("key, value\na,1\nb, 2", {"a": "1", "b": "2"}, "spaces at the start"),
+            ('key\tvalue\na\t"x"', {"a": "x"}, "plain-tsv"),
+            ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "1"}, "--format json stores them as they are"),
+            ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "MQ=="}, "stay in base64", "--format=json"),
+            (b"a=\xe9", {"a": "é"}, "ISO-8859-1", "--format=properties"),
+        ]:
+            with self.subTest(data):
+                self.check(data, ["import", "-", *options], rows, cause)
+
+    def test_a_doubtful_file_is_stored_only_on_request(self):
         for data, rows, cause, *options in [
             ('[["red","a"]]', {"red": "a"}, "do not apply", "--key-column=2", "--value-column=1"),
             ('{"a":"1"}', {"a": "1"}, "do not apply", "--format=object", "--key-column=a"),
             ('{"kvs":[]}\n{"key":"a","value":"1"}', {}, 'outside "kvs"'),
-            ('{"kvs":[{"key":"YQ==","value":"MQ=="}]}', {"a": "1"}, "decoded from base64"),
             ('["a","1"]\n[["b",2],["c",3]]', {"a": "1", '["b",2]': '["c",3]'}, "taken as text"),
             ("key,value,ttl_ms,expires_at_ms\na,1,1,4102444800000", {"a": "1"}, "more than one expiry"),
-            ("sep=;\na,1", {"a": "1"}, "sep= is ignored", "--format=comma", *NUMBERS),
-            ('key,value\n"Key","Value"', {"Key": "Value"}, "line 2 looks like a header"),
-            ("key,value\nid,name", {"id": "name"}, "line 2 looks like a header"),
-            ("a,1,x\nnote,Value,Key", {"a": "1", "note": "Value"}, "line 2 looks like a header", *NUMBERS),
-            ("sep=;\nkey;value\n" * 2, {"sep=": ""}, "line 3 looks like a header"),
+            ('key,value\n"Key","Value"', {"Key": "Value"}, "line 2: it looks like a header"),
+            ("key,value\nid,name", {"id": "name"}, "line 2: it looks like a header"),
+            ("a,1,x\nnote,Value,Key", {"a": "1", "note": "Value"}, "line 2: it looks like a header", *NUMBERS),
+            ("sep=;\nkey;value\n" * 2, {"sep=": ""}, "line 3: it looks like a header"),
             ("Title,\nkey,value\na,1\n" * 2, {"Title": "", "a": "1"}, "any title above it"),
-            ("key,value, note\na,  x,y", {"a": "x"}, "spaces at the start"),
-            ("key, value\na,1\nb, 2", {"a": "1", "b": "2"}, "spaces at the start"),
-            ('key\tvalue\na\t"x"', {"a": "x"}, "plain-tsv"),
             ("key,value\na,C:\\x", {"a": "C:¥x"}, "CP932", "--charset=shift_jis"),
             (b"key,value\na,\x80", {"a": "\x80"}, "windows-1252", "--charset=latin1"),
             ("key,value\na,é", {"a": "Ã©"}, "looks like UTF-8", "--charset=latin1"),
-            ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "1"}, "--format json stores them as they are"),
-            ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "MQ=="}, "stay in base64", "--format=json"),
-            ('{"db":5,"key":"a","type":"string","value":"1"}', {"a": "1"}, "'db' is ignored, but is 5 on line 1, so the row goes to database 0"),
+            ('{"db":5,"key":"a","type":"string","value":"1"}', {"a": "1"}, "'db' cannot be imported, so the row would go to database 0"),
             ('{"key":"a","type":"hash","value":{"b":"1"}}', {"a": '{"b":"1"}'}, "not as a collection; to keep it, copy from a running Redis"),
             ('{"a":{"type":"list","value":[1]}}', {"a": '{"type":"list","value":[1]}'}, "redis://"),
-            ("Database;Key;Value\n0;a;1\n3;b;2", {"a": "1", "b": "2"}, "'Database' is ignored, but is 3 on line 3"),
-            ("key,value,db\na,1,0\ndb,key,value\n2,b,0", {"a": "1", "b": "0"}, "is 2 on line 4"),
-            ("key,field,value\na,b,1", {"a": "1"}, "adds to no collection"),
+            ("Database;Key;Value\n0;a;1\n3;b;2", {"a": "1", "b": "2"}, "line 3: 'Database' cannot"),
+            ("key,value,db\na,1,0\ndb,key,value\n2,b,0", {"a": "1", "b": "0"}, "line 4: 'db'"),
+            ("key,field,value\na,b,1", {"a": "1"}, "add to no collection"),
             ("key,value,Data Type\na,1,Sorted Set", {"a": "1"}, "not as a collection"),
-            ("key,value,lease\na,1,7587", {"a": "1"}, "does not end with its owner"),
-            ('{"key":"a","flags":0,"value":"MQ==","namespace":"shop"}', {"a": "1"}, "equal keys replace each other", "--format=consul"),
+            ("key,value,lease\na,1,7587", {"a": "1"}, "would not end with its owner"),
+            ('{"key":"a","flags":0,"value":"MQ==","namespace":"shop"}', {"a": "1"}, "equal keys would replace each other", "--format=consul"),
             ('[{"key":"a","value":"MQ==","base64":true}]', {"a": "MQ=="}, "stored undecoded"),
             ('{"key":"a","value":"31","encoding":"hex"}', {"a": "31"}, "stored undecoded"),
             ('{"op":"delete","key":"a","value":""}', {"a": ""}, "not deleted"),
             ('{"key":"a","value":"1","_deleted":true}', {"a": "1"}, "not deleted"),
-            ('{"key":"a","value":"1","expireTime":5}', {"a": "1"}, "a key expires only by"),
+            ('{"key":"a","value":"1","expireTime":5}', {"a": "1"}, "would never expire"),
             ("A=${B}/c", {"A": "${B}/c"}, "refer to a variable"),
-            ('A="x"', {"A": "x"}, "--format properties would read line 1 differently"),
-            ("a.b=C:\\x", {"a.b": "C:x"}, "--format env would read line 1 differently"),
-            (b"a=\xe9", {"a": "é"}, "ISO-8859-1", "--format=properties"),
+            ('A="x"', {"A": "x"}, "read it differently"),
+            ("a.b=C:\\x", {"a.b": "C:x"}, "read it differently"),
             ("A=1,2", {"A=1": "2"}, "--format env", *NUMBERS),
             ("A=1", {"A": "1"}, "do not apply", *NUMBERS),
         ]:
             with self.subTest(data):
-                self.check(data, ["import", "-", *options], rows, cause)
+                status, _, err = run(data, "import", "-", "--dry-run", *options)
+                self.assertIn(status, (1, 2))
+                self.assertIn(cause, err)
+                self.check(data, ["import", "-", "--anyway", *options], rows, "")
 
     def test_a_clean_file_gets_no_warning(self):
         for data, rows, *options in [
@@ -181,7 +188,7 @@ class Inputs(Case):
             ("key,value\na,Hanoi", {"a": "Hanoi"}, "--charset=windows-1258"),
             ("key,value\na,表".encode("shift_jis"), {"a": "表"}, "--charset=shift_jis"),
             ('{"db":0,"key":"a","type":"string","value":"1","deleted":false,"namespace":"default","encoding":"raw"}', {"a": "1"}),
-            ("key,value,type,db\na,1,admin,", {"a": "1"}),
+            ("key,value,type,db,ttl\na,1,admin,,-1", {"a": "1"}),
             ("key,db\na,5", {"a": "5"}, "--value-column=2"),
             ("# note\nexport A=1,2\nB = two words\n", {"A": "1,2", "B": "two words"}),
             ("a.b=1\nc.d: 2\ne.f=3", {"a.b": "1", "c.d": "2", "e.f": "3"}),
@@ -244,7 +251,7 @@ class Inputs(Case):
             self.check(text, ["import", "-", "--format=env"], {f"K{i}": values[written] for i, written in enumerate(order)}, None)
         for rest in ("1", "'1'"):
             self.check(f"A='C:\\' x\nB={rest}", ["import", "-", "--format=env"], {"B": "1"}, "line 1: text follows a closing quote", 1)
-        self.check("A=`x`", ["import", "-", "--format=env"], {"A": "`x`"}, "backticks")
+        self.check("A=`x`", ["import", "-", "--format=env"], {}, "backticks", 1)
 
     def test_the_wrapper_of_another_program_is_named(self):
         for field, data in [
@@ -260,7 +267,8 @@ class Inputs(Case):
             with self.subTest(data):
                 text = json.dumps(data, separators=(",", " : "))
                 rows = {key: value if isinstance(value, str) else json.dumps(value, separators=(",", " : ")) for key, value in data.items()}
-                self.check(text, ["import", "-"], rows, field and f"'{field}' seems to wrap")
+                kept = {key: value for key, value in rows.items() if key != field}
+                self.check(text, ["import", "-"], kept, field and f"'{field}' seems to wrap", 1 if field else 0)
                 self.check(text, ["import", "-", "--format=object"], rows, None)
 
     def test_a_table_with_env_in_its_name_gets_the_advice_for_tables(self):
@@ -289,29 +297,29 @@ class Inputs(Case):
         steps = [["cas", {"hex": "%04x" % (0x6100 + i)}, {"hex": "00"}, {"hex": "01"}] for i in range(16384)]
         lines = ['{"op":"mput","pairs":%s,"id":1}' % pairs, '{"id":2,"note":%s,"op":"put","key":"b","value":"2"}' % pairs,
                  json.dumps({"id": 3, "op": "txn", "ops": steps}), pairs]
-        out = self.check("\n".join(lines), ["pipe"], {"b": "2"}, "at most 16384 keys", preexec_fn=limit_memory)
+        out = self.check("\n".join(lines), ["pipe", "--no-strict"], {"b": "2"}, "at most 16384 keys", preexec_fn=limit_memory)
         self.assertEqual({answer["id"]: answer.get("error") for answer in map(json.loads, out.splitlines())},
                          {1: "BAD_REQUEST", 2: None, 3: "NOT_FOUND", None: "BAD_REQUEST"})
 
     def test_only_memory_limits_an_id_and_the_ignored_fields(self):
         for fields in ({"id": [[]] * 1000000}, dict.fromkeys(range(700000), 0), dict.fromkeys("abcdefgh", [{}] * 70000)):
             line = json.dumps({"op": "put", "key": "a", "value": "1", **fields})
-            answer = json.loads(self.check(line, ["pipe"], {"a": "1"}, ""))
+            answer = json.loads(self.check(line, ["pipe", "--no-strict"], {"a": "1"}, ""))
             self.assertTrue(answer["id"] == fields.get("id"))
             if not is_sanitized():
-                self.check(line + '\n{"op":"put","key":"b","value":"2"}', ["pipe"], {"b": "2"}, "not enough memory", preexec_fn=limit_memory)
+                self.check(line + '\n{"op":"put","key":"b","value":"2"}', ["pipe", "--no-strict"], {"b": "2"}, "not enough memory", preexec_fn=limit_memory)
 
     def test_begin_takes_comments_and_padding_of_any_length(self):
         padding = " " * 17 * MIB
         self.check(f" #{'x' * 17 * MIB}\nput a{padding}'{' ' * MIB}'\ncommit", ["begin"], {"a": " " * MIB}, None)
         self.check(f"put a '{padding}'\ncommit", ["begin"], {}, "TOO_LARGE", 8)
 
-    def test_begin_names_what_it_does_not_use(self):
-        self.check("put a 1\nabort\nput b 2\ncommit\n", ["begin"], {}, "remaining lines were not run")
-        self.check("put a 1\ncommit\n# next\nput b 2", ["begin"], {"a": "1"}, "remaining lines were not run")
+    def test_begin_refuses_what_it_would_not_use(self):
+        self.check("put a 1\nabort\nput b 2\ncommit\n", ["begin"], {}, "more lines follow", 2)
+        self.check("put a 1\ncommit\n# next\nput b 2", ["begin"], {}, "more lines follow", 2)
         self.check("put a 'C:\\x'\r\ncommit\r\n\r\n# done\r\n", ["begin"], {"a": "C:\\x"}, None)
-        self.check("put a C:\\x\ncommit", ["begin"], {"a": "C:x"}, "backslash")
-        self.check('put a {"b":1}\ncommit', ["begin"], {"a": "{b:1}"}, "quotes within JSON")
+        self.check("put a C:\\x\ncommit", ["begin"], {}, "backslash", 2)
+        self.check('put a {"b":1}\ncommit', ["begin"], {}, "quotes within JSON", 2)
         self.check("put a 1\rcommit\r", ["begin"], {}, "CR alone", 2)
         self.check("put a " + "x" * 17 * MIB, ["begin"], {}, "a line can have at most", 8)
 
@@ -320,25 +328,25 @@ class Inputs(Case):
             process.stdin.write(b"abort\n")
             self.assertEqual(process.wait(PATIENCE_S), 0)
 
-    def test_a_number_that_a_comment_hides_is_named(self):
-        self.check("incr a #5", ["txn"], {"a": "1"}, "line 1: # starts a comment")
+    def test_a_number_that_a_comment_hides_is_refused(self):
+        self.check("incr a #5", ["txn"], {}, "line 1: # starts a comment", 2)
         self.check("incr a # 5 times a day\nincr a #visits", ["txn"], {"a": "2"}, None)
 
-    def test_an_unused_prefix_is_named(self):
-        self.check("", ["export", "--prefix=a", "--prefix=b"], None, "only the last --prefix")
+    def test_kvctl_refuses_a_repeated_option_that_would_drop_a_value(self):
+        for line, named in [
+            ("export --prefix=a --prefix=b", "--prefix"),
+            ("user add app --role reader --prefix shared/ --role writer --prefix app/", "--role"),
+            ("put a 1 --ttl 1h --tt=2h --ttl 2h", "--ttl"),
+            ("trace put a 1 --lease 1.1 --lease 2.1", "--lease"),
+            ("put a 1 --lease 1.1 --session 2.1", "--lease"),
+        ]:
+            with self.subTest(line):
+                self.check("", line.split(), {}, f"{named} is given with different values", 2)
+        self.check("", "put a 1 --ttl 1h --ttl 1h -q -q --timeout 1m -o json -o plain".split(), {"a": "1"}, None)
+        self.check("", "user add app --role writer --prefix shared/ --prefix app/ -q".split(), {}, None)
 
-    def test_a_repeated_role_names_the_one_that_all_prefixes_get(self):
-        add = "user add app --role reader --prefix shared/ --role writer --prefix app/ -q".split()
-        self.assertRegex(run("", *add)[2], "^[^\n]*the user is writer for all of its prefixes[^\n]*\n$")
-        self.assertEqual(run("", *add[:3], *add[5:]), (0, "", ""))
-
-    def test_every_program_warns_once_if_a_repeated_option_drops_a_value(self):
+    def test_the_other_programs_warn_once_if_a_repeated_option_drops_a_value(self):
         for line, named, *inherited in [
-            ("kvctl put a 1 --ttl 1h --tt=2h --ttl 2h", ["--ttl"]),
-            ("kvctl put a 1 --ttl 1h --ttl 1h -q -q", []),
-            ("kvctl trace put a 1 -o table --output plain", ["--output"]),
-            ("kvctl put a 1 --lease 1.1 --lease 2.1", ["--lease"]),
-            ("kvctl put a 1 --lease 1.1 --session 2.1", ["--lease"]),
             ("kvd check none --slow-ms 1 --slow-ms 2", ["--slow-ms"]),
             ("kvd check none", ["--slow-ms"], "--slow-ms 1 --slow-ms 2"),
             ("kvd --slow-ms 2 check none", [], "--slow-ms 1"),

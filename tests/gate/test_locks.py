@@ -40,8 +40,9 @@ class Locks(WebCase):
         self.assertEqual(self.expect(200, "GET", "/v1/keys/a?stale=true"), 7)
         line = {"op": "put", "key": "a", "value": "8"}
         self.assertEqual(self.expect(200, "POST", "/v1/pipe", {**line, "lock_token": token})["error"], "LOCK_LOST")
-        answer = self.expect(200, "POST", "/v1/pipe", {**line, "token": token, "lease": 0})
-        self.assertEqual((answer["status"], answer["ignored"], "lock_token" in answer["warning"]), ("ok", ["token", "lease"], True))
+        answer = self.expect(200, "POST", "/v1/pipe", {**line, "token": token})
+        self.assertEqual((answer["error"], "lock_token" in answer["text"]), ("BAD_REQUEST", True))
+        self.assertEqual(self.expect(200, "GET", "/v1/keys/a?stale=true"), 7)
 
     def test_a_waiter_gets_the_lock_unless_it_gives_up_or_disconnects(self):
         tokens = [self.lock("w", shared=True) for _ in range(2)]

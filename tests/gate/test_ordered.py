@@ -151,7 +151,7 @@ class Rights(WebCase):
         kvctl("put", "secret/a", 1)
         pipe({"op": "mput", "pairs": {"bob/k": "1", **{f"secret/{i}": "x" * 200 for i in range(6000)}, "shared/k": "2"}})
         self.assertEqual(pairs(next(changes)), {"bob/k": "1", "shared/k": "2"})
-        kvctl("txn", "--yes", input="then\ndelete-range a t\n")
+        kvctl("txn", input="then\ndelete-range a t\n")
         self.assertEqual([(change["from"], change["to"]) for change in next(changes)["changes"] if "from" in change],
                          [("bob/", "bob0"), ("shared/", "shared0")])
         kvctl("user", "remove", "bob")

@@ -31,7 +31,7 @@ class Usage(Case):
     listeners = ("redis", "http")
 
     def setUp(self):
-        kvctl("txn", "-q", "--timeout=30s", input="delete-range '' ''", stderr=subprocess.DEVNULL)
+        kvctl("txn", "-q", "--timeout=30s", input="delete-all", stderr=subprocess.DEVNULL)
         draw = random.Random(1)
         self.rows = {"".join(draw.choices("ab:/.c", k=draw.randint(1, 9))): "v" * draw.randrange(50) for _ in range(5000)}
         kvctl("import", "-", "--format=object", "--timeout=30s", input=json.dumps(self.rows))

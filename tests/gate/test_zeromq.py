@@ -47,7 +47,9 @@ class ZeroMQ(Case):
 
     def test_what_is_no_request_is_refused(self):
         self.socket.send_multipart([b"frame"] * 100)
-        for junk in (b"", b"\xff", b"[" * 1000, b'{"op":"watch","prefix":5}', b'{"op":"watch","from":"x"}'):
+        for junk in (b"", b"\xff", b"[" * 1000, b'{"op":"watch","prefix":5}', b'{"op":"watch","from":"x"}',
+                     b'{"op":"watch","form":"1:1"}', b'{"op":"watch","all":"yes"}', b'{"op":"put","key":"a","value":"1","tll":5}',
+                     b'{"op":"txn","ops":[["delete-range","",""]]}'):
             self.socket.send(junk)
             self.assertEqual(self.next()["status"], "failed")
 

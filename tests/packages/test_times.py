@@ -21,7 +21,7 @@ CLIENTS = pathlib.Path(__file__).parents[2] / "client"
 ZONE = "Europe/Berlin"
 SUMMER, WINTER = "2094-07-14T12:34:00", "2094-01-14T13:34:00"
 
-# A text, the moment in UTC or None for a refusal, and the words of its warning or refusal.
+# A text, the moment in UTC or None for a refusal, and the words of that refusal.
 CASES = [(text, SUMMER, "") for text in (
     "2094-07-14 14:34", "2094-07-14t14:34", "2094-07-14t12:34:00z", "2094-07-14 12:34 utc", "2094/07/14 14:34:00", "20940714T143400",
     "2094-07-14 2:34 pm", "2094-07-14T07:34-05:00", "2094-07-14 07:34:00-05:00", "14 Jul 2094 14:34", "Wed Jul 14 14:34:00 2094",
@@ -37,11 +37,11 @@ CASES = [(text, SUMMER, "") for text in (
     ("2094-07-14 +01:00", "2094-07-13T23:00:00", ""),
     ("2094-10-31 02:30 CET", "2094-10-31T01:30:00", ""),
     ("2094-10-31 02:30 CEST", "2094-10-31T00:30:00", ""),
-    ("2094-10-31 02:30", "2094-10-31T0", "occurs twice"),
-    ("2094-07-14 14:34.56", SUMMER, "fraction of a second"),
-    ("2094-07-14 12:34-13:00", "2094-07-15T01:34:00", "end of a range"),
-    ("2094-07-14 09:00-10:00", "2094-07-14T19:00:00", "end of a range"),
-    ("Mon Jul 14 14:34:00 2094", SUMMER, "another weekday"),
+    ("2094-10-31 02:30", None, "occurs twice"),
+    ("2094-07-14 14:34.56", None, "fraction of a second"),
+    ("2094-07-14 12:34-13:00", None, "end of a range"),
+    ("2094-07-14 09:00-10:00", None, "end of a range"),
+    ("Mon Jul 14 14:34:00 2094", None, "another weekday"),
     ("2094-07-14 12:34 IST", None, "several zones"),
     ("07/04/2094 12:00", None, "day and month"),
     ("2094-02-30 12:00", None, "does not exist"),
@@ -116,7 +116,7 @@ class Times(Case):
         for name, answers in self.answers(["yesterday 23:50", "Yesterday", "1.5h", "10 m", "0.5 hours ago"]):
             self.assertEqual(["oldest moment" in answer for answer in answers], [True] * 5, (name, answers))
 
-    def test_python_warns_of_a_time_that_the_clocks_skip(self):
+    def test_python_refuses_a_time_that_the_clocks_skip(self):
         script = PYTHON.replace("at=at", "at=eval(at)")
         for hour in (2, 3):
             times = [f"'2094-03-28 0{hour}:30'", f"datetime(2094, 3, 28, {hour}, 30)", f"datetime(2094, 3, 28, {hour}, 30, tzinfo=ZoneInfo('{ZONE}'))"]
@@ -129,5 +129,5 @@ class Times(Case):
 
     def test_a_restore_warns_of_a_time_that_is_still_to_come(self):
         offset = f"{datetime.now(ZoneInfo('UTC')).hour * -1 + 11:+03}:00"  # There it is between 11:00 and 12:00.
-        for text, advice in ((f"23:50 {offset}", "did you mean 'yesterday 23:50"), ("2094-07-14", "check its date")):
+        for text, advice in ((f"23:50 {offset}", "write 'yesterday 23:50"), ("2094-07-14", "check its date")):
             self.assertIn(advice, run(program("kvctl"), "restore", self.work, "--at", text, "--dir", self.work + "/restored"))

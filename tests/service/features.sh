@@ -69,7 +69,7 @@ expect 0 ask put timed 1 --ttl 1h
 is_noticed() { ask backup second.kvb 2>warning && grep "the snapshot from a differs from the certified state" warning; }
 await 200 is_noticed
 rm "$liar/lie-images"
-expect 0 ask mput large1 @large large2 @large
+expect 0 ask mput --read-files large1 @large large2 @large
 lease=$(ask session open --ttl 1h)
 expect 0 ask put owned 1 --session "$lease"
 expect 0 ask backup vault.kvb

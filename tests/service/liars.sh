@@ -25,7 +25,7 @@ say "a state that has gone wrong is noticed at the next checkpoint, and made ane
 touch "$liar/lie-state"
 history_grows
 head -c 1000000 /dev/zero >large
-fill() { ask mput 1 @large 2 @large 3 @large; grep -q "damaged or differs from the certified state" "$liar/kvd.log"; }
+fill() { ask mput --read-files 1 @large 2 @large 3 @large; grep -q "damaged or differs from the certified state" "$liar/kvd.log"; }
 await 120 fill
 await 120 test -d "$liar/data/state"
 

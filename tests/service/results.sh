@@ -22,11 +22,11 @@ add_workers 1 1
 kill -STOP "${workers[@]}" # a resend would make their sessions young
 add_workers 33 killed
 { kill -KILL "${workers[@]:2}" && wait "${workers[@]:2}"; } 2>/dev/null
-for _ in "${workers[@]:2}"; do expect 0 ask call '{killed}' give @job; done
+for _ in "${workers[@]:2}"; do expect 0 ask call --read-files '{killed}' give @job; done
 
 say "the first job exceeds the budget, and the second worker waits through the trim"
 for worker in 0 1; do
-    expect 0 ask call "{$worker}" give @job
+    expect 0 ask call --read-files "{$worker}" give @job
     kill -CONT "${workers[worker]}"
     wait "${workers[worker]}" || timed_out "worker $worker got no job"
     expect 0 cmp -n 1000000 job $worker.job

@@ -31,7 +31,7 @@ for group in 0 1 2; do lead $group --to 3; done
 
 say "clients of every kind"
 # shellcheck disable=SC2016 # the inner shell expands it
-background lease kvctl --endpoints "$old" session open --ttl 5s -- \
+background lease kvctl --endpoints "$old" session open --no-strict --ttl 5s -- \
     sh -c 'kvctl --endpoints "$0" put leased 1 --session "$KV_SESSION"; cat' "$old"
 holder=$!
 background watch kvctl --endpoints "$old" watch piped

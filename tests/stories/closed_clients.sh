@@ -11,7 +11,7 @@ backup_is_clean() {
 
 start --nodes 3 --partitions 2
 yes secret-large | head -c 1000000 >"$work/large"
-expect 0 kvctl create large "@$work/large" --on 1
+expect 0 kvctl create --read-files large "@$work/large" --on 1
 expect 0 kvctl create small secret-small --on 2
 client="${KV_CLIENT_BIN:-$KV_BIN}/kvctl"
 for _ in 1 2 3; do expect 0 "$client" txn <<<"get large"; done

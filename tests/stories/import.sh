@@ -11,21 +11,22 @@ wipe() { expect 0 ctl delete --prefix "$1" --atomic; }
 start --nodes 1 --partitions 3
 
 say "any bytes and both kinds of expiry survive the round trip, and no cell is a formula"
-expect 0 ctl mput --literal -- '=1+1' '=cmd()' plus '+1' minus ' -2' at '@x' quote "'=a" zeros 007 empty '' \
+expect 0 ctl mput --literal -- '=1+1' '=cmd()' plus '+1' minus ' -2' debt -500 sum -1+2 at '@x' quote "'=a" zeros 007 empty '' \
     split 'a;=b' text 'a "b", c\d' "'" $'two\r\nlines\t'
 expect 0 ctl put --encoding hex 00ff0a efbbbf80fe
 expect 0 ctl put brief 1 --ttl 1h
 before="$(all)"
 for file in "$work/all.jsonl" "$work/all.csv"; do
     expect 0 ctl export "$file"
-    expect 0 ctl txn <<<$'then\ndelete-range "" ""'
+    expect 0 ctl txn <<<$'then\ndelete-all'
     same "the cluster is empty" 0 "$(ctl scan --count-only)"
     expect 0 ctl import "$file"
-    same "the count" "stored 12 rows, 0 failed" "$out"
+    same "the count" "stored 14 rows, 0 failed" "$out"
     same "the rows of $file" "$before" "$(all)"
     same "the expiry" true "$(ctl export -q --prefix brief | jq '.ttl_ms > 3000000 and .ttl_ms <= 3600000')"
 done
-same "cells that begin a formula" 0 "$(grep -caE "(^|[,;])[\" ]*[-=+@]" "$work/all.csv")"
+same "cells that begin a formula" 0 "$(grep -avE '^"(debt","-500|plus","\+1)",,,,$' "$work/all.csv" | grep -caE "(^|[,;])[\" ]*[-=+@]")"
+expect 0 grep -ax '"debt","-500",,,,' "$work/all.csv"
 dated='{"key":"dated","value":"1","expires_at_ms":4102444800000}'
 expect 0 ctl import - <<<"$dated"
 same "the date" "$dated" "$(ctl export -q --prefix dated)"
@@ -58,13 +59,14 @@ reads "consul kv export" <<<"$consul"
 reads "Consul's API" < <(jq -c 'map({LockIndex: 0, Key: .key, Flags: 7, Value: .value, ModifyIndex: 9})' <<<"$consul")
 has "the warning" "flags are not imported" "$err"
 quoted="$(jq 'map(.flags = "0")' <<<"$consul")"
-expect 0 ctl import - <<<"$quoted"
-has "the warning" "--format consul decodes them" "$err"
+expect 2 ctl import - <<<"$quoted"
+has "the advice" "--format consul to decode them" "$err"
+expect 0 ctl import - --format json <<<"$quoted"
 same "a value beside quoted flags" MDA3 "$(ctl get t:1)"
 reads "quoted flags, decoded" --format consul <<<"$quoted"
 for case in '950.000 1' '5000.000 0' '950.0 0'; do
-    expect 0 ctl import - <<<$'key;value;ttl_ms\nbrief;x;'"${case% *}"
-    same "warnings of a TTL of ${case% *}" "${case#* }" "$(grep -c "separates thousands" <<<"$err")"
+    expect "${case#* }" ctl import - <<<$'key;value;ttl_ms\nbrief;x;'"${case% *}"
+    same "refusals of a TTL of ${case% *}" "${case#* }" "$(grep -c "without the point" <<<"$err")"
 done
 reads "rows with flags" < <(jq 'map(. + {flags: 0})' <<<"$rows")
 reads "one object" < <(jq from_entries <<<"$rows")
@@ -75,14 +77,12 @@ reads "a byte order mark despite --charset" --charset windows-1252 < <(printf '\
 reads "sep= with numbered columns" --key-column 1 --value-column 2 < <(printf 'sep=;\r\nt:1;007\r\nt:2;%s\r\n' "$row")
 reads "a title with a comma" < <(printf 'Keys, by Ann\nkey,value\nt:1,007\nt:2,%s\n' "$row")
 has "the warning" "skipped: 'Keys, by Ann'" "$err"
-reads "a title of names and values" < <(printf 'Author,Ann\n\nkey,value,TTL\nt:1,007,5\nt:2,%s,5\n' "$row")
-has "the warning" "'ttl' is ignored" "$err"
+reads "a title of names and values" --anyway < <(printf 'Author,Ann\n\nkey,value,TTL\nt:1,007,5\nt:2,%s,5\n' "$row")
 reads "such a title directly above the header" < <(printf 'Author,Ann\nDate,today\nkey,value\nt:1,007\nt:2,%s\n' "$row")
 has "the warning" "skipped: 'Date,today'" "$err"
 reads "a title that no sorting has put there" < <(printf 'source,crm\nkey,value\nt:1,007\nt:2,%s\n' "$row")
 reads "a long title" < <(seq -f 'Note %g,text' 12 && printf ',\nkey,value\nt:1,007\nt:2,%s\n' "$row")
-reads "rows of different lengths" --key-column 1 --value-column 2 < <(printf 't:1,007,note\nt:2,%s\n' "$row")
-has "the warning" "first line 1: 't:1,007,note'" "$err"
+reads "rows of different lengths" --anyway --key-column 1 --value-column 2 < <(printf 't:1,007,note\nt:2,%s\n' "$row")
 reads "etcdctl through jq -S" < <(jq -S '{header: {cluster_id: 1}, kvs: map(map_values(@base64)), count: 2}' <<<"$rows")
 for value in $'if x:\n\treturn' $'one line\nthe next\thas a tab' $'say "a"\nb\tc'; do
     expect 0 ctl import - <<<$'key\tvalue\nlines\t"'"${value//\"/\"\"}"'"'
@@ -117,7 +117,7 @@ for line in b,1,000 'b,[1,2]' 'b, hello, world'; do
     refuses 1 "line 1: its value seems to go on" --key-column 1 --value-column 2 <<<"$line"$'\nc,2'
 done
 refuses 1 "line 1: its value seems to go on" --key-column 1 --value-column 2 <<<'b,hello, world'
-refuses 0 "line 1 looks like a title" --key-column 1 --value-column 2 <<<$'My keys,\nb,1'
+refuses 2 "line 1 looks like a title" --key-column 1 --value-column 2 <<<$'My keys,\nb,1'
 inches=$'key\tvalue\nq:1\t"wide\nq:2\t2\nq:3\t27"\n'
 refuses 1 "line 2: a quote opens a cell that seems to hold further rows" <<<"$inches"
 refuses 1 "seems to hold further rows" <<<$'key\tvalue\n"a\t1\nb"\t2'
@@ -131,7 +131,11 @@ refuses 2 'its field "result" may hold the rows' < <(ctl scan --prefix q: -o jso
 refuses 0 "stay in base64" --format json <<<"$consul"
 refuses 2 "it is empty" --format etcd </dev/null
 refuses 0 "it has no rows" </dev/null
-refuses 0 "expires_at_ms has passed" <<<'{"key":"a","value":"1","expires_at_ms":4102444800}'
+refuses 0 "expires_at_ms has passed" <<<'{"key":"a","value":"1","expires_at_ms":1000000000000}'
+for field in '"expires_at_ms":4102444800' '"ttl":60' '"deleted":true' '"db":3'; do
+    expect 1 ctl import - <<<'{"key":"n","value":"2",'"$field}"
+    same "the live key after $field" 1.50 "$(ctl get n)"
+done
 refuses 1 "--charset windows-1252" <<<$'key,value\na,\xe9'
 refuses 2 "is unknown" --charset klingon <<<'key,value'
 
@@ -142,9 +146,9 @@ refuses 2 "tar archive" < <(tar -czf - -C "$work" all.csv)
 expect 0 ctl backup "$work/backup"
 refuses 2 "kvctl restore" <"$work/backup"
 for name in all.tsv all.csv.gz; do
-    expect 0 ctl export --prefix q: "$work/$name"
-    has "the warning" "it will hold JSON lines" "$err"
-    same "the rows of $name" 3 "$(jq -s length "$work/$name")"
+    expect 2 ctl export --prefix q: "$work/$name"
+    has "the cause" "it would hold JSON lines" "$err"
+    expect 1 test -e "$work/$name"
 done
 
 say "a row that is not stored is named by its line, and the others are stored"

@@ -7,24 +7,25 @@ put() { printf '{"op":"put","key":"%s","value":"v"%s}' "$1" "${2:-}"; }
 
 say "pipe counts the lines that failed"
 { put a && printf '\n\n' && put "$(printf '%0481d' 0)" && printf '\nnonsense\n'; } >"$work/lines"
-expect 0 kvctl pipe <"$work/lines"
+expect 0 kvctl pipe --no-strict <"$work/lines"
+expect 1 kvctl pipe <"$work/lines"
 has "too long" "1 line failed with TOO_LARGE (line 3)" "$err"
 has "no JSON" "1 line failed with BAD_REQUEST (line 4)" "$err"
-expect 1 kvctl pipe --strict < <(head -n 3 "$work/lines")
-expect 0 kvctl pipe --strict <<<'{"op":"put_if_absent","key":"a","value":"1"}
+expect 1 kvctl pipe < <(head -n 3 "$work/lines")
+expect 0 kvctl pipe <<<'{"op":"put_if_absent","key":"a","value":"1"}
 {"op":"cas","key":"a","expect":"x","value":"1"}
 {"op":"delete","keys":["a","none"]}'
 same "answers are no failures" "" "$err"
-expect 1 kvctl pipe --strict <"$work"
+expect 1 kvctl pipe <"$work"
 has "a directory" "cannot be read" "$err"
 
 say "it takes arrays of lines and whole reals, and names other forms"
-expect 0 kvctl pipe --strict < <(printf '[\r\n  %s,\r\n  %s\r\n]\r\n' "$(put r1 ',"ttl":3600.0')" "$(put r2)")
+expect 0 kvctl pipe < <(printf '[\r\n  %s,\r\n  %s\r\n]\r\n' "$(put r1 ',"ttl":3600.0')" "$(put r2)")
 same "rows" "r1 v r2 v" "$(kvctl scan --prefix r | xargs)"
-expect 1 kvctl pipe --strict <<<"$(put r3 ',"ttl":1.5')"
-expect 0 kvctl pipe <<<"[$(put r3),$(put r4)]"
+expect 1 kvctl pipe <<<"$(put r3 ',"ttl":1.5')"
+expect 1 kvctl pipe <<<"[$(put r3),$(put r4)]"
 has "array" "jq -c" "$err"
-expect 0 kvctl pipe < <(printf '%s\r' "$(put r3)" "$(put r4)")
+expect 1 kvctl pipe < <(printf '%s\r' "$(put r3)" "$(put r4)")
 has "CR" "not CR alone" "$err"
 expect 2 kvctl txn < <(printf 'put a 1 # first\rput b 2\n')
 has "txn" "line ends are mixed" "$err"
@@ -37,7 +38,7 @@ for command in "move k --to 1" "move k l --to 2" "ttl k"; do
     expect_soon 4 "'k' has been locked" kvctl $command --timeout 500ms
 done
 briefly() { kvctl pipe --timeout 500ms <<<"$1"; }
-expect_soon 0 "1 line failed with LOCKED (line 1): 'k' has been locked" briefly '{"op":"get","key":"k"}'
+expect_soon 1 "1 line failed with LOCKED (line 1): 'k' has been locked" briefly '{"op":"get","key":"k"}'
 write_names_lock() { exits 6 briefly "$(put k)" >"$work/write" && grep "'k' has been locked" "$work/write"; }
 await 60 write_names_lock
 expect 0 kvctl unlock "$token"
@@ -91,7 +92,6 @@ has "a service" "service.yaml:5: this line has a no-break" "$err"
 
 say "with the cluster down, every line is counted"
 expect 0 kvctl cluster stop
-expect 0 kvctl pipe --timeout 200ms < <(for i in {1..7}; do put "$i" && echo; done)
+expect 1 kvctl pipe --timeout 200ms < <(for i in {1..7}; do put "$i" && echo; done)
 has "down" "7 lines failed with UNAVAILABLE (lines 1, 2, 3, 4, 5, ...)" "$err"
-expect 1 kvctl pipe --timeout 200ms --strict < <(put a)
 done_

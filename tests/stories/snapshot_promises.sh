@@ -26,7 +26,7 @@ expect_soon 5 "$needs" txn_soon 'delete-range a b'
 expect_soon 5 "$needs" begin_soon 'scan a b' commit
 expect_soon 5 "$needs" begin_soon 'delete-range a b' commit
 json_soon() { kvctl pipe <<<'{"op":"txn","ops":[["delete-range","a","b"]],"timeout_ms":300}'; }
-expect_soon 0 "$needs" json_soon
+expect_soon 1 "$needs" json_soon
 
 # Snapshots need no level, so these checks run while the HTTP request waits for its timeout.
 say "no snapshot has an expired key and its successor, and a read keeps all partitions' parts alive"
@@ -56,19 +56,25 @@ with_phantom() {
 }
 expect 4 with_phantom
 
-say "a range delete without bounds warns, and still runs in a script"
+say "a range delete without bounds is refused, and delete-all deletes all keys"
+expect 0 ctl put log1 1
+expect 2 ctl txn <<<'delete-range "" ""'
+has "the advice" "write delete-all" "$err"
+expect 2 ctl begin < <(lines 'delete-range "" ""' commit)
+expect 1 ctl pipe <<<'{"op":"txn","ops":[["delete-range","",""]]}'
+expect 2 ctl txn <<<'delete-all log'
+expect 1 ctl pipe <<<'{"op":"txn","ops":[["delete-all","log"]]}'
+expect 0 ctl get log1
 for command in txn begin pipe; do
     expect 0 ctl put log1 1
     case $command in
-        txn) expect 0 ctl txn -q <<<'delete-range "" ""' ;;
-        begin) expect 0 ctl begin < <(lines 'delete-range "" ""' commit) ;;
-        pipe) expect 0 ctl pipe <<<'{"op":"txn","ops":[["delete-range","",""]]}' ;;
+        txn) expect 0 ctl txn -q <<<'delete-all' ;;
+        begin) expect 0 ctl begin < <(lines 'delete-all' commit) ;;
+        pipe) expect 0 ctl pipe <<<'{"op":"txn","ops":[["delete-all"]]}' ;;
     esac
-    has "the warning" "$command: delete-range with two empty bounds deletes all keys" "$err"
     same "the keys after $command" "" "$(keys)"
 done
 expect 0 ctl txn < <(lines 'delete-range log ""' 'put log4 4')
-same "a warning with one bound" "" "$err"
 
 say "cursors page through the longest keys"
 expect 0 story_snapshot_reader "$node" pages

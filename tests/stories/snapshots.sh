@@ -104,7 +104,9 @@ gives "$(ctl delete --prefix a: --atomic)" "deleted 3 keys" "a small delete"
 has_lines() { [ "$(grep -c "$1" "$work/$2")" = 3 ]; }
 await 60 has_lines deleted listed
 await 60 has_lines deleted events
-await 60 has_lines '"gap"' big
+# The rows after the last gap are all that a reader may keep.
+lists_again() { [ "$(jq -s 'map(.event) | .[rindex("gap") // length:] | select(index("listed")) | map(select(. == "row")) | length' "$work/big")" = "$1" ]; }
+await 60 lists_again "$(ctl scan --prefix big: --count-only)"
 gives "$(head -4 "$work/listed" | cut -f1,3,5 | joined)" "row=a:0=new row=a:1=new row=a:3=three listed " "the listing"
 gives "$(grep -c gap "$work/listed.err")" 0 "gaps of another prefix"
 gives "$(grep -m4 -o '^id\|"row"' "$work/events" | joined)" '"row" "row" "row" id ' "ids begin after the rows"

@@ -193,7 +193,7 @@ say "an older cluster refuses the call and the file"
 KV_LEVEL_MAX=37 start --nodes 1 --partitions 2
 use_procedures examples
 expect 3 call '{a}' transfer 'ann bob 1' --borrow '{b}bob'; has "the call" "feature level 38" "$err"
-expect 0 kvctl pipe <<<"{\"op\":\"call\",$request,\"borrow\":[\"{b}bob\"]}"
+expect 1 kvctl pipe <<<"{\"op\":\"call\",$request,\"borrow\":[\"{b}bob\"]}"
 has "the pipe's reason" "feature level 38" "$(jq -r .text <<<"$out")"
 install -t "$KV_CLUSTER/procedures" "$KV_BIN/procedures/borrowing.so"
 expect 4 kvctl procedures use borrowing; has "the file" "feature level 38" "$err"

@@ -34,7 +34,7 @@ expect 0 kvctl where -q a; has "where" "$out" "1 2"
 
 say "values are exact: stdin, files, empty, binary"
 head -c 100000 /dev/urandom >"$work/bytes"
-expect 0 kvctl put blob "@$work/bytes"
+expect 0 kvctl put --read-files blob "@$work/bytes"
 kvctl get --raw blob | cmp -s - "$work/bytes" || complain "the bytes of a file came back different"
 kvctl put -q blob2 - <"$work/bytes" && kvctl get --raw blob2 | cmp -s - "$work/bytes" ||
     complain "the bytes of stdin came back different"
@@ -58,7 +58,7 @@ expect 0 kvctl put big 9223372036854775807
 expect 8 kvctl incr big
 expect 8 kvctl put "$(head -c 481 /dev/zero | tr '\0' k)" 1
 head -c 1048577 /dev/zero >"$work/large"
-expect 8 kvctl put large "@$work/large"
+expect 8 kvctl put --read-files large "@$work/large"
 expect 0 kvctl get big; same "after overflow" "9223372036854775807" "$out"
 
 say "keys of one command may be of one partition or of several"

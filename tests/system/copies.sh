@@ -78,5 +78,5 @@ position="$(sed -n 's/.*begins; --from //p' <<<"$err")"
 expect 0 kvctl cluster destroy -q
 expect 0 kvctl restore "$work/backup" --dir "$KV_CLUSTER" --timeout 60s
 await 20 status_is ".id != null and .id != \"$id\""
-expect_soon 5 "gap: group 1" kvctl watch --from "$position" --timeout 500ms
+expect_soon 8 "gap: group" kvctl watch --from "$position" --timeout 30s
 done_

@@ -137,7 +137,7 @@ check_page() {
 
 command="" wanted="" code=0 said_before=""
 for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/*.md "$root/README.md"; do
-    expect 0 kvctl txn --timeout 60s <<<$'then\ndelete-range "" ""'
+    expect 0 kvctl txn --timeout 60s <<<$'then\ndelete-all'
     log_in_for "$page"
     check_page "$page"
     for program in $(kvctl procedures list -o json --timeout 60s | jq -r '.programs[].name'); do

@@ -11,7 +11,7 @@ put_all() { kvctl mput $(seq -f "$1%g v" "$2") "${@:3}"; }
 start
 expect 0 put_all k 900
 head -c 1048576 /dev/urandom >"$work/large"
-for i in $(seq 12); do expect 0 kvctl put "large$i" "@$work/large"; done
+for i in $(seq 12); do expect 0 kvctl put --read-files "large$i" "@$work/large"; done
 home="$(kvctl where -q k1)"
 expect 0 kvctl move k1 --to $((3 - home))
 session="$(kvctl session open --ttl 1h)"

@@ -34,7 +34,7 @@ has "the prefix" "'a/'" "$err"
 refused kvctl mput a/1 2 b/1 2
 refused kvctl create a/3 1 --on 2
 refused kvctl delete a/1
-refused kvctl delete --prefix a --atomic
+refused kvctl delete --prefix a --atomic --skip-databases
 has "Redis" "NOPERM" "$(redis set a/1 2)"
 has "another database" "is frozen" "$(redis -n 5 del a/1)"
 has "a script" "is frozen" "$(redis eval 'return redis.call("lpop", "a/list")' 0)"
@@ -102,7 +102,7 @@ expect 8 kvctl freeze "$(printf %0129d 0)"
 
 say "the example script freezes a tenant above its quota, and thaws only its own prefixes"
 head -c 300000 /dev/zero >"$work/large"
-for tenant in big rich held; do expect 0 kvctl put "t/$tenant/1" "@$work/large"; done
+for tenant in big rich held; do expect 0 kvctl put --read-files "t/$tenant/1" "@$work/large"; done
 expect 0 kvctl freeze t/held/ --allow-deletes
 expect 0 "$quota" "$work/frozen.json" 0.2 rich/=1 --under t/
 same "above the quota" 'frozen "t/big/"' "$out"
@@ -112,7 +112,7 @@ expect 0 "$quota" "$work/frozen.json" 0.2 rich/=1 --under t/
 same "below the quota" 'thawed "t/big/"' "$out"
 expect 0 kvctl put t/big/2 1
 refused kvctl put t/held/2 1
-expect 0 kvctl mput "t/$(printf %0140d 0)/1" "@$work/large" t/big/1 "@$work/large"
+expect 0 kvctl mput --read-files "t/$(printf %0140d 0)/1" "@$work/large" t/big/1 "@$work/large"
 expect 1 "$quota" "$work/frozen.json" 0.2 t/rich/=1 --under t/
 same "beside a name that is too long" 'frozen "t/big/"' "$(grep -v '^failed' <<<"$out")"
 expect 0 kvctl freeze t/big/ --off

@@ -11,32 +11,17 @@ expect 0 kvctl move --tag '{b}' --to 2 --timeout 60s
 expect 0 kvctl mput '{a}k' 1 '{b}k' 1
 expect 0 kvctl put --encoding escape '\x00kvgate\x00D\x01{a}k' 'in database 1'
 expect 0 kvctl export --prefix '{a}' "$work/nightly"
-expect 0 kvctl export --prefix '{a}' "$work/nightly"
 whole="$(cat "$work/nightly")"
 has "a whole export" "in database 1" "$whole"
 expect 0 kvctl cluster kill "$stopped"
 
-say "the export of a tag needs only its partition"
-expect_soon 0 '"key":"{a}k"' kvctl export --prefix '{a}' --timeout 1s
-has "the warning" "databases 1 to 15 are left out" "$err"
-expect 0 kvctl export --prefix '{a}' --timeout 1s -o json "$work/rows.json"
-has "a script can tell" '"lacks_databases":true' "$out"
+say "the export or deletion of a tag needs only its partition, if it may skip the databases"
+expect_soon 5 "add --skip-databases" kvctl export --prefix '{a}' --timeout 1s "$work/nightly"
+same "the earlier file" "$whole" "$(cat "$work/nightly")"
+expect_soon 0 '"key":"{a}k"' kvctl export --prefix '{a}' --skip-databases --timeout 1s
 expect 5 kvctl export --prefix '{b}' --timeout 1s
-
-say "an export with gaps destroys no whole one"
-export_tag() { expect_soon 0 '"rows":1' kvctl export --prefix '{a}' --timeout 1s -o json "$@"; }
-same "kept files" "" "$(find "$work" -name '*.kept-*')"
-export_tag "$work/nightly"
-has "the warning" "kept as $(realpath "$work")/nightly.kept-1" "$err"
-same "the kept file" "$whole" "$(cat "$(jq -r .kept <<<"$out")")"
-echo "a newer whole one" >"$work/nightly"
-ln -s nightly "$work/link"
-export_tag "$work/link"
-export_tag "$work/nightly"
-same "both kept files" "$whole"$'\na newer whole one' "$(cat "$work"/nightly.kept-[12])"
-if python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.test", b"")' "$work/rows.json" 2>/dev/null; then
-    same "files with gaps do not pile up" 2 "$(find "$work" -name '*.kept-*' | wc -l)"
-fi
+expect_soon 5 "add --skip-databases" kvctl delete --prefix '{a}' --timeout 1s
+expect_soon 0 "would delete 1 key" kvctl delete --prefix '{a}' --skip-databases --dry-run --timeout 1s
 
 say "a freeze stands, and the partition follows it when it returns"
 expect_soon 5 "the setting stands, but partition 2" kvctl freeze '{' --timeout 1s

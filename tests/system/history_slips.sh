@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A slip does not silently cost the way back, and a command on a prefix says what it leaves out.
+# A slip does not silently cost the way back, and a command on a prefix leaves nothing out unasked.
 # shellcheck disable=SC2317 # expect calls the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -12,18 +12,24 @@ TZ=Europe/Berln start --secure --nodes 1 --partitions 2
 redis_port="$(sed -n 's/^redis .*://p' "$work/out")"
 http="$(sed -n 's/^http //p' "$work/out")"
 
-say "a pattern, a lower limit and an unknown zone get a warning"
-expect 0 kvctl keep-history 'cfg/*' --for 7d
-has "the pattern" "not a pattern" "$err"
-expect 0 kvctl keep-history 'cfg/*' --for 7m
-has "the earlier limit" "were 7d" "$err"
-expect 0 kvctl keep-history 'cfg/*' --off
+say "a pattern, a lower limit and an unknown zone are refused"
+for command in "keep-history --for 7d" freeze "delete --prefix" "export --prefix" "watch keep-previous"; do
+    # shellcheck disable=SC2086 # words are wanted
+    expect 2 kvctl $command 'cfg/*'
+    has "$command" "not a pattern" "$err"
+done
+expect 0 kvctl keep-history 'cfg/*' --literal --for 7d
+expect 2 kvctl keep-history 'cfg/*' --literal --for 7m
+has "the earlier limit" "are 7d" "$err"
+expect 0 kvctl keep-history 'cfg/*' --literal --for 7m --yes
+expect 0 kvctl keep-history 'cfg/*' --literal --off
 expect 0 kvctl keep-history '' --for 7d
 oldest="${out##* }"
-TZ=Europe/Berln expect 0 kvctl history app/a --since "${oldest%Z}"
+TZ=Europe/Berln expect 2 kvctl history app/a --since "${oldest%Z}"
 has "the zone" "TZ names no zone" "$err"
 expect 0 curl -si --noproxy '*' -u "gate:$(cat "$KV_CLUSTER/gate/password")" "$http/v1/history?key=a&since=${oldest%Z}"
-has "the gateway's zone" "Kv-Warning: TZ" "$out"
+has "the gateway's zone" "TZ names no zone" "$out"
+has "its status" "400 Bad Request" "$out"
 
 say "a tenant sees its pages, its history and the transactions that it cuts"
 expect 0 kvctl keygen user ann
@@ -33,16 +39,28 @@ expect 0 redis hset app/hash "${fields[@]}"
 same "its bytes" "$(kvctl du -q app/)" "$(as_ann kvctl du -q app/)"
 has "its history" "kept for 7d" "$(as_ann kvctl keep-history)"
 expect 0 kvctl mput app/a 1 app/b 1
-expect 4 as_ann kvctl undo app/a --whole --yes
+expect 4 as_ann kvctl undo app/a --yes
 
-say "other Redis databases are named, and left alone"
+say "other Redis databases must be included or left on purpose"
 expect 0 redis -n 3 set app/x 1
 expect 0 redis -n 4 set app/y 1
 expect 0 redis -n 15 set app/x 1
 expect 0 redis -n 15 del app/x
-expect_soon 0 "databases 3, 15;" kvctl undo --prefix app/x --since "$oldest" --yes
-expect_soon 0 "database 3;" as_ann kvctl delete --prefix app/x
+expect 0 kvctl put app/x 1
+expect 2 kvctl undo --prefix app/x --since "$oldest" --yes
+has "undo" "databases 3, 15," "$err"
+expect 2 as_ann kvctl delete --prefix app/x
+has "delete" "database 3," "$err"
+same "nothing is deleted" 1 "$(kvctl get app/x)"
+expect 0 as_ann kvctl delete --prefix app/x --skip-databases
+expect 0 kvctl undo --prefix app/x --since "$oldest" --yes --skip-databases
 same "the key" 1 "$(redis -n 3 get app/x)"
+for how in --quiet --atomic; do
+    for database in 0 3 15; do expect 0 redis -n "$database" set app/x 1; done
+    expect 0 as_ann kvctl delete --prefix app/x --with-databases "$how" -o json
+    has "the count with $how" '"deleted":3' "$out"
+    same "what is left" "0 1" "$(redis -n 15 exists app/x) $(redis -n 4 exists app/y)"
+done
 
 say "--keep neither counts nor deletes a compressed backup"
 expect 0 kvctl backup "$work/series/" --keep 2 --timeout 60s

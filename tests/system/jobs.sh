@@ -49,9 +49,19 @@ say "a finished job's daemon stays"
 expect 0 kvctl lock c --strict -- sh -c "tail --pid=$$ -f /dev/null & echo \$! >daemon"
 expect 0 kill "$(cat daemon)"
 
-say "--strict needs no answer, and kills what ignores SIGTERM"
+say "only a job has a TTL of 30 s"
+left_ms() { kvctl locks | awk -v key="$1" '$1 == key { print $NF + 0 }'; }
+export -f left_ms
+expect 0 kvctl lock e -- bash -c 'left_ms e'
+((out > 10000 && out <= 30000)) || complain "a job's lock has $out ms left"
+expect 0 kvctl session open -- kvctl session list -o json
+same "a job's lease" true "$(jq 'any(.left_ms > 10000)' <<<"$out")"
+expect 0 kvctl lock f
+(("$(left_ms f)" <= 10000)) || complain "a lock without a job has a job's TTL"
+
+say "the end of a job needs no answer, and kills what ignores SIGTERM"
 cut_off() {
-    begin kvctl lock d --strict --ttl 4s -- sh job env --ignore-signal=TERM
+    begin kvctl lock d --ttl 4s -- sh job env --ignore-signal=TERM
     local began
     began="$(now_ms)"
     expect 0 kvctl cluster pause 1

@@ -137,7 +137,7 @@ no_sessions() { kvctl session list -o json | jq -e 'all(.[]; .kind == "client")'
 await 30 no_sessions
 
 say "killed leaders do not end sessions, nor does time stand still for what is to go"
-kvctl session open --ttl 6s -- sh -c "kvctl put l1 v --session \$KV_SESSION && kvctl put l2 v --session \$KV_SESSION; touch $work/lasts; while [ -e $work/lasts ]; do sleep 0.05; done" &
+kvctl session open --no-strict --ttl 6s -- sh -c "kvctl put l1 v --session \$KV_SESSION && kvctl put l2 v --session \$KV_SESSION; touch $work/lasts; while [ -e $work/lasts ]; do sleep 0.05; done" &
 owner=$!
 await 30 test -f "$work/lasts"
 expect 0 kvctl put l3 v --ttl 6s

@@ -25,7 +25,8 @@ def must(line, **variables):
 
 def start(directory, options=""):
     unittest.addModuleCleanup(run, f"kvctl cluster destroy --dir {directory}")
-    must(f"kvctl cluster start --dir {directory} --nodes 1 --timeout {PATIENCE_S}s {options}")
+    nodes = "" if "--nodes" in options else "--nodes 1"
+    must(f"kvctl cluster start --dir {directory} {nodes} --timeout {PATIENCE_S}s {options}")
 
 
 def set_up(options=""):

@@ -98,8 +98,8 @@ same "SIGTERM has reached the command" 143 $?
 expect 0 kvctl get d
 same "what was in the way of the lock was not written" 1 "$out"
 
-say "a cluster that is away for longer than the ttl takes no lock from its holder"
-kvctl lock g --ttl 3s -- sh -c "while ! [ -e $work/back ]; do sleep 0.05; done; kvctl put g mine" &
+say "with --no-strict, a cluster that is away for longer than the ttl takes no lock from its holder"
+kvctl lock g --no-strict --ttl 3s -- sh -c "while ! [ -e $work/back ]; do sleep 0.05; done; kvctl put g mine" &
 holder=$!
 await 30 held g
 expect 0 kvctl cluster pause 1 2 3
@@ -224,7 +224,7 @@ if [ -n "$shim" ]; then
     [ -z "${KV_SECURE:-}" ] || far=31536000 # certificates end sooner
     for jump in 3600 0 $far 0; do
         key="w$jump"
-        kvctl lock "$key" --ttl 4s -- sh -c "\"\$@\"; sleep 1.5; kvctl put $key mine; echo \$? >$work/code" - "${stays[@]}" &
+        kvctl lock "$key" --no-strict --ttl 4s -- sh -c "\"\$@\"; sleep 1.5; kvctl put $key mine; echo \$? >$work/code" - "${stays[@]}" &
         holder=$!
         await 30 held "$key"
         write_clock "$jump"

@@ -3,10 +3,9 @@
 source "$(dirname "$0")/lib.sh"
 start
 
-# one REQUEST: the answer to one line.
+# one REQUEST [CODE]: the answer to one line.
 one() {
-    checks=$((checks + 1))
-    out="$(kvctl pipe <<<"$1")" || complain "kvctl pipe ended with $? for $1"
+    expect "${2:-0}" kvctl pipe <<<"$1"
 }
 # field EXPECTED FILTER: of the last answer.
 field() { same "$2 of $out" "$1" "$(jq -c "$2" <<<"$out")"; }
@@ -26,10 +25,10 @@ one '{"id":8,"op":"put_if_absent","key":"new","value":"9"}'; field '["ok",true]'
 one '{"id":9,"op":"delete","key":"new"}'; field '["ok",true]' '[.status,.result]'
 one '{"id":10,"op":"delete","key":"new"}'; field '["failed","NOT_FOUND"]' '[.status,.error]'
 one '{"id":11,"op":"append","key":"a","value":"x"}'; field '["ok",true]' '[.status,.result]'
-one '{"id":12,"op":"incr","key":"a","by":1}'; field '["failed","NOT_A_NUMBER"]' '[.status,.error]'
+one '{"id":12,"op":"incr","key":"a","by":1}' 1; field '["failed","NOT_A_NUMBER"]' '[.status,.error]'
 one '{"id":13,"op":"incr","key":"n","by":9223372036854775807}'
 has "64 bits are exact" '"result":9223372036854775807,' "$out"
-one '{"id":14,"op":"incr","key":"n","by":1}'; field '["failed","OVERFLOW"]' '[.status,.error]'
+one '{"id":14,"op":"incr","key":"n","by":1}' 1; field '["failed","OVERFLOW"]' '[.status,.error]'
 one '{"id":15,"op":"mput","pairs":{"m":"1"}}'; field '["ok",true]' '[.status,.result]'
 one '{"id":16,"op":"mput","pairs":[["m","2"]]}'; field '["ok",true]' '[.status,.result]'
 one '{"id":17,"op":"mget","keys":["m"]}'; field '["ok",["2"]]' '[.status,.result]'
@@ -44,7 +43,7 @@ printf '%s\n' 'garbage' '{' '[]' '{"id":1}' '{"id":2,"op":"frob"}' '{"id":3,"op"
     '{"id":4,"op":"get","key":""}' '{"id":5,"op":"mget","keys":[]}' '' \
     '{"id":6,"op":"put","key":"a","value":7}' "$(printf '[%.0s' {1..5000})" \
     '{"id":7,"op":"get","key":"m"}' >"$work/bad"
-expect 0 kvctl pipe <"$work/bad"
+expect 1 kvctl pipe <"$work/bad"
 same "one answer for each line but the empty one" 11 "$(wc -l <<<"$out")"
 same "one of them is ok" 1 "$(jq -c 'select(.status=="ok")' <<<"$out" | wc -l)"
 same "the others are failed" 10 "$(jq -c 'select(.status=="failed")' <<<"$out" | wc -l)"

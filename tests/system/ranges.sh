@@ -30,7 +30,7 @@ same "binary and longest keys" "1 1 1 1" "$(follow --prefix b --limit 1 | xargs)
 
 say "pages that end by their bytes"
 head -c 700000 /dev/zero | tr '\0' x >"$work/large"
-for i in $(seq 8); do expect 0 kvctl put "large$i" "@$work/large"; done
+for i in $(seq 8); do expect 0 kvctl put --read-files "large$i" "@$work/large"; done
 same "rows" 8 "$(follow --prefix large)"
 
 say "delete --prefix"

@@ -8,8 +8,9 @@ start --nodes 1 --partitions 1
 node="$(status_of '.nodes[0].endpoint')"
 
 say "arguments"
-expect 0 kvctl lock nightly ./job.sh; has "a path" "nothing is run" "$err"
-expect 0 kvctl lock weekly sleep 1; has "a program" "nothing is run" "$err"
+expect 2 kvctl lock nightly ./job.sh; has "a path" "put -- before it" "$err"
+expect 2 kvctl lock weekly sleep 1; has "a program" "'sleep' looks like a command" "$err"
+expect 0 kvctl lock weekly sleep --literal --no-wait
 expect 0 kvctl lock key:a key/b; same "two keys" "" "$err"
 expect 0 kvctl mput celsius -3.5 small -.1e-3
 expect 2 kvctl put k -xyz; has "the word" "'-xyz'" "$err"

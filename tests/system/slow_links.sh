@@ -18,17 +18,17 @@ carries() {
 }
 get_whole() { kvctl get large --raw --timeout 60s | cmp - "$work/value"; }
 all_have() { [ "$(kvctl status -o json | jq -c '[.groups[1].members[].keys]')" = "[1,1,1]" ]; }
-put_everywhere() { kvctl put large "@$work/value" --timeout 60s && await 30 all_have; }
+put_everywhere() { kvctl put --read-files large "@$work/value" --timeout 60s && await 30 all_have; }
 
 say "a client at 2 Mbit/s"
 start --nodes 1 --partitions 1
 rate 2mbit
-carries 1 kvctl put large "@$work/value" --timeout 60s
+carries 1 kvctl put --read-files large "@$work/value" --timeout 60s
 rate 4mbit
 carries 1 get_whole
 rate 1mbit
 began="$(now_ms)"
-expect 6 kvctl put large "@$work/value" --timeout 1s
+expect 6 kvctl put --read-files large "@$work/value" --timeout 1s
 ! is_timed || same "ends soon behind its deadline" 1 $(($(now_ms) - began < 6000)) # the value would take 8 s
 rate 1gbit
 

@@ -72,7 +72,6 @@ QUESTIONS = {
     "keep-history h/ --off": 1,
     "keep-history h/ --for 1s": 1,
     "undo h/k": 1,
-    "txn delete-all": 1,
 }
 
 # This many rows overfill a pipe, so their reader has begun once they are written.
@@ -139,11 +138,12 @@ class Rules(unittest.TestCase):
     def test_a_row_says_whether_its_command_writes_and_has_a_table(self):
         for row, case in cases("written", "read", "listed", variants=[""]):
             with self.subTest(case.line):
-                done = self.exits(0, case.run("-o table"))
+                if not row["has_table"]:
+                    self.assertIn("has no table", self.exits(2, case.run("-o table")).stderr)
+                done = self.exits(0, case.run("-o table" if row["has_table"] else ""))
                 self.assertEqual(case.has_written(), row["keys"] == "written")
                 has_heading = re.search(r"^[A-Z]{3,}(  |$)", done.stdout, re.M) is not None
                 self.assertEqual(has_heading, row["has_table"], done)
-                self.assertEqual("has no table" in done.stderr, not has_heading)
 
     def test_a_job_whose_lock_has_ended_writes_nothing(self):
         for _, case in cases("written"):
@@ -194,7 +194,6 @@ class Rules(unittest.TestCase):
                     self.assertIn("empty", done.stderr)
 
     def test_a_typed_command_asks_before_a_step_that_cannot_be_undone(self):
-        pathlib.Path("delete-all").write_text("delete-range '' ''\n")
         must("kvctl keep-history h/ --for 1h && kvctl put h/k 1", KV_CLUSTER="other")
         for line, code in QUESTIONS.items():
             words = ["KV_CLUSTER=other", "kvctl", *line.split()]
@@ -286,7 +285,7 @@ class Rules(unittest.TestCase):
                              ("", dict(op="mput", pairs={"own": "1", "own2": "1"})),
                              ("--shared", dict(op="put", key="own", value="1"))):
             with self.subTest(fields):
-                answer = must(f"kvctl lock own {mode} -- kvctl pipe {as_input(**fields)}")
+                answer = self.exits(1, run(f"kvctl lock own {mode} -- kvctl pipe {as_input(**fields)}")).stdout
                 self.assertEqual(json.loads(answer)["error"], "LOCKED")
                 self.exits(3, run("kvctl get own"))
 

@@ -32,7 +32,7 @@ limit() {
 }
 has_carried() { [ "$(tc -s qdisc show dev lo | awk '$1 == "Sent" { last = $2 } END { print last }')" -gt "$1" ]; }
 fill() {
-    while [ -d "$KV_CLUSTER" ]; do kvctl put '{b}large' "@$work/value" --endpoints "$endpoints" -q; sleep 0.5; done &
+    while [ -d "$KV_CLUSTER" ]; do kvctl put --read-files '{b}large' "@$work/value" --endpoints "$endpoints" -q; sleep 0.5; done &
     await 60 has_carried 700000
 }
 # A node with a damaged row restarts, and may win the election itself.
@@ -62,7 +62,7 @@ endpoints=$(status_of '.nodes[0].endpoint')
 candidacies() { grep -c 'is a candidate' "$KV_CLUSTER/node-3/log"; }
 before=$(candidacies)
 limit 1mbit
-for group in {1..6}; do kvctl put "{t$group}large" "@$work/part" --endpoints "$endpoints" -q & done
+for group in {1..6}; do kvctl put --read-files "{t$group}large" "@$work/part" --endpoints "$endpoints" -q & done
 await 60 has_carried 1000000
 same "candidacies of node 3" "$before" "$(candidacies)"
 wait
@@ -71,7 +71,7 @@ kvctl cluster destroy -q
 say "the leader hangs in the middle of a large value"
 open 2
 limit 1mbit
-expect 0 kvctl put '{a}large' "@$work/value" --endpoints "$endpoints"
+expect 0 kvctl put --read-files '{a}large' "@$work/value" --endpoints "$endpoints"
 await 60 has_carried 100000
 is_replaced_within 2600 kvctl cluster pause 1 -q
 

@@ -25,12 +25,12 @@ expect 0 kvctl txn < <(printf 'put a 1 # first\rget a\r'); has "CR alone" $'a\t1
 expect 2 kvctl txn < <(printf '\xff\xfep\0u'); has "cut off" UTF-16 "$err"
 expect 1 kvctl pipe < <(printf '\xff\xfe\0\xdc{\0'); has "broken" UTF-16 "$err"
 
-say "pipe names the fields that it ignores, and knows ttl"
+say "pipe refuses a line with an unknown field, and knows ttl"
 slip='{"op":"incr","key":"n","tll":"1s"}'
-expect 0 kvctl pipe <<<"$slip"$'\n'"$slip"
+expect 0 kvctl pipe --no-strict <<<"$slip"$'\n'"$slip"
 same "in each answer" '[["tll"],["tll"]]' "$(jq -sc 'map(.ignored)' <<<"$out")"
-same "once on stderr" 1 "$(grep -c tll <<<"$err")"
-expect 1 kvctl pipe --strict <<<"$slip"; has "strict" BAD_REQUEST "$out"
+expect 1 kvctl pipe <<<"$slip"; has "the field" 'no field "tll"' "$err"
+expect 1 kvctl pipe --strict <<<'{"op":"txn","guard":[["at-least","n",9]],"ops":[["incr","n",-9]]}'
 expect 0 kvctl get n; same "not executed" 2 "$out"
 expect 0 kvctl pipe --strict <<<'{"op":"incr","key":"t:long","ttl":300}
 {"op":"incr","key":"t:short","ttl":"400ms"}'
@@ -39,7 +39,7 @@ await 30 only_long
 
 say "limits are named"
 expect 8 kvctl put "$(printf '%02000d' 0)" v; has "key" "at most 480" "$err"
-expect 0 kvctl pipe <<<"{\"op\":\"get\",\"key\":\"$(printf '%0481d' 0)\"}"; has "pipe" "at most 480" "$out"
+expect 1 kvctl pipe <<<"{\"op\":\"get\",\"key\":\"$(printf '%0481d' 0)\"}"; has "pipe" "at most 480" "$out"
 expect 0 kvctl put full - < <(head -c 1048576 /dev/zero)
 expect 8 kvctl append full x; has "append" 1048576 "$err"
 expect 2 kvctl put k v --ttl 50d; has "ttl" "49 days" "$err"
@@ -58,7 +58,11 @@ expect 2 kvctl create k --partition 1; has "a wrong option" "use --on" "$err"
 expect 2 kvctl create k --to 1 -q; has "a wrong option, with -q" "use --on" "$err"
 expect 2 kvctl move k --on 1; has "a wrong option" "use --to" "$err"
 expect 2 kvctl -q scna; has "a wrong command, with -q" "did you mean 'scan'" "$err"
-expect 0 kvctl create user bob; has "a key that is meant as a user" "kvctl help user add" "$err"
+expect 2 kvctl create user bob; has "a key that is meant as a user" "kvctl help user add" "$err"
+expect 2 kvctl create partition; has "a partition" "kvctl help partition add" "$err"
+expect 2 kvctl txn <<<'incr user #5'; has "a hidden number" "line 1: # starts a comment" "$err"
+KV_LOCK_TOKEN=junk expect 2 kvctl create user bob --literal; has "the variable" "not a lock token" "$err"
+expect 0 kvctl create user bob --literal
 same "that key" bob "$(kvctl get user)"
 expect 0 kvctl delete user
 

@@ -18,7 +18,7 @@ undo_meanwhile() {
     : >"$work/asked"
     # shellcheck disable=SC2094
     { await 60 grep -q y/N "$work/asked" && "${@:2}" >/dev/null && echo y; } |
-        kvctl undo --prefix app/ --since "$1" --timeout 60s 2>>"$work/asked"
+        kvctl undo --no-whole --prefix app/ --since "$1" --timeout 60s 2>>"$work/asked"
 }
 
 rest_needs_tls
@@ -53,17 +53,17 @@ same "one key" $'previous\tapp/limit\t1\nput\tapp/limit\t2' "$(kvctl history app
 then="$(kvctl history app/limit | cut -f1)"
 
 say "undo writes only what it has shown"
-expect 1 kvctl undo --prefix app/ --since "$then" </dev/null
+expect 1 kvctl undo --no-whole --prefix app/ --since "$then" </dev/null
 same "the plan" "restore restore skip-leased revert delete" "$(cut -f1 <<<"$out" | paste -sd' ')"
 until="$(moment)"
 expect 4 undo_meanwhile "$then" kvctl put app/limit 3
 expect 3 kvctl get app/a
-expect 0 kvctl undo --prefix app/ --since "$then" --until "$until" --yes
+expect 0 kvctl undo --no-whole --prefix app/ --since "$then" --until "$until" --yes
 has "the later change" $'skip-later\tapp/limit' "$out"
-expect 0 kvctl undo app/limit --since "$then" --yes
+expect 0 kvctl undo --no-whole app/limit --since "$then" --yes
 same "all but the leased key" "$(grep -v leased <<<"$before")" "$(state)"
 [ "$(kvctl ttl app/dated)" != none ] || complain "the expiry is lost"
-expect 0 kvctl undo --prefix app/ --since "$then"
+expect 0 kvctl undo --no-whole --prefix app/ --since "$then"
 has "a second run" "undone: 0 of 1 key" "$out"
 
 say "a watch resumes after a restart"
@@ -110,7 +110,7 @@ same "all is back" "$(cksum <<<"$before")" "$(state | cksum)"
 
 say "large values come back, or their delete is refused"
 head -c 1048576 /dev/urandom >"$work/large"
-for i in $(seq 80); do expect 0 kvctl put "app/large$i" "@$work/large" --timeout 60s; done
+for i in $(seq 80); do expect 0 kvctl put --read-files "app/large$i" "@$work/large" --timeout 60s; done
 then="$(moment)"
 expect 8 kvctl delete --prefix app/large --atomic
 expect 0 kvctl delete --prefix app/large --timeout 60s
@@ -144,10 +144,10 @@ oldest="$(moment)"
 fill app/many 9000 "$(printf '%300s' '')"
 
 say "the size, the age and --forget end it"
-expect 0 kvctl keep-history app/ --max-mib 1
+expect 0 kvctl keep-history app/ --max-mib 1 --yes
 await 60 history_is '.bytes <= 3 * 1048576'
 expect 8 kvctl get app/a --at "$oldest"
-expect 0 kvctl keep-history app/ --for 1s
+expect 0 kvctl keep-history app/ --for 1s --yes
 await 60 history_is '.bytes == 0'
 expect 0 kvctl keep-history app/ --for 1d
 expect 0 kvctl put app/secret 1 --ttl 1ms

@@ -15,7 +15,7 @@ oldest="${out##* }"
 head -c 500000 /dev/urandom >"$work/value"
 
 say "300 MB of changes to one key fit"
-for _ in $(seq 300); do await 30 kvctl put key "@$work/value"; done
+for _ in $(seq 300); do await 30 kvctl put --read-files key "@$work/value"; done
 expect 8 kvctl get key --at "$oldest"
 
 say "other files take the room"

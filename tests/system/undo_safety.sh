@@ -43,17 +43,18 @@ for paid in 1 30; do # The second amount leaves Bob with what he had at first.
     expect 0 kvctl mput app/ann 20 app/bob 60
     since="$(last_change app/ann)"
     expect 0 kvctl mput app/bob $((60 - paid)) app/eve $((20 + paid))
-    expect 0 kvctl undo --prefix app/ --since "$since" --until "$since" --dry-run
+    expect 0 kvctl undo --prefix app/ --since "$since" --until "$since" --dry-run --no-whole
     has "the warning" "1 transaction would" "$err"
-    expect 4 kvctl undo --prefix app/ --since "$since" --until "$since" --whole --yes
-    expect 4 kvctl undo app/ann --whole --yes
+    expect 4 kvctl undo --prefix app/ --since "$since" --until "$since" --yes
+    expect 4 kvctl undo app/ann --yes
     has "the transaction" "$since, whose change of 'app/bob' stays" "$err"
     same "nothing is written" 20 "$(kvctl get app/ann)"
     expect 0 kvctl undo --prefix app/ --since "$since" --whole --yes
     same "the accounts" "50 30 20" "$(values app/ann app/bob app/eve)"
 done
 expect 0 kvctl mput app/ann 0 log/1 paid
-expect 0 kvctl undo --prefix app/ --since "$(last_change app/ann)" --yes -o json
+expect 4 kvctl undo app/ann --yes
+expect 0 kvctl undo --prefix app/ --since "$(last_change app/ann)" --yes --no-whole -o json
 has "a key of another history" '"cut":1' "$out"
 
 say "a past state of several windows has every key"
@@ -66,13 +67,13 @@ expect 0 kvctl delete --prefix app/many/ --timeout 60s
 same "the state" "$before" "$(state --at "$since" | cksum)"
 same "in reverse" "$before" "$(state --at "$since" --reverse | tac | cksum)"
 
-say "a large undo with --whole writes nothing if a key changes while it asks"
+say "a large undo writes nothing if a key changes while it asks"
 expect 0 kvctl delete app/z1
 expect 0 kvctl mput app/z2 wrong app/z3 wrong
 : >"$work/asked"
 # shellcheck disable=SC2094
 { await 60 grep -q y/N "$work/asked" && kvctl put -q app/z3 again && echo y; } |
-    kvctl undo --prefix app/ --since "$since" --whole --timeout 60s >/dev/null 2>>"$work/asked"
+    kvctl undo --prefix app/ --since "$since" --timeout 60s >/dev/null 2>>"$work/asked"
 same "the exit code" 4 $?
 expect 3 kvctl get app/many/1
 

@@ -99,15 +99,19 @@ start
 await 30 kvctl status
 expect_soon 5 "nothing has changed" kvctl watch n: --from "$end" --timeout 1s
 same "no gap where it had ended" "" "$(grep gap "$work/err")"
-# Partitions have no order among them: the one change that ends this watch must follow all gaps.
-kvctl watch n: --from "$begin" --count 1 --timeout 60s -o json >"$work/gaps" 2>/dev/null &
-has_gaps() { [ "$(grep -c '"gap"' "$work/gaps")" -ge 3 ]; }
-await 30 has_gaps
-expect 0 kvctl incr n:0
-expect 0 wait $!
+# A gap ends the watch, and the position that it prints lies after that gap.
+from="$begin"
+: >"$work/gaps"
+for _ in 1 2 3; do
+    expect 8 kvctl watch n: --from "$from" --timeout 60s -o json
+    echo "$out" >>"$work/gaps"
+    from="$(jq -r 'select(.event == "ends") | .positions' <<<"$out")"
+done
 out="$(cat "$work/gaps")"
 same "gaps in JSON, one for each partition" "1 2 3" "$(jq -r 'select(.event == "gap") | .group' <<<"$out" | sort | tr '\n' ' ' | sed 's/ $//')"
 same "a gap goes from where it began" "${begin//,/ }" "$(jq -r 'select(.event == "gap") | "\(.group):\(.index)"' <<<"$out" | sort | tr '\n' ' ' | sed 's/ $//')"
+expect 0 kvctl incr n:0
+expect 0 kvctl watch n: --from "$from" --count 1 --timeout 60s -o json
 same "what came behind it" "n:0" "$(jq -r 'select(.event == "put") | .key' <<<"$out")"
 expect 0 kvctl watch n: --from "$end" --count 1 --timeout 30s
 has "the change that came meanwhile" "	n:0	" "$out"

@@ -113,7 +113,6 @@ static const struct {
 
 struct gate_budget {
     _Atomic uint64_t used[ADMISSION_POOLS], logged_us[ADMISSION_POOLS], files;
-    _Atomic uint64_t deletes_all_logged_us;
     pthread_mutex_t mutex; /* protects the core, all users and the waiting tickets */
     struct admission core;
 };
@@ -521,9 +520,6 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
         share->refusal = TIME_IS_UP;
         gate_share_set(share, before);
         return GATE_LINE_BUSY;
-    }
-    if (ret->txn.deletes_all) {
-        gate_log_warning(&share->gate->budget->deletes_all_logged_us, GATE_DELETES_ALL_TEXT);
     }
     if (options.sends_at_once && ret->op.code != KV_OP_SCAN) {
         return GATE_LINE_READY;

@@ -152,9 +152,6 @@ struct gate_line_options {
 enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                                struct gate_line_options options, struct kvctl_operation *ret);
 
-/* gate_line_parse logs this for a transaction that `deletes_all`. */
-#define GATE_DELETES_ALL_TEXT "delete-range with two empty bounds deletes all keys of the cluster"
-
 /* The answer for GATE_LINE_BUSY. The operation has its id, if the line could be parsed. */
 json_t *gate_busy_json(const struct gate_share *share, const struct kvctl_operation *operation);
 

@@ -78,9 +78,6 @@ static void run(struct http_request *request, const struct kvctl_operation *oper
     const bool creates = strcmp(name, "create") == 0;
     const struct gate_reach keys = {.key = gate_slice(operation->op.key),
                                     .txn = creates ? NULL : &operation->txn};
-    if (operation->txn.deletes_all) {
-        request->warning = GATE_DELETES_ALL_TEXT;
-    }
     if (strcmp(name, "call") == 0 && http_call_once(request, operation)) {
         return;
     }
@@ -95,14 +92,12 @@ static void run(struct http_request *request, const struct kvctl_operation *oper
                          : request_outcome_json(operation, &outcome, &run.caller->reason));
 }
 
-/* `fields` is the error for a request that has unknown fields: with "gaurds" it would run
- * unguarded. */
-static void on_operation(struct http_request *request, const char *name, const char *fields)
+static void on_operation(struct http_request *request, const char *name)
 {
     struct kvctl_operation operation = {0};
     if (http_parse(request, name, &operation)) {
-        if (strcmp(format_op_name(operation.op.code), name) != 0 || operation.ignored != NULL) {
-            http_send_bad(request, fields);
+        if (strcmp(format_op_name(operation.op.code), name) != 0) {
+            http_send_bad(request, "\"op\" names another operation than the path; leave it out");
         } else if (operation.op.number > 0 && /* a call's wait_ms */
                    gate_caller_begin_wait(&request->caller, /* for_lock */ false) != KV_OK) {
             http_send_failure(request, KV_BUSY, /* wrote */ false);
@@ -123,10 +118,7 @@ static void on_txn(struct http_request *request)
         http_send_failure(request, status, /* wrote */ false);
         return;
     }
-    on_operation(request, "txn",
-                 "a transaction has \"guards\", \"ops\" and \"else\", and this one has an unknown "
-                 "field or another \"op\"; \"lock_token\" and \"lease\" are strings such as "
-                 "\"1732700000000.1\"");
+    on_operation(request, "txn");
 }
 
 void http_on_txn(struct http_request *request)
@@ -136,31 +128,22 @@ void http_on_txn(struct http_request *request)
 
 void http_on_call(struct http_request *request)
 {
-    on_operation(
-        request, "call",
-        "a call has \"tag\", \"procedure\", \"argument\", \"keys\", \"borrow\", "
-        "\"borrow_read\" and \"wait_ms\", and this one has an unknown field or another \"op\"");
+    on_operation(request, "call");
 }
 
 void http_on_create(struct http_request *request)
 {
-    on_operation(request, "create",
-                 "a create has \"key\", \"value\" and \"on\", and this one has an unknown field or "
-                 "another \"op\"");
+    on_operation(request, "create");
 }
 
 void http_on_move(struct http_request *request)
 {
-    on_operation(request, "move",
-                 "a move has \"key\" or \"keys\", and \"to\", and this one has an unknown field or "
-                 "another \"op\"");
+    on_operation(request, "move");
 }
 
 void http_on_where(struct http_request *request)
 {
-    on_operation(
-        request, "where",
-        "this request has an unknown field or another \"op\"; give only \"key\" or \"keys\"");
+    on_operation(request, "where");
 }
 
 struct line {

@@ -69,13 +69,13 @@ void http_on_take_turn(struct http_request *request)
         !read_number(request, "attempt_ms", &attempt_ms)) {
         http_send_bad(request, "conflicts and attempt_ms must be whole numbers");
     } else if (http_parse(request, "txn", &operation)) {
-        if (strcmp(format_op_name(operation.op.code), "txn") == 0 && operation.ignored == NULL) {
+        if (strcmp(format_op_name(operation.op.code), "txn") == 0) {
             take_turn(request, &operation,
                       (struct kv_turn_wish){.conflicts = (uint32_t)conflicts,
                                             .attempt_us = 1000 * attempt_ms});
         } else {
             http_send_bad(request, "a turn is for a transaction with \"guards\" and \"ops\", and "
-                                   "this one has an unknown field or another \"op\"");
+                                   "this one has another \"op\"");
         }
     }
     format_operation_close(&operation);

@@ -137,6 +137,16 @@ static kv_status unwatch(const struct envelope *from, const json_t *id)
     return KV_NOT_FOUND;
 }
 
+/* With "form" for "from", a watch would skip changes. */
+static bool has_known_fields(json_t *request, bool opens)
+{
+    int all;
+    json_t *any;
+    return opens ? json_unpack(request, "{s?o so s?o s?o s?b !}", "id", &any, "op", &any, "prefix",
+                               &any, "from", &any, "all", &all) == 0
+                 : json_unpack(request, "{s?o so !}", "id", &any, "op", &any) == 0;
+}
+
 /* Answer what is no operation of a pipe. */
 void zeromq_on_other(const struct envelope *from, const struct kvctl_operation *operation)
 {
@@ -145,8 +155,16 @@ void zeromq_on_other(const struct envelope *from, const struct kvctl_operation *
         zeromq_answer(from, request_refusal_json(operation));
         return;
     }
-    json_t *json = json_pack("{sO ss ss}", "id", operation->id, "op", op, "status", "ok");
     const bool opens = strcmp(op, "watch") == 0;
+    if (!has_known_fields(operation->request, opens)) {
+        zeromq_answer(from,
+                      request_refusal_json(&(struct kvctl_operation){
+                          .id = operation->id,
+                          .error = "unknown field: a watch has \"id\", \"prefix\", \"from\" and "
+                                   "\"all\" (true or false), and an unwatch only \"id\""}));
+        return;
+    }
+    json_t *json = json_pack("{sO ss ss}", "id", operation->id, "op", op, "status", "ok");
     const kv_status status = opens ? watch(from, operation, json) : unwatch(from, operation->id);
     if (!opens || status != KV_OK) {
         zeromq_answer(from, with_status(json, status, /* client */ NULL));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gives a typed time the caller's zone, because a gateway would read it in its own.
 // Only the gateway parses and checks times. This module finds just enough to choose the offset.
+import { Invalid } from './errors.js';
 import { warn } from './waits.js';
 
 const MONTHS = 'JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC'.split(' ');
@@ -67,9 +68,9 @@ export function withZone(text) {
     return text;
   }
   if (moments.length !== 1) {
-    warn(`the local time "${text}" occurs twice or never; add an offset`);
+    throw new Invalid('INVALID', `the local time "${text}" occurs twice or never; add an offset`);
   }
-  const moment = moments[0] ?? new Date(year, month, day, hours, Number(minute));
+  const [moment] = moments;
   const east = -moment.getTimezoneOffset();
   const digits = String(Math.abs(100 * Math.trunc(east / 60) + (east % 60))).padStart(4, '0');
   const rest = zone ? text.replace(new RegExp(` ?${zone}\\b`, 'i'), '') : text;

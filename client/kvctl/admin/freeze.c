@@ -6,7 +6,6 @@
 #include "client/kvctl/cli/standby.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
 #include "client/mirror/mirror.h"
 
@@ -136,12 +135,6 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     if (status != KV_OK) {
         return kvctl_fail_status(options, client, status, "freeze");
     }
-    kvctl_warn_of_pattern(options, prefix);
-    if (kind != KV_THAWED && (kv_slice_equal(prefix, kv_slice_of_text("list")) ||
-                              kv_slice_equal(prefix, kv_slice_of_text("off")))) {
-        kvctl_warn(options, "freeze: that word is taken as a prefix; 'kvctl freeze' lists the "
-                            "prefixes, and 'kvctl freeze PREFIX --off' thaws one");
-    }
     enum kvctl_exit code = confirm(options, &around, kind);
     struct mirror_facts facts = {0};
     if (code == KVCTL_EXIT_OK && around.own == KV_MIRRORED) {
@@ -196,6 +189,15 @@ enum kvctl_exit kvctl_run_freeze(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "freeze: give a PREFIX, alone or with either --allow-deletes or --off; "
                           "or nothing, to list the prefixes");
+    }
+    const char *word = has_prefix ? kvctl_arguments_of(command, options).words[0] : "";
+    if (!thaws && !kvctl_given(options, KVCTL_OPTION_LITERAL) &&
+        (strcmp(word, "list") == 0 || strcmp(word, "off") == 0)) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "freeze: '%s' would be taken as a prefix; 'kvctl freeze' lists the prefixes, 'kvctl "
+            "freeze PREFIX --off' thaws one, and --literal freezes this one",
+            word);
     }
     const kv_freeze_kind frozen = allows_deletes ? KV_FROZEN_BUT_DELETES : KV_FROZEN;
     struct kv_buffer prefix = {0};

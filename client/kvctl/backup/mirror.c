@@ -12,7 +12,6 @@
 #include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/cli/standby.h"
-#include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/lib/history/kv_past.h"
 #include "multicast/base/clock.h"
@@ -130,7 +129,6 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
         .progress = show_progress,
         .is_interrupted = is_interrupted,
         .context = run};
-    kvctl_warn_of_pattern(options, run->settings.prefix);
     kvctl_progress_begin(&run->progress, options, run->command);
     enum kvctl_exit code = kvctl_target_find(options, &run->target);
     if (code == KVCTL_EXIT_OK) {

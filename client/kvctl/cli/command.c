@@ -3,6 +3,7 @@
 #include "client/kvctl/cli/command.h"
 
 #include <string.h>
+#include <time.h>
 
 #include "client/kvctl/cli/report.h"
 #include "multicast/base/clock.h"
@@ -19,11 +20,18 @@ struct kvctl_arguments kvctl_arguments_of(const struct kvctl_command *command,
     return (struct kvctl_arguments){options->arguments + skip, options->argument_count - skip};
 }
 
+static bool has_prefix_argument(const struct kvctl_command *command)
+{
+    return strcmp(command->arguments, "[PREFIX]") == 0;
+}
+
 bool kvctl_command_knows(const struct kvctl_command *command, enum kvctl_option option)
 {
     static const bool common[KVCTL_OPTIONS] = {KVCTL_WITH(OUTPUT), KVCTL_WITH(QUIET),
                                                KVCTL_WITH(VERBOSE), KVCTL_WITH(HELP)};
-    return common[option] || command->options[option];
+    const bool takes_prefix = command->options[KVCTL_OPTION_PREFIX] || has_prefix_argument(command);
+    return common[option] || command->options[option] ||
+           (option == KVCTL_OPTION_LITERAL && takes_prefix);
 }
 
 /* Two options name a partition, and users take one for the other, or try --partition. */
@@ -35,6 +43,51 @@ static const char *advise_option(const struct kvctl_command *command, enum kvctl
     return command->options[KVCTL_OPTION_TO]   ? "use --to, or "
            : command->options[KVCTL_OPTION_ON] ? "use --on, or "
                                                : "";
+}
+
+static bool may_repeat(const struct kvctl_command *command, enum kvctl_option option)
+{
+    /* An alias may set these two, which change neither what is done nor where. The last counts. */
+    if (option == KVCTL_OPTION_TIMEOUT || option == KVCTL_OPTION_OUTPUT) {
+        return true;
+    }
+    /* Only a user has several prefixes. */
+    return option == KVCTL_OPTION_BORROW || option == KVCTL_OPTION_BORROW_READ ||
+           (option == KVCTL_OPTION_PREFIX && command->options[KVCTL_OPTION_ROLE]);
+}
+
+/* The refusal quotes no argument, because an address may contain a password. */
+static enum kvctl_exit check_repeats(const struct kvctl_command *command,
+                                     const struct kvctl_options *options)
+{
+    for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
+        if (options->repeated[option] == NULL || may_repeat(command, option)) {
+            continue;
+        }
+        const char *advice =
+            option == KVCTL_OPTION_ROLE
+                ? "a user has one role for all of its prefixes, so add one user for each role"
+            : option == KVCTL_OPTION_PREFIX ? "run the command once for each"
+                                            : "give it once";
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: --%s is given with different values; %s",
+                          command->name, options->repeated[option], advice);
+    }
+    return KVCTL_EXIT_OK;
+}
+
+static bool has_pattern(const struct kvctl_command *command, const struct kvctl_options *options)
+{
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    if (kvctl_given(options, KVCTL_OPTION_LITERAL) || options->encoding != KVCTL_ENCODING_UTF8) {
+        return false;
+    }
+    for (uint32_t i = 0; i < options->prefix_count; i++) {
+        if (strchr(options->prefixes[i], '*') != NULL) {
+            return true;
+        }
+    }
+    return has_prefix_argument(command) && arguments.count > 0 &&
+           strchr(arguments.words[0], '*') != NULL;
 }
 
 enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
@@ -54,7 +107,17 @@ enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
                           command->name, command->arguments[0] == '\0' ? "" : " ",
                           command->arguments, command->name);
     }
-    return KVCTL_EXIT_OK;
+    if (options->output == KVCTL_OUTPUT_TABLE && !command->has_table && !options->traced) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "%s has no table; leave out -o table, or use -o json", command->name);
+    }
+    if (has_pattern(command, options)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "%s: a prefix is not a pattern; give just the text before the *, or add "
+                          "--literal if the keys contain the * itself",
+                          command->name);
+    }
+    return check_repeats(command, options);
 }
 
 /* A time that the cluster has printed may be this far ahead of a right clock. */
@@ -75,15 +138,17 @@ enum kvctl_exit kvctl_read_moment(const struct kvctl_options *options, enum kvct
                           name, text,
                           ret->problem != NULL ? ret->problem : "write " FORMAT_MOMENT_FORMS);
     }
-    if (ret->problem != NULL) {
-        kvctl_warn(options, "%s: --%s '%s': %s", options->arguments[0], name, text, ret->problem);
-    }
     const bool is_future = ret->before_us > kv_unix_us() + FUTURE_US;
     if (is_future && ret->lacks_date) {
-        kvctl_warn(options,
-                   "%s: --%s '%s' means today, and is in the future; did you mean 'yesterday %s'?",
-                   options->arguments[0], name, text, text);
-    } else if (is_future) {
+        char utc[sizeof "2026-12-25T22:50:00Z"];
+        (void)strftime(utc, sizeof utc, "%FT%TZ",
+                       gmtime_r(&(time_t){(time_t)(ret->last_us / 1000000)}, &(struct tm){0}));
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "%s: --%s '%s' means today, and %s is in the future; write 'yesterday %s', or the date",
+            options->arguments[0], name, text, utc, text);
+    }
+    if (is_future) { /* The cluster's own timestamps may be that far ahead. */
         kvctl_warn(
             options,
             "%s: --%s '%s' is in the future by this machine's clock; check its date and zone",

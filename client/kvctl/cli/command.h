@@ -47,7 +47,7 @@ struct kvctl_command {
     /* A row sets the rest by name, if at all. */
     enum kvctl_keys keys;
     bool writes_by_line; /* F1 of fence.h stops only the lines that write */
-    bool has_table;      /* -o table prints a table; otherwise it gets a warning */
+    bool has_table;      /* -o table prints a table; otherwise it is refused */
     const struct kvctl_own_text *texts;
 };
 
@@ -65,7 +65,8 @@ struct kvctl_command_group {
 /* Whether it takes an option: one of its row, or one that every command knows. */
 bool kvctl_command_knows(const struct kvctl_command *command, enum kvctl_option option);
 
-/* Check the options and the number of arguments. A failure has been reported. */
+/* Check the options, the number of arguments, and that no prefix is a pattern.
+ * A failure has been reported. */
 enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
                                     const struct kvctl_options *options);
 

@@ -14,14 +14,19 @@ static struct request_fence fence;
 static bool command_writes, writes_by_line;
 static kv_status last_check;
 
+static enum kvctl_exit refuse_token(const struct kvctl_options *options, const char *text)
+{
+    return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                      "$KV_LOCK_TOKEN is not a lock token: '%s'; correct or unset it", text);
+}
+
 enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *ret)
 {
     const char *inherited = getenv(KVCTL_TOKEN_VARIABLE);
     *ret = options->token;
     return ret->clock != 0 || inherited == NULL || format_token_parse(inherited, ret)
                ? KVCTL_EXIT_OK
-               : kvctl_fail(options, KVCTL_EXIT_USAGE, "$KV_LOCK_TOKEN is not a lock token: '%s'",
-                            inherited);
+               : refuse_token(options, inherited);
 }
 
 void kvctl_fence_export(const kv_client *client)
@@ -31,7 +36,8 @@ void kvctl_fence_export(const kv_client *client)
     (void)setenv(CLUSTER_VARIABLE, id, /* overwrite */ 1);
 }
 
-void kvctl_fence_begin(const struct kvctl_command *command, const struct kvctl_options *options)
+enum kvctl_exit kvctl_fence_begin(const struct kvctl_command *command,
+                                  const struct kvctl_options *options)
 {
     const char *text = getenv(KVCTL_TOKEN_VARIABLE);
     const bool sends_token = kvctl_given(options, KVCTL_OPTION_TOKEN) ||
@@ -45,9 +51,10 @@ void kvctl_fence_begin(const struct kvctl_command *command, const struct kvctl_o
         command->keys == KVCTL_KEYS_READ && !kvctl_given(options, KVCTL_OPTION_STALE);
     if (text != NULL && text[0] != '\0' && !sends_token && (command_writes || reads) &&
         !format_token_parse(text, &fence.token)) {
-        kvctl_warn(options, "$KV_LOCK_TOKEN is not a lock token, and is ignored: '%s'", text);
         kvctl_fence_end();
+        return refuse_token(options, text);
     }
+    return KVCTL_EXIT_OK;
 }
 
 void kvctl_fence_end(void)

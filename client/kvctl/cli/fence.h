@@ -22,8 +22,9 @@ enum kvctl_exit kvctl_read_token(const struct kvctl_options *options, kv_token *
 /* Tell the job that is about to start which cluster has its lock. */
 void kvctl_fence_export(const kv_client *client);
 
-/* Call these two around each command. */
-void kvctl_fence_begin(const struct kvctl_command *command, const struct kvctl_options *options);
+/* Call these two around each command. A failure has been reported. */
+enum kvctl_exit kvctl_fence_begin(const struct kvctl_command *command,
+                                  const struct kvctl_options *options);
 void kvctl_fence_end(void);
 
 /* Apply F1. With any status but KV_OK, the command must write nothing. */

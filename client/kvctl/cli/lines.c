@@ -61,12 +61,8 @@ bool kvctl_lines_remain(void)
     if (flags < 0 || fcntl(STDIN_FILENO, F_SETFL, flags | O_NONBLOCK) != 0) {
         return false;
     }
-    const off_t position = ftello(stdin);
     const bool found = finds_command();
     (void)fcntl(STDIN_FILENO, F_SETFL, flags);
-    if (position >= 0) {
-        (void)fseeko(stdin, position, SEEK_SET);
-    }
     return found;
 }
 
@@ -77,12 +73,13 @@ const char *kvctl_line_doubt(const char *line)
         if (*at == '\\' && quote != '\'' && at[1] != '\0') {
             at++;
             if (quote == '\0' && !ispunct((unsigned char)*at) && !isspace((unsigned char)*at)) {
-                return "a backslash outside quotes is dropped; to keep it, put the word in '...'";
+                return "a backslash outside quotes would be dropped; to keep it, put the word in "
+                       "'...'";
             }
         } else if (*at == quote) {
             quote = '\0';
         } else if (quote == '\0' && *at == '"' && at > line && (at[-1] == '{' || at[-1] == '[')) {
-            return "the quotes within JSON are dropped; to keep them, put the word in '...'";
+            return "the quotes within JSON would be dropped; to keep them, put the word in '...'";
         } else if (quote == '\0' && (*at == '"' || *at == '\'')) {
             quote = *at;
         }

@@ -12,11 +12,11 @@
  * ended. */
 bool kvctl_line_read(size_t bytes_max, struct kv_buffer *ret);
 
-/* Return true if stdin already has more than blank lines and comments. It never waits. A file keeps
- * its position, but bytes of a pipe are consumed. */
+/* Return true if stdin already has more than blank lines and comments. It never waits, and
+ * consumes what it reads. */
 bool kvctl_lines_remain(void);
 
-/* NULL, or a warning that splitting this line as a shell does may change what was meant. */
+/* NULL, or why splitting this line as a shell does would change what was meant. */
 const char *kvctl_line_doubt(const char *line);
 
 /* Read a password, which is the first line of a file, into `room`. A failure has been reported in

@@ -36,7 +36,8 @@
     X(ENCODING, "encoding", 0, "NAME",                                                             \
       PARSED(format_encoding_parse, encoding, "utf8, hex, base64 or escape"),                      \
       "encoding of keys and values: utf8 (default), hex, base64 or escape")                        \
-    X(LITERAL, "literal", 0, NULL, SWITCH, "take values literally: '-' and '@' are not special")   \
+    X(LITERAL, "literal", 0, NULL, SWITCH, "take the words as typed, also '-', '@' and '*'")       \
+    X(READ_FILES, "read-files", 0, NULL, SWITCH, "read a value '@FILE' from that file")            \
     X(STALE, "stale", 0, NULL, SWITCH, "read from any replica: faster, but may be out of date")    \
     X(RAW, "raw", 0, NULL, SWITCH, "print only the value's bytes, without a newline")              \
     X(LIMIT, "limit", 0, "ROWS", NUMBER(limit, UINT32_MAX),                                        \
@@ -60,12 +61,14 @@
     X(MAX_MIB, "max-mib", 0, "N", NUMBER(max_mib, UINT32_MAX),                                     \
       "most MiB of this history in each partition; default: 1024")                                 \
     X(FORGET, "forget", 0, NULL, SWITCH, "discard the prefix's history, and begin it again")       \
-    X(WHOLE, "whole", 0, NULL, SWITCH, "write nothing if that would cut a transaction")            \
+    X(WHOLE, "whole", 0, NULL, SWITCH, "write nothing if that would cut a transaction (default)")  \
+    X(NO_WHOLE, "no-whole", 0, NULL, SWITCH, "also take back a part of a transaction")             \
     X(UNTIL, "until", 0, "TIME", TEXT(until), "only changes up to this time")                      \
     X(SHOW, "show", 0, NULL, SWITCH, "keep-previous: only list the prefixes")                      \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
     X(FORMAT, "format", 0, "NAME", TEXT(format), "format of the file: json or csv")                \
     X(SKIP_DATABASES, "skip-databases", 0, NULL, SWITCH, "leave out Redis databases 1 to 15")      \
+    X(WITH_DATABASES, "with-databases", 0, NULL, SWITCH, "include Redis databases 1 to 15")        \
     X(IF_ABSENT, "if-absent", 0, NULL, SWITCH, "leave keys that exist as they are")                \
     X(KEY_COLUMN, "key-column", 0, "NAME|N", TEXT(key_column),                                     \
       "the column or field that has the keys; default: key")                                       \
@@ -84,7 +87,9 @@
       "file with the password for the gateway; default: $KV_GATEWAY_PASSWORD")                     \
     X(CA_FILE, "ca-file", 0, "FILE", TEXT(ca_file),                                                \
       "CA certificates that rediss:// trusts, beside those of the system")                         \
-    X(STRICT, "strict", 0, NULL, SWITCH, "end the command before its token can expire")            \
+    X(STRICT, "strict", 0, NULL, SWITCH, "end the command before its token can expire (default)")  \
+    X(NO_STRICT, "no-strict", 0, NULL, SWITCH,                                                     \
+      "let the command run until its token is known to have expired")                              \
     X(YES, "yes", 'y', NULL, SWITCH, "do not ask for confirmation")                                \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
     X(INTERVAL, "interval", 0, "TIME", TIME(interval_ms), "time between repetitions; default: 1s") \

@@ -122,14 +122,15 @@ enum kvctl_exit kvctl_run_create(const struct kvctl_command *command,
         {"partition", "partition add"}, {"user", "user add"}, {"node", "node add"},
         {"cluster", "cluster start"},   {"backup", "backup"}, {"service", "service deploy"}};
     const char *key = kvctl_arguments_of(command, options).words[0];
-    for (size_t i = 0; i < sizeof meant / sizeof meant[0]; i++) {
+    for (size_t i = 0;
+         i < sizeof meant / sizeof meant[0] && !kvctl_given(options, KVCTL_OPTION_LITERAL); i++) {
         const size_t size = strlen(meant[i][0]);
         if (strncmp(key, meant[i][0], size) == 0 &&
             (key[size] == '\0' || strcmp(key + size, "s") == 0)) {
-            kvctl_note(options,
-                       "note: 'create' makes only a key, here with the name '%s'; for a %s, see "
-                       "'kvctl help %s'",
-                       key, meant[i][0], meant[i][1]);
+            return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "create: this makes only keys; for a %s, see 'kvctl help %s'; for "
+                              "the key '%s', add --literal",
+                              meant[i][0], meant[i][1], key);
         }
     }
     return kvctl_run_data(command, options);

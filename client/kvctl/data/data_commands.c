@@ -21,8 +21,14 @@
 #define TXN_TEXT "Guards:\n" KVCTL_GUARD_MAP(X) "\nSteps:\n" KVCTL_STEP_MAP(X)
 
 #define DELETE_ALL_TEXT                                                                            \
-    "An empty bound of delete-range is no bound, so delete-range '' '' deletes all keys. It "      \
-    "prints a warning, and at a terminal asks first unless --yes is given.\n"
+    "An empty bound of delete-range is no bound, and one of the two must be given. The step "      \
+    "delete-all, which takes no key, deletes all keys of the cluster.\n"
+
+#define JOB_TTL_TEXT                                                                               \
+    {                                                                                              \
+        KVCTL_OPTION_TTL, NULL,                                                                    \
+            "expire after this time without a renewal; default: 30s, or 10s without COMMAND"       \
+    }
 
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
@@ -39,11 +45,12 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_READ, .has_table = true},
     {"put", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_PUT,
      kvctl_run_data, "set a key to a value",
-     "VALUE is stored as given. '-' reads it from stdin and '@FILE' from a file, byte for "
-     "byte, including any final newline.\n"
+     "VALUE is stored as given. '-' reads it from stdin and, with --read-files, '@FILE' from a "
+     "file, byte for byte, including any final newline. A value that begins with @ needs "
+     "--read-files or --literal.\n"
      "\n"
      "  kvctl put user:1 Ada\n"
-     "  kvctl put picture @picture.png\n"
+     "  kvctl put --read-files picture @picture.png\n"
      "  date | kvctl put now -\n"
      "  kvctl put --literal handle @ada            the value is '@ada'\n"
      "  kvctl put -- -key -value                   both begin with '-'\n"
@@ -59,7 +66,8 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_WRITTEN},
     {"create", "KEY [VALUE]", 1, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LIFE, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL),
-               KVCTL_WITH(ON), KVCTL_WITH(LEAST_LOADED), KVCTL_WITH(NO_WAIT)),
+               KVCTL_WITH(READ_FILES), KVCTL_WITH(ON), KVCTL_WITH(LEAST_LOADED),
+               KVCTL_WITH(NO_WAIT)),
      KV_OP_CREATE, kvctl_run_create, "create a key in a partition of your choice",
      "VALUE works as in 'kvctl put', and defaults to empty. Without --on or --least-loaded, "
      "the key goes to its home, the partition that its hash selects. Exit code 4 if the key "
@@ -71,14 +79,16 @@ static const struct kvctl_command commands[] = {
      KVCTL_TEXTS({KVCTL_OPTION_ON, NULL, "the partition to create the key in"})},
     {"delete", "KEY...", 0, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX),
-               KVCTL_WITH(DRY_RUN), KVCTL_WITH(ATOMIC)),
+               KVCTL_WITH(DRY_RUN), KVCTL_WITH(ATOMIC), KVCTL_WITH(WITH_DATABASES),
+               KVCTL_WITH(SKIP_DATABASES)),
      KV_OP_DELETE, kvctl_run_delete, "delete keys",
      "Each key is deleted separately. Exit code 3 if a key does not exist; stderr names the "
      "missing keys, and the others are still deleted.\n"
      "With --prefix, deletes and counts all keys with that prefix, in batches of 1000 and not "
      "atomically. It succeeds even if no key matches. With --atomic, all of them go at one moment; "
      "it changes nothing and exits with 8 if one partition has more than 10,000, and with 4 if one "
-     "is locked.\n"
+     "is locked. If Redis databases 1 to 15 have keys with the prefix, it needs --with-databases "
+     "or --skip-databases.\n"
      "\n"
      "  kvctl delete user:1\n"
      "  kvctl delete user:1 user:2\n"
@@ -122,7 +132,7 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_WRITTEN},
     {"txn", "[FILE|-]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_LIFE, KVCTL_WITH(KEEP_TTL), WITH_POLICY,
-               KVCTL_WITH(ENCODING), KVCTL_WITH(YES)),
+               KVCTL_WITH(ENCODING)),
      KV_OP_TXN, kvctl_run_txn, "run a transaction: guards, steps if they hold, and steps if not",
      "Reads the whole transaction from FILE or stdin, then executes it atomically. Write one "
      "guard or step per line. Without 'if', all lines are steps.\n"
@@ -212,11 +222,12 @@ static const struct kvctl_command commands[] = {
      "The nodes stop keeping old values for it.\n"
      "\n"
      "  kvctl snapshot close $at\n"},
-    {"begin", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(YES)), 0,
-     kvctl_run_begin, "read, decide and write in one transaction, line by line",
+    {"begin", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), 0, kvctl_run_begin,
+     "read, decide and write in one transaction, line by line",
      "Runs each line of stdin at once: get KEY, put KEY VALUE, incr KEY [N], delete KEY, scan "
      "[FROM "
-     "[TO]], count [FROM [TO]] or delete-range FROM TO. Reads see the earlier lines' writes, but "
+     "[TO]], count [FROM [TO]], delete-range FROM TO or delete-all. Reads see the earlier lines' "
+     "writes, but "
      "nobody else does until the line 'commit'; 'abort' discards them. An incr prints nothing, and "
      "does not read its key. A get of a missing key prints an empty "
      "line. Exit code 4, with nothing written, if another client has changed what was "
@@ -233,17 +244,17 @@ static const struct kvctl_command commands[] = {
      "its partition's order. "
      "stderr shows the starting position and, on exit, the position to resume with --from. A "
      "partition missing from --from starts at the present. Changes that are no longer retained "
-     "are reported on stderr as a gap, and the watch continues after it. Runs until "
+     "are a gap, which ends the watch with exit code 8. Runs until "
      "interrupted, until --count changes were seen, or until nothing has changed for --timeout "
      "(exit code 5).\n"
      "With --list it first prints the keys of a snapshot, with 'row' for GROUP:INDEX, then the "
-     "line 'listed', and then exactly the changes after that snapshot.\n"
+     "line 'listed', and then exactly the changes after that snapshot. After a gap it prints the "
+     "line 'gap', and lists the keys again; forget the earlier ones then.\n"
      "With --ordered it prints whole transactions: 'put', key and value; 'deleted', key and "
      "perhaps "
      "'expired'; or 'deleted_range' and two bounds. A line with 'commit', the timestamp and the "
      "token "
-     "for --from ends each one. --count counts transactions, and a gap ends the watch with exit "
-     "code 8.\n"
+     "for --from ends each one. --count counts transactions.\n"
      "With --previous, a line with 'previous', key, timestamp and value comes before each change "
      "of a "
      "key that existed. 'kvctl watch keep-previous PREFIX' has the nodes keep those values; with "
@@ -274,7 +285,7 @@ static const struct kvctl_command commands[] = {
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(FORMAT), KVCTL_WITH(DRY_RUN), KVCTL_WITH(IF_ABSENT),
                KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(CHARSET),
                KVCTL_WITH(LEASE_TTL), KVCTL_WITH(GATEWAY), KVCTL_WITH(SOURCE_PASSWORD_FILE),
-               KVCTL_WITH(GATEWAY_PASSWORD_FILE), KVCTL_WITH(CA_FILE)),
+               KVCTL_WITH(GATEWAY_PASSWORD_FILE), KVCTL_WITH(CA_FILE), KVCTL_WITH(ANYWAY)),
      0, kvctl_run_import, "store the rows of a file: JSON, CSV, .env, etcd, Consul and more",
      "Detects the format, and unpacks gzip. If a file could mean two things, --format decides: "
      "json, object, etcd, consul, csv, comma, semicolon, tsv, plain-tsv, quoted-tsv, env or "
@@ -296,9 +307,12 @@ static const struct kvctl_command commands[] = {
      "  kvctl import redis://old.example.org --gateway redis://127.0.0.1:6379\n",
      .keys = KVCTL_KEYS_WRITTEN,
      KVCTL_TEXTS({KVCTL_OPTION_FORMAT, NULL, "format of the file; default: detected"},
+                 {KVCTL_OPTION_ANYWAY, NULL,
+                  "also store rows that would lose a field such as ttl or db, or may be misread"},
                  KVCTL_TIMEOUT_TEXT("5s, or 60s for a Redis"))},
-    {"pipe", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT), KVCTL_WITH(ORDERED)), 0,
-     kvctl_run_pipe, "run JSON operations from stdin concurrently, one per line",
+    {"pipe", "", 0, 0,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT), KVCTL_WITH(NO_STRICT), KVCTL_WITH(ORDERED)),
+     0, kvctl_run_pipe, "run JSON operations from stdin concurrently, one per line",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "
      "they complete. Up to 1024 operations are in flight, so do not send an operation that needs "
      "the result of another before that has been answered. With --ordered, the operations of each "
@@ -332,17 +346,19 @@ static const struct kvctl_command commands[] = {
      "last two \"on\". Every operation may have \"timeout_ms\", every read \"stale\": true. Bytes "
      "that are not UTF-8 are {\"hex\":\"...\"}, both ways. An answer has id (as sent), status (ok, "
      "failed, in_doubt), result, group, index, and for writes timestamp; a failed one has error "
-     "and text. Exit code 0 if every line has been answered, 6 if one of the answers is in_doubt. "
+     "and text. Exit code 0 if every line has been executed, 6 if one of the answers is in_doubt. "
      "With -v the client's counters are told on stderr at the end.\n"
-     "What sets keys may have \"ttl\" (\"5m\", or seconds), \"ttl_ms\" or \"session\". Unknown "
-     "fields are named in the answer, as \"ignored\"; with --strict such a line is refused.\n"
+     "What sets keys may have \"ttl\" (\"5m\", or seconds), \"ttl_ms\" or \"session\". A line with "
+     "an unknown field is refused.\n"
      "Lines that were invalid or not executed are counted on stderr, with their first line "
-     "numbers; with --strict the exit code is then 1. EXISTS, MISMATCH and NOT_FOUND are answers, "
+     "numbers; the exit code is then 1. EXISTS, MISMATCH and NOT_FOUND are answers, "
      "not failures.\n",
      .keys = KVCTL_KEYS_WRITTEN, .writes_by_line = true,
-     KVCTL_TEXTS(
-         {KVCTL_OPTION_STRICT, NULL, "reject unknown fields, and exit with 1 if a line fails"},
-         {KVCTL_OPTION_ORDERED, NULL, "keep the order of the operations of each key"})},
+     KVCTL_TEXTS({KVCTL_OPTION_STRICT, NULL,
+                  "refuse unknown fields, and exit with 1 if a line fails (default)"},
+                 {KVCTL_OPTION_NO_STRICT, NULL,
+                  "list unknown fields as \"ignored\", and exit with 0 if a line fails"},
+                 {KVCTL_OPTION_ORDERED, NULL, "keep the order of the operations of each key"})},
     {"ttl", "KEY", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), KV_OP_TTL,
      kvctl_run_ttl, "show the time until a key expires",
      "Prints a duration in the format of --ttl, 'none' if the key does not expire, or "
@@ -352,7 +368,7 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_READ},
     {"lock", "KEY... [-- COMMAND...]", 1, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(TTL), KVCTL_WITH(SHARED),
-               KVCTL_WITH(NO_WAIT), KVCTL_WITH(STRICT)),
+               KVCTL_WITH(NO_WAIT), KVCTL_WITH(LITERAL), KVCTL_WITH(STRICT), KVCTL_WITH(NO_STRICT)),
      KV_OP_LOCK, kvctl_run_lock, "lock keys while a command runs",
      "Waits for the keys in first-come order (up to --timeout; by default without limit), runs "
      "COMMAND while renewing the lock, then unlocks. Other commands on these keys wait, "
@@ -362,15 +378,17 @@ static const struct kvctl_command commands[] = {
      "import, pipe and commands with --no-wait can use others too, and begin, create and call "
      "only others. Writes of other keys are not fenced: the lock is only checked at the start.\n"
      "COMMAND gets each signal once, and kvctl exits with its "
-     "exit code. If the lock is lost, COMMAND and the processes that it started are terminated, "
-     "and the exit code is 4. --strict does that before an unrenewed lock can expire. Without "
+     "exit code. If the lock is lost, or has not been renewed when a quarter of its TTL is left, "
+     "COMMAND and the processes that it started are terminated, "
+     "and the exit code is 4. With --no-strict, COMMAND goes on while the cluster does not answer, "
+     "perhaps beside the next holder. Without "
      "COMMAND, prints the token; the lock then lasts until --ttl passes or you run 'kvctl "
      "unlock'.\n"
      "\n"
-     "  kvctl lock account:1 account:2 --ttl 10s --strict -- ./transfer\n"
+     "  kvctl lock account:1 account:2 --ttl 10s -- ./transfer\n"
      "  kvctl lock report --shared -- kvctl get report\n"
-     "  kvctl lock job --no-wait --strict -- ./job     exit code 4 if it is locked\n",
-     KVCTL_TEXTS({KVCTL_OPTION_TTL, NULL, "expire after this time without a renewal; default: 10s"},
+     "  kvctl lock job --no-wait -- ./job     exit code 4 if it is locked\n",
+     KVCTL_TEXTS(JOB_TTL_TEXT, {KVCTL_OPTION_LITERAL, NULL, "lock a key that looks like a command"},
                  KVCTL_TIMEOUT_TEXT("no limit"))},
     {"unlock", "TOKEN", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KV_OP_UNLOCK, kvctl_run_unlock,
      "release a lock",
@@ -388,17 +406,16 @@ static const struct kvctl_command commands[] = {
      "  kvctl locks -o json\n",
      .keys = KVCTL_KEYS_LISTED, .has_table = true},
     {"session open", "[-- COMMAND...]", 0, KVCTL_ARGUMENTS_MAX,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(TTL), KVCTL_WITH(STRICT)), 0, kvctl_run_session_open,
-     "hold a lease while a command runs",
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(TTL), KVCTL_WITH(STRICT), KVCTL_WITH(NO_STRICT)), 0,
+     kvctl_run_session_open, "hold a lease while a command runs",
      "Keys written with --lease expire with the lease: when COMMAND exits, or after --ttl if "
      "kvctl dies. COMMAND gets the lease in $KV_SESSION. Signals and exit codes work as in "
      "'kvctl lock'. Without COMMAND, prints the lease; it then lasts until --ttl passes or you "
      "run 'kvctl session end'.\n"
      "\n"
-     "  kvctl session open --strict -- sh -c 'kvctl put node:7 up --lease $KV_SESSION; "
+     "  kvctl session open -- sh -c 'kvctl put node:7 up --lease $KV_SESSION; "
      "./serve'\n",
-     KVCTL_TEXTS(
-         {KVCTL_OPTION_TTL, NULL, "expire after this time without a renewal; default: 10s"})},
+     KVCTL_TEXTS(JOB_TTL_TEXT)},
     {"session list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(LIMIT)), KV_OP_SESSIONS,
      kvctl_run_session_list, "list leases and client sessions",
      "Lists the leases first, with owner, age and remaining time, then the client sessions, "
@@ -415,9 +432,9 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl session end 1732700000000.0\n"},
     {"call", "TAG PROCEDURE [ARGUMENT]", 2, 3,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL), KVCTL_WITH(RAW),
-               KVCTL_WITH(KEYS), KVCTL_WITH(LOOKS), KVCTL_WITH(WAIT), KVCTL_WITH(BORROW),
-               KVCTL_WITH(BORROW_READ), KVCTL_WITH(TRY)),
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL), KVCTL_WITH(READ_FILES),
+               KVCTL_WITH(RAW), KVCTL_WITH(KEYS), KVCTL_WITH(LOOKS), KVCTL_WITH(WAIT),
+               KVCTL_WITH(BORROW), KVCTL_WITH(BORROW_READ), KVCTL_WITH(TRY)),
      KV_OP_CALL, kvctl_run_data, "run a procedure on the keys of a tag",
      "Prints the procedure's answer. Exit code 4 if it rejects the call, or its wait times out.\n"
      "\n"

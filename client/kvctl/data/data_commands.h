@@ -7,8 +7,8 @@
 
 /* The options of a command that sets keys. */
 #define KVCTL_WITH_WRITE                                                                           \
-    KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL), KVCTL_WITH(TOKEN),               \
-        KVCTL_WITH(NO_WAIT), KVCTL_WITH(TTL), KVCTL_WITH(SESSION)
+    KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL), KVCTL_WITH(READ_FILES),          \
+        KVCTL_WITH(TOKEN), KVCTL_WITH(NO_WAIT), KVCTL_WITH(TTL), KVCTL_WITH(SESSION)
 
 #define KVCTL_SEPARATORS ":/"
 

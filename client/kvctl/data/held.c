@@ -20,11 +20,14 @@
 /* How long a command that was told that its lock is lost has to end. */
 #define CHILD_GRACE_US (5 * 1000 * 1000)
 
-/* With --strict, the job is told to end when this part of the TTL is left, and killed after half
+/* Without --no-strict, the job is told to end when this part of the TTL is left, and killed after half
  * of that. A renewal is due when two thirds are left. */
 #define STRICT_TTL_PARTS 4
 
-#define MARK_BYTES       (sizeof KVCTL_TOKEN_VARIABLE "=" + KVCTL_TOKEN_BYTES_MAX)
+/* A job is ended after about half of its TTL without a renewal, and must outlast an election. */
+#define JOB_TTL_MS_DEFAULT 30000
+
+#define MARK_BYTES         (sizeof KVCTL_TOKEN_VARIABLE "=" + KVCTL_TOKEN_BYTES_MAX)
 
 /* After SIGINT or SIGTERM, the release is awaited this long. Closing the client waits 2 s more. */
 #define RELEASE_GRACE_MS 500
@@ -143,7 +146,7 @@ static bool was_cut_short(const struct kvctl_job *job)
 static bool supervise(const struct kvctl_options *options, kv_client *client, const char *name,
                       kv_token token, uint64_t margin_us, struct kvctl_job *job)
 {
-    bool lost = false, unsure = false, remains = false;
+    bool lost = false, remains = false;
     while (job->command != 0 || remains) {
         (void)kv_client_run(client, KVCTL_JOB_LOOK_MS);
         kvctl_job_reap(job);
@@ -157,16 +160,34 @@ static bool supervise(const struct kvctl_options *options, kv_client *client, co
         if (why != NULL) {
             (void)kvctl_fail(options, KVCTL_EXIT_CONDITION,
                              "%s: %s, so the command is being terminated", name, why);
-        } else if (!lost && !unsure && kv_lock_is_lost(client, token)) {
-            unsure = true;
-            kvctl_note(options,
-                       "%s: it was not renewed within its ttl (is --ttl too short?), so it "
-                       "may be lost; the command keeps running until that is known, which "
-                       "--strict prevents",
-                       name);
         }
     }
     return lost;
+}
+
+static bool has_job(const struct kvctl_options *options)
+{
+    return options->behind < options->argument_count;
+}
+
+uint32_t kvctl_held_ttl_ms(const struct kvctl_options *options)
+{
+    if (options->ttl_ms != 0) {
+        return (uint32_t)options->ttl_ms;
+    }
+    return has_job(options) ? JOB_TTL_MS_DEFAULT : KV_LOCK_TTL_MS_DEFAULT;
+}
+
+enum kvctl_exit kvctl_check_job(const struct kvctl_options *options, const char *name)
+{
+    if (!has_job(options) && (kvctl_given(options, KVCTL_OPTION_STRICT) ||
+                              kvctl_given(options, KVCTL_OPTION_NO_STRICT))) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "%s: --strict and --no-strict are about a command; put one after --, or "
+                          "leave the option out",
+                          name);
+    }
+    return KVCTL_EXIT_OK;
 }
 
 int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struct kvctl_kind kind,
@@ -175,9 +196,8 @@ int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struc
     char text[KVCTL_TOKEN_BYTES_MAX], mark[MARK_BYTES];
     struct kvctl_job job = {.mark = mark, .grace_us = CHILD_GRACE_US};
     uint64_t margin_us = 0;
-    if (kvctl_given(options, KVCTL_OPTION_STRICT)) {
-        const uint64_t ttl_ms = options->ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : options->ttl_ms;
-        margin_us = ttl_ms * 1000 / STRICT_TTL_PARTS;
+    if (!kvctl_given(options, KVCTL_OPTION_NO_STRICT)) {
+        margin_us = (uint64_t)kvctl_held_ttl_ms(options) * 1000 / STRICT_TTL_PARTS;
         job.grace_us = MIN(job.grace_us, margin_us / 2);
     }
     format_token_text(token, text);
@@ -202,9 +222,6 @@ enum kvctl_exit kvctl_print_token(const struct kvctl_options *options, struct kv
 {
     char text[KVCTL_TOKEN_BYTES_MAX];
     format_token_text(token, text);
-    if (kvctl_given(options, KVCTL_OPTION_STRICT)) {
-        kvctl_warn(options, "%s: --strict has no effect without a command after --", kind.name);
-    }
     if (options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = json_object();
         json_object_set_new(json, "op", json_string(kind.name));

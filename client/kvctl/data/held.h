@@ -12,6 +12,12 @@ struct kvctl_kind {
     const char *name, *variable;
 };
 
+/* Return --ttl, or its default, which is longer for a job. */
+uint32_t kvctl_held_ttl_ms(const struct kvctl_options *options);
+
+/* Refuse the options of a job if there is none. A failure has been reported. */
+enum kvctl_exit kvctl_check_job(const struct kvctl_options *options, const char *name);
+
 /* Run words (ending with NULL) with the token in the environment. Signals that reach kvctl reach the command, too; when the lock or session
  * has ended the whole job (job.h) is terminated. *ret_lost: whether it had; that has been reported. Returns the command's exit
  * code, as a shell would tell it. */

@@ -4,7 +4,6 @@
 #include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
 #include "client/lib/history/kv_past.h"
 #include "client/lib/admin/kv_directory.h"
@@ -97,8 +96,9 @@ static void print_lines(const struct kvctl_options *options, const struct listin
     fputs(listing->count == 0 ? "no history is kept\n" : "", stdout);
 }
 
-/* Ask a person before recorded changes are discarded. A script is warned of a lower limit, which
- * may be a slip. Only the map is read, because a setting can change while a partition is down. */
+/* Ask a person before recorded changes are discarded. A script needs --yes for a lower limit,
+ * which may be a slip. Only the map is read, because a setting can change while a partition is
+ * down. */
 static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *client,
                                kv_slice prefix, uint64_t age_ms, unsigned flags)
 {
@@ -117,17 +117,20 @@ static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *c
     if (old.id == 0 || (!lowers && flags == 0)) {
         return KVCTL_EXIT_OK;
     }
-    if (lowers) {
-        const struct format_unit unit = format_unit_of(old.age_ms);
-        kvctl_warn(options,
-                   "keep-history: the limits were %llu%s and %llu MiB; a lower one discards "
-                   "the changes beyond it at once",
+    const struct format_unit unit = format_unit_of(old.age_ms);
+    char limits[sizeof "18446744073709551615ms and 18446744073709551615 MiB"];
+    (void)snprintf(limits, sizeof limits, "%llu%s and %llu MiB",
                    (unsigned long long)(old.age_ms / unit.ms), unit.name,
                    (unsigned long long)(old.bytes_max / MIB));
+    if (flags == 0 && !kvctl_is_typed(options) && !kvctl_given(options, KVCTL_OPTION_YES)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "keep-history: the limits are %s, and a lower one discards the changes "
+                          "beyond it at once; add --yes if you mean that",
+                          limits);
     }
     if (kvctl_is_typed(options) &&
-        !kvctl_agrees(options, STDIN_FILENO, "Discard %s for good?",
-                      flags != 0 ? "this prefix's history" : "those changes")) {
+        !kvctl_agrees(options, STDIN_FILENO, "The limits are %s. Discard %s for good?", limits,
+                      flags != 0 ? "this prefix's history" : "the changes beyond the new ones")) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,
                           "keep-history: nothing was changed; answer y, or add --yes");
     }
@@ -145,9 +148,6 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     if (age != NULL && !format_age_parse(age, &age_ms)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "keep-history: --for takes a duration such as 12h or 7d, not '%s'", age);
-    }
-    if (age != NULL) {
-        kvctl_warn_of_pattern(options, prefix);
     }
     const enum kvctl_exit code = confirm(options, client, prefix, age_ms, flags);
     if (code != KVCTL_EXIT_OK) {

@@ -33,15 +33,15 @@ static enum kvctl_exit read_keys(const struct kvctl_options *options,
 static kv_status take(const struct kvctl_options *options, kv_client *client, const kv_bytes *keys,
                       uint32_t count, kv_token *ret)
 {
-    const kv_op op = {
-        .code = KV_OP_LOCK,
-        .keys = keys,
-        .count = count,
-        .ttl_ms = options->ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : (uint32_t)options->ttl_ms,
-        .shared = kvctl_given(options, KVCTL_OPTION_SHARED),
-        .no_wait = kvctl_given(options, KVCTL_OPTION_NO_WAIT),
-        .deadline_us =
-            options->timeout_ms == 0 ? UINT64_MAX : kv_now_us() + options->timeout_ms * 1000};
+    const kv_op op = {.code = KV_OP_LOCK,
+                      .keys = keys,
+                      .count = count,
+                      .ttl_ms = kvctl_held_ttl_ms(options),
+                      .shared = kvctl_given(options, KVCTL_OPTION_SHARED),
+                      .no_wait = kvctl_given(options, KVCTL_OPTION_NO_WAIT),
+                      .deadline_us = options->timeout_ms == 0
+                                         ? UINT64_MAX
+                                         : kv_now_us() + options->timeout_ms * 1000};
     kv_result *result = NULL;
     kv_status status = kvctl_execute(client, &op, &result);
     *ret = kv_result_token(result);
@@ -80,8 +80,7 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client *clie
 }
 
 /* etcdctl and flock take the command as their second word, without "--". */
-static void maybe_warn_of_command(const struct kvctl_options *options,
-                                  struct kvctl_arguments arguments)
+static const char *find_program(struct kvctl_arguments arguments)
 {
     char path[PATH_MAX], first[PATH_MAX];
     for (uint32_t i = 1; i < arguments.count; i++) {
@@ -89,13 +88,10 @@ static void maybe_warn_of_command(const struct kvctl_options *options,
         snprintf(first, sizeof first, "%.*s", (int)strcspn(word, " "), word);
         if (strncmp(word, "./", strlen("./")) == 0 || kvctl_is_program(word) ||
             (i == 1 && (kvctl_is_program(first) || kvctl_find_in_path(first, path, sizeof path)))) {
-            kvctl_warn(options,
-                       "lock: '%s' is locked as a key, and nothing is run; to run it, put -- "
-                       "before it",
-                       word);
-            return;
+            return word;
         }
     }
+    return NULL;
 }
 
 enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
@@ -109,8 +105,16 @@ enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "lock takes 1 to %d keys before --",
                           KV_COMMAND_KEYS_MAX);
     }
-    if (!runs) {
-        maybe_warn_of_command(options, arguments);
+    const char *program =
+        runs || kvctl_given(options, KVCTL_OPTION_LITERAL) ? NULL : find_program(arguments);
+    if (program != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "lock: '%s' looks like a command, so nothing was locked; to run it, put "
+                          "-- before it; to lock it as a key, add --literal",
+                          program);
+    }
+    if (kvctl_check_job(options, command->name) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
     }
     struct kv_buffer *buffers = kv_alloc_zero(count, sizeof(*buffers));
     kv_bytes *keys = kv_alloc_zero(count, sizeof(*keys));

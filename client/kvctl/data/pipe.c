@@ -23,7 +23,6 @@
 #include "client/kvctl/cli/target.h"
 #include "client/format/input.h"
 #include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/delete_all.h"
 #include "client/kvctl/data/pipe_requests.h"
 
 /* Operations in flight: the most the library takes. */
@@ -39,14 +38,10 @@
 /* Longest sleep, so that an interrupt is seen. */
 #define POLL_MS_MAX 100
 
-/* Ignored fields that stderr names: more different ones are data, not slips. */
-#define TOLD_FIELDS_MAX 32
-
 struct pipeline {
     const struct kvctl_options *options;
     struct kvctl_input decoder;
     bool input_broken; /* it is not in the encoding in which it began */
-    json_t *told;      /* its keys: the ignored fields that stderr has named */
     int read_error;    /* errno */
     uint64_t line;     /* the number of the last one that was taken */
     struct pipe_requests requests;
@@ -70,27 +65,9 @@ static bool submit_parked(struct pipeline *pipeline)
     return !pipeline->has_parked;
 }
 
-/* Whether a request may run in spite of the fields that it ignores; each is named on stderr once. */
-static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *operation)
+static bool is_strict(const struct pipeline *pipeline)
 {
-    const char *name = format_op_name(operation->op.code);
-    for (size_t i = 0; i < json_array_size(operation->ignored); i++) {
-        const char *field = json_string_value(json_array_get(operation->ignored, i));
-        if (kvctl_given(pipeline->options, KVCTL_OPTION_STRICT)) {
-            snprintf(operation->error, sizeof(operation->error), "%s has no field \"%.60s\"", name,
-                     field);
-            return false;
-        }
-        if (json_object_get(pipeline->told, field) == NULL &&
-            json_object_size(pipeline->told) < TOLD_FIELDS_MAX) {
-            json_object_set_new(pipeline->told, field, json_true());
-            kvctl_note(
-                pipeline->options,
-                "pipe: %s ignores the field \"%.60s\"; --strict rejects such lines%s", name, field,
-                strcmp(field, "token") == 0 ? "; a fencing token goes in \"lock_token\"" : "");
-        }
-    }
-    return true;
+    return !kvctl_given(pipeline->options, KVCTL_OPTION_NO_STRICT);
 }
 
 static void hint_at_form(kv_slice text, struct kvctl_operation *operation)
@@ -113,11 +90,8 @@ static void take_line(struct pipeline *pipeline, const char *line, size_t size)
     if (text.size == 0) {
         return;
     }
-    if (format_operation_parse(&pipeline->parked, (const char *)text.data, text.size) &&
-        passes_over(pipeline, &pipeline->parked)) {
-        if (pipeline->parked.txn.deletes_all) {
-            kvctl_delete_all_warn(pipeline->options, "pipe");
-        }
+    if (format_operation_parse(&pipeline->parked, (const char *)text.data, text.size,
+                               is_strict(pipeline))) {
         pipeline->has_parked = true;
         return;
     }
@@ -317,8 +291,8 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     if (pipeline->requests.any_fenced) {
         return kvctl_fail_status(options, NULL, kvctl_fence_status(), "pipe");
     }
-    const bool failed = pipeline->input_broken || ((any_failed || pipeline->read_error != 0) &&
-                                                   kvctl_given(options, KVCTL_OPTION_STRICT));
+    const bool failed =
+        pipeline->input_broken || pipeline->read_error != 0 || (any_failed && is_strict(pipeline));
     const enum kvctl_exit code = pipeline->requests.any_in_doubt ? KVCTL_EXIT_IN_DOUBT
                                  : failed                        ? KVCTL_EXIT_FAILURE
                                                                  : KVCTL_EXIT_OK;
@@ -327,8 +301,8 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
                           pipeline->decoder.encoding);
     }
     if (pipeline->read_error != 0) {
-        kvctl_warn(options, "pipe: stdin cannot be read after line %llu: %s",
-                   (unsigned long long)pipeline->line, strerror(pipeline->read_error));
+        return kvctl_fail(options, code, "pipe: stdin cannot be read after line %llu: %s",
+                          (unsigned long long)pipeline->line, strerror(pipeline->read_error));
     }
     return code;
 }
@@ -347,9 +321,7 @@ enum kvctl_exit kvctl_run_pipe(const struct kvctl_command *command,
         (void)kv_client_keep_order(pipeline.requests.client, true);
     }
     pipe_requests_open(&pipeline.requests);
-    pipeline.told = json_object();
     code = run_pipeline(&pipeline, options);
-    json_decref(pipeline.told);
     format_input_close(&pipeline.decoder);
     if (pipeline.has_parked) {
         format_operation_close(&pipeline.parked);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* prefix_slips: warns of patterns, and of keys in other Redis databases. */
+/* prefix_slips: see the header. */
 #include "client/kvctl/data/prefix_slips.h"
 
 #include <string.h>
@@ -7,20 +7,6 @@
 #include "client/collections/names.h"
 #include "client/format/reserved.h"
 #include "client/kvctl/cli/target.h"
-
-/* The search may need partitions that the command does not, so it waits only this long. */
-#define SEARCH_US 1000000
-
-void kvctl_warn_of_pattern(const struct kvctl_options *options, kv_slice prefix)
-{
-    if (options->encoding == KVCTL_ENCODING_UTF8 && prefix.size > 0 &&
-        memchr(prefix.data, '*', prefix.size) != NULL) {
-        kvctl_warn(options,
-                   "%s: a prefix is not a pattern, so this covers only keys that contain the * "
-                   "itself; give just the text before it",
-                   options->arguments[0]);
-    }
-}
 
 struct search {
     bool is_pending;
@@ -43,8 +29,7 @@ static void submit(kv_client *client, uint32_t database, kv_slice prefix, struct
     const kv_op op = {.code = KV_OP_KEYS,
                       .from = format_bytes(range.from),
                       .to = format_bytes(range.to),
-                      .limit = 1,
-                      .deadline_us = kv_now_us() + SEARCH_US};
+                      .limit = 1};
     search->status = kv_submit(client, &op, on_page, search);
     search->is_pending = search->status == KV_OK;
 }
@@ -62,34 +47,37 @@ static void search_all(kv_client *client, kv_slice prefix, struct search ret[RED
     }
 }
 
-void kvctl_warn_of_databases(const struct kvctl_options *options, kv_client *client,
-                             kv_slice prefix, uint32_t known)
+enum kvctl_exit kvctl_check_databases(const struct kvctl_options *options, kv_client *client,
+                                      kv_slice prefix, const char *advice, uint32_t *databases)
 {
     char list[REDIS_DATABASES * sizeof ", 15"] = "";
-    if (prefix.size == 0 || redis_is_own_key(prefix) ||
-        REDIS_DATABASE_FRONT + prefix.size > KV_KEY_BYTES_MAX) {
-        return;
+    if (kvctl_given(options, KVCTL_OPTION_SKIP_DATABASES) || prefix.size == 0 ||
+        redis_is_own_key(prefix) || REDIS_DATABASE_FRONT + prefix.size > KV_KEY_BYTES_MAX) {
+        *databases = 0;
+        return KVCTL_EXIT_OK;
     }
     struct search searches[REDIS_DATABASES];
     search_all(client, prefix, searches);
     for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
-        const kv_status status = (known >> database & 1) != 0 ? KV_OK : searches[database].status;
-        if (status == KV_UNAVAILABLE) {
-            kvctl_warn(options,
-                       "%s: this leaves out Redis databases 1 to 15, which could not be "
-                       "searched for the prefix in time",
-                       options->arguments[0]);
-            return;
+        const kv_status status = searches[database].status;
+        if (status != KV_OK && status != KV_NOT_FOUND && status != KV_REFUSED) {
+            return kvctl_fail(
+                options, format_exit_of(status, /* is_write */ false),
+                "%s: Redis databases 1 to 15 could not be searched for the prefix, so nothing was "
+                "changed: %s; see 'kvctl status', or add --skip-databases",
+                options->arguments[0], kv_status_text(status));
         }
-        if (status == KV_OK) {
+        *databases |= status == KV_OK ? 1U << database : 0;
+        if ((*databases >> database & 1) != 0) {
             (void)snprintf(list + strlen(list), sizeof list - strlen(list), "%s%u",
                            list[0] == '\0' ? "" : ", ", database);
         }
     }
-    if (list[0] != '\0') {
-        kvctl_warn(options,
-                   "%s: this leaves out the keys with that prefix in Redis database%s %s; "
-                   "change those with a Redis client",
-                   options->arguments[0], strchr(list, ',') != NULL ? "s" : "", list);
+    if (*databases != 0 && !kvctl_given(options, KVCTL_OPTION_WITH_DATABASES)) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "%s: the prefix also has keys in Redis database%s %s, so nothing was changed; %s",
+            options->arguments[0], strchr(list, ',') != NULL ? "s" : "", list, advice);
     }
+    return KVCTL_EXIT_OK;
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/collections/names.h"
 #include "client/format/operation.h"
 #include "client/kvctl/cli/standby.h"
 #include "client/kvctl/data/data_commands.h"
@@ -284,21 +285,49 @@ static kv_status tell_page(void *request, const kv_result *page, uint64_t start_
     return KV_OK;
 }
 
-static enum kvctl_exit delete_pages(struct range *range)
+/* The prefix has one range in each database that is included. */
+struct targets {
+    uint32_t count;
+    struct wire_range ranges[REDIS_DATABASES];
+    struct redis_name names[REDIS_DATABASES];
+    uint8_t ends[REDIS_DATABASES][KV_KEY_BYTES_MAX];
+};
+
+static enum kvctl_exit find_targets(const struct range *range, struct targets *ret)
+{
+    const struct kvctl_request *request = range->request;
+    const kv_slice prefix = format_slice(request->prefix);
+    uint32_t databases = 0;
+    const enum kvctl_exit code = kvctl_check_databases(
+        request->options, range->client, prefix,
+        "add --with-databases to delete those too, or --skip-databases to leave them", &databases);
+    ret->ranges[0] =
+        (struct wire_range){format_slice(request->op.from), format_slice(request->op.to)};
+    ret->count = 1;
+    for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
+        if ((databases >> database & 1) != 0) {
+            ret->ranges[ret->count++] = wire_range_of_prefix(
+                redis_stored_key(database, prefix, &ret->names[database]), ret->ends[database]);
+        }
+    }
+    return code;
+}
+
+static enum kvctl_exit delete_pages(struct range *range, struct wire_range keys)
 {
     struct kvctl_request *request = range->request;
     struct request_caller caller = kvctl_caller_of(range->client);
-    struct request_deletion deletion = {
-        .range = {format_slice(request->op.from), format_slice(request->op.to)},
-        .fence = kvctl_fence(),
-        .token = request->op.token,
-        .no_wait = request->op.no_wait,
-        .only_counts = kvctl_given(request->options, KVCTL_OPTION_DRY_RUN),
-        .on_page = tell_page,
-        .context = request};
+    struct request_deletion deletion = {.range = keys,
+                                        .fence = kvctl_fence(),
+                                        .token = request->op.token,
+                                        .no_wait = request->op.no_wait,
+                                        .only_counts =
+                                            kvctl_given(request->options, KVCTL_OPTION_DRY_RUN),
+                                        .on_page = tell_page,
+                                        .context = request};
     const kv_status status = request_delete_pages(&caller, &deletion);
     kvctl_keep_reason(&caller);
-    range->deleted = deletion.deleted;
+    range->deleted += deletion.deleted;
     if (deletion.is_frozen) {
         return kvctl_fail(request->options, KVCTL_EXIT_AUTH,
                           "delete: REFUSED: " REQUEST_MEETS_FROZEN);
@@ -307,13 +336,18 @@ static enum kvctl_exit delete_pages(struct range *range)
                            : kvctl_request_fail(request, range->client, status, NULL);
 }
 
-static enum kvctl_exit delete_atomically(struct range *range)
+static enum kvctl_exit delete_atomically(struct range *range, const struct targets *targets)
 {
     kv_result *result = NULL;
     kv_op op = range->request->op;
-    const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, op.from, op.to);
-    kv_step parts[2];
-    const uint32_t count = format_split_range_delete(&asked, parts);
+    kv_step parts[REDIS_DATABASES + 1]; /* Only the range of database 0 can be split. */
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < targets->count; i++) {
+        const kv_step asked =
+            kv_step_of(KV_STEP_DELETE_RANGE, format_bytes(targets->ranges[i].from),
+                       format_bytes(targets->ranges[i].to));
+        count += format_split_range_delete(&asked, parts + count);
+    }
     range->request->op.code = KV_OP_DELETE_RANGE;
     op = count == 1 ? range->request->op
                     : (kv_op){.code = KV_OP_TXN,
@@ -339,7 +373,15 @@ static enum kvctl_exit delete_all(struct range *range)
                           "delete: an empty --prefix would match all keys; nothing was deleted");
     }
     const bool atomic = kvctl_given(options, KVCTL_OPTION_ATOMIC) && !dry;
-    const enum kvctl_exit code = atomic ? delete_atomically(range) : delete_pages(range);
+    struct targets *targets = kv_alloc(sizeof *targets);
+    enum kvctl_exit code = find_targets(range, targets);
+    if (code == KVCTL_EXIT_OK && atomic) {
+        code = delete_atomically(range, targets);
+    }
+    for (uint32_t i = 0; code == KVCTL_EXIT_OK && !atomic && i < targets->count; i++) {
+        code = delete_pages(range, targets->ranges[i]);
+    }
+    kv_free(targets);
     const json_int_t count = (json_int_t)range->deleted;
     if (code != KVCTL_EXIT_OK) {
         return dry || count == 0
@@ -349,11 +391,6 @@ static enum kvctl_exit delete_all(struct range *range)
                                 "delete the rest",
                                 count);
     }
-    const kv_slice prefix = format_slice(range->request->prefix);
-    if (count == 0) {
-        kvctl_warn_of_pattern(options, prefix);
-    }
-    kvctl_warn_of_databases(options, range->client, prefix, /* known */ 0);
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss ss sI sb}", "op", "delete", "status", "ok",
                                            "deleted", count, "dry_run", dry));
@@ -367,12 +404,14 @@ enum kvctl_exit kvctl_run_delete(const struct kvctl_command *command,
                                  const struct kvctl_options *options)
 {
     const bool has_keys = kvctl_arguments_of(command, options).count > 0;
-    if (has_keys == (options->prefix != NULL) ||
+    const int choices = kvctl_given(options, KVCTL_OPTION_WITH_DATABASES) +
+                        kvctl_given(options, KVCTL_OPTION_SKIP_DATABASES);
+    if (has_keys == (options->prefix != NULL) || choices > 1 ||
         (has_keys && (kvctl_given(options, KVCTL_OPTION_DRY_RUN) ||
-                      kvctl_given(options, KVCTL_OPTION_ATOMIC)))) {
-        return kvctl_fail(
-            options, KVCTL_EXIT_USAGE,
-            "usage: kvctl delete KEY..., or kvctl delete --prefix TEXT [--dry-run] [--atomic]");
+                      kvctl_given(options, KVCTL_OPTION_ATOMIC) || choices > 0))) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "usage: kvctl delete KEY..., or kvctl delete --prefix TEXT [--dry-run] "
+                          "[--atomic] [--with-databases|--skip-databases]");
     }
     return has_keys ? kvctl_run_data(command, options) : run(command, options, delete_all);
 }

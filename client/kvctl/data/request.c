@@ -11,7 +11,6 @@
 #include "client/lib/kv_read.h"
 #include "client/format/operation.h"
 #include "client/format/input.h"
-#include "client/kvctl/data/delete_all.h"
 #include "client/lib/kv_simple.h"
 #include "partition/command/range.h"
 
@@ -76,13 +75,20 @@ static enum kvctl_exit read_all(const struct kvctl_request *request, int descrip
     }
 }
 
-/* A value: "-" is stdin, "@file" a file, anything else is itself. */
+/* A value: "-" is stdin, "@file" with --read-files a file, anything else is itself. A value from a
+ * variable may begin with @ too, so that alone must not read a file. */
 static enum kvctl_exit value_of(struct kvctl_request *request, const char *word, kv_bytes *ret)
 {
     const bool literal = kvctl_given(request->options, KVCTL_OPTION_LITERAL);
     const bool is_stdin = !literal && strcmp(word, "-") == 0;
     if (literal || (!is_stdin && word[0] != '@')) {
         return decode(request, "value", kv_bytes_of(word, strlen(word)), ret);
+    }
+    if (!is_stdin && !kvctl_given(request->options, KVCTL_OPTION_READ_FILES)) {
+        return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
+                          "%s: a value begins with @; add --literal to take it as it is, or "
+                          "--read-files to read the file that it names",
+                          request->command->name);
     }
     if (is_stdin && request->stdin_used) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
@@ -91,8 +97,7 @@ static enum kvctl_exit value_of(struct kvctl_request *request, const char *word,
     request->stdin_used = request->stdin_used || is_stdin;
     const int descriptor = is_stdin ? STDIN_FILENO : open(word + 1, O_RDONLY | O_CLOEXEC);
     if (descriptor < 0) {
-        return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
-                          "%s: cannot read %s: %s; for a value that begins with @ use --literal",
+        return kvctl_fail(request->options, KVCTL_EXIT_USAGE, "%s: cannot read %s: %s",
                           request->command->name, word + 1, strerror(errno));
     }
     struct kv_buffer content = {0};
@@ -203,18 +208,6 @@ static enum kvctl_exit build_txn(struct kvctl_request *request, struct kvctl_arg
                                                    (const char *)text.data, text.size)) {
         code = kvctl_fail(request->options, KVCTL_EXIT_USAGE, "txn: %s: %s",
                           is_stdin ? "stdin" : name, request->txn.error);
-    }
-    if (code == KVCTL_EXIT_OK && request->txn.hidden_number_line != 0) {
-        kvctl_warn(
-            request->options,
-            "txn: line %u: # starts a comment, so the step adds 1; remove the # to add that number",
-            request->txn.hidden_number_line);
-    }
-    const bool typed = is_stdin && isatty(STDIN_FILENO) == 1;
-    if (code == KVCTL_EXIT_OK && request->txn.deletes_all &&
-        !kvctl_delete_all_confirm(request->options, "txn", typed)) {
-        code = kvctl_fail(request->options, KVCTL_EXIT_FAILURE,
-                          "txn: it was not confirmed; nothing was changed");
     }
     kv_buffer_close(&text);
     format_txn_fill(&request->txn, &request->op);

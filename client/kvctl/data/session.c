@@ -15,7 +15,7 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client *clie
                             const char *const *words)
 {
     kv_token session;
-    const kv_status status = kv_session_open(client, (uint32_t)options->ttl_ms, &session);
+    const kv_status status = kv_session_open(client, kvctl_held_ttl_ms(options), &session);
     if (status != KV_OK) {
         return kvctl_fail_status(options, client, status, "session open");
     }
@@ -38,6 +38,9 @@ enum kvctl_exit kvctl_run_session_open(const struct kvctl_command *command,
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     if (arguments.count > 0 && options->behind > options->argument_count - arguments.count) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "session open: put the command after --");
+    }
+    if (kvctl_check_job(options, command->name) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
     }
     const char **words = kv_alloc_zero(arguments.count + 1, sizeof(*words));
     memcpy(words, arguments.words, arguments.count * sizeof(*words));

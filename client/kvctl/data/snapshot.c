@@ -8,7 +8,6 @@
 #include "client/kvctl/cli/lines.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/delete_all.h"
 #include "client/kvctl/data/request.h"
 
 #include <histedit.h>
@@ -61,7 +60,7 @@ enum kvctl_exit kvctl_run_snapshot_close(const struct kvctl_command *command,
 
 #define LINES_TEXT                                                                                 \
     "get KEY, put KEY VALUE, incr KEY [N], delete KEY, scan [FROM [TO]], count [FROM [TO]], "      \
-    "delete-range FROM TO, commit or abort"
+    "delete-range FROM TO, delete-all, commit or abort"
 
 static const struct line_form {
     const char *word;
@@ -71,7 +70,7 @@ static const struct line_form {
     {"get", KV_OP_GET, 1, 1},       {"put", KV_OP_PUT, 2, 2},
     {"delete", KV_OP_DELETE, 1, 1}, {"scan", KV_OP_SCAN, 0, 2},
     {"count", KV_OP_COUNT, 0, 2},   {"delete-range", KV_OP_DELETE_RANGE, 2, 2},
-    {"incr", KV_OP_INCR, 1, 2},
+    {"incr", KV_OP_INCR, 1, 2},     {"delete-all", KV_OP_DELETE_RANGE, 0, 0},
 };
 
 struct conversation {
@@ -230,9 +229,8 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
         }
         given[i - 1] = kv_bytes_of(bytes->data, bytes->size);
     }
-    if (form->code == KV_OP_DELETE_RANGE && given[0].size == 0 && given[1].size == 0 &&
-        !kvctl_delete_all_confirm(options, "begin", talk->terminal)) {
-        return refuse(talk, "it was not confirmed");
+    if (form->code == KV_OP_DELETE_RANGE && count > 1 && given[0].size == 0 && given[1].size == 0) {
+        return refuse(talk, KVCTL_NO_BOUNDS_TEXT);
     }
     talk->request->op = (kv_op){.code = form->code,
                                 .key = given[0],
@@ -278,11 +276,6 @@ static enum kvctl_exit commit(struct conversation *talk)
     return KVCTL_EXIT_OK;
 }
 
-static void warn(const struct conversation *talk, const char *text)
-{
-    kvctl_warn(talk->request->options, "begin: line %u: %s", talk->line, text);
-}
-
 /* *over: the line has ended the transaction. */
 static enum kvctl_exit run_line(struct conversation *talk, Tokenizer *tokenizer, char *line,
                                 size_t size, bool *over)
@@ -302,7 +295,7 @@ static enum kvctl_exit run_line(struct conversation *talk, Tokenizer *tokenizer,
     }
     line += format_input_mark(line, size);
     if (strchr(line, '\r') != NULL) {
-        warn(talk, "a CR alone does not end a line; save the text with LF or CR LF");
+        return refuse(talk, "a CR alone does not end a line; save the text with LF or CR LF");
     }
     tok_reset(tokenizer);
     if (line[strspn(line, " \t")] != '#' && tok_str(tokenizer, line, &count, &words) != 0) {
@@ -310,14 +303,14 @@ static enum kvctl_exit run_line(struct conversation *talk, Tokenizer *tokenizer,
     }
     const char *doubt = count > 0 ? kvctl_line_doubt(line) : NULL;
     if (doubt != NULL) {
-        warn(talk, doubt);
+        return refuse(talk, doubt);
     }
     const bool commits = count == 1 && strcmp(words[0], "commit") == 0;
     *over = commits || (count == 1 && strcmp(words[0], "abort") == 0);
     /* Look before answering: what a program sends after the answer is for the next reader. */
     if (*over && !talk->terminal && kvctl_lines_remain()) {
-        warn(talk, "the transaction ends here, so the remaining lines were not run; use one 'kvctl "
-                   "begin' for each transaction");
+        return refuse(talk, "more lines follow the end of the transaction; use one 'kvctl begin' "
+                            "for each transaction");
     }
     return commits               ? commit(talk)
            : *over || count == 0 ? KVCTL_EXIT_OK

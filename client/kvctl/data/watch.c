@@ -109,18 +109,7 @@ static void print_change(const struct kvctl_options *options, const struct reque
                                                           listing, options->encoding, change));
         return;
     }
-    if (change->kind == KV_CHANGE_GAP && change->first < change->index) {
-        fprintf(stderr,
-                "kvctl: watch: gap: group %u: the position is not of this cluster's history\n",
-                change->group);
-        return;
-    }
-    if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
-        fprintf(stderr,
-                "kvctl: watch: gap: group %u: changes from %llu to before %llu are no longer "
-                "retained; only --ordered reads a kept history\n",
-                change->group, (unsigned long long)change->index,
-                (unsigned long long)change->first);
+    if (change->kind == KV_CHANGE_GAP) {
         return;
     }
     if (change->group == 0) {
@@ -174,10 +163,46 @@ static enum kvctl_exit fail_idle(const struct kvctl_options *options, uint64_t s
                       (unsigned long long)options->timeout_ms);
 }
 
-/* Until there were enough, or none for long, or somebody wants it to end. */
-static enum kvctl_exit follow(const struct kvctl_options *options, struct request_watch *listing)
+/* What lasts from one listing to the next. */
+struct progress {
+    uint64_t seen;
+    bool lists_again;
+};
+
+/* `change` is NULL in an ordered watch. */
+static enum kvctl_exit end_at_gap(const struct kvctl_options *options,
+                                  const struct request_watch *listing, const kv_change *change,
+                                  struct progress *progress)
 {
-    uint64_t seen = 0, idle_since_us = kv_now_us();
+    if (kvctl_given(options, KVCTL_OPTION_LIST)) {
+        fputs(options->output == KVCTL_OUTPUT_JSON ? "" : "gap\n", stdout);
+        kvctl_note(options, "watch: gap: changes were missed, so the keys are listed again");
+        progress->lists_again = true;
+        return KVCTL_EXIT_OK;
+    }
+    if (change == NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_LIMIT, "watch: gap: %s",
+                          kv_client_error(listing->client));
+    }
+    if (change->first < change->index) {
+        return kvctl_fail(options, KVCTL_EXIT_LIMIT,
+                          "watch: gap: group %u: the position is not of this cluster's history; "
+                          "begin again with --list",
+                          change->group);
+    }
+    return kvctl_fail(options, KVCTL_EXIT_LIMIT,
+                      "watch: gap: group %u: changes from %llu to before %llu are no longer "
+                      "retained; use --list, which lists the keys again after a gap; only "
+                      "--ordered reads a kept history",
+                      change->group, (unsigned long long)change->index,
+                      (unsigned long long)change->first);
+}
+
+/* Until there were enough, or none for long, or a gap, or somebody wants it to end. */
+static enum kvctl_exit follow(const struct kvctl_options *options, struct request_watch *listing,
+                              struct progress *progress)
+{
+    uint64_t idle_since_us = kv_now_us();
     enum request_watched listed = REQUEST_WATCHED_END;
     kv_change change;
     while (!kvctl_interrupted() && !ferror(stdout)) {
@@ -188,7 +213,10 @@ static enum kvctl_exit follow(const struct kvctl_options *options, struct reques
         case REQUEST_WATCHED_ROW:
         case REQUEST_WATCHED_CHANGE:
             print_change(options, listing, &change);
-            seen += listed == REQUEST_WATCHED_CHANGE && change.kind != KV_CHANGE_GAP;
+            if (change.kind == KV_CHANGE_GAP) {
+                return end_at_gap(options, listing, &change, progress);
+            }
+            progress->seen += listed == REQUEST_WATCHED_CHANGE;
             break;
         case REQUEST_WATCHED_COMMIT:
             if (listing->silent != 0) {
@@ -196,10 +224,9 @@ static enum kvctl_exit follow(const struct kvctl_options *options, struct reques
             }
             print_commit(options, listing);
             if (listing->commit.gap) {
-                return kvctl_fail(options, KVCTL_EXIT_LIMIT, "watch: gap: %s",
-                                  kv_client_error(listing->client));
+                return end_at_gap(options, listing, /* change */ NULL, progress);
             }
-            seen++;
+            progress->seen++;
             break;
         case REQUEST_WATCHED_END:
             fputs(options->output == KVCTL_OUTPUT_JSON ? "" : "listed\n", stdout);
@@ -214,7 +241,7 @@ static enum kvctl_exit follow(const struct kvctl_options *options, struct reques
         case REQUEST_WATCHED_FAILED:
             return kvctl_fail_status(options, listing->client, listing->status, "watch");
         }
-        if (options->count > 0 && seen >= options->count) {
+        if (options->count > 0 && progress->seen >= options->count) {
             return KVCTL_EXIT_OK;
         }
         if (listing->silent > before && is_refused(listing->client)) {
@@ -262,6 +289,32 @@ static enum kvctl_exit read_query(const struct kvctl_options *options,
     return code;
 }
 
+static enum kvctl_exit watch_once(const struct kvctl_options *options, kv_client *client,
+                                  const struct request_watch_query *query,
+                                  struct progress *progress)
+{
+    struct request_watch listing;
+    enum kvctl_exit code;
+    const kv_status status = request_watch_open(&listing, client, query);
+    if (status == KV_OK && options->since != NULL) {
+        uint8_t room[KV_KEY_BYTES_MAX];
+        kvctl_warn_of_mirrored_time(options, client,
+                                    wire_range_of_prefix(format_slice(query->prefix), room),
+                                    query->since_us);
+    }
+    if (status == KV_OK) {
+        tell_positions(options, request_watch_positions(&listing), "begins");
+        code = follow(options, &listing, progress);
+    } else {
+        code = kvctl_fail_status(options, client, status, "watch");
+    }
+    if (status == KV_OK && !progress->lists_again) {
+        tell_positions(options, request_watch_positions(&listing), "ends");
+    }
+    request_watch_close(&listing);
+    return code;
+}
+
 enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
                                 const struct kvctl_options *options)
 {
@@ -272,9 +325,11 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     if (read_query(options, &request) != KVCTL_EXIT_OK) {
         return KVCTL_EXIT_USAGE;
     }
-    if (arguments.count > 0 && strcmp(arguments.words[0], "keep-previous") == 0) {
-        kvctl_warn(options, "watch: this watches the keys that begin with 'keep-previous'; for the "
-                            "setting, add a PREFIX or --show");
+    if (arguments.count > 0 && strcmp(arguments.words[0], "keep-previous") == 0 &&
+        !kvctl_given(options, KVCTL_OPTION_LITERAL)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "watch: keep-previous needs a PREFIX or --show; to watch the keys that "
+                          "begin with that word, add --literal");
     }
     const char *why = "";
     if (arguments.count > 0 &&
@@ -288,23 +343,12 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     kvctl_catch_signals();
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
-        struct request_watch listing;
+        struct progress progress = {.lists_again = true};
         request.prefix = kv_bytes_of(prefix.data, prefix.size);
-        const kv_status status = request_watch_open(&listing, client, &request);
-        if (status == KV_OK && options->since != NULL) {
-            uint8_t room[KV_KEY_BYTES_MAX];
-            kvctl_warn_of_mirrored_time(options, client,
-                                        wire_range_of_prefix(kv_buffer_slice(&prefix), room),
-                                        request.since_us);
+        while (progress.lists_again) {
+            progress.lists_again = false;
+            code = watch_once(options, client, &request, &progress);
         }
-        if (status == KV_OK) {
-            tell_positions(options, request_watch_positions(&listing), "begins");
-            code = follow(options, &listing);
-            tell_positions(options, request_watch_positions(&listing), "ends");
-        } else {
-            code = kvctl_fail_status(options, client, status, "watch");
-        }
-        request_watch_close(&listing);
     }
     kv_client_close(&client);
     kv_buffer_close(&prefix);

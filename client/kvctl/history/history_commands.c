@@ -4,7 +4,6 @@
 
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/prefix_slips.h"
 
 #define WITH_SELECTION                                                                             \
     KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(SINCE),                \
@@ -20,7 +19,7 @@ static const struct kvctl_command commands[] = {
      0, kvctl_run_keep_history, "keep the changes under a prefix",
      "From now on the partitions record each change under PREFIX, for 'history', 'undo', --at and "
      "'watch --since'. Deleted values stay readable for that time; --forget discards them at once. "
-     "A typed command asks before it discards anything. "
+     "A typed command asks before it discards anything, and a script needs --yes to lower a limit. "
      "Without PREFIX, lists the prefixes with their sizes and their oldest moments.\n"
      "\n"
      "  kvctl keep-history app/ --for 7d\n"
@@ -37,7 +36,8 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_LISTED},
     {"undo", "[KEY]", 0, 1,
      KVCTL_SET(WITH_SELECTION, KVCTL_WITH(DRY_RUN), KVCTL_WITH(YES), KVCTL_WITH(TOKEN),
-               KVCTL_WITH(WHOLE)),
+               KVCTL_WITH(WHOLE), KVCTL_WITH(NO_WHOLE), KVCTL_WITH(SKIP_DATABASES),
+               KVCTL_WITH(ALL)),
      0, kvctl_run_undo, "take back the changes since a time",
      "Gives each key the value that it had before --since, and deletes keys that are newer. "
      "Without "
@@ -47,12 +47,14 @@ static const struct kvctl_command commands[] = {
      "plan was made is never overwritten; the exit code is then 4. An interrupted undo can be run "
      "again with the same --since.\n"
      "The plan names each transaction that it would cut, because one of its keys is skipped or not "
-     "selected. With --whole, undo then writes nothing and exits with 4. It sees only keys with a "
+     "selected. Undo then writes nothing and exits with 4, unless --no-whole is given. It sees "
+     "only keys with a "
      "history that you may read.\n" TIME_TEXT "\n"
-     "  kvctl undo app/limit --whole\n"
-     "  kvctl undo --prefix app/ --since 10m --whole\n"
-     "  kvctl undo --prefix app/ --since '2026-12-25 23:50' --until '2026-12-25 23:55' --whole\n",
-     .keys = KVCTL_KEYS_WRITTEN},
+     "  kvctl undo app/limit\n"
+     "  kvctl undo --prefix app/ --since 10m\n"
+     "  kvctl undo --prefix app/ --since '2026-12-25 23:50' --until '2026-12-25 23:55'\n",
+     .keys = KVCTL_KEYS_WRITTEN,
+     KVCTL_TEXTS({KVCTL_OPTION_ALL, NULL, "let an empty --prefix match all keys"})},
 };
 
 const struct kvctl_command_group kvctl_history_commands = {"History", commands,
@@ -67,9 +69,6 @@ enum kvctl_exit kvctl_read_selection(const struct kvctl_command *command,
     if ((keys.count > 0 && keys.words[0][0] != '\0') == (options->prefix != NULL)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: give either a KEY or --prefix",
                           command->name);
-    }
-    if (options->prefix != NULL) {
-        kvctl_warn_of_pattern(options, kv_slice_of_text(options->prefix));
     }
     enum kvctl_exit code = kvctl_read_moment(options, KVCTL_OPTION_SINCE, &ret->since);
     code =

@@ -109,7 +109,7 @@ static bool is_dry(const struct undo *undo)
 
 static bool is_whole(const struct undo *undo)
 {
-    return kvctl_given(undo->options, KVCTL_OPTION_WHOLE);
+    return !kvctl_given(undo->options, KVCTL_OPTION_NO_WHOLE);
 }
 
 static void list_key(struct undo *undo, enum action action, kv_bytes key)
@@ -346,7 +346,7 @@ static void note_database_cb(void *context, kv_slice stored, kv_timestamp versio
 }
 
 /* Only a history of all keys knows of those that were deleted in another database. */
-static kv_status warn_of_omissions(struct undo *undo)
+static kv_status find_omissions(struct undo *undo)
 {
     const struct kv_past *past = kv_snapshot_past(undo->snapshot);
     const struct wire_range others = {REDIS_OWN_KEY("D"), REDIS_OWN_KEY("E")};
@@ -356,7 +356,6 @@ static kv_status warn_of_omissions(struct undo *undo)
     }
     if (undo->options->prefix != NULL && undo->range.from.size > 0) {
         (void)kv_history_visit(undo->client, others, past, note_database_cb, undo);
-        kvctl_warn_of_databases(undo->options, undo->client, undo->range.from, undo->databases);
     }
     return undo->planned > 0 ? undo_cuts_find(&undo->cuts, undo->client, past, undo->range) : KV_OK;
 }
@@ -375,10 +374,9 @@ static enum kvctl_exit fail_plan(const struct undo *undo, kv_status status)
         (until_us != 0 && until_us < facts.since_us)) {
         return code;
     }
-    fprintf(stderr,
-            "kvctl: undo: to take back all recorded changes, run: kvctl undo --since %s --whole",
+    fprintf(stderr, "kvctl: undo: to take back all recorded changes, run: kvctl undo --since %s",
             kv_time_text(facts.since_us).text);
-    static const bool replaced[KVCTL_OPTIONS] = {KVCTL_WITH(SINCE), KVCTL_WITH(WHOLE)};
+    static const bool replaced[KVCTL_OPTIONS] = {KVCTL_WITH(SINCE)};
     kvctl_advise_given(options, replaced);
     if (options->prefix == NULL) {
         kvctl_advise_word(" --", options->encoding, format_bytes(undo->range.from));
@@ -414,7 +412,7 @@ static enum kvctl_exit plan(struct undo *undo)
     }
     kvctl_transfer_clear(&undo->progress);
     if (status == KV_OK && undo->spool_error == 0) {
-        status = warn_of_omissions(undo);
+        status = find_omissions(undo);
     }
     const enum kvctl_exit code = status == KV_OK ? KVCTL_EXIT_OK : fail_plan(undo, status);
     kv_snapshot_close(&undo->snapshot);
@@ -479,21 +477,20 @@ static enum kvctl_exit confirm(const struct undo *undo)
     }
     warn_of_wrong_dates(undo);
     if (undo->cuts.count > 0) {
-        kvctl_warn(options, "undo: %" PRIu64 " transaction%s would be taken back only in part%s%s",
+        kvctl_warn(options, "undo: %" PRIu64 " transaction%s would be taken back only in part%s",
                    undo->cuts.count, undo->cuts.count == 1 ? "" : "s",
-                   undo->cuts.count > undo->cuts.named_max ? " (--dry-run names all)" : "",
-                   is_whole(undo) ? "" : "; --whole refuses that");
+                   undo->cuts.count > undo->cuts.named_max ? " (--dry-run names all)" : "");
     }
     if (undo->cuts.count > 0 && is_whole(undo)) {
         return kvctl_fail(options, KVCTL_EXIT_CONDITION,
                           "undo: nothing was changed; include the keys that stay with a wider "
-                          "--prefix or a later --until, or leave out --whole if they may stay");
+                          "--prefix or a later --until, or add --no-whole if they may stay");
     }
     if (undo->spool != NULL) {
         kvctl_warn(options,
                    "undo: this takes several transactions, so readers may see a part of it; if it "
                    "is interrupted, run it again with %s--since %s%s%s",
-                   undo->cuts.count == 0 ? "--whole " : "", since.text,
+                   is_whole(undo) ? "" : "--no-whole ", since.text,
                    until_us != 0 ? " --until " : "",
                    until_us != 0 ? kv_time_text(until_us).text : "");
         warn_of_full_history(undo);
@@ -612,7 +609,7 @@ static enum kvctl_exit carry_out(struct undo *undo)
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_CONDITION,
                             "undo: keys have changed after the plan was made%s; run it again with "
-                            "--whole --since %s for a new plan, and with --until to skip them",
+                            "--since %s for a new plan, and with --until to skip them",
                             undo->written > 0 ? ", so their transactions may be cut" : "",
                             kv_time_text(undo->selection.since.before_us + 1).text);
 }
@@ -648,8 +645,11 @@ static enum kvctl_exit prepare(struct undo *undo, const struct kvctl_command *co
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    if (undo->selection.name.size == 0) { /* as a variable that is not set makes it */
-        kvctl_warn(options, "undo: an empty --prefix matches all keys");
+    /* A variable that is not set makes an empty prefix. */
+    if ((undo->selection.name.size == 0) != kvctl_given(options, KVCTL_OPTION_ALL)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "undo: an empty --prefix matches all keys; give it together with --all "
+                          "if you mean that");
     }
     code = kvctl_read_token(options, &undo->token);
     return code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &undo->client) : code;
@@ -661,7 +661,15 @@ static enum kvctl_exit plan_and_write(struct undo *undo)
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    code = confirm(undo);
+    if (undo->options->prefix != NULL) {
+        code = kvctl_check_databases(
+            undo->options, undo->client, undo->range.from,
+            "undo covers those only with --prefix '' --all; add --skip-databases to leave them",
+            &undo->databases);
+    }
+    if (code == KVCTL_EXIT_OK) {
+        code = confirm(undo);
+    }
     if (code != KVCTL_EXIT_OK) {
         return code;
     }

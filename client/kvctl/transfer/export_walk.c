@@ -310,10 +310,10 @@ static void do_without_others(struct walk *walk)
 {
     walk->status = KV_OK;
     if (!skips_databases(walk)) {
-        walk->gaps.lacks_databases = true;
-        kvctl_warn(walk->options,
-                   "export: another partition does not answer, so any keys with this "
-                   "prefix in Redis databases 1 to 15 are left out");
+        walk->code = kvctl_fail(
+            walk->options, KVCTL_EXIT_UNAVAILABLE,
+            "export: another partition does not answer, and may have keys with this prefix in "
+            "Redis databases 1 to 15; add --skip-databases to leave those out");
     }
 }
 
@@ -333,12 +333,13 @@ static void open_snapshot(struct walk *walk, struct wire_range range)
         do_without_others(walk);
     }
     if (database != 0 && walk->reach == REACH_REFUSED) {
-        walk->gaps.lacks_databases = true;
-        kvctl_warn(walk->options,
-                   "export: Redis database %u also has keys with this prefix, but %s", database,
-                   walk->at.last_us != 0 ? "its history covers only database 0"
-                                         : "a user with prefixes can export only database 0; "
-                                           "export as a user without prefixes");
+        walk->code =
+            kvctl_fail(walk->options, KVCTL_EXIT_AUTH,
+                       "export: Redis database %u also has keys with this prefix, but %s; add "
+                       "--skip-databases to leave them out",
+                       database,
+                       walk->at.last_us != 0 ? "its history covers only database 0"
+                                             : "a user with prefixes can export only database 0");
     }
 }
 
@@ -358,6 +359,11 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
     }
     format_prefix_end(prefix, &end);
     open_snapshot(&walk, (struct wire_range){walk.prefix, kv_buffer_slice(&end)});
+    if (walk.code != KVCTL_EXIT_OK) {
+        kv_snapshot_close(&walk.snapshot);
+        kv_buffer_close(&end);
+        return walk.code;
+    }
     kvctl_snapshot_keep(options, walk.snapshot, &renewer);
     if (walk.at.last_us != 0 && walk.snapshot != NULL) {
         const struct wire_range range = {walk.prefix, kv_buffer_slice(&end)};

@@ -24,8 +24,7 @@ typedef bool (*kvctl_export_sink)(void *context, kv_bytes key, kv_bytes value,
                                   struct kvctl_life life);
 
 struct kvctl_export_gaps {
-    uint64_t damaged;     /* collections that lack pages; each was named */
-    bool lacks_databases; /* Redis databases 1 to 15 could not be read */
+    uint64_t damaged; /* collections that lack pages; each was named */
 };
 
 /* Give all rows of the prefix to the sink. A failure has been reported, but a stop by the sink is

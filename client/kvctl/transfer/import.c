@@ -525,7 +525,7 @@ static enum kvctl_exit run(struct import *import)
     if (import->expired > 0) {
         kvctl_warn(options,
                    "import: %s: rows whose " ROWS_EXPIRES " has passed, so that their keys do not "
-                   "exist: %" PRIu64 "; it is a Unix time in milliseconds",
+                   "exist: %" PRIu64,
                    import->name, import->expired);
     }
     return import->failed == 0 ? KVCTL_EXIT_OK : KVCTL_EXIT_FAILURE;
@@ -608,6 +608,7 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
                                      .value_column = options->value_column,
                                      .charset = options->charset,
                                      .lease_ttl_ms = (uint32_t)options->lease_ttl_ms,
+                                     .anyway = kvctl_given(options, KVCTL_OPTION_ANYWAY),
                                      .warn = warn,
                                      .before_waiting = flush_all,
                                      .context = &import},

@@ -344,13 +344,15 @@ static void check_field_expiry(struct copy *copy, struct key *key, const redisRe
     (void)redisAppendFormattedCommand(copy->source.context, (char *)command.data, command.size);
     kv_buffer_close(&command);
     redisReply *reply = receive(copy, &copy->source);
-    copy->ignores_field_expiry = is_error(reply, "ERR") || is_error(reply, "NOPERM");
-    if (copy->ignores_field_expiry && !is_error(reply, "ERR unknown")) {
-        kvctl_warn(copy->options,
-                   "import: the source refuses HPTTL, so hash fields that expire "
-                   "are copied without their expiry; allow that command to find them");
+    const bool is_refused = is_error(reply, "ERR") || is_error(reply, "NOPERM");
+    copy->ignores_field_expiry = is_error(reply, "ERR unknown") ||
+                                 (is_refused && kvctl_given(copy->options, KVCTL_OPTION_ANYWAY));
+    if (is_refused && !copy->ignores_field_expiry) {
+        fail_key(copy, key,
+                 "the source refuses HPTTL, so fields of the hash might lose their expiry; allow "
+                 "that command, or add --anyway");
     }
-    if (!copy->ignores_field_expiry && is_array(copy, key, reply, 0)) {
+    if (!is_refused && is_array(copy, key, reply, 0)) {
         for (size_t i = 0; i < reply->elements; i++) {
             if (reply->element[i]->integer >= 0) {
                 fail_key(copy, key,

@@ -13,6 +13,9 @@
 #include <string.h>
 #include <strings.h>
 
+/* A lower Unix time is in seconds. As milliseconds, this is in 1973. */
+#define DATE_MS_MIN INT64_C(100000000000)
+
 enum rows_found rows_say(struct rows *rows, enum rows_found found, const char *format, ...)
 {
     va_list arguments;
@@ -38,16 +41,38 @@ void rows_warn(struct rows *rows, const char *format, ...)
     va_end(arguments);
 }
 
-void rows_warn_once(struct rows *rows, enum rows_doubt doubt, const char *format, ...)
+void rows_warn_once(struct rows *rows, enum rows_guess guess, const char *format, ...)
 {
-    if (rows->told[doubt]) {
+    if (rows->told[guess]) {
         return;
     }
-    rows->told[doubt] = true;
+    rows->told[guess] = true;
     va_list arguments;
     va_start(arguments, format);
     warn(rows, format, arguments);
     va_end(arguments);
+}
+
+void rows_doubt(struct rows *rows, const char *format, ...)
+{
+    if (rows->anyway || rows->doubt[0] != '\0') {
+        return;
+    }
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(rows->doubt, sizeof rows->doubt, format, arguments);
+    va_end(arguments);
+}
+
+/* A fault that has been found is a better reason than a doubt. */
+static enum rows_found heed_doubt(struct rows *rows, enum rows_found found)
+{
+    if (rows->doubt[0] != '\0' && (found == ROWS_ROW || found == ROWS_SKIPPED)) {
+        found = rows_say(rows, found == ROWS_ROW ? ROWS_BAD_ROW : ROWS_BAD_FILE,
+                         "%s; or add --anyway", rows->doubt);
+    }
+    rows->doubt[0] = '\0';
+    return found;
 }
 
 void rows_pass(struct rows *rows, size_t size)
@@ -101,14 +126,10 @@ bool rows_resembles_header(const struct rows *rows)
     return is_column_name(&rows->row.key) && is_column_name(&rows->row.value);
 }
 
-void rows_warn_of_header(struct rows *rows)
+void rows_doubt_header(struct rows *rows)
 {
-    const bool is_item = rows->row.item != 0;
-    rows_warn_once(rows, ROWS_DOUBT_HEADER_AS_ROW,
-                   "%s %" PRIu64
-                   " looks like a header, but is taken as a row and does not change the order of "
-                   "the columns; if it is one, remove it, or import joined files one by one",
-                   is_item ? "item" : "line", is_item ? rows->row.item : rows->row.line);
+    rows_doubt(rows, "it looks like a header, but would be stored as a row; remove it, or import "
+                     "joined files one by one");
 }
 
 const char *rows_charset_advice(const struct rows *rows, kv_slice text)
@@ -163,10 +184,8 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
             strlen(point) == strlen(".000") && point - word <= 3 && word[0] != '0';
         *point = '\0';
         if (may_group && rows->csv.separator != '\0') {
-            rows_warn_once(rows, ROWS_DOUBT_THOUSANDS,
-                           "line %" PRIu64 ": %s.000 is read as %s ms; if its point separates "
-                           "thousands, write the number without it",
-                           rows->row.line, word, word);
+            rows_doubt(rows, "%s.000 would be read as %s ms; write the number without the point",
+                       word, word);
         }
     }
     if (word[0] == '\0' || strcmp(word, "0") == 0 || strcmp(word, "null") == 0 ||
@@ -174,11 +193,8 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
         return ROWS_ROW;
     }
     if (rows->row.ttl_ms != 0 || rows->row.expires_at_ms != 0) {
-        rows_warn_once(rows, ROWS_DOUBT_TWO_EXPIRIES,
-                       "line %" PRIu64
-                       " gives more than one expiry; only the first of " ROWS_EXPIRES
-                       ", " ROWS_LEASE " and " ROWS_TTL " is used",
-                       rows->row.line);
+        rows_doubt(rows, "it gives more than one expiry; keep one of " ROWS_EXPIRES ", " ROWS_LEASE
+                         " and " ROWS_TTL);
     }
     if (column == ROWS_COLUMN_LEASE && rows->lease_ttl_ms != 0) {
         rows->row.ttl_ms = rows->lease_ttl_ms;
@@ -193,6 +209,12 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
     if (!format_integer_parse(word, &ms) || ms < 0 || (ttl && ms > KVCTL_TTL_MS_MAX)) {
         return rows_say(rows, ROWS_BAD_ROW, "%s must be a whole number of milliseconds%s",
                         rows->names[column], ttl ? ", at most 49 days" : ", with all its digits");
+    }
+    if (!ttl && ms < DATE_MS_MIN) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        ROWS_EXPIRES " %s is before 1974, and would delete the key; give Unix time "
+                                     "in milliseconds, not seconds",
+                        word);
     }
     if (ttl) {
         rows->row.ttl_ms = (uint32_t)ms;
@@ -224,8 +246,8 @@ static enum rows_found detect(struct rows *rows)
     const enum rows_found found = rows_begin_csv(rows, ",;\t");
     if (found != ROWS_BAD_FILE) {
         if (seen != ROWS_SETTINGS_NONE) {
-            rows_warn(rows, "it begins with NAME=VALUE lines, but is read as a table; if it is "
-                            "none, give --format env or --format properties");
+            rows_doubt(rows, "it begins with NAME=VALUE lines, but would be read as a table; give "
+                             "--format env, properties or csv");
         }
         return found;
     }
@@ -332,17 +354,18 @@ static enum rows_found skip_long_row(struct rows *rows)
 
 enum rows_found rows_next(struct rows *rows)
 {
-    enum rows_found found = rows->line == 0 ? begin(rows) : ROWS_SKIPPED;
+    enum rows_found found = rows->line == 0 ? heed_doubt(rows, begin(rows)) : ROWS_SKIPPED;
     while (found == ROWS_SKIPPED) {
         struct rows_row *row = &rows->row;
         *row = (struct rows_row){.line = rows->line, .key = row->key, .value = row->value};
         kv_buffer_clear(&row->key);
         kv_buffer_clear(&row->value);
-        found = rows->next(rows);
+        found = heed_doubt(rows, rows->next(rows));
         const size_t rest = rows_rest(rows).size;
         if (found == ROWS_INCOMPLETE) {
             found = rest <= ROWS_ROW_BYTES_MAX ? rows_fill(rows, 2 * rest + ROWS_READ_BYTES)
                                                : skip_long_row(rows);
+            found = heed_doubt(rows, found);
         }
     }
     return found == ROWS_ROW ? check_sizes(rows) : found;

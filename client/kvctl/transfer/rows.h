@@ -87,33 +87,15 @@ enum rows_writer { ROWS_WRITER_ANY, ROWS_WRITER_ETCD, ROWS_WRITER_CONSUL };
 /* Files of NAME=VALUE lines. */
 enum rows_settings { ROWS_SETTINGS_NONE, ROWS_SETTINGS_ENV, ROWS_SETTINGS_PROPERTIES };
 
-/* The import ignores this many kinds of fields although they may change a row's meaning
- * (rows_ignored.c). */
-#define ROWS_IGNORED_KINDS 9
-
-/* Ways in which a file may not be read as it was meant. Each gets one warning. */
-enum rows_doubt {
-    ROWS_DOUBT_IGNORED_EXPIRY,
-    ROWS_DOUBT_TWO_EXPIRIES,
-    ROWS_DOUBT_THOUSANDS,
-    ROWS_DOUBT_FLAGS,
-    ROWS_DOUBT_ETCD_FIELD,
-    ROWS_DOUBT_COLUMN_OPTIONS,
-    ROWS_DOUBT_NESTED_KEY,
-    ROWS_DOUBT_EXTRA_CELLS,
-    ROWS_DOUBT_QUOTED_LINES,
-    ROWS_DOUBT_QUOTES,
-    ROWS_DOUBT_SPACES,
-    ROWS_DOUBT_HEADER_AS_ROW,
-    ROWS_DOUBT_NEW_HEADER,
-    ROWS_DOUBT_TITLE,
-    ROWS_DOUBT_CHARSET,
-    ROWS_DOUBT_TYPED_VALUE,
-    ROWS_DOUBT_WRAPPER,
-    ROWS_DOUBT_VARIABLE,
-    ROWS_DOUBT_BACKTICKS,
-    ROWS_DOUBT_SETTINGS,
-    ROWS_DOUBTS
+/* Guesses that are nearly always right. Each gets one warning. */
+enum rows_guess {
+    ROWS_GUESS_FLAGS,
+    ROWS_GUESS_QUOTED_LINES,
+    ROWS_GUESS_QUOTES,
+    ROWS_GUESS_SPACES,
+    ROWS_GUESS_NEW_HEADER,
+    ROWS_GUESS_CHARSET,
+    ROWS_GUESSES
 };
 
 /* The position within a row that is too long to be kept. Zero is its beginning. */
@@ -131,7 +113,8 @@ struct rows {
     const char *key_column, *value_column; /* NULL: "key" and "value" */
     const char *charset;                   /* NULL: UTF-8, or what a byte order mark says */
     uint32_t lease_ttl_ms;                 /* for keys that had a lease; 0: they are refused */
-    void (*warn)(void *context, const char *text); /* the file may not be read as it was meant */
+    bool anyway;                           /* rows_doubt refuses nothing */
+    void (*warn)(void *context, const char *text); /* tells how the file is read */
     void (*before_waiting)(void *context); /* called if the descriptor has nothing to read yet */
     void *context;
 
@@ -149,8 +132,8 @@ struct rows {
     /* Take the next byte of a row that is skipped. False: the row has ended before it. */
     bool (*skips)(const struct rows *rows, struct rows_skip *skip, uint8_t byte);
     const char *names[ROWS_COLUMNS];
-    bool told[ROWS_DOUBTS];
-    uint32_t told_ignored; /* a bit for each of ROWS_IGNORED_KINDS */
+    bool told[ROWS_GUESSES];
+    char doubt[512]; /* the first since rows_next has last looked; or empty */
 
     struct {
         char separator;
@@ -173,6 +156,7 @@ struct rows {
         uint64_t items;
         bool had_rows;     /* the present answer of etcd had "kvs", or the one object has ended */
         bool lists_other;  /* that answer has a count of keys, or a list of something else */
+        bool has_unknown;  /* an answer has had a field that etcd does not write */
         bool lacks_values; /* no row of etcd has had a value so far */
     } json;
     struct {
@@ -192,14 +176,18 @@ enum rows_found rows_say(struct rows *rows, enum rows_found found, const char *f
 
 void rows_warn(struct rows *rows, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-void rows_warn_once(struct rows *rows, enum rows_doubt doubt, const char *format, ...)
+void rows_warn_once(struct rows *rows, enum rows_guess guess, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* Say that the input would not be stored as it was meant. That refuses the present row, or the file
+ * if no row is being read. */
+void rows_doubt(struct rows *rows, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Return true if the current row's key and value are both common column names. */
 bool rows_resembles_header(const struct rows *rows);
 
-/* Warn that the present row is taken as data, although it may be a header. */
-void rows_warn_of_header(struct rows *rows);
+/* Doubt the present row, because it may be a header. */
+void rows_doubt_header(struct rows *rows);
 
 /* For a message about a name that this text lacks: advice if the character set may be the cause,
  * or NULL. */
@@ -238,15 +226,13 @@ bool rows_is_named(kv_slice name, const char *text);
 /* The column that this name stands for, in any case; ROWS_COLUMNS: none. */
 enum rows_column rows_column_of(const struct rows *rows, kv_slice name);
 
-/* Warn once if a column or field that is ignored seems to give an expiry time. Returns a bit for
- * each other kind of meaning that its values may have. */
-uint32_t rows_check_ignored(struct rows *rows, kv_slice name);
+/* Return whether the values of this unused column or field may change a row's meaning. */
+bool rows_may_matter(kv_slice name);
 
-/* Do the check of rows_check_ignored, and warn once for each kind if this value of the present row
- * has such a meaning. */
+/* Doubt the present row if this value of an unused column or field does. */
 void rows_check_ignored_value(struct rows *rows, kv_slice name, kv_slice value);
 
-/* Warn once if this field of the file's one JSON object seems to wrap the data. */
+/* Doubt this field of the file's one JSON object if it seems to wrap the data. */
 void rows_check_wrapper(struct rows *rows, kv_slice name, kv_slice value);
 
 /* Take the text of ttl, expiry date or lease into the row. Returns ROWS_ROW or ROWS_BAD_ROW. */

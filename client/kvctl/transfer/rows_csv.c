@@ -253,7 +253,7 @@ static enum rows_found check_quotes(struct rows *rows, const struct csv_record *
             extent);
     }
     if (record->may_hold_rows) {
-        rows_warn_once(rows, ROWS_DOUBT_QUOTED_LINES,
+        rows_warn_once(rows, ROWS_GUESS_QUOTED_LINES,
                        "quotes are taken to enclose cells, so lines %" PRIu64 " to %" PRIu64
                        " are one row; --format quoted-tsv confirms that; " CSV_PLAIN_TSV_ADVICE,
                        rows->row.line, last_line);
@@ -309,13 +309,11 @@ static enum rows_found check_width(struct rows *rows, const struct csv_record *r
                         "its value seems to go on after the separator; put the value in quotes, or "
                         "add a header with all columns");
     }
-    if (is_longer && !rows->told[ROWS_DOUBT_EXTRA_CELLS]) {
-        rows_warn_once(
-            rows, ROWS_DOUBT_EXTRA_CELLS,
-            "some rows have more cells than others, first line %" PRIu64
-            ": '%s'; those cells are ignored, so put a value that contains the separator in "
-            "quotes",
-            rows->row.line, csv_show_line(text).text);
+    if (is_longer) {
+        rows_doubt(rows,
+                   "it has more cells than other rows, which would be dropped: '%s'; put a value "
+                   "that contains the separator in quotes",
+                   csv_show_line(text).text);
     }
     return ROWS_ROW;
 }
@@ -325,14 +323,14 @@ static void check_guesses(struct rows *rows, const struct csv_record *record)
 {
     rows->csv.spaces_vary |= record->unpadded > 0;
     if (record->spaces_dropped > (rows->csv.spaces_vary ? 0 : 1)) {
-        rows_warn_once(rows, ROWS_DOUBT_SPACES,
+        rows_warn_once(rows, ROWS_GUESS_SPACES,
                        "spaces at the start of a key or value are dropped, as on line %" PRIu64
                        ", because the header has a space after a separator; to keep them, remove "
                        "that space or put the cells in quotes",
                        rows->row.line);
     }
     if (record->quotes_needless && !rows_has_byte(kv_buffer_slice(&rows->csv.header), '"')) {
-        rows_warn_once(rows, ROWS_DOUBT_QUOTES,
+        rows_warn_once(rows, ROWS_GUESS_QUOTES,
                        "quotes around a key or value are removed, as on line %" PRIu64
                        "; --format quoted-tsv confirms that; " CSV_PLAIN_TSV_ADVICE,
                        rows->row.line);
@@ -340,7 +338,7 @@ static void check_guesses(struct rows *rows, const struct csv_record *record)
     const bool declares_separator =
         record->count == 1 && rows_is_named(csv_cell_of(rows, 1), "sep=");
     if (!csv_is_exported(rows, record) && (declares_separator || rows_resembles_header(rows))) {
-        rows_warn_of_header(rows);
+        rows_doubt_header(rows);
     }
 }
 

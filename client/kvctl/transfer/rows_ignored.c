@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* rows_ignored: fields and columns that the import does not use, but that other stores give a
- * meaning. The row is stored without them, and the first one of each kind gets a warning. So
- * does a field in which another program has wrapped its data. */
+ * meaning. A row in which one has an effect is refused, and so
+ * is a field in which another program has wrapped its data. */
 #include "client/kvctl/transfer/rows_csv.h"
 
 #include <ctype.h>
-#include <inttypes.h>
 
 /* Longer than any word of the table. */
 #define WORD_BYTES_MAX 32
@@ -20,29 +19,34 @@ static const struct kind {
     bool values_matter; /* false: every other value does, except an empty one */
     const char *effect;
 } kinds[] = {
+    {" ttl pttl ttls ttlsec ttlsecs ttlseconds ttlms ttlmillis timetolive expire expiry expires "
+     "expiresat expiresatms expireat pexpireat expiresin expiration expirationttl expiretime "
+     "expirytime expirationtime expirationdate expirydate validuntil ",
+     FALSE_WORDS "0.0 never ", false,
+     "the key would never expire; give " ROWS_TTL " or " ROWS_EXPIRES " instead, in milliseconds"},
     {" db database dbindex dbnumber dbnum dbid redisdb ", " 0 0.0 db0 null ", false,
-     "the row goes to database 0, and replaces a key of that name there; " REDIS_ADVICE},
+     "the row would go to database 0, and replace a key of that name there; " REDIS_ADVICE},
     {" type datatype keytype valuetype redistype kind ",
      " hash list set zset sortedset stream rejsonrl ", true,
-     "the value is stored as a string, not as a collection; " REDIS_ADVICE},
+     "the value would be stored as a string, not as a collection; " REDIS_ADVICE},
     {" field member score ", " null ", false,
-     "each row replaces its whole key with a string, and adds to no collection; " REDIS_ADVICE},
+     "each row would replace its whole key with a string, and add to no collection; " REDIS_ADVICE},
     {" namespace ns partition keyspace tenant bucket ", " default null ", false,
-     "equal keys replace each other; to keep them apart, make it a prefix of each key"},
+     "equal keys would replace each other; to keep them apart, make it a prefix of each key"},
     {" type op operation action event verb ", " delete deleted del d remove removed expired ", true,
-     "the key is stored, not deleted; remove such rows, or use 'kvctl pipe'"},
+     "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"},
     {" deleted isdeleted tombstone removed ", FALSE_WORDS, false,
-     "the key is stored, not deleted; remove such rows, or use 'kvctl pipe'"},
+     "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"},
     {" encoding valueencoding keyencoding contentencoding compression ",
      " base64 base64url b64 hex escape gzip zlib zstd snappy lz4 ", true,
-     "the text is stored undecoded; decode it first, or write bytes as {\"hex\":...} in JSON"},
+     "the text would be stored undecoded; decode it first, or write bytes as {\"hex\":...} in "
+     "JSON"},
     {" base64 isbase64 isbase64encoded encoded compressed ", FALSE_WORDS, false,
-     "the text is stored undecoded; decode it first, or write bytes as {\"hex\":...} in JSON"},
+     "the text would be stored undecoded; decode it first, or write bytes as {\"hex\":...} in "
+     "JSON"},
     {" session lease leaseid ephemeral ephemeralowner ", FALSE_WORDS, false,
-     "the key does not end with its owner; remove such rows, or give them a " ROWS_TTL},
+     "the key would not end with its owner; remove such rows, or give them a " ROWS_TTL},
 };
-
-_Static_assert(sizeof kinds / sizeof kinds[0] == ROWS_IGNORED_KINDS, "a flag for each kind");
 
 /* The spelling of the table, with its spaces. A text that is too long for it gives " ? ". */
 struct word {
@@ -70,44 +74,31 @@ static bool has(const char *list, const struct word *word)
     return strstr(list, word->text) != NULL;
 }
 
-uint32_t rows_check_ignored(struct rows *rows, kv_slice name)
+bool rows_may_matter(kv_slice name)
 {
-    static const char expiries[] =
-        " ttl pttl ttls ttlsec ttlsecs ttlseconds ttlms ttlmillis timetolive expire expiry expires "
-        "expiresat expiresatms expireat pexpireat expiresin expiration expirationttl expiretime "
-        "expirytime expirationtime expirationdate expirydate validuntil ";
     const struct word word = word_of(name);
-    uint32_t found = 0;
-    if (has(expiries, &word)) {
-        char lower[WORD_BYTES_MAX + 1] = "";
-        for (size_t i = 0; i < name.size; i++) {
-            lower[i] = (char)tolower(name.data[i]);
+    for (size_t kind = 0; kind < sizeof kinds / sizeof kinds[0]; kind++) {
+        if (has(kinds[kind].names, &word)) {
+            return true;
         }
-        rows_warn_once(rows, ROWS_DOUBT_IGNORED_EXPIRY,
-                       "'%s' is ignored; a key expires only by " ROWS_TTL " or " ROWS_EXPIRES
-                       ", in milliseconds",
-                       lower);
     }
-    for (uint32_t kind = 0; kind < ROWS_IGNORED_KINDS; kind++) {
-        found |= has(kinds[kind].names, &word) ? 1U << kind : 0;
-    }
-    return found;
+    return false;
 }
 
 void rows_check_ignored_value(struct rows *rows, kv_slice name, kv_slice value)
 {
-    const uint32_t untold = rows_check_ignored(rows, name) & ~rows->told_ignored;
+    const struct word field = word_of(name);
     const struct word word = word_of(value);
-    if (strcmp(word.text, "  ") == 0) {
+    /* Redis writes -1 for a key without a TTL. */
+    const bool is_endless = rows_is_named(value, "-1") || rows_is_named(value, "\"-1\"");
+    if (strcmp(word.text, "  ") == 0 || (is_endless && has(kinds[0].names, &field))) {
         return;
     }
-    for (uint32_t kind = 0; kind < ROWS_IGNORED_KINDS; kind++) {
-        if ((untold & 1U << kind) != 0 &&
+    for (size_t kind = 0; kind < sizeof kinds / sizeof kinds[0]; kind++) {
+        if (has(kinds[kind].names, &field) &&
             has(kinds[kind].values, &word) == kinds[kind].values_matter) {
-            rows->told_ignored |= 1U << kind;
-            rows_warn(rows, "'%s' is ignored, but is %s on line %" PRIu64 ", so %s",
-                      csv_show_line(name).text, csv_show_line(value).text, rows->row.line,
-                      kinds[kind].effect);
+            rows_doubt(rows, "'%s' cannot be imported, so %s", csv_show_line(name).text,
+                       kinds[kind].effect);
         }
     }
 }
@@ -139,12 +130,11 @@ void rows_check_wrapper(struct rows *rows, kv_slice name, kv_slice value)
     const struct word word = word_of(name);
     const bool is_nested = value.data[0] == '{' || value.data[0] == '[';
     const bool is_quoted_object = value.size > 2 && memcmp(value.data, "\"{", 2) == 0;
-    if (!rows->told[ROWS_DOUBT_WRAPPER] &&
-        (has(wrappers, &word) ? is_nested || is_quoted_object
-                              : is_nested && has_value_field(value))) {
-        rows_warn_once(
-            rows, ROWS_DOUBT_WRAPPER,
-            "the field '%s' seems to wrap another program's data, but is stored whole as "
+    if (has(wrappers, &word) ? is_nested || is_quoted_object
+                             : is_nested && has_value_field(value)) {
+        rows_doubt(
+            rows,
+            "the field '%s' seems to wrap another program's data, but would be stored whole as "
             "one key; extract the keys and values with jq, or confirm this with --format object",
             csv_show_line(name).text);
     }

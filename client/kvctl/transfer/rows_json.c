@@ -261,38 +261,34 @@ static void check_flags(struct rows *rows, kv_slice row)
 {
     const kv_slice flags = field_of(row, "flags");
     if (flags.size > 0 && !is_literal(flags, "0") && !is_literal(flags, "\"0\"")) {
-        rows_warn_once(rows, ROWS_DOUBT_FLAGS,
+        rows_warn_once(rows, ROWS_GUESS_FLAGS,
                        "Consul's flags are not imported; the first are on line %" PRIu64,
                        rows->row.line);
     }
 }
 
-static void warn_of_column_options(struct rows *rows, const char *what)
+static void doubt_column_options(struct rows *rows, const char *what)
 {
     if (rows->key_column != NULL || rows->value_column != NULL) {
-        rows_warn_once(rows, ROWS_DOUBT_COLUMN_OPTIONS,
-                       "--key-column and --value-column are ignored: they do not apply to %s",
-                       what);
+        rows_doubt(rows, "--key-column and --value-column do not apply to %s; leave them out",
+                   what);
     }
 }
 
-/* Warn if the row that was just taken from this text may have been meant otherwise. */
+/* Doubt the row that was just taken from this text if it may have been meant otherwise. */
 static void check_meaning(struct rows *rows, kv_slice text, kv_slice key)
 {
     const bool options_agree = (rows->key_column == NULL || strcmp(rows->key_column, "1") == 0) &&
                                (rows->value_column == NULL || strcmp(rows->value_column, "2") == 0);
     if (starts(text, "[") && !options_agree) {
-        warn_of_column_options(rows, "JSON pairs, which are read as [key, value]");
+        doubt_column_options(rows, "JSON pairs, which are read as [key, value]");
     }
     if (starts(text, "[") && rows_resembles_header(rows)) {
-        rows_warn_of_header(rows);
+        rows_doubt_header(rows);
     }
     if (starts(key, "[{") && kv_slice_equal(key, kv_buffer_slice(&rows->row.key))) {
-        rows_warn_once(rows, ROWS_DOUBT_NESTED_KEY,
-                       "the key on line %" PRIu64
-                       " is a JSON array or object, and is taken as text; if it holds rows, write "
-                       "each on its own line",
-                       rows->row.line);
+        rows_doubt(rows, "its key is a JSON array or object, and would be taken as text; if it "
+                         "holds rows, write each on its own line");
     }
 }
 
@@ -329,7 +325,7 @@ static enum rows_found take_row(struct rows *rows, kv_slice text)
         }
     }
     check_meaning(rows, text, values[ROWS_COLUMN_KEY]);
-    if (rows->json.writer == ROWS_WRITER_CONSUL && !rows->told[ROWS_DOUBT_FLAGS]) {
+    if (rows->json.writer == ROWS_WRITER_CONSUL && !rows->told[ROWS_GUESS_FLAGS]) {
         check_flags(rows, text);
     }
     enum rows_found found = ROWS_ROW;
@@ -418,12 +414,7 @@ static enum rows_found next_etcd_field(struct rows *rows, kv_slice text)
     const bool is_known = is_named(name, "header") || is_named(name, "kvs") ||
                           is_named(name, "more") || is_named(name, "count");
     rows->json.lists_other |= counts || (!is_known && starts(text, "[{"));
-    if (!is_known) {
-        rows_warn_once(rows, ROWS_DOUBT_ETCD_FIELD,
-                       "it is read as etcd's answers, so a field outside \"kvs\" on line %" PRIu64
-                       " is ignored; import other rows from a file of their own",
-                       rows->line);
-    }
+    rows->json.has_unknown |= !is_known;
     return is_named(name, "more") && starts(text, "t")
                ? rows_say(rows, ROWS_BAD_FILE,
                           "etcd has more keys than this; run etcdctl without --limit")
@@ -436,6 +427,10 @@ static enum rows_found end_etcd_answer(struct rows *rows)
     if (rows->json.lists_other && !rows->json.had_rows) {
         return rows_say(rows, ROWS_BAD_FILE,
                         "this answer of etcd does not list keys; use: " ETCD_COMMAND);
+    }
+    if (rows->json.has_unknown) {
+        rows_doubt(rows, "it is read as etcd's answers, so a field outside \"kvs\" would be "
+                         "dropped; import other rows from a file of their own");
     }
     rows->json.lists_other = false;
     rows->json.had_rows = false;
@@ -482,10 +477,8 @@ static void check_typed_value(struct rows *rows, kv_slice value)
     }
     const kv_slice type = field_of(value, "type");
     if (starts(type, "\"") && memmem(types, strlen(types), type.data, type.size) != NULL) {
-        rows_warn_once(rows, ROWS_DOUBT_TYPED_VALUE,
-                       "item %" PRIu64 " has a \"type\" and a \"value\", and is stored whole as "
-                       "JSON text; copy from a running Redis with 'kvctl import redis://HOST'",
-                       rows->row.item);
+        rows_doubt(rows, "it has a \"type\" and a \"value\", and would be stored whole as JSON "
+                         "text; copy from a running Redis with 'kvctl import redis://HOST'");
     }
 }
 
@@ -520,7 +513,7 @@ static enum rows_found next_field(struct rows *rows)
         return rows_say(rows, ROWS_BAD_ROW, "its value is null; write \"\" for an empty one");
     }
     check_typed_value(rows, value);
-    if (!rows_has_format(rows, "object") && !rows->told[ROWS_DOUBT_TYPED_VALUE]) {
+    if (!rows_has_format(rows, "object")) {
         rows_check_wrapper(rows, name, value);
     }
     const enum rows_found found =
@@ -628,7 +621,14 @@ static kv_slice find_kvs(kv_slice answer)
 static void guess_writer(struct rows *rows, enum rows_writer writer, bool is_doubtful)
 {
     const char *name = writer == ROWS_WRITER_ETCD ? "etcd" : "consul";
-    if (rows->format != NULL || is_doubtful) {
+    if (rows->format == NULL && is_doubtful) {
+        rows_doubt(rows,
+                   "these look like rows of %s, but would stay in base64; give --format %s to "
+                   "decode them, or --format json",
+                   name, name);
+        return;
+    }
+    if (rows->format != NULL) {
         rows_warn(rows,
                   "these look like rows of %s, but they stay in base64; --format %s decodes them",
                   name, name);
@@ -756,7 +756,7 @@ enum rows_found rows_begin_json(struct rows *rows)
     if (rows->json.shape != ROWS_SHAPE_OBJECT) {
         choose_writer(rows, text);
     } else {
-        warn_of_column_options(rows, "--format object, which takes each field as a key");
+        doubt_column_options(rows, "--format object, which takes each field as a key");
     }
     if (rows->json.writer == ROWS_WRITER_ANY && rows->json.shape != ROWS_SHAPE_OBJECT &&
         !rows_has_format(rows, "jsonl")) {

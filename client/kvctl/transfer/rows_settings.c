@@ -115,10 +115,8 @@ static void check_expansion(struct rows *rows, kv_slice written)
     for (size_t i = 0; i + 1 < written.size; i += written.data[i] == '\\' ? 2 : 1) {
         const uint8_t next = written.data[i + 1];
         if (written.data[i] == '$' && (isalpha(next) || is_one_of(next, "_{("))) {
-            rows_warn_once(rows, ROWS_DOUBT_VARIABLE,
-                           "line %" PRIu64 " seems to refer to a variable, but is stored as it is "
-                           "written; expand the file first, or put the value in single quotes",
-                           rows->row.line);
+            rows_doubt(rows, "it seems to refer to a variable, but would be stored as it is "
+                             "written; expand the file first, or put the value in single quotes");
         }
     }
 }
@@ -134,11 +132,8 @@ static void take_bare(struct rows *rows, kv_slice rest)
     const kv_slice value = trim_end(skip_blanks(kv_slice_of(rest.data, size)));
     check_expansion(rows, value);
     if (starts(value, "`")) {
-        rows_warn_once(
-            rows, ROWS_DOUBT_BACKTICKS,
-            "line %" PRIu64
-            " is stored with its backticks; if they are meant as quotes, use double quotes",
-            rows->row.line);
+        rows_doubt(rows, "it would be stored with its backticks; if they are meant as quotes, use "
+                         "double quotes");
     }
     kv_buffer_append(&rows->row.value, value.data, value.size);
 }
@@ -318,7 +313,7 @@ static enum rows_found split_property(struct rows *rows, kv_slice line)
 {
     const bool is_latin1 = !rows_is_utf8(line);
     if (is_latin1) {
-        rows_warn_once(rows, ROWS_DOUBT_CHARSET,
+        rows_warn_once(rows, ROWS_GUESS_CHARSET,
                        "lines that are not UTF-8, as line %" PRIu64 ", are read as ISO-8859-1, "
                        "which is Java's default; --charset confirms that, or names another",
                        rows->row.line);
@@ -366,16 +361,12 @@ static bool is_comment(kv_slice line, enum rows_settings format)
 /* Only quotes, backslashes, comments, and blanks at the end can make the two formats differ. */
 static void check_guess(struct rows *rows, kv_slice line)
 {
-    const bool is_env = rows->settings.format == ROWS_SETTINGS_ENV;
     const uint8_t *sign = memchr(line.data, '=', line.size);
     const kv_slice value = sign == NULL ? line : skip_blanks(text_from(line, sign + 1));
     if (starts(value, "\"'") || rows_has_byte(line, '\\') || trim_end(line).size < line.size ||
         memmem(line.data, line.size, " #", strlen(" #")) != NULL) {
-        rows_warn_once(rows, ROWS_DOUBT_SETTINGS,
-                       "it is read with --format %s; --format %s would read line %" PRIu64
-                       " differently, so give the right one",
-                       is_env ? "env" : "properties", is_env ? "properties" : "env",
-                       rows->row.line);
+        rows_doubt(rows,
+                   "--format env and --format properties read it differently; give the right one");
     }
 }
 
@@ -415,8 +406,9 @@ enum rows_found rows_begin_settings(struct rows *rows, enum rows_settings format
     rows->skips = skips_byte;
     rows->next = next_setting;
     if (rows->key_column != NULL || rows->value_column != NULL) {
-        rows_warn(rows, "--key-column and --value-column are ignored: they do not apply to "
-                        "NAME=VALUE lines");
+        rows_doubt(
+            rows,
+            "--key-column and --value-column do not apply to NAME=VALUE lines; leave them out");
     }
     return ROWS_SKIPPED;
 }

@@ -153,25 +153,25 @@ static bool has_c1_controls(kv_slice text)
     return false;
 }
 
-/* Warn if --charset seems wrong for these bytes, which have become this text. */
+/* Doubt the file if --charset seems wrong for these bytes, which have become this text. */
 static void check_charset(struct rows *rows, kv_slice bytes, kv_slice text)
 {
     if (looks_like_utf8(bytes, rows->source.ended) || contains(bytes, "\n\xef\xbb\xbf")) {
-        rows_warn_once(rows, ROWS_DOUBT_CHARSET,
-                       "all or part of it looks like UTF-8, but is read as %.40s; leave --charset "
-                       "out if its characters are stored wrongly",
-                       rows->charset);
+        rows_doubt(
+            rows,
+            "all or part of it looks like UTF-8, but would be read as %.40s; leave --charset out",
+            rows->charset);
     } else if (rows->source.lacks_backslash &&
                (contains(text, "\u00a5") || contains(text, "\u203e") || contains(text, "\u20a9"))) {
-        rows_warn_once(rows, ROWS_DOUBT_CHARSET,
-                       "%.40s turns a backslash into a yen or won sign, and may turn a tilde into "
-                       "an overline; for Japanese text, --charset CP932 keeps both",
-                       rows->charset);
+        rows_doubt(rows,
+                   "%.40s turns a backslash into a yen or won sign, and may turn a tilde into "
+                   "an overline; for Japanese text, --charset CP932 keeps both",
+                   rows->charset);
     } else if (has_c1_controls(text)) {
-        rows_warn_once(rows, ROWS_DOUBT_CHARSET,
-                       "read as %.40s, it has control characters; it may need a --charset of "
-                       "Windows, such as windows-1252",
-                       rows->charset);
+        rows_doubt(rows,
+                   "read as %.40s, it has control characters; it may need a --charset of "
+                   "Windows, such as windows-1252",
+                   rows->charset);
     }
 }
 

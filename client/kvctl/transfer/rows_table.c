@@ -90,7 +90,7 @@ static void note_ignored(struct rows *rows, const struct csv_record *record)
             i == place[ROWS_COLUMN_LEASE] && place[ROWS_COLUMN_ESCAPE] == 0;
         const bool is_unused = rows_column_of(rows, name) == ROWS_COLUMNS &&
                                i != place[ROWS_COLUMN_KEY] && i != place[ROWS_COLUMN_VALUE];
-        if ((is_unused || is_foreign_lease) && rows_check_ignored(rows, name) != 0) {
+        if ((is_unused || is_foreign_lease) && rows_may_matter(name)) {
             struct csv_ignored column = {.place = i};
             (void)snprintf(column.name, sizeof column.name, "%.*s", (int)name.size,
                            (const char *)name.data);
@@ -128,16 +128,15 @@ static bool has_default_names(const struct rows *rows, const struct csv_record *
 }
 
 /* Return true if the record that was just split is certainly a header: it repeats the last one's
- * text, or all of its three or more names. One that may be data gets a warning, and stays a row. */
+ * text, or all of its three or more names. One that may be data stays a row, but is doubted. */
 static bool take_later_header(struct rows *rows, struct csv_record *record, kv_slice written)
 {
     if (kv_slice_equal(written, kv_buffer_slice(&rows->csv.header))) {
         if (rows->csv.has_title) {
-            rows_warn_once(
-                rows, ROWS_DOUBT_TITLE,
-                "the header is repeated on line %" PRIu64
-                ", and any title above it was taken as rows; import joined files one by one",
-                rows->row.line);
+            rows_doubt(rows,
+                       "the header is repeated on line %" PRIu64
+                       ", and any title above it was taken as rows; import joined files one by one",
+                       rows->row.line);
         }
         return true;
     }
@@ -149,11 +148,11 @@ static bool take_later_header(struct rows *rows, struct csv_record *record, kv_s
         return false;
     }
     if (!has_header || record->count <= 2 || hash_names(rows, record) != rows->csv.names_hash) {
-        rows_warn_of_header(rows);
+        rows_doubt_header(rows);
         return false;
     }
     rows_warn_once(
-        rows, ROWS_DOUBT_NEW_HEADER,
+        rows, ROWS_GUESS_NEW_HEADER,
         "line %" PRIu64
         " is another header, so it is not stored, and gives the order of the columns below it",
         rows->row.line);
@@ -208,11 +207,10 @@ static void check_first_row(struct rows *rows)
     (void)csv_split(rows, rows_rest(rows), &record);
     if (csv_has_both_cells(rows, &record) &&
         csv_cell_of(rows, rows->csv.place[ROWS_COLUMN_VALUE]).size == 0) {
-        rows_warn(
-            rows,
-            "line %" PRIu64
-            " looks like a title, but is taken as a row because the columns are given by number",
-            rows->line);
+        rows_doubt(rows,
+                   "line %" PRIu64 " looks like a title, but would be a row because the columns "
+                   "are given by number; remove it",
+                   rows->line);
     }
 }
 

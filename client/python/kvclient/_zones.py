@@ -8,6 +8,8 @@ import logging
 import re
 from datetime import date, datetime, timedelta
 
+from ._errors import Invalid
+
 log = logging.getLogger("kvclient")
 
 MONTHS = "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC".split()
@@ -33,10 +35,10 @@ def day_of(words: str) -> date:
 
 
 def unix_time(time: datetime) -> float:
-    """A time that occurs twice needs no warning, because its `fold` says which one is meant."""
+    """A time that occurs twice is taken, because its `fold` says which one is meant."""
     has_next_day = time.year < date.max.year  # With a fold, Python looks one day ahead.
     if has_next_day and time.replace(fold=0).timestamp() > time.replace(fold=1).timestamp():
-        log.warning("kvclient: the clocks skip the local time %s; give it in UTC", time)
+        raise Invalid("INVALID", f"the clocks skip the local time {time}; give it in UTC")
     return time.timestamp()
 
 
@@ -62,5 +64,5 @@ def with_zone(text: str) -> str:
             return text
         text = re.sub(rf"(?i) ?{zone}\b", "", text)
     if moments[0] != moments[-1]:
-        log.warning("kvclient: the local time %r occurs twice or never; add an offset", text)
+        raise Invalid("INVALID", f"the local time {text!r} occurs twice or never; add an offset")
     return f"{text.strip()} {moments[0].isoformat()[-6:]}"

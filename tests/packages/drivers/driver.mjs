@@ -123,8 +123,7 @@ const COMMANDS = {
   lease: (_, options) => client.lease(options).then(keep),
   elect: ({ key, value }, options) => client.elect(key, value, options).then(keep),
   held: (_, { lock }) => lock.held,
-  release: async (_, { lock }) => { await lock.release(); },
-  kept: (_, { lock }) => lock.release(),
+  release: (_, { lock }) => lock.release(),
   watch: ({ prefix }, options) => { follow(raw(prefix), options); },
 };
 

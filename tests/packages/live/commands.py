@@ -26,7 +26,7 @@ join() {
 GROUPS = {
     "Few": [
         """jq -nc --arg a $A --arg b $B '{op: "txn", ops: [["incr", $a, -1], ["incr", $b, 1]]}' | kvctl lock $A $B -- kvctl pipe --strict --timeout 60s""",
-        "for keys in leaders services; do kvctl undo --prefix live/$keys/ --since $BEGAN --yes; done",
+        "for keys in leaders services; do kvctl undo --prefix live/$keys/ --since $BEGAN --no-whole --yes; done",
         r"""since=@$(date +%s.%N); printf 'then\n incr %s -5\n incr %s 5\n' $A $B | kvctl txn
             for keys in $A "--prefix live/bank/0/"; do may_conflict kvctl undo $keys --since $since --whole --yes; done""",
         "kvctl move --prefix live/bank/ --to 2; kvctl move --prefix live/bank/ --home",

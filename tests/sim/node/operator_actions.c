@@ -177,7 +177,7 @@ static void change_setting(void)
             world_format("procedures mode " PROCEDURES_TAG " %s", modes[os_between(0, 3)]));
     }
     if (!world.with_history) { /* That option's historian changes its own setting. */
-        (void)os_join(operator_kvctl("keep-history '' %s", histories[os_between(0, 3)]));
+        (void)os_join(operator_kvctl("keep-history '' --yes %s", histories[os_between(0, 3)]));
     }
     (void)try_once(world_format("partition split %s", os_one_in(2) ? "on" : "off"));
 }
@@ -330,7 +330,8 @@ static void undo(void)
     workload.is_reset[era] = true;
     hurry();
     os_sleep(os_spread(OS_MS, OS_SECOND));
-    struct os_process *kvctl = operator_kvctl("undo --prefix %u. %s --yes", era, since.of);
+    struct os_process *kvctl =
+        operator_kvctl("undo --prefix %u. %s --yes --no-whole", era, since.of);
     record_undo(kvctl);
     (void)has_succeeded(kvctl);
 }
@@ -360,7 +361,7 @@ void operator_delete_all_and_undo(void)
         os_count(COUNT_ALL_DELETED);
     }
     kv_client_close(&client);
-    operator_insist(world_format("undo --prefix '' %s --yes", since.of).of);
+    operator_insist(world_format("undo --prefix '' --all %s --yes", since.of).of);
 }
 
 /* ---- Rights ---- */

@@ -90,7 +90,18 @@ static void a_wrong_command_line_does_nothing_and_ends_with_2(void **state)
     assert_run(run("mput", "a", "1", "b"), 2, "", "no value");
     assert_run(run("incr", "a", "x"), 2, "", "'x'");
     assert_run(run("put", "a", "1", "--encoding", "hex"), 2, "", "key is not valid hex");
-    assert_run(run("put", "a", "@/nonexistent"), 2, "", "--literal");
+    assert_run(run("put", "a", "@/nonexistent", "--read-files"), 2, "", "cannot read");
+    assert_run(run("put", "a", "1", "--read-files", "--literal"), 2, "", "contradict");
+    assert_run(run("put", "a", "1", "--ttl", "1h", "--ttl", "2h"), 2, "", "--ttl is given with");
+    assert_run(run("put", "a", "1", "-o", "table"), 2, "", "no table");
+    assert_run(run("scan", "--prefix", "a*"), 2, "", "not a pattern");
+    assert_run(run("ls", "a*b"), 2, "", "not a pattern");
+    assert_run(run("watch", "keep-previous"), 2, "", "--show");
+    assert_run(run("freeze", "off"), 2, "", "PREFIX --off");
+    assert_run(run("undo", "--prefix", "", "--since", "1m"), 2, "", "--all");
+    assert_run(run("lock", "a", "--strict"), 2, "", "after --");
+    assert_run(run("session", "open", "--no-strict"), 2, "", "after --");
+    assert_run(run("scan", "--prefix", "a*", "--literal"), 0, "", "");
     assert_run(run("cas", "a", "-", "-"), 2, "", "only one value");
     assert_run(run("get", "a", "--endpoints", "x:1", "--cluster", "y"), 2, "",
                "cannot be combined");
@@ -106,7 +117,12 @@ static void values_come_from_arguments_files_and_stdin(void **state)
     assert_int_equal(write(descriptor, "a\0b\n", 4), 4);
     close(descriptor);
     snprintf(word, sizeof(word), "@%s", path);
-    assert_run(run("put", "a", word), 0, "OK\n", "");
+    assert_run(run("put", "a", word), 2, "", "add --literal");
+    assert_run(run("mput", "b", "1", "a", word), 2, "", "--read-files");
+    assert_run(run("cas", "a", word, "1"), 2, "", "--read-files");
+    assert_run(run("call", "{t}", "echo", word), 2, "", "--read-files");
+    assert_run(run("scan"), 0, "", "");
+    assert_run(run("put", "--read-files", "a", word), 0, "OK\n", "");
     assert_run(run("get", "61", "--encoding", "hex"), 0, "6100620a\n", "");
     assert_run(run_with("from stdin\n", "put", "a", "-"), 0, "OK\n", "");
     assert_run(run("get", "\\x61", "--encoding", "escape"), 0, "from stdin\\n\n", "");

@@ -36,7 +36,8 @@ CASE(each_switch_sets_only_itself)
 
 CASE(a_command_takes_only_the_options_of_its_row)
 {
-    static const struct kvctl_command command = {.name = "try", .options = {KVCTL_WITH(LIMIT)}};
+    static const struct kvctl_command command = {
+        .name = "try", .arguments = "", .options = {KVCTL_WITH(LIMIT)}};
     parse("--limit", "7");
     assert_int_equal(options.limit, 7);
     assert_int_equal(kvctl_command_check(&command, &options), KVCTL_EXIT_OK);

@@ -32,12 +32,12 @@ static uint64_t first_us(const char *text)
     return moment.before_us + 1;
 }
 
-static void expect_problem(const char *text, bool is_accepted, const char *cause)
+static void expect_problem(const char *text, const char *cause)
 {
     struct format_moment moment;
-    if (format_moment_parse(text, &moment) != is_accepted ||
+    if (format_moment_parse(text, &moment) ||
         strstr(moment.problem != NULL ? moment.problem : "", cause) == NULL) {
-        fail_msg("'%s' lacks the verdict or the cause '%s'", text, cause);
+        fail_msg("'%s' is not refused with the cause '%s'", text, cause);
     }
 }
 
@@ -119,19 +119,19 @@ CASE_WITH(an_unclear_time_gets_a_message_with_the_cause, enter_berlin, NULL)
                                         "12:34Z +01:00",
                                         "13:00 AM"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        expect_problem(wrong[i], false, "");
+        expect_problem(wrong[i], "");
     }
-    expect_problem("07/04/2027 12:00", false, "day and month");
-    expect_problem("1815568440000", false, "milliseconds");
-    expect_problem("01:00:00-02:00", true, "range");
-    expect_problem("10", false, "unit");
-    expect_problem("2027-02-30", false, "does not exist");
-    expect_problem("2027-07-14 12:34 IST", false, "several zones");
-    expect_problem("2027-03-28 02:30", false, "go forward");
-    expect_problem("2027-10-31 02:30", true, "twice");
+    expect_problem("07/04/2027 12:00", "day and month");
+    expect_problem("1815568440000", "milliseconds");
+    expect_problem("01:00:00-02:00", "range");
+    expect_problem("10", "unit");
+    expect_problem("2027-02-30", "does not exist");
+    expect_problem("2027-07-14 12:34 IST", "several zones");
+    expect_problem("2027-03-28 02:30", "go forward");
+    expect_problem("2027-10-31 02:30", "twice");
     assert_int_equal(first_us("2027-10-31 02:30 CET"), first_us("2027-10-31 02:30 CEST") + HOUR_US);
     assert_int_equal(setenv("TZ", "Europe/Berln", 1), 0);
-    expect_problem("2027-07-14 12:34", true, "TZ");
+    expect_problem("2027-07-14 12:34", "TZ");
     assert_int_equal(first_us("2027-07-14 12:34Z"), SAMPLE_US);
 }
 

@@ -16,7 +16,7 @@ static struct kvctl_operation operation;
 static bool parse(const char *line)
 {
     format_operation_close(&operation);
-    return format_operation_parse(&operation, line, strlen(line));
+    return format_operation_parse(&operation, line, strlen(line), /* is_strict */ true);
 }
 
 static void assert_bytes(kv_bytes bytes, const char *expected, size_t size)
@@ -217,7 +217,9 @@ static void reads_and_deadlines_have_their_options(void **state)
     assert_int_equal(operation.timeout_ms, 250);
     assert_refused("{\"op\":\"get\",\"key\":\"a\",\"stale\":1}", "stale");
     assert_refused("{\"op\":\"get\",\"key\":\"a\",\"timeout_ms\":0}", "timeout_ms");
-    assert_true(parse("{\"op\":\"get\",\"key\":\"a\",\"comment\":\"passed over\"}"));
+    assert_refused("{\"op\":\"get\",\"key\":\"a\",\"comment\":1}", "no field \"comment\"");
+    assert_refused("{\"op\":\"scan\",\"all\":\"yes\"}", "true or false");
+    assert_refused("{\"op\":\"incr\",\"key\":\"a\",\"ttl\":1,\"ttl_ms\":5}", "give one of");
 }
 
 static void what_is_not_a_request_is_refused_with_the_reason(void **state)

@@ -126,7 +126,7 @@ static void a_malformed_line_is_answered_and_the_next_one_runs(void **state)
                  "{\"id\":2,\"op\":\"frob\"}\r\n"
                  "{\"id\":3,\"op\":\"put\",\"key\":\"a\",\"value\":\"1\"}\r\n",
                  "pipe");
-    assert_int_equal(got.code, 0);
+    assert_int_equal(got.code, 1);
     json_t *json = json_line(got.out, 0);
     assert_true(json_is_null(json_object_get(json, "id")));
     assert_string_equal(json_string_value(json_object_get(json, "error")), "BAD_REQUEST");
@@ -149,7 +149,7 @@ static void a_line_that_is_too_long_is_answered_once_and_skipped(void **state)
     const struct captured got =
         captured_run(input, size + sizeof(tail) - 1, (const char *const[]){"kvctl", "pipe", NULL});
     kv_free(input);
-    assert_int_equal(got.code, 0);
+    assert_int_equal(got.code, 1);
     json_t *json = json_line(got.out, 0);
     assert_string_equal(json_string_value(json_object_get(json, "error")), "BAD_REQUEST");
     json = json_line(got.out, 1);
@@ -157,12 +157,12 @@ static void a_line_that_is_too_long_is_answered_once_and_skipped(void **state)
     assert_string_equal(strchr(strchr(got.out, '\n') + 1, '\n'), "\n"); /* and no third line */
 }
 
-static void writes_in_doubt_end_with_6_and_failed_ones_with_0(void **state)
+static void writes_in_doubt_end_with_6_and_failed_ones_with_1(void **state)
 {
     (void)state;
     fake.next_status = KV_UNAVAILABLE;
     struct captured got = run_with("{\"op\":\"put\",\"key\":\"a\",\"value\":\"1\"}\n", "pipe");
-    assert_int_equal(got.code, 0);
+    assert_int_equal(got.code, 1);
     assert_string_equal(json_string_value(json_object_get(json_line(got.out, 0), "error")),
                         "UNAVAILABLE");
     fake.next_status = KV_IN_DOUBT;
@@ -172,7 +172,7 @@ static void writes_in_doubt_end_with_6_and_failed_ones_with_0(void **state)
                         "in_doubt");
     fake.next_status = KV_IN_DOUBT;
     got = run_with("{\"op\":\"get\",\"key\":\"a\"}\n", "pipe");
-    assert_int_equal(got.code, 0);
+    assert_int_equal(got.code, 1);
     assert_string_equal(json_string_value(json_object_get(json_line(got.out, 0), "status")),
                         "failed");
 }
@@ -346,7 +346,7 @@ int main(void)
         cmocka_unit_test_setup(placement_and_transactions_have_their_answers, set_up),
         cmocka_unit_test_setup(a_malformed_line_is_answered_and_the_next_one_runs, set_up),
         cmocka_unit_test_setup(a_line_that_is_too_long_is_answered_once_and_skipped, set_up),
-        cmocka_unit_test_setup(writes_in_doubt_end_with_6_and_failed_ones_with_0, set_up),
+        cmocka_unit_test_setup(writes_in_doubt_end_with_6_and_failed_ones_with_1, set_up),
         cmocka_unit_test_setup(many_are_in_flight_but_never_more_than_1024, set_up),
         cmocka_unit_test_setup(a_busy_library_only_delays, set_up),
         cmocka_unit_test_setup(answers_come_while_stdin_stays_open, set_up),

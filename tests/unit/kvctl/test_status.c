@@ -238,23 +238,25 @@ static void a_watch_prints_a_line_for_each_change_and_where_to_go_on(void **stat
                                   .version_group = 1,
                                   .key = kv_bytes_of("k", 1),
                                   .value = kv_bytes_of("v\0", 2)};
-    fake.changes[1] = (kv_change){.kind = KV_CHANGE_GAP, .group = 2, .index = 2048, .first = 4096};
-    fake.changes[2] = (kv_change){.kind = KV_CHANGE_DELETED,
+    fake.changes[2] = (kv_change){.kind = KV_CHANGE_GAP, .group = 2, .index = 2048, .first = 4096};
+    fake.changes[1] = (kv_change){.kind = KV_CHANGE_DELETED,
                                   .group = 2,
-                                  .index = 4096,
+                                  .index = 1024,
                                   .version = 78,
                                   .key = kv_bytes_of("k", 1)};
     struct captured got = run("watch", "k", "--count", "2", "--encoding", "escape");
     assert_int_equal(got.code, 0);
-    assert_string_equal(got.out, "1:1024\tput\tk\t77\tv\\x00\n2:4096\tdeleted\tk\t78\n");
+    assert_string_equal(got.out, "1:1024\tput\tk\t77\tv\\x00\n2:1024\tdeleted\tk\t78\n");
     assert_non_null(strstr(got.err, "watch: begins; --from 1:1024\n"));
+    assert_non_null(strstr(got.err, "watch: ends; --from 2:1025\n"));
+    got = run("watch", "k", "--count", "3");
+    assert_int_equal(got.code, 8);
     assert_non_null(strstr(got.err, "gap: group 2: changes from 2048 to before 4096"));
-    assert_non_null(strstr(got.err, "watch: ends; --from 2:4097\n"));
-    got = run("watch", "--from", "1:7,2:9", "-o", "json", "--timeout", "1ms");
-    assert_int_equal(got.code, 5);
+    got = run("watch", "--from", "1:7,2:9", "-o", "json", "--timeout", "30s");
+    assert_int_equal(got.code, 8);
     json_t *json = json_line(got.out, 0);
     assert_string_equal(json_string_value(json_object_get(json, "positions")), "2:9");
-    json = json_line(got.out, 2);
+    json = json_line(got.out, 3);
     assert_string_equal(json_string_value(json_object_get(json, "event")), "gap");
     assert_int_equal(json_integer_value(json_object_get(json, "first")), 4096);
     assert_int_equal(run("watch", "--from", "1:2;2:3").code, 2);
