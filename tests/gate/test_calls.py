@@ -131,9 +131,9 @@ class Receipts(CallCase):
     def test_a_call_that_may_wait_takes_no_receipt(self) -> None:
         self.assertEqual(self.call(1, "add", "w", {"wait_ms": 1})[0], 400)
         self.assertRegex(self.text, '^the parameter "once".*wait_ms')
-        for total in "1", "2":
-            self.assertEqual(self.call(0, "add", "w", {"wait_ms": 1}, Idempotency_Key="k"), (200, "", total))
-            self.assertIn("wait_ms", self.headers["Kv-Warning"])
+        self.assertEqual(self.call(0, "add", "w", {"wait_ms": 1}, Idempotency_Key="k")[0], 400)
+        self.assertRegex(self.text, "Idempotency-Key.*wait_ms")
+        self.assertEqual(self.call(0, "add", "w", {"wait_ms": 1}), (200, "", "1"))
 
     def test_a_receipt_takes_no_log_entry(self) -> None:
         def cost(numbers: range | list[int]) -> int:
@@ -275,18 +275,18 @@ class HeldLevel(CallCase):
         cls.addClassCleanup(os.environ.pop, "KV_LEVEL_MAX")
         super().setUpClass()
 
-    def test_a_slot_and_a_ttl_are_refused_and_a_key_is_ignored_until_the_upgrade(self) -> None:
+    def test_a_slot_a_key_and_a_ttl_are_refused_until_the_upgrade(self) -> None:
         self.assertEqual(self.call(1, "add", "n")[0], 400)
         self.assertRegex(self.text, '^the parameter "once".*level 43')
-        self.assertEqual(self.call(0, "add", "n", Idempotency_Key="k"), (200, "", "1"))
-        self.assertIn("level 43", self.headers["Kv-Warning"])
+        self.assertEqual(self.call(0, "add", "n", Idempotency_Key="k")[0], 400)
+        self.assertIn("level 43", self.text)
         self.assertEqual(self.call(0, "put", {"key": "k", "value": 1, "options": {"ttl_ms": 5}})[2], "DECLINED")
         self.assertIn("level 43", self.text)
         self.assertIn("level 43", kvctl("procedures", "use", "examples_ttl", check=False, stderr=subprocess.STDOUT))
         kvctl("upgrade")
         self.assertEqual(self.call(0, "add", "m", Idempotency_Key="k"), (200, "first", "1"))  # The gateway has not yet learned the level.
-        self.assertEqual(self.call(1, "add", "n"), (200, "first", "2"))
-        self.assertEqual(self.call(1, "add", "n"), (200, "repeat", "2"))
+        self.assertEqual(self.call(1, "add", "n"), (200, "first", "1"))
+        self.assertEqual(self.call(1, "add", "n"), (200, "repeat", "1"))
 
 
 class Many(CallCase):

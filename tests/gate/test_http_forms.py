@@ -187,17 +187,32 @@ class LargeDeletes(WebCase):
         self.assertEqual((response.status, json.loads(response.read())["deleted"]), (503, 10000 - self.count("gone/")))
 
 
-class Warnings(WebCase):
-    def test_an_idempotency_key_has_its_effect_or_a_warning(self) -> None:
-        gate, log = self.logging_gate()
-        for path, body, warns in [("txn", {"ops": [["delete", "n"]]}, False), ("pipe", {"op": "delete", "key": "n"}, True),
-                                  ("call", {"tag": "{t}", "procedure": "p", "wait_ms": 1}, True), ("locks", {"keys": ["l"], "ttl": 1}, True),
-                                  ("leases", {"ttl": 1}, True)]:
-            response = self.send("POST", "/v1/" + path, body, gate=gate, Idempotency_Key="one").getresponse()
-            response.read()
-            self.assertEqual(("no effect" in response.getheader("Kv-Warning", ""), log().count("no effect")), (warns, warns), path)
-        self.assertIsNone(self.send("POST", "/v1/leases", {"ttl": 1}, gate=gate).getresponse().getheader("Kv-Warning"))
-        until(lambda: not self.expect(200, "GET", "/v1/locks?key=l")["result"])
+class Mistakes(WebCase):
+    def test_an_idempotency_key_has_its_effect_or_is_refused(self) -> None:
+        refused = [("POST", "pipe", {"op": "incr", "key": "once"}), ("POST", "call", {"tag": "{t}", "procedure": "p", "wait_ms": 1}),
+                   ("POST", "locks", {"keys": ["l"], "ttl": 600}), ("POST", "leases", {"ttl": 600}), ("POST", "move", {"key": "once", "to": 1}),
+                   ("POST", "turns", {"ops": [["get", "once"]]}), ("PUT", "tags/%7Bt%7D?to=1", None), ("DELETE", "programs/p", None),
+                   ("DELETE", "keys?prefix=once&atomic=false", None)]
+        add = ("POST", "/v1/txn", {"ops": [["incr", "once"]]})
+        for total, header in enumerate(("Idempotency_Key", "X_Idempotency_Key"), 1):
+            for method, path, body in refused:
+                for key in "one", "":
+                    self.assertIn("Idempotency-Key", self.expect(400, method, "/v1/" + path, body, **{header: key})["text"], path)
+            for key in "", '""':
+                self.assertIn("empty", self.expect(400, *add, **{header: key})["text"])
+            for _ in range(2):
+                self.assertEqual(self.expect(200, *add, **{header: header})["rows"], [["once", str(total)]])
+            for path, body in ("pipe", {"op": "get", "key": "once"}), ("txn", {"ops": [["get", "once"]]}), ("where", {"key": "once"}):
+                self.assertEqual(self.send("POST", "/v1/" + path, body, **{header: "one"}).getresponse().status, 200)
+            token = self.expect(201, "POST", "/v1/locks", {"key": "l", "ttl": 600, "wait_ms": 60000})["lock_token"]
+            self.expect(200, "DELETE", f"/v1/locks/{token}", **{header: "one"})
+        self.expect(400, *add, Idempotency_Key="a", X_Idempotency_Key="b")
+        self.assertEqual(self.expect(200, *add, Idempotency_Key="a", X_Idempotency_Key="a")["rows"], [["once", "3"]])
+
+    def test_a_malformed_header_is_refused(self) -> None:
+        for header in "Kv_Queue", "Kv_Turn":
+            self.assertIn(header[3:], self.expect(400, "POST", "/v1/txn", {"ops": [["put", "k", ""]]}, **{header: "soon"})["text"])
+        self.expect(200, "POST", "/v1/txn", {"ops": [["put", "k", ""]]}, Kv_Queue="Infinity")
 
     def test_only_its_own_word_deletes_all_keys(self) -> None:
         for path in "/v1/txn", "/v1/pipe":

@@ -55,7 +55,7 @@ class Gone(Queue):
             self.assertEqual(kvctl("call", "{mail}", "jobs.take"), str(number.value))
 
     def test_a_closed_http_connection_leaves_the_job(self) -> None:
-        for path, body in ("/v1/call", TAKE),:
+        for path, body in ("/v1/call", TAKE), ("/v1/pipe", {"op": "call", **TAKE}):
             connection = self.ordered(lambda: self.send("POST", path, body))
             connection.close()
             until(lambda: self.metric("kvgate_http_requests_in_flight") == 0)

@@ -79,7 +79,7 @@ def fetch(url, text):
         return urllib.request.urlopen(f"{url}/v1/keys/key?at={urllib.parse.quote(text)}").read().decode()
     except urllib.error.HTTPError as error:
         with error:
-            return f"{error.headers['Kv-Warning']} {json.load(error)}"
+            return str(json.load(error))
 
 
 class Times(Case):

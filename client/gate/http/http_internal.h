@@ -22,7 +22,6 @@ struct http {
     struct MHD_Daemon *daemon;
     struct MHD_Daemon *refuser; /* gets the connections that can have no thread */
     _Atomic uint64_t logged_us, threads_logged_us, watches_logged_us; /* state for gate_log_limit */
-    _Atomic uint64_t ignored_logged_us;   /* state for gate_log_warning */
     int dummy;                            /* always readable, and no socket */
     const struct http_connection *newest; /* only compared */
     int listener;            /* once http_drain has taken it back from the daemon; else -1 */
@@ -117,8 +116,11 @@ bool http_once(struct http_request *request, struct http_write write, struct req
  * and is to run without a receipt. */
 bool http_call_once(struct http_request *request, const struct kvctl_operation *operation);
 
-/* For a route that takes no receipt, although a repeat has an effect of its own. */
-void http_warn_of_ignored_key(struct http_request *request);
+/* Return whether the request has an Idempotency-Key, by either name and with any value. */
+bool http_has_key(const struct http_request *request);
+
+/* Answer 400 to a request whose key cannot make it run only once. */
+void http_refuse_key(struct http_request *request, const char *why);
 
 /* All lines of a header as one list, without blanks at their ends, in *ret. NULL: it has none. */
 const char *http_field(const struct http_request *request, const char *name, struct kv_buffer *ret);
@@ -208,7 +210,7 @@ bool http_at(struct http_request *request, bool names_snapshot, uint64_t *ret_us
 /* A parameter that is a lock's token or a lease. False: the request has its response. */
 bool http_token(struct http_request *request, const char *name, kv_token *ret);
 
-/* Read the header Kv-Queue. False: there is none, or it is invalid and gets a warning. */
+/* Read the header Kv-Queue. False: there is none, or it sets no limit. */
 bool http_queue_ms(struct http_request *request, uint64_t *ret);
 
 /* ---- http_turns.c ---- */

@@ -2,6 +2,7 @@
 /* http_lines: the routes whose requests and answers are those of kvctl pipe. */
 #include <string.h>
 
+#include "client/gate/access/shared.h"
 #include "client/gate/http/http_internal.h"
 #include "client/format/input.h"
 
@@ -170,13 +171,20 @@ static bool start_line(struct http_request *request, kv_slice text)
     struct kvctl_operation operation = {0};
     const size_t before = gate_share_bytes(&request->caller.share);
     /* Waiting for room while holding some could wait for itself. */
-    const enum gate_line parsed =
+    enum gate_line parsed =
         gate_line_parse(&request->caller.share, text,
                         (struct gate_line_options){
                             .hides_receipts = gate_account_has_prefixes(request->caller.account),
                             .arrived_us = kv_now_us(),
                             .waits = before == 0},
                         &operation);
+    if (parsed == GATE_LINE_READY && gate_is_waiting_call(&operation.op)) {
+        request->caller.has_waiting_call = true;
+        if (http_has_caller_gone(request)) {
+            (void)snprintf(operation.error, sizeof operation.error, GATE_CALLER_GONE_TEXT);
+            parsed = GATE_LINE_INVALID;
+        }
+    }
     const bool starts = parsed != GATE_LINE_BUSY || before == 0;
     if (starts) {
         struct line *line = kv_alloc(sizeof *line);
@@ -198,16 +206,41 @@ static bool start_line(struct http_request *request, kv_slice text)
     return starts;
 }
 
+/* Return the line that begins at *at, which moves on to the next. */
+static kv_slice next_line(const struct http_request *request, size_t *at)
+{
+    const uint8_t *start = request->body.data + *at;
+    const size_t left = request->body.size - *at;
+    const uint8_t *end = memchr(start, '\n', left);
+    const size_t size = end == NULL ? left : (size_t)(end - start);
+    *at += size + 1;
+    return format_line_of_pipe(kv_slice_of(start, size));
+}
+
 static bool take_line(struct http_request *request)
 {
-    const uint8_t *at = request->body.data + request->body_taken;
-    const size_t left = request->body.size - request->body_taken;
-    const uint8_t *end = memchr(at, '\n', left);
-    const size_t size = end == NULL ? left : (size_t)(end - at);
-    const kv_slice line = format_line_of_pipe(kv_slice_of(at, size));
+    size_t at = request->body_taken;
+    const kv_slice line = next_line(request, &at);
     const bool taken = line.size == 0 || start_line(request, line);
-    request->body_taken += taken ? size + 1 : 0;
+    request->body_taken = taken ? at : request->body_taken;
     return taken;
+}
+
+/* A line for which there is no room now may be a write too. */
+static bool may_write(struct http_request *request)
+{
+    bool writes = false;
+    for (size_t at = 0; at < request->body.size && !writes;) {
+        struct kvctl_operation operation = {0};
+        const enum gate_line parsed = gate_line_parse(
+            &request->caller.share, next_line(request, &at),
+            (struct gate_line_options){.arrived_us = kv_now_us(), .waits = true}, &operation);
+        writes =
+            parsed == GATE_LINE_BUSY || (parsed == GATE_LINE_READY && gate_is_write(&operation.op));
+        format_operation_close(&operation);
+        gate_share_set(&request->caller.share, 0);
+    }
+    return writes;
 }
 
 /* Called when all answers so far have been written. */
@@ -233,8 +266,12 @@ static bool more_answers(struct http_request *request)
 
 void http_on_pipe(struct http_request *request)
 {
-    http_warn_of_ignored_key(request);
-    if (http_flag(request, "ordered", &request->keeps_order) && decode_body(request)) {
+    if (!http_flag(request, "ordered", &request->keeps_order) || !decode_body(request)) {
+        return;
+    }
+    if (http_has_key(request) && may_write(request)) {
+        http_refuse_key(request, "the writes of a pipe take no receipts");
+    } else {
         http_send_stream(request, "application/x-ndjson", more_answers);
     }
 }

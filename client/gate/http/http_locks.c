@@ -51,11 +51,7 @@ bool http_token(struct http_request *request, const char *name, kv_token *ret)
 bool http_queue_ms(struct http_request *request, uint64_t *ret)
 {
     const char *text = http_header(request, "Kv-Queue");
-    if (text != NULL && !format_number_parse(text, UINT32_MAX, ret)) {
-        request->warning = "Kv-Queue has no effect, because it is not a number of milliseconds";
-        return false;
-    }
-    return text != NULL;
+    return text != NULL && format_number_parse(text, UINT32_MAX, ret);
 }
 
 /* ---- Taking ---- */
@@ -181,7 +177,6 @@ static void lock(struct http_request *request, struct kvctl_operation *operation
 
 void http_on_lock(struct http_request *request)
 {
-    http_warn_of_ignored_key(request);
     struct kvctl_operation operation = {0};
     if (http_parse(request, "lock", &operation)) {
         lock(request, &operation);
@@ -191,7 +186,6 @@ void http_on_lock(struct http_request *request)
 
 void http_on_lease(struct http_request *request)
 {
-    http_warn_of_ignored_key(request);
     struct kvctl_operation operation = {0};
     kv_token token;
     if (request->body.size == 0) {

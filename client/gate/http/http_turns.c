@@ -97,7 +97,8 @@ void http_commit_in_turn(struct http_request *request, void (*commit)(struct htt
     struct kv_turn_grant turn = {0};
     const char *name = http_header(request, "Kv-Turn");
     if (name != NULL && !parse_turn(name, &turn)) {
-        request->warning = "Kv-Turn has no effect, because POST /v1/turns gives no such name";
+        http_send_bad(request, "Kv-Turn has 32 hex digits; use the name that POST /v1/turns gave");
+        return;
     }
     /* A shared client would name the turn in the requests of other callers too. */
     const kv_status status = turn.id != 0 && request->caller.base.client == NULL

@@ -2,7 +2,6 @@
 // Gives a typed time the caller's zone, because a gateway would read it in its own.
 // Only the gateway parses and checks times. This module finds just enough to choose the offset.
 import { Invalid } from './errors.js';
-import { warn } from './waits.js';
 
 const MONTHS = 'JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC'.split(' ');
 const TEXT_LENGTH_MAX = 255;
@@ -62,11 +61,8 @@ export function withZone(text) {
   const moments = momentsOf(Date.UTC(year, month, day, hours, Number(minute))).filter(
     (moment) => !zone || isInZone(moment, zone),
   );
-  if (zone === 'UTC' || zone === 'GMT') return text;
-  if (zone && moments.length === 0) {
-    warn(`${zone} is not known as the local zone, so the gateway's counts; write an offset`);
-    return text;
-  }
+  // The gateway refuses an abbreviation that it cannot be sure of.
+  if (zone === 'UTC' || zone === 'GMT' || (zone && moments.length === 0)) return text;
   if (moments.length !== 1) {
     throw new Invalid('INVALID', `the local time "${text}" occurs twice or never; add an offset`);
   }

@@ -4,13 +4,10 @@
 Only the gateway parses and checks times. This module finds just enough to choose the offset.
 """
 
-import logging
 import re
 from datetime import date, datetime, timedelta
 
 from ._errors import Invalid
-
-log = logging.getLogger("kvclient")
 
 MONTHS = "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC".split()
 TEXT_LENGTH_MAX = 255
@@ -58,9 +55,7 @@ def with_zone(text: str) -> str:
         return text
     if zone := after.strip(" 0123456789"):
         moments = [moment for moment in moments if moment.tzname() == zone]
-        if not moments:
-            if zone not in ("UTC", "GMT"):
-                log.warning("kvclient: %s is not this machine's zone; give an offset instead", zone)
+        if not moments:  # The gateway refuses an abbreviation that it cannot be sure of.
             return text
         text = re.sub(rf"(?i) ?{zone}\b", "", text)
     if moments[0] != moments[-1]:
