@@ -31,45 +31,22 @@ refused() {
     fi
 }
 refused kv replicas=2 "at least 3"
-refused kv replicas=many "at least 3"
+refused kv replicas=many "a whole number"
 refused kv security=tls "keys or none"
 refused kv restore=a.kvb "volume claim"
 refused kv image=kv:0.4.0,replicas=5 "newer image"
 refused my.kv replicas=3 "host names"
 
-# read_as SLOPPY EXACT: both give the same objects, and the first gets a warning that names its last value.
-read_as() {
-    local manifest name="${1##*,}"
-    manifest="$(render --set-string "$1")"
-    [[ "$manifest" == *"# WARNING: ${name%%[[=.]*}"* ]] || fail "$1 gets no warning"
-    diff -B <(grep -v '^# WARNING' <<<"$manifest") <(render --set "$2") || fail "$1 is not read as $2"
-}
-read_as stopWaitSeconds=5m stopWaitSeconds=300
-read_as stopWaitSeconds=1h30m stopWaitSeconds=5400
-read_as stopWaitSeconds=7d stopWaitSeconds=86400
-read_as stopWaitSeconds=-1 stopWaitSeconds=0
-read_as stopWaitSeconds=long stopWaitSeconds=600
-read_as minReadySeconds=0.5m minReadySeconds=30
-read_as podMonitor=false podMonitor=false
-read_as podMonitor.enabled=false podMonitor=false
-read_as podMonitor=yes podMonitor=true
-read_as ipv6=false ipv6=false
-read_as onePerHost=False onePerHost=false
-read_as gateway.replicas=1,gateway.plaintext=false gateway.replicas=1
-read_as gateway.replicas=two gateway.replicas=0
-read_as partitions=64 partitions=3
-read_as levelMax=latest levelMax=
-read_as backup.schedule=@daily,backup.keep=all backup.schedule=@daily
-read_as 'options=--log-format json' 'options={--log-format,json}'
-read_as 'options[0]=--log-format json' 'options={--log-format,json}'
-read_as certManagerIssuer=ca certManagerIssuer.name=ca
-read_as balance.every=often replicas=3
-read_as balance.enabled=true replicas=3
-read_as replicaCount=5 replicas=3
-read_as gateway.enabled=true replicas=3
-read_as backup.uploader.image=up replicas=3
-read_as security=none,keysSecret=mine security=none
-[[ "$(render --set memory=512m)" == *"# WARNING: memory"* ]] || fail "512m of memory gets no warning"
+# The refusal names the last of these values.
+for values in stopWaitSeconds=5m stopWaitSeconds=-1 minReadySeconds=0.5m podMonitor.enabled=false podMonitor=yes \
+    gateway.replicas=two partitions=64 levelMax=latest backup.schedule=@daily,backup.keep=all \
+    'options=--log-format json' 'options[0]=--log-format json' certManagerIssuer=ca balance.every=often \
+    balance.enabled=true replicaCount=5 gateway.enabled=true security=none,keysSecret=mine memory=512m \
+    gateway.replicas=1,gateway.plaintext=true,gateway.tlsSecret=mine; do
+    name="${values##*,}"
+    refused kv "$values" "): ${name%%[[=.]*}"
+done
+[[ "$(render --set backup.uploader.image=up)" == *"# WARNING: backup.uploader"* ]] || fail "an unused value gets no warning"
 [[ "$(render)" != *kv-balance* && "$(render --set balance=null)" != *kv-balance* ]] || fail "a balancer runs unasked"
 [[ "$(render --set balance.every=1h30m)" == *'even, "--every=1h30m"'* ]] || fail "no balancer runs"
 [[ "$(render --set minReadySeconds=40)" == *"initialDelaySeconds: 40"* ]] || fail "an update does not pause"
