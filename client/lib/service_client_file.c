@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/net/keys.h"
@@ -72,6 +73,8 @@ const char *service_client_file_read(const char *path, struct service_client_fil
         return "it lacks 'service:' or 'endpoints:'; use the file that 'kvctl service deploy' "
                "wrote";
     }
+    snprintf(ret->secret, sizeof ret->secret, "%.*s%s.service/" SERVICE_CLIENT_KEY_FILE,
+             (int)(basename(path) - path), path, ret->name);
     if (!says(text, "security:", "none")) {
         snprintf(ret->identity, sizeof ret->identity, "%.*s%s.service/" KEYS_ADMIN_FILE,
                  (int)(basename(path) - path), path, ret->name);
@@ -96,11 +99,15 @@ const char *service_secret_read(const char *path, bft_secret *ret)
     return why;
 }
 
-const char *service_client_secret(bft_secret *ret)
+const char *service_client_secret(const struct service_client_file *client_file, bft_secret *ret)
 {
     const char *path = secure_getenv("KV_CLIENT_KEY");
     *ret = bft_secret_new();
-    return path != NULL && path[0] != '\0' ? service_secret_read(path, ret) : NULL;
+    if (path != NULL && path[0] != '\0') {
+        return service_secret_read(path, ret);
+    }
+    return access(client_file->secret, R_OK) == 0 ? service_secret_read(client_file->secret, ret)
+                                                  : NULL;
 }
 
 const char *service_client_file_identity(const struct service_client_file *client_file,

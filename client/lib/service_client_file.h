@@ -13,12 +13,15 @@
 /* Two for each place. */
 #define SERVICE_ADDRESSES_MAX 32
 
+#define SERVICE_CLIENT_KEY_FILE "client.key"
+
 struct service_client_file {
     char name[BFT_NAME_BYTES];
     bool sealed; /* the service is BFT and has a key; otherwise it is an ordinary cluster */
     bft_public_key key;
     char identity
         [PATH_MAX]; /* with `security: keys`, the key file to take unless one is named; else "" */
+    char secret[PATH_MAX]; /* where the first deployment leaves a client's signing key */
     char endpoints[SERVICE_ADDRESSES_MAX * BFT_ADDRESS_BYTES]; /* HOST:PORT,... */
 };
 
@@ -33,9 +36,9 @@ static inline bool service_is_client_file(const char *text)
 const char *service_client_file_read(const char *path, struct service_client_file *ret);
 const char *service_secret_read(const char *path, bft_secret *ret);
 
-/* The key with which this program signs: that in the file $KV_CLIENT_KEY, else a new one. As
- * above. */
-const char *service_client_secret(bft_secret *ret);
+/* The key with which this program signs: that in the file $KV_CLIENT_KEY, else the client file's
+ * `secret` if that can be read, else a new one. As above. */
+const char *service_client_secret(const struct service_client_file *client_file, bft_secret *ret);
 
 /* The key file for links: `named`, $KV_IDENTITY, or the client file's. NULL: links are plain. */
 const char *service_client_file_identity(const struct service_client_file *client_file,

@@ -58,6 +58,9 @@ for refused in "lock a -- true" "watch" "status" "doctor" "put a 1 --keep-ttl" "
     expect 1 grep 'version 0\|upgrade' <<<"$(cat err)"
 done
 await 60 service_is '.leader == .members[.members[0].term % 3].place'
+mkdir elsewhere && cp vault.kvs elsewhere
+await 120 sh -c 'kvctl --cluster elsewhere/vault.kvs --timeout 300ms put a 0 2>&1 | grep NAME.service/client.key'
+KV_CLIENT_KEY=vault.service/client.key expect 0 ask --cluster elsewhere/vault.kvs get a
 sed 's/$/\r/' vault.kvs | iconv -t UTF-16 >windows.kvs
 expect 0 ask --endpoints windows.kvs get a
 
@@ -96,6 +99,15 @@ await 120 sh -c 'kvctl --timeout 300ms put a 0 2>&1 | grep "only the clients lis
 export KV_CLIENT_KEY=shop.key
 expect 0 ask get a
 same "the value" 6 "$out"
+
+say "a service is opened only by the word anybody"
+sed -i '/^clients:/d' vault.yaml
+deploy
+await 120 sh -c 'kvctl --timeout 300ms get a 2>&1 | grep "only the clients listed under"'
+echo "clients: anybody" >>vault.yaml
+deploy
+unset KV_CLIENT_KEY
+await 120 kvctl --cluster elsewhere/vault.kvs --timeout 5s get a
 
 say "an answered write survives the rollback of a counter file by one step"
 state="$(home_of b)/counter/state"

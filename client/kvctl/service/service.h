@@ -104,6 +104,7 @@ struct service {
     struct file_path procedures;      /* or "" */
     uint32_t delay_ms, mode, threads; /* as in struct bft_policy */
     uint32_t client_count, place_count;
+    bool serves_anybody; /* the file says `clients: anybody` */
     bft_public_key clients[BFT_CLIENTS_MAX];
     struct service_place places[SERVICE_PLACES_MAX]; /* those of the founders first */
     char endpoints[SERVICE_ADDRESSES_MAX * BFT_ADDRESS_BYTES];
@@ -213,6 +214,10 @@ bool service_equip(struct service *service);
 /* Add the first two of those to the script that starts a replica. */
 bool service_stock(struct service *service, struct kv_buffer *script,
                    const struct service_replica *replica);
+/* Without `clients` in the file, take the key in the service's directory as the only client. With
+ * `makes`, create that key if there is none. */
+bool service_take_client_key(struct service *service, bool makes);
+
 /* Return true if the clients that the service file lists are in force. */
 bool service_has_clients(const struct service *service);
 

@@ -4,6 +4,7 @@
  * others accuse it. */
 #include <sodium.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "client/kvctl/service/service_probe.h"
 
@@ -263,20 +264,48 @@ static bool start(struct service *service, const struct service_replica *replica
     return service_run(service, replica->place, &script, NULL);
 }
 
-/* With the same replicas, and the clients of the file. */
+bool service_take_client_key(struct service *service, bool makes)
+{
+    const struct file_path path = service_path(service, SERVICE_CLIENT_KEY_FILE);
+    const bool exists = access(path.text, F_OK) == 0;
+    if (service->kind == SERVICE_CRASH || service->client_count > 0 || service->serves_anybody ||
+        (!exists && !makes)) {
+        return true;
+    }
+    bft_secret secret = bft_secret_new();
+    if (!exists && !service_write_secret(service, path.text, &secret)) {
+        return false;
+    }
+    const char *why = service_secret_read(path.text, &secret);
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", path.text, why);
+    }
+    if (!exists) {
+        kvctl_note(service->options,
+                   "only clients with the key %s are served; copy it to each one, and set "
+                   "KV_CLIENT_KEY there, or write 'clients: anybody' into the file",
+                   path.text);
+    }
+    service->clients[service->client_count++] = secret.key;
+    return true;
+}
+
+/* With the same replicas, and the clients of the file. Only `clients: anybody` ends a list. */
 static struct bft_list next_list(const struct service *service)
 {
     struct bft_list list = service->list;
     list.epoch++;
     list.replicas[list.count] = (struct bft_replica){0};
-    list.client_count = service->client_count;
-    memcpy(list.clients, service->clients, sizeof list.clients);
+    if (service->client_count > 0 || service->serves_anybody) {
+        list.client_count = service->client_count;
+        memcpy(list.clients, service->clients, sizeof list.clients);
+    }
     return list;
 }
 
 static bool found(struct service *service)
 {
-    bool good = true;
+    bool good = service_take_client_key(service, /* makes */ true);
     service->list = (struct bft_list){.faults = service->faults, .count = service->count};
     service->list = next_list(service);
     for (uint32_t i = 0; good && i < service->count; i++) {
@@ -426,6 +455,9 @@ static const struct service_replica *find_absent(const struct service *service)
 
 static bool keep_list(struct service *service)
 {
+    if (!service_take_client_key(service, /* makes */ service->list.client_count > 0)) {
+        return false;
+    }
     const bool changes = !service_has_clients(service) && find_absent(service) == NULL;
     if (changes || !is_list_young(service)) {
         struct bft_list list = changes ? next_list(service) : service->list;

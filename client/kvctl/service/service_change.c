@@ -364,8 +364,10 @@ static bool open_backup(struct service *service, const char *path, struct servic
                             path, trusted);
     }
     if (ret->image.module_count > 0 && service->procedures.text[0] == '\0') {
-        kvctl_warn(service->options, "the old service had procedures, which a backup does not "
-                                     "hold; add 'procedures:' to the file");
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "the old service had procedures, which a backup does not hold; add 'procedures:' to "
+            "the file, with an empty directory to do without them");
     }
     return true;
 }

@@ -317,7 +317,10 @@ static bool read_settings(struct reader *reader, const yaml_node_t *const *value
     }
     service->delay_ms = (uint32_t)delay_ms;
     service->mode = BFT_MODE_AUTO;
-    return read_list(reader, values[KEY_CLIENTS], BFT_CLIENTS_MAX, read_client) &&
+    const yaml_node_t *clients = values[KEY_CLIENTS];
+    service->serves_anybody = clients != NULL && clients->type == YAML_SCALAR_NODE &&
+                              strcmp(config_yaml_text(clients), "anybody") == 0;
+    return (service->serves_anybody || read_list(reader, clients, BFT_CLIENTS_MAX, read_client)) &&
            read_word(reader, values[KEY_MODE], modes, "order, declared, turns or auto",
                      &service->mode) &&
            read_number(reader, values[KEY_THREADS], 1, BFT_THREADS_MAX, &service->threads);
@@ -436,11 +439,11 @@ static bool parse(struct reader *reader, struct kv_buffer *text)
     kv_buffer_append(text, "\n", 1);
     const bool loaded =
         config_yaml_load(kv_buffer_slice(text), &reader->document, &problem, &warning);
-    if (warning.line != 0) {
-        kvctl_warn(reader->service->options, "%s:%zu: %s", reader->path, warning.line,
-                   warning.text);
+    if (loaded && warning.line != 0) {
+        yaml_document_delete(&reader->document);
     }
-    if (!loaded) {
+    problem = warning.line != 0 ? warning : problem;
+    if (!loaded || warning.line != 0) {
         return service_fail(reader->service, KVCTL_EXIT_USAGE, "%s:%zu: %s", reader->path,
                             problem.line, problem.text);
     }
@@ -474,5 +477,5 @@ bool service_read(struct service *service, const char *path)
     if (good) {
         complete(service);
     }
-    return good;
+    return good && service_take_client_key(service, /* makes */ false);
 }

@@ -31,10 +31,7 @@ bool service_probe_as_client(struct service *service, struct service_probe *prob
                              struct kv_buffer *ret_key)
 {
     struct service_client_file client_file = {0};
-    const char *why = service_client_secret(&service->secret);
-    if (why != NULL) {
-        return service_fail(service, KVCTL_EXIT_AUTH, "the file of KV_CLIENT_KEY: %s", why);
-    }
+    const char *why = NULL;
     if (!format_decode(service->options->encoding, kv_bytes_of(word, strlen(word)), ret_key,
                        &why) ||
         ret_key->size < 1 || ret_key->size > KV_KEY_BYTES_MAX) {
@@ -42,8 +39,14 @@ bool service_probe_as_client(struct service *service, struct service_probe *prob
                             "a key must have 1 to %d bytes, in the selected encoding",
                             KV_KEY_BYTES_MAX);
     }
-    if (!service_find_client_file(service, &client_file, NULL) ||
-        !service_probe_open(
+    if (!service_find_client_file(service, &client_file, NULL)) {
+        return false;
+    }
+    why = service_client_secret(&client_file, &service->secret);
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_AUTH, "the file of KV_CLIENT_KEY: %s", why);
+    }
+    if (!service_probe_open(
             service, probe, client_file.key,
             service_client_file_identity(&client_file, service->options->identity))) {
         return false;

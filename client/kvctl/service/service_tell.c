@@ -60,10 +60,16 @@ static void tell_promise(const struct service *service, struct kv_buffer *text)
         break;
     }
     service_say(text, "Every replica can read all data. Locks and watches are not available.");
-    service_say(text, service->client_count == 0
-                          ? "Anyone who can connect may write, including a Byzantine replica; "
-                            "restrict that with 'clients:'."
-                          : "Only the clients listed under 'clients:' are served.");
+    const bool is_new = service_written_s(service, "promise") == 0;
+    if (service->serves_anybody) {
+        service_say(text, "Anyone who can connect may write, including a Byzantine replica.");
+    } else if (service->client_count > 0 || is_new) {
+        service_say(text, "Only the clients listed under 'clients:' are served, or without that "
+                          "list those with the key that the first 'deploy' makes.");
+    } else {
+        service_say(text, "Anyone who can connect may write, including a Byzantine replica; "
+                          "restrict that with 'clients:'.");
+    }
 }
 
 bool service_plan(struct service *service)
