@@ -25,10 +25,15 @@ typedef struct kv_user {
 
 /* Add a user, or replace its role and prefixes; remove it; end its certificates and password.
  * `password` is the new one, or NULL. They return when the nodes that answer obey. KV_NOT_FOUND;
- * KV_MISMATCH: no admin would be left; KV_TOO_LARGE: the table is full. */
+ * KV_MISMATCH: no admin would be left; KV_TOO_LARGE: the table is full; KV_EXISTS: `user` has no
+ * prefixes, but the existing user has. */
 kv_status kv_user_set(kv_client *client, const kv_user *user, const char *password);
 kv_status kv_user_remove(kv_client *client, const char *name);
 kv_status kv_user_rotate(kv_client *client, const char *name, const char *password);
+
+/* As kv_user_set without prefixes, but also for a user that has some, which it loses. */
+kv_status kv_user_set_all_keys(kv_client *client, const char *name, const char *role,
+                               const char *password);
 
 /* Change only a user's password: its role, prefixes and certificates stay. A different password
  * ends its logins. KV_NOT_FOUND: there is no such user. */

@@ -14,6 +14,9 @@ typedef kv_status kv_reader(void *source, const kv_op *op, kv_result **ret);
 /* These readers take a kv_client, a kv_snapshot and a kv_tx as their source. */
 kv_reader kv_read_client, kv_read_snapshot, kv_read_tx;
 
+/* This takes an admin's kv_client, for a scan in reverse with WIRE_SCAN_RECEIPTS. */
+kv_reader kv_read_with_receipts;
+
 /* Zero-initialised, it has no pages. */
 struct kv_cursor {
     kv_reader *read;

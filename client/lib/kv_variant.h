@@ -13,6 +13,7 @@ struct kv_variant {
     bool apart, checks_ends, skips_count, leaves_early; /* as in client_submit */
     uint32_t budget_ms_max;                             /* as in client_submit */
     enum wire_form form;
+    bool lists_receipts;   /* a scan in reverse gets WIRE_SCAN_RECEIPTS */
     kv_slice receipt;      /* that field of a call (receipt.h) */
     int64_t locks_number;  /* the `number` of a LOCKS (forms.h) */
     const kv_op *locks_of; /* a LOCKS needs only the locks that can be in the way of this */

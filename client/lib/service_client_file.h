@@ -21,7 +21,7 @@ struct service_client_file {
     bft_public_key key;
     char identity
         [PATH_MAX]; /* with `security: keys`, the key file to take unless one is named; else "" */
-    char secret[PATH_MAX]; /* where the first deployment leaves a client's signing key */
+    char secret[PATH_MAX]; /* the path of the signing key that the first deployment makes */
     char endpoints[SERVICE_ADDRESSES_MAX * BFT_ADDRESS_BYTES]; /* HOST:PORT,... */
 };
 

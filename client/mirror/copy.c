@@ -242,7 +242,7 @@ bool mirror_copy(struct mirror *mirror)
 {
     struct mirror_counts counts;
     KV_ASSERT(mirror->position.facts.state == MIRROR_COPYING);
-    if (!compare(mirror, /* writes */ true, &counts)) {
+    if (!compare(mirror, /* writes */ true, &counts) || !mirror_copy_receipts(mirror)) {
         return false;
     }
     mirror->position.facts.state = MIRROR_PARTIAL;

@@ -14,11 +14,11 @@
  *      - A failback begins with the new source's record, reversed.
  *      - Nodes let only admins name the record or the position in a write. A record that a range
  *        has deleted counts as a difference.
- * MI12 With `--revoke`, the mirror repeats the source's removals and revocations of users at the
- *      target. It does so before each comparison, and every COMPARE_US while it copies or catches
- *      up. It passes on the source's time, so each is repeated once, and later certificates stay
- *      valid. It spares one admin. It checks the freeze before each change, so that a mirror that
- *      wakes after a promotion changes no user.
+ * MI12 Except in a restore, the mirror repeats the source's removals and revocations of users at
+ *      the target. It does so before each comparison, and every COMPARE_US while it copies or
+ *      catches up. It passes on the source's time, so each is repeated once, and later certificates
+ *      stay valid. It spares one admin. It checks the freeze before each change, so that a mirror
+ *      that wakes after a promotion changes no user.
  * MI13 The record also describes each user of the target. After the mirror's end, a difference
  *      counts only while that user's rights, password or last revocation are as described. So the
  *      cluster's own changes raise no note. `--dismiss` deletes these descriptions.

@@ -20,6 +20,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 #include "multicast/base/note.h"
+#include "partition/command/receipt.h"
 
 #define WATCH_FLAGS (KV_ORDERED_HISTORY | KV_ORDERED_EXPIRIES)
 
@@ -224,8 +225,9 @@ static bool is_applicable(struct mirror *mirror, const kv_commit_change *change)
     if (change->kind == KV_COMMIT_DELETED_RANGE) {
         return mirror_fail(mirror, KV_PROTOCOL, "the source's history has not listed a range");
     }
-    if (mirror->is_narrow && redis_row_kind_of(mirror_slice(change->key),
-                                               mirror_slice(change->value)) == REDIS_ROW_HEAD) {
+    if (mirror->is_narrow && !wire_is_receipt(mirror_slice(change->key)) &&
+        redis_row_kind_of(mirror_slice(change->key), mirror_slice(change->value)) ==
+            REDIS_ROW_HEAD) {
         return mirror_refuse_narrow(mirror);
     }
     return true;
@@ -251,10 +253,17 @@ static bool apply(struct follower *follower, const kv_commit *commit)
         return false;
     }
     for (uint32_t i = 0; i < commit->count; i++) {
-        const struct mirror_write write = write_of(follower->watch, commit, i);
-        while (mirror_covers(mirror->options.prefix, mirror_slice(write.key)) &&
-               !mirror_spares(mirror, mirror_slice(write.key)) &&
-               !mirror_batch_add(&mirror->batch, write)) {
+        uint8_t room[KV_KEY_BYTES_MAX];
+        struct mirror_write write = write_of(follower->watch, commit, i);
+        const kv_slice key = mirror_slice(write.key);
+        const bool is_copied =
+            wire_is_receipt(key)
+                ? mirror_rename_receipt(mirror, &write.key, room)
+                : mirror_covers(mirror->options.prefix, key) && !mirror_spares(mirror, key);
+        if (mirror->status != KV_OK) {
+            return false;
+        }
+        while (is_copied && !mirror_batch_add(&mirror->batch, write)) {
             position->facts.state = MIRROR_PARTIAL;
             if (!mirror_flush(mirror)) {
                 return false;
@@ -348,23 +357,28 @@ static bool step(struct follower *follower)
     return apply(follower, &commit) && mirror_maybe_revoke(mirror);
 }
 
-static void follow(struct mirror *mirror)
+/* Return true if the watch must be opened again, because an upgrade has brought the receipts. */
+static bool follow(struct mirror *mirror)
 {
+    const bool has_receipts = mirror_copies_receipts(mirror);
+    const unsigned flags = WATCH_FLAGS | (has_receipts ? KV_ORDERED_RECEIPTS : 0);
     kv_client *source = mirror->options.source;
     struct follower follower = {.mirror = mirror, .checked_us = kv_now_us()};
     kv_status status = KV_OK;
     note_asking(&follower);
     do {
-        status = kv_ordered_open_at(source, watched_prefix(mirror), &mirror->position.token,
-                                    WATCH_FLAGS, &follower.watch);
+        status = kv_ordered_open_at(source, watched_prefix(mirror), &mirror->position.token, flags,
+                                    &follower.watch);
     } while (mirror_retries(mirror, source, status));
-    while (mirror->status == KV_OK && step(&follower) && mirror->position.is_running) {
+    while (mirror->status == KV_OK && step(&follower) && mirror->position.is_running &&
+           (has_receipts || !mirror_copies_receipts(mirror))) {
         if (!follower.is_asking && kv_now_us() - follower.asked_us >= MIRROR_TICK_US) {
             note_asking(&follower);
             kv_ordered_ask_present(follower.watch);
         }
     }
     kv_ordered_close(&follower.watch);
+    return mirror->status == KV_OK && mirror->position.is_running;
 }
 
 kv_status mirror_run(struct mirror *mirror, struct mirror_facts *ret)
@@ -374,7 +388,9 @@ kv_status mirror_run(struct mirror *mirror, struct mirror_facts *ret)
     if (take_over(mirror) &&
         (mirror->position.facts.state != MIRROR_COPYING || mirror_copy(mirror)) &&
         (!mirror->options.once || await_calls(mirror))) {
-        follow(mirror);
+        while (follow(mirror)) {
+            mirror_say(mirror, MIRROR_NOTE, "the receipts of calls are copied from now on");
+        }
     }
     KV_ASSERT(mirror->status != KV_OK ||
               (mirror->options.once && mirror->position.facts.state == MIRROR_WHOLE));

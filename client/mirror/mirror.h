@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mirror: copies a prefix from one cluster's history to another cluster, and promotes that copy.
- * docs/internals/protocol/mirror.md has the idea, and leads to the rules MI1 to MI14.
+ * docs/internals/protocol/mirror.md has the idea, and leads to the rules MI1 to MI15.
  *
  * The target's prefix is frozen for all other writers. A reserved key there, the *position*, says
  * how far the copy is. Each batch is one transaction that guards and replaces the position.
@@ -80,6 +80,7 @@ struct mirror_options {
     bool restores; /* Keep the target's leased keys and freeze. This needs `once` and `again`. */
     bool revokes;  /* Repeat the source's removals and revocations of users. [MI12] */
     bool copies_users;   /* Also copy all their other changes. This needs `revokes` and all keys. */
+    bool removes_users;  /* With `copies_users`, remove the users that only the target has. */
     uint64_t timeout_ms; /* for one wait of mirror_run or mirror_promote; 0: without end */
     void (*say)(void *context, enum mirror_tone tone, const char *text);
     void (*progress)(void *context, const struct mirror_counts *counts); /* after each page */

@@ -7,11 +7,15 @@
 #define CLIENT_MIRROR_MIRROR_INTERNAL_H
 
 #include "client/mirror/position.h"
+#include "multicast/wire/users.h"
 
 #define MIRROR_TEXT_BYTES 1024
 
 /* [MI7] The mirror asks for the source's present, and so writes its position, this often. */
 #define MIRROR_TICK_US UINT64_C(1000000)
+
+/* [MI15] The target cannot have this user. */
+#define MIRROR_NO_NUMBER UINT16_MAX
 
 /* The steps point into `bytes`. Both are allocated for the largest batch, and so never move. */
 struct mirror_batch {
@@ -36,8 +40,11 @@ struct mirror {
 
     uint64_t compare_at_us;      /* [MI10] when the settings are compared next */
     uint32_t differences;        /* at the last comparison */
-    bool has_withheld_passwords; /* [MI14] The operator has been told. */
+    /* [MI14] Each of these is reported once. */
+    bool has_withheld_passwords, has_withheld_users, has_copied_users;
     uint64_t revoke_at_us;       /* [MI12] when revocations are repeated next */
+
+    uint16_t numbers[WIRE_USER_NUMBERS]; /* [MI15] the target's by the source's; 0: unknown */
 
     uint64_t source_id, target_id;
     bool is_new;    /* The run begins with a new position. */
@@ -153,7 +160,26 @@ kv_status mirror_copy_programs(struct mirror *mirror, kv_client **ret_client);
  * failure is only a warning, because the next comparison reports what is left. */
 bool mirror_maybe_revoke(struct mirror *mirror);
 
-/* users.c: one round of --copy-users. *ret_client is the client that has failed, if any has. */
+/* ---- receipts.c [MI15] ---- */
+
+/* Return whether this is no restore, and both clusters have the feature level. */
+bool mirror_copies_receipts(const struct mirror *mirror);
+
+/* Give a receipt its key at the target. Return false if it is not copied. */
+bool mirror_rename_receipt(struct mirror *mirror, kv_bytes *key, uint8_t room[KV_KEY_BYTES_MAX]);
+
+/* As a part of the first copy, replace the target's receipts by the source's. */
+bool mirror_copy_receipts(struct mirror *mirror);
+
+/* ---- users.c ---- */
+
+/* Return a reader that reaches no key that anybody has. */
+struct wire_user mirror_user_without_keys(kv_slice name);
+
+/* [MI14] Return whether the target has mutual TLS, but anybody can add an admin at the source. */
+bool mirror_distrusts_users(const struct mirror *mirror);
+
+/* Copy the users once. *ret_client is the client that has failed, if any has. */
 kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client);
 
 #endif

@@ -217,6 +217,11 @@ static bool check_clusters(struct mirror *mirror)
     if (!check_rights(mirror)) {
         return false;
     }
+    if (options->removes_users && mirror_distrusts_users(mirror)) {
+        return mirror_fail(mirror, KV_REFUSED,
+                           "the source does not require mutual TLS, so anybody could add an admin "
+                           "to the target through it; secure the source, or omit --copy-users");
+    }
     mirror->source_id = kv_client_cluster_id(options->source);
     mirror->target_id = kv_client_cluster_id(options->target);
     if (mirror->source_id == mirror->target_id) {

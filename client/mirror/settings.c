@@ -516,7 +516,12 @@ static void add_user(struct comparison *comparison, const struct row *user, cons
                 strncmp(user->state, outside->state, (size_t)(others - outside->state)) != 0)) {
         comparison->why = SHARED_USER;
     } else {
-        MEND(comparison, why, "user add %s %s%s%s", user->name, user->state, others, option);
+        const struct row *own = find(comparison->target, USER, user->name);
+        const bool widens =
+            prefixes_of(user->state)[0] == '\0' && own != NULL &&
+            (prefixes_of(own->state)[0] != '\0' || strstr(own->state, TOO_LONG) != NULL);
+        MEND(comparison, why, "user add %s %s%s%s", user->name, user->state,
+             widens ? " --all-keys" : others, option);
     }
 }
 

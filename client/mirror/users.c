@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* users: makes the target's users equal to the source's, with --copy-users.
+/* users: gives the target the source's users.
  *
  * MI14 A round first gives the target the source's admins, so that it never lacks one. It then sets
  *      or removes the other users. Only then does it copy passwords, because the target's admins
  *      can read their hashes. A password that differs ends before its user gets other rights, and a
  *      new user gets no rights until the source's revocation holds. The mirror's own user keeps its
- *      rights and certificates. No hash goes to where somebody new can read it.
+ *      rights and certificates. No hash goes to where somebody new can read it. No user goes from
+ *      a source without mutual TLS to a target with it. Only `removes_users` takes away what the
+ *      source never had: a user, or a password that differs and cannot be copied.
  *
  * Tests. tests/system/test_mirror.py */
 #include "client/lib/admin/kv_users.h"
@@ -20,7 +22,8 @@ struct round {
     struct mirror *mirror;
     struct wire_users source, target;
     kv_slice own;   /* the mirror's user at the target; empty: it has none */
-    bool has_ended; /* The target was promoted meanwhile. */
+    bool has_ended; /* The target was promoted meanwhile, or the source is not trusted. */
+    bool has_begun; /* A change has been tried. */
     kv_status status;
 };
 
@@ -39,6 +42,30 @@ static bool have_same_rights(const struct wire_user *a, const struct wire_user *
     return same;
 }
 
+bool mirror_distrusts_users(const struct mirror *mirror)
+{
+    return kv_has_identity(mirror->options.target) && !kv_requires_identity(mirror->options.source);
+}
+
+/* The question may wait for a node that is down, so only a round with a change asks it. */
+static void begin_changes(struct round *round)
+{
+    struct mirror *mirror = round->mirror;
+    round->has_begun = true;
+    round->has_ended = mirror_distrusts_users(mirror);
+    if (round->has_ended && !mirror->has_withheld_users) {
+        mirror->has_withheld_users = true;
+        mirror_say(mirror, MIRROR_NOTE,
+                   "only removals of users are repeated, because the source does not require "
+                   "mutual TLS, so anybody can add an admin there");
+    } else if (!round->has_ended && !mirror->has_copied_users) {
+        mirror->has_copied_users = true;
+        mirror_say(mirror, MIRROR_NOTE,
+                   "the target gets the source's users, rights and passwords; to set others there, "
+                   "run the mirror with --no-copy-users");
+    }
+}
+
 /* No position guards this write, so a mirror that was paused must first look for a promotion.
  * `done` may be NULL. */
 static void change(struct round *round, enum wire_user_change kind, struct wire_user user,
@@ -46,6 +73,9 @@ static void change(struct round *round, enum wire_user_change kind, struct wire_
 {
     kv_client *target = round->mirror->options.target;
     struct mirror_freeze freeze = {0};
+    if (round->status == KV_OK && !round->has_begun) {
+        begin_changes(round);
+    }
     if (round->status != KV_OK || round->has_ended) {
         return;
     }
@@ -61,13 +91,16 @@ static void change(struct round *round, enum wire_user_change kind, struct wire_
     }
 }
 
+struct wire_user mirror_user_without_keys(kv_slice name)
+{
+    return (struct wire_user){name, WIRE_USER_READER, .prefix_count = 1,
+                              .prefixes = {kv_slice_of_text(NO_KEYS)}};
+}
+
 /* Only a user that exists can be revoked. */
 static void add_without_keys(struct round *round, kv_slice name)
 {
-    change(round, WIRE_USER_SET,
-           (struct wire_user){name, WIRE_USER_READER, .prefix_count = 1,
-                              .prefixes = {kv_slice_of_text(NO_KEYS)}},
-           /* done */ NULL);
+    change(round, WIRE_USER_SET, mirror_user_without_keys(name), /* done */ NULL);
 }
 
 static void copy_rights(struct round *round, struct wire_user user)
@@ -81,7 +114,8 @@ static void copy_rights(struct round *round, struct wire_user user)
         add_without_keys(round, user.name);
         change(round, WIRE_USER_ROTATE, revoked, /* done */ NULL);
     } else if (own.hash.size > 0 && !kv_slice_equal(own.hash, user.hash)) {
-        change(round, WIRE_USER_ROTATE, (struct wire_user){.name = user.name}, /* done */ NULL);
+        change(round, WIRE_USER_ROTATE, (struct wire_user){.name = user.name},
+               "removed the differing password of");
     }
     user.hash = (kv_slice){0};
     change(round, WIRE_USER_SET, user,
@@ -136,10 +170,14 @@ static void remove_others(struct round *round)
 {
     const struct wire_user *own = NULL;
     for (uint32_t i = 1; (own = wire_users_at(&round->target, i)) != NULL; i++) {
+        const struct wire_user user = find(&round->source, own->name);
+        const bool is_removed = own->since_us < user.since_us;
         if (own->role != WIRE_USER_NONE && !kv_slice_equal(own->name, round->own) &&
-            find(&round->source, own->name).role == WIRE_USER_NONE) {
+            user.role == WIRE_USER_NONE && (is_removed || round->mirror->options.removes_users)) {
             change(round, WIRE_USER_REMOVE,
-                   (struct wire_user){.name = own->name, .since_us = kv_unix_us()}, "removed");
+                   (struct wire_user){.name = own->name,
+                                      .since_us = is_removed ? user.since_us : kv_unix_us()},
+                   "removed");
         }
     }
 }
@@ -149,14 +187,19 @@ static const char *find_reader_of_hashes(const struct round *round)
 {
     const struct mirror_options *options = &round->mirror->options;
     const enum wire_user_role role = find(&round->source, round->own).role;
-    if (kv_has_identity(options->source) && !kv_requires_identity(options->target)) {
+    if (!kv_has_identity(options->source)) {
+        return NULL;
+    }
+    if (!kv_requires_identity(options->target)) {
         return "anybody, because it does not require mutual TLS";
     }
     const struct wire_user *user = NULL;
     for (uint32_t i = 1; (user = wire_users_at(&round->target, i)) != NULL; i++) {
         if (user->role == WIRE_USER_ADMIN && !kv_slice_equal(user->name, round->own) &&
             find(&round->source, user->name).role != WIRE_USER_ADMIN) {
-            return "an admin whose lower rights do not fit into the table of users";
+            return find(&round->source, user->name).role == WIRE_USER_NONE
+                       ? "an admin that only the target has; --copy-users removes such users"
+                       : "an admin whose lower rights do not fit into the table of users";
         }
     }
     return round->own.size > 0 && role != WIRE_USER_NONE && role != WIRE_USER_ADMIN
@@ -187,7 +230,7 @@ static void copy_passwords(struct round *round)
         if (reader == NULL) {
             change(round, WIRE_USER_ROTATE, (struct wire_user){user->name, .hash = user->hash},
                    "copied the password of");
-        } else if (own.hash.size > 0) {
+        } else if (own.hash.size > 0 && round->mirror->options.removes_users) {
             change(round, WIRE_USER_ROTATE, (struct wire_user){.name = user->name},
                    "removed the differing password of");
         }

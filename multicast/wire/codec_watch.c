@@ -53,7 +53,8 @@ void wire_pack_watch_request_wants(struct kv_buffer *packer,
 void wire_read_watch_request_wants(struct wire_reader *reader, struct wire_watch_request *ret)
 {
     ret->wants = (unsigned)wire_read_uint(reader, WIRE_WATCH_WHOLE | WIRE_WATCH_PREVIOUS |
-                                                      WIRE_WATCH_RECORDED | WIRE_WATCH_EXPIRIES);
+                                                      WIRE_WATCH_RECORDED | WIRE_WATCH_EXPIRIES |
+                                                      WIRE_WATCH_RECEIPTS);
     ret->awaited = wire_read_u64(reader);
 }
 

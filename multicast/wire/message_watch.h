@@ -39,7 +39,9 @@ enum {
     /* From level 32: only a kept history answers, and not the changes in memory [history.md, H4]. */
     WIRE_WATCH_RECORDED = 4,
     /* From level 34, with RECORDED: a put tells when its value expires [history.md, H16]. */
-    WIRE_WATCH_EXPIRIES = 8
+    WIRE_WATCH_EXPIRIES = 8,
+    /* From level 45, with RECORDED, for admins: also the receipts of calls [mirror.md, MI15]. */
+    WIRE_WATCH_RECEIPTS = 16
 };
 
 #define WIRE_WATCH_WHOLE_PLACES 65536

@@ -11,7 +11,9 @@
 #include "partition/backup/backup_chain.h"
 #include "partition/backup/backup_internal.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/little_endian.h"
 #include "multicast/file/file_reader.h"
+#include "multicast/wire/users.h"
 
 /* Bytes that are looked at at once. */
 #define READ_BYTES ((size_t)256 * 1024)
@@ -89,6 +91,10 @@ static void get_head(struct reader *reader, struct backup_head *ret)
     }
     get(reader, ret->cluster, name);
     ret->cluster[name] = '\0';
+    const size_t mark = strlen(ret->cluster) + 1;
+    ret->security = mark >= name                        ? BACKUP_UNRECORDED
+                    : ret->cluster[mark] == BACKUP_OPEN ? BACKUP_OPEN
+                                                        : BACKUP_SECURED;
     if (get_number(reader, 2) != ret->partitions + 1) {
         fail(reader, STATUS_CORRUPT, "its header is invalid");
     }
@@ -202,15 +208,83 @@ static void skip(struct reader *reader, uint64_t bytes)
     }
 }
 
+/* Return the number of blobs in the oracle's image, which follows the head. */
+static uint64_t begin_blobs(struct reader *reader)
+{
+    skip(reader, 2 + 8 + 8 + 8 + 2); /* group, bytes, digest; the image's magic and group */
+    const uint64_t blobs = get_number(reader, 2);
+    skip(reader, 2 + 2);
+    return blobs;
+}
+
+static bool has_own_users(kv_slice table)
+{
+    struct wire_users users = {0};
+    const struct wire_user *user = NULL;
+    bool has_any = false;
+    (void)wire_users_load(&users, table); /* If it fails, there is only "admin". */
+    for (uint32_t i = 1; (user = wire_users_at(&users, i)) != NULL; i++) {
+        has_any = has_any || (user->role != WIRE_USER_NONE &&
+                              !kv_slice_equal(user->name, kv_slice_of_text("admin")));
+    }
+    wire_users_close(&users);
+    return has_any;
+}
+
+/* The oracle saves 'U', a u32 and the table (oracle_users.c). Only the oracle's machine can parse
+ * what comes before, so this tries each place. That cannot miss the table, and other bytes that
+ * look like one only ask for TLS. */
+static bool blob_has_users(kv_slice blob)
+{
+    const size_t front = 1 + sizeof(uint32_t);
+    for (size_t at = 0; at + front < blob.size; at++) {
+        const size_t size = kv_le_get_u32(blob.data + at + 1);
+        if (blob.data[at] == 'U' && size > 0 && size <= WIRE_USERS_BYTES_MAX &&
+            size <= blob.size - at - front &&
+            has_own_users(kv_slice_of(blob.data + at + front, size))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool find_users(struct reader *reader)
+{
+    bool has_users = false;
+    for (uint64_t blobs = begin_blobs(reader); blobs > 0 && !has_users; blobs--) {
+        skip(reader, get_number(reader, 1));
+        const uint64_t bytes = get_number(reader, 8);
+        if (reader->status != STATUS_OK || bytes > reader->total) {
+            return true;
+        }
+        uint8_t *blob = kv_alloc((size_t)bytes + 1);
+        get(reader, blob, (size_t)bytes);
+        has_users = reader->status != STATUS_OK || blob_has_users(kv_slice_of(blob, (size_t)bytes));
+        kv_free(blob);
+    }
+    return has_users;
+}
+
+bool backup_file_is_secured(const char *path, const struct backup_key *key)
+{
+    struct backup_error error;
+    struct backup_head head = {0};
+    struct reader reader = {.path = path, .key = key, .error = &error};
+    if (!reader_open(&reader)) {
+        return true;
+    }
+    get_head(&reader, &head);
+    const bool is_secured =
+        head.security == BACKUP_UNRECORDED ? find_users(&reader) : head.security == BACKUP_SECURED;
+    return reader_close(&reader) != STATUS_OK || is_secured;
+}
+
 /* The head has no id, and released programs refuse a longer one. It stands at the front of the blob
  * "engine" of the oracle's image (oracle/kvd/replica/state_image.h, partition/engine/engine_save.c). */
 static kv_epoch get_id(struct reader *reader)
 {
     static const char wanted[] = "engine";
-    skip(reader, 2 + 8 + 8 + 8 + 2); /* group, bytes, digest; the image's magic and group */
-    uint64_t blobs = get_number(reader, 2);
-    skip(reader, 2 + 2);
-    for (; blobs > 0 && reader->status == STATUS_OK; blobs--) {
+    for (uint64_t blobs = begin_blobs(reader); blobs > 0 && reader->status == STATUS_OK; blobs--) {
         char name[UINT8_MAX + 1] = "";
         get(reader, name, (size_t)get_number(reader, 1));
         const uint64_t bytes = get_number(reader, 8);

@@ -6,6 +6,9 @@
  *   for each group, ascending from the oracle's 0:  u16 group  u64 bytes  u64 XXH3-64 of the image  image
  *   u64 XXH3-64 of all before                                                       all little endian, nothing behind it
  *
+ * The name may be followed, within its bytes, by a NUL and an enum backup_security. Releases that do
+ * not know this take the name to end at the NUL, and so can still restore the file.
+ *
  * 1. It is written front to back under another name, FILE.partial, and gets its own when it is whole and durable. A pipe or a device takes
  *    the bytes as they come (file_writer.h).
  * 2. What reads it looks at all of it before anything counts: sizes are not believed before the bytes are there, each image and the whole
@@ -26,12 +29,16 @@
 #define BACKUP_VERSION_GROWN  2
 #define BACKUP_NAME_BYTES_MAX 128
 
+/* Did the cluster require mutual TLS? These numbers are stored. */
+enum backup_security { BACKUP_UNRECORDED = 0, BACKUP_OPEN = 1, BACKUP_SECURED = 2 };
+
 struct backup_head {
     uint32_t partitions; /* groups: one more */
     uint32_t added;      /* of them, since the store began */
     kv_timestamp cut;
     uint64_t created_us;
     char cluster[BACKUP_NAME_BYTES_MAX + 1];
+    enum backup_security security;
 };
 
 /* Where the image of a group stands. */
@@ -84,6 +91,10 @@ KV_MUST_CHECK enum status backup_file_check(const char *path, const struct backu
                                             struct backup_head *ret,
                                             struct backup_part ret_parts[KV_GROUPS_MAX],
                                             struct backup_error *error);
+
+/* Return whether a file that has been checked needs mutual TLS. One that does not record this needs
+ * it if it has a user other than "admin", or if it cannot be read again. */
+bool backup_file_is_secured(const char *path, const struct backup_key *key);
 
 /* Only the head, and the id of the cluster; 0: it had none, as in version 0.1. No digest is checked.
  * Statuses as above. */

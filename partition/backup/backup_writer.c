@@ -48,8 +48,12 @@ static void put_head(struct backup_writer *writer, const struct backup_head *hea
     put_number(writer, head->cut.clock.value, 8);
     put_number(writer, head->cut.group.value, 2);
     put_number(writer, head->created_us, 8);
-    put_number(writer, name, 2);
+    const uint8_t mark[] = {0, (uint8_t)head->security};
+    const bool has_room = name + sizeof mark <= BACKUP_NAME_BYTES_MAX;
+    const size_t marked = head->security != BACKUP_UNRECORDED && has_room ? sizeof mark : 0;
+    put_number(writer, name + marked, 2);
     put(writer, head->cluster, name);
+    put(writer, mark, marked);
     put_number(writer, head->partitions + 1, 2);
 }
 

@@ -10,8 +10,8 @@
  * slot. The marker begins with a zero byte, which a procedure cannot name. Its other bytes are
  * random, so no user's key has it.
  *
- * RC1 The node that takes a call writes the sender's user into the field (permit.c). Only nodes may
- *     name a receipt's key in a command (rights.c).
+ * RC1 The node that takes a call writes the sender's user into the field (permit.c). Only admins
+ *     may name a receipt's key in a command (rights.c).
  *
  * Tests. tests/gate/test_calls.py */
 #ifndef PARTITION_COMMAND_RECEIPT_H
@@ -34,6 +34,9 @@ enum {
 /* Every receipt, also that of a gateway's write, lasts this long and keeps no larger answer. */
 #define WIRE_RECEIPT_MS           (INT64_C(24) * 60 * 60 * 1000)
 #define WIRE_RECEIPT_ANSWER_BYTES ((size_t)64 * 1024)
+
+/* A receipt's value is a head, whose last byte has the bits below, and then the answer. */
+#define WIRE_RECEIPT_HEAD_BYTES 25
 
 /* A call that has written or read its receipt has the verdict OK, and these bits as the `number` of
  * its answer. Any other answer has 0 there. */
@@ -66,6 +69,13 @@ static inline bool wire_is_receipt(kv_slice key)
            memcmp(key.data + key.size - WIRE_RECEIPT_NAME_BYTES, WIRE_RECEIPT_MARKER,
                   WIRE_RECEIPT_MARKER_BYTES) == 0;
 }
+
+/* Given a receipt's key, return its user's number, or the key that it has for another number. */
+uint16_t wire_receipt_user(kv_slice key);
+kv_slice wire_receipt_key_for(kv_slice key, uint16_t user, uint8_t room[KV_KEY_BYTES_MAX]);
+
+/* Return a range with the receipts of all tags that share keys with the prefix. It may be empty. */
+struct wire_range wire_receipts_under(kv_slice prefix, uint8_t room[KV_KEY_BYTES_MAX]);
 
 /* Given one receipt's key, return a bound below all receipts of its tag, or the first above. */
 kv_slice wire_receipts_from(kv_slice key, uint8_t room[KV_KEY_BYTES_MAX]);

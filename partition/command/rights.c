@@ -73,6 +73,9 @@ static bool changes_anything(const struct wire_command *command)
 
 enum wire_user_role wire_command_needs(const struct wire_command *command)
 {
+    if (command->op == WIRE_OP_SCAN && (command->number & WIRE_SCAN_RECEIPTS) != 0) {
+        return WIRE_USER_ADMIN; /* [call-receipts.md, RC5] */
+    }
     const enum wire_user_role role = (enum wire_user_role)wire_op_row(command->op)->role;
     const bool writes =
         role == WIRE_USER_READER && wire_op_is_access(command->op) && changes_anything(command);
@@ -165,7 +168,7 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
             return "a key is outside the user's prefixes";
         }
         /* A page of weights may begin at a receipt. */
-        if (user->role < WIRE_USER_NODE && command->op != WIRE_OP_WEIGH &&
+        if (user->role < WIRE_USER_ADMIN && command->op != WIRE_OP_WEIGH &&
             wire_is_receipt(command->keys[i])) {
             return "a key is reserved for the receipt of a call"; /* [call-receipts.md, RC1] */
         }

@@ -201,11 +201,31 @@ __attribute__((noinline)) static void note_with_previous(struct kv_machine *mach
                         key, value, &previous);
 }
 
+/* [call-receipts.md, RC5] The changes in memory lack receipts, so these take their places from the
+ * other end. A mirror needs no old value, and its target has the expiry. */
+__attribute__((noinline)) static void note_receipt(struct kv_machine *machine, kv_slice key,
+                                                   const kv_slice *value,
+                                                   const struct kv_bond *bond)
+{
+    struct kv_tracks *history = &machine->history;
+    if (machine->context.level < WIRE_LEVEL_LISTED_RECEIPTS ||
+        machine->command.op == WIRE_OP_EXPIRE || !history_covers(machine, key)) {
+        return;
+    }
+    const uint32_t place = history->place;
+    history->receipts++;
+    history->place = WIRE_WATCH_WHOLE_PLACES - history->receipts;
+    KV_ASSERT(place < history->place);
+    history_record(machine, key, &(struct kv_state){0}, value, bond);
+    history->place = place;
+}
+
 static inline void note_change(struct kv_machine *machine, kv_slice key, const kv_slice *value,
                                const struct kv_bond *bond, const struct placement_key *lent)
 {
     if (wire_is_receipt(key)) {
-        return; /* [call-receipts.md, RC5] */
+        note_receipt(machine, key, value, bond);
+        return;
     }
     if (value == NULL) {
         machine->changes.expires = machine->command.op == WIRE_OP_EXPIRE;

@@ -70,6 +70,8 @@ class Gate:
     """One more gate; it has to end in order, which under sanitizers means without leaks."""
 
     def __init__(self, *options, listeners=("redis", "http", "zeromq"), environment=(), **more):
+        if not {"--plaintext", "--tls-cert"} & set(options):
+            options = (*os.environ.get("KVGATE_OPTIONS", "").split(), *options)
         self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{listener}=127.0.0.1:0" for listener in listeners)],
                                         stdout=subprocess.PIPE, text=True, env={**os.environ, **dict(environment)}, **more)
         for _ in listeners:
@@ -120,11 +122,13 @@ def client(address, **options):
 class Case(unittest.TestCase):
     cluster = ("--nodes", 1, "--partitions", 3)
     listeners = ("redis", "http", "zeromq")
+    has_passwords = False  # If true, clients without a login go on as the admin.
 
     @classmethod
     def setUpClass(cls):
         cls.work = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="kv-gate-"))
         os.environ.update(KV_CLUSTER=cls.work + "/cluster", KV_ENDPOINTS="", HOME=cls.work, XDG_CONFIG_HOME=cls.work, no_proxy="*")
+        os.environ["KVGATE_OPTIONS"] = "--anonymous=admin" if cls.has_passwords else ""
         cls.addClassCleanup(kvctl, "cluster", "destroy")
         cls.started = json.loads(kvctl("cluster", "start", "--timeout", "60s", "-o", "json", *cls.cluster))["gate"]
         cls.gate = Gate("--timeout", "30s", listeners=cls.listeners)

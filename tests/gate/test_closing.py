@@ -1,9 +1,11 @@
 """Leaked Redis connections can be ended, and a client without TLS at a TLS port is named in the log."""
 import contextlib
+import os
 import socket
 import ssl
 import subprocess
 import time
+from unittest import mock
 
 from rig import PATIENCE_S, Case, Wire, kvctl, pack, place, program, until
 
@@ -16,6 +18,7 @@ def is_closed(wire):
 
 
 class Closing(Case):
+    has_passwords = True
     cluster = ("--nodes", 1, "--partitions", 1)
     listeners = ("redis",)
 
@@ -37,10 +40,12 @@ class Closing(Case):
             yield admin("rpush", "nothing", "stays"), admin("lpop", "nothing")
             yield admin("client", "kill", "type", "normal", "skipme", "no"), is_closed(admin)
 
-        self.assertEqual(list(answers(self.own_gate())), list(answers(self.original_redis())))
+        with mock.patch.dict(os.environ, KVGATE_OPTIONS=""):  # Then its clients are the user "default".
+            self.assertEqual(list(answers(self.own_gate())), list(answers(self.original_redis())))
 
     def test_only_an_admin_sees_and_kills_the_connections_of_others(self):
-        kvctl("user", "add", "ann", "--role=writer", "--password", input="a long secret\n")
+        kvctl("user", "add", "ann", "--role=writer", "--password", "--yes", input="a long secret\n")
+        self.addCleanup(kvctl, "user", "remove", "ann")
         address = self.own_gate()
         admin, first, second = (Wire(address) for _ in range(3))
         for wire in (first, second):
@@ -54,7 +59,8 @@ class Closing(Case):
         self.assertTrue(is_closed(second))
 
     def test_a_pipelined_kill_finds_the_connections_of_its_own_turn(self):
-        kvctl("user", "add", "late", "--role=writer", "--password", input="a long secret\n")
+        kvctl("user", "add", "late", "--role=writer", "--password", "--yes", input="a long secret\n")
+        self.addCleanup(kvctl, "user", "remove", "late")
         address = self.own_gate()
         admin, late = Wire(address), Wire(address)
         token = kvctl("lock", "turn", "--ttl=1h", "-q")
@@ -66,7 +72,7 @@ class Closing(Case):
         self.assertTrue(is_closed(late))
 
     def test_only_a_name_that_no_user_ever_had_is_an_error(self):
-        kvctl("user", "add", "bob", "--role=writer", "--password", input="a long secret\n")
+        kvctl("user", "add", "bob", "--role=writer", "--password", "--yes", input="a long secret\n")
         address = self.own_gate()
         admin, bob = Wire(address), Wire(address)
         self.assertEqual(admin("client", "kill", "user", "bob"), b":0")

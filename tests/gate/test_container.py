@@ -106,28 +106,53 @@ class Container(Case):
 
     def test_the_environment_gives_the_gateway_its_options(self):
         pathlib.Path("secret").write_text("pw")
-        for options, events, warns in (("--notify-keyspace-events  Ex\n--paging off\n", b"xE", False), ("--tls-cert a --tls-key b", b"", True),
-                                       ("--allow-host", b"", True),
-                                       ("--anonymous gate --timeout 5 --notify-keyspace-events Ex --typo", b"xE", True)):
-            process, output, _, redis, _ = self.start_container(KVGATE_OPTIONS=options, KV_GATEWAY_PASSWORD_FILE="secret")
-            wire = Wire(redis)
-            self.assertEqual(wire("auth", "gate", "pw"), b"+OK")
-            self.assertEqual(sorted(wire("config", "get", "notify-keyspace-events")[2][1:]), sorted(events))
-            self.assertEqual(("starts without" in output(), "twice" in output()), (warns, False))
-            process.terminate()
-            self.assertEqual(process.wait(PATIENCE_S), 0)
+        process, output, _, redis, _ = self.start_container(KVGATE_OPTIONS="--notify-keyspace-events  Ex\n--paging off\n",
+                                                            KV_GATEWAY_PASSWORD_FILE="secret")
+        wire = Wire(redis)
+        self.assertEqual(wire("auth", "gate", "pw"), b"+OK")
+        self.assertEqual(sorted(wire("config", "get", "notify-keyspace-events")[2][1:]), sorted(b"xE"))
+        self.assertNotIn("twice", output())
+
+    def test_with_a_refused_option_the_command_does_not_start(self):
+        for options, why in (("--tls-cert a --tls-key b", "TLS"), ("--timeout 5s --typo", "--typo"), ("--anonymous gate", "--anonymous"),
+                             ("--redis 127.0.0.1:0", "as arguments"), ('--allow-origin "http://a.example"', "quotes")):
+            process, output = self.launch("kvctl", "cluster", "run", "--dir=kv-cluster", f"127.0.0.1:{free_port()}", "127.0.0.1:0", "127.0.0.1:0",
+                                          KVGATE_OPTIONS=options)
+            self.assertIn(process.wait(PATIENCE_S), (1, 2))
+            self.assertIn(why, output())
+            self.assertNotIn("\nredis ", output())
+
+    def test_with_a_certificate_the_command_serves_only_tls(self):
+        subprocess.run("openssl req -x509 -newkey ed25519 -nodes -subj /CN=gate -addext subjectAltName=IP:127.0.0.1 -keyout key -out certificate",
+                       shell=True, check=True, stderr=subprocess.DEVNULL)
+        process, output = self.launch("kvctl", "cluster", "run", "--dir=kv-cluster", f"127.0.0.1:{free_port()}", "127.0.0.1:0", "127.0.0.1:0",
+                                      KVGATE_OPTIONS="--tls-cert certificate --tls-key key")
+        self.await_text(process, output, "\nhttp https://")
+        context = ssl.create_default_context(cafile="certificate")
+        connection = http.client.HTTPSConnection(*place(re.findall("^http (.*)", output(), re.M)[0]), context=context, timeout=PATIENCE_S)
+        connection.request("GET", "/v1/keys/k")
+        self.assertEqual(connection.getresponse().status, 401)
+
+    def test_a_removed_user_does_not_come_back(self):
+        pathlib.Path("secret").write_text("pw")
+        process, *_ = self.start_container(KV_GATEWAY_PASSWORD_FILE="secret")
+        kvctl("user", "remove", "gate", "--cluster=kv-cluster")
+        process.terminate()
+        self.assertEqual(process.wait(PATIENCE_S), 0)
+        _, output, _, redis, _ = self.start_container(KV_GATEWAY_PASSWORD_FILE="secret")
+        self.assertRegex(Wire(redis)("auth", "gate", "pw"), b"^-WRONGPASS")
+        self.assertIn("kvctl user add", output())
 
     def test_a_busy_port_is_not_reported_as_a_refusal_of_the_options(self):
         with socket.create_server(("127.0.0.1", 0)) as busy:
             addresses = (f"127.0.0.1:{port}" for port in (free_port(), busy.getsockname()[1], 0))
-            process, output = self.launch("kvctl", "cluster", "run", "--dir=kv-cluster", *addresses, KVGATE_OPTIONS="--typo --timeout 5s")
+            process, output = self.launch("kvctl", "cluster", "run", "--dir=kv-cluster", *addresses, KVGATE_OPTIONS="--timeout 5s")
             self.assertEqual(process.wait(PATIENCE_S), 1)
         self.assertIn("kvgate has exited", output())
         self.assertNotIn("refuses KVGATE_OPTIONS", output())
 
-    def test_a_value_in_those_options_leaves_paging_on_and_its_quotes_get_a_warning(self):
-        process, output, *_ = self.start_container(KVGATE_OPTIONS='--allow-origin "http://test--pay.example"')
-        self.assertIn("the quotes in KVGATE_OPTIONS", output())
+    def test_a_value_in_those_options_leaves_paging_on(self):
+        process, *_ = self.start_container(KVGATE_OPTIONS="--allow-origin http://test--pay.example")
         self.assertIn(b"--paging=on", subprocess.check_output(["pgrep", "-aP", str(process.pid), "kvgate"]))
 
     def test_the_first_password_comes_from_a_file_and_is_never_printed(self):

@@ -26,6 +26,7 @@ def start(gate, method, path, body=None, **headers):
 
 
 class Memory(Case):
+    has_passwords = True
     listeners = ("redis", "http")
 
     @classmethod
@@ -127,7 +128,7 @@ class Memory(Case):
         self.assertEqual(set(ThreadPoolExecutor(32).map(lambda _: start(gate, "POST", "/v1/txn", body).status, range(32))), {200})
 
     def test_no_memory_for_a_password_is_not_a_wrong_password(self):
-        kvctl("user", "add", "ann", "--role", "reader", "--password", input="secret\n")
+        kvctl("user", "add", "ann", "--role", "reader", "--password", "--yes", input="secret\n")
         gate, login = self.capped_gate(32 * MIB), {"Authorization": "Basic " + base64.b64encode(b"ann:secret").decode()}
         self.assertEqual(start(gate, "GET", "/", **login).status, 503)
         self.assertRegex(Wire(gate.redis)("auth", "ann", "secret"), b"^-TRYAGAIN")

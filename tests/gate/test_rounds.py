@@ -23,6 +23,7 @@ def peak_bytes(gate):
 
 
 class Rounds(Case):
+    has_passwords = True
     cluster = ("--nodes", 1, "--partitions", 2)
     listeners = ("redis",)
 
@@ -148,7 +149,7 @@ class Rounds(Case):
         self.assertEqual(self.redis.eval("return redis.call('exists', 'mine')", 0), 0)
 
     def test_a_wrong_guess_costs_no_right(self):
-        kvctl("user", "add", "bea", "--role=writer", "--prefix=b:", "--password", input="a long secret\n")
+        kvctl("user", "add", "bea", "--role=writer", "--prefix=b:", "--password", "--yes", input="a long secret\n")
         self.addCleanup(kvctl, "user", "remove", "bea")
         self.other.set("b:to", "b:list")
         bea = client(self.gate.redis, username="bea", password="a long secret")

@@ -22,6 +22,7 @@ TOKENS = [b"RS_%05d" % i for i in range(12500)]
 
 
 class Pages(Case):
+    has_passwords = True
     listeners = ("redis",)
 
     @classmethod
@@ -81,7 +82,7 @@ class Pages(Case):
         self.assertTrue(sorted(found) == sorted(keys[1:] + [b"w", b"w1000x", b"wz"]))
 
     def test_a_reader_with_a_prefix_has_cursors_but_no_other_keys(self):
-        kvctl("user", "add", "ann", "--role=reader", "--prefix=RS_1", "--password", input="a long secret\n")
+        kvctl("user", "add", "ann", "--role=reader", "--prefix=RS_1", "--password", "--yes", input="a long secret\n")
         client(self.gate.redis, db=2).mset(dict.fromkeys(TOKENS[9900:11500], 1))
         for database in (0, 2):
             ann = client(self.gate.redis, db=database, username="ann", password="a long secret")
@@ -111,7 +112,7 @@ class Pages(Case):
     def test_a_login_may_end_while_its_script_waits_for_a_cursor(self):
         wire, release = Wire(self.gate.redis), self.hold(b"\0kvgate\0cursor\0s777".hex(), "--encoding=hex")
         self.addCleanup(release)
-        kvctl("user", "add", "bea", "--role=writer", "--password", input="a long secret\n")
+        kvctl("user", "add", "bea", "--role=writer", "--password", "--yes", input="a long secret\n")
         wire("auth", "bea", "a long secret")
         wire("eval", "return", 0)
         wire.send(pack("ping") + pack("eval", PAGE, 0, 777, "none*"))

@@ -16,6 +16,7 @@ TOTAL = "local sum = 0 for i = 0, 5 do sum = sum + (redis.call('get', 'account:'
 
 
 class Scripts(Case):
+    has_passwords = True
     listeners = ("redis",)
 
     def setUp(self):
@@ -98,7 +99,7 @@ class Scripts(Case):
         list(writers)
 
     def test_a_script_lists_only_what_its_user_may_read(self):
-        kvctl("user", "add", "bea", "--role=reader", "--prefix=b:", "--password", input="a long secret\n")
+        kvctl("user", "add", "bea", "--role=reader", "--prefix=b:", "--password", "--yes", input="a long secret\n")
         self.addCleanup(kvctl, "user", "remove", "bea")
         self.redis.mset({"a:1": 1, "b:1": 1})
         self.wire("auth", "bea", "a long secret")
@@ -153,7 +154,7 @@ class Scripts(Case):
         self.assertRegex(Wire(self.started["redis"])("evalsha", sha, 0), b"^-NOSCRIPT")
 
     def test_a_script_over_a_limit_writes_nothing_and_delays_no_other_user(self):
-        kvctl("user", "add", "ann", "--role=writer", "--password", input="a long secret\n")
+        kvctl("user", "add", "ann", "--role=writer", "--password", "--yes", input="a long secret\n")
         self.addCleanup(kvctl, "user", "remove", "ann")
         ann = client(self.gate.redis, username="ann", password="a long secret")
         self.wire("eval", "return", 0)

@@ -47,7 +47,7 @@ def address(host, port):
 
 
 def add_user():
-    kvctl("user", "add", "ann", "--role=writer", "--prefix=app:", "--password", input="a long secret\n")
+    kvctl("user", "add", "ann", "--role=writer", "--prefix=app:", "--password", "--yes", input="a long secret\n")
 
 
 def has_ipv6():
@@ -65,6 +65,7 @@ def gate_at(host, *options, port=0):
 
 
 class Answers(Case):
+    has_passwords = True
     listeners = ("redis",)
 
     def test_a_gateway_names_only_itself(self):
@@ -290,6 +291,8 @@ class SharedAddress(Listening):
 
 
 class Wildcard(Listening):
+    has_passwords = True
+
     def test_the_old_address_is_the_one_that_subscribers_use_now(self):
         add_user()
         observer, gate = self.listen(), self.start("--plaintext", host="0.0.0.0")
@@ -451,6 +454,7 @@ class Outage(Case):
 
 class Libraries(Case):
     """The manual's examples run with TLS, as a user with a prefix."""
+    has_passwords = True
     listeners = ("redis",)
 
     def setUp(self):

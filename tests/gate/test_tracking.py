@@ -19,7 +19,7 @@ def invalidation(key):
 
 
 def add_user(*prefixes):
-    kvctl("user", "add", "ann", "--role=reader", *(f"--prefix={each}" for each in prefixes), "--password", input="a long secret\n")
+    kvctl("user", "add", "ann", "--role=reader", *(f"--prefix={each}" for each in prefixes), "--password", "--yes", input="a long secret\n")
 
 
 class Tracked(Case):
@@ -39,6 +39,8 @@ class Tracked(Case):
 
 
 class Tracking(Tracked):
+    has_passwords = True
+
     def test_commands_get_the_answers_of_redis(self):
         ours, original = Wire(self.address), Wire(self.original_redis())
         for version in (2, 3):
@@ -184,6 +186,7 @@ def split(commands):
 
 class ReadKeys(Tracked):
     """Without BCAST, a connection tracks the keys that it has read."""
+    has_passwords = True
     cluster = ("--nodes", 1, "--partitions", 1)
 
     def original(self):

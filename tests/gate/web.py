@@ -22,7 +22,7 @@ def events(stream):
 
 
 def add_user(name, role, *options):
-    kvctl("user", "add", name, "--role", role, "--password", *options, input="secret\n")
+    kvctl("user", "add", name, "--role", role, "--password", "--yes", *(options or ["--all-keys"]), input="secret\n")
 
 
 class Web(unittest.TestCase):

@@ -81,6 +81,8 @@ class Programs(WebCase):
 
 
 class Http(Programs):
+    has_passwords = True
+
     def test_an_admin_manages_programs(self) -> None:
         path, source = "/v1/programs/web", SOURCE.encode()
         self.assertIn(b"kvctl procedures tags", self.ask(403, "PUT", path, source))
@@ -94,8 +96,6 @@ class Http(Programs):
         add_user("ann", "writer")
         for method, target in ("PUT", path), ("GET", path), ("DELETE", path), ("GET", "/v1/programs"):
             self.expect(403, method, target, 1 if method == "PUT" else None, user="ann")
-        gate = self.another_gate("--anonymous", "admin", listeners=self.listeners)
-        self.gate = gate
         self.assertEqual(self.ask(200, "GET", path), source)
         listed = json.loads(kvctl("procedures", "list", "-o", "json"))["programs"][0]
         self.assertEqual(self.expect(200, "GET", "/v1/programs")["result"], [{"name": "web", "hash": listed["hash"], "bytes": len(source)}])

@@ -18,7 +18,7 @@ start --nodes 1 --partitions 1
 await 30 status_is .id
 expect 0 kvctl keygen backup key
 
-say "a restore takes a newer file beside a series, and tells of those that it cannot take"
+say "a restore takes a newer file beside a series, and does not pass over one that it cannot take"
 first="$(back_up series --keep 9)"
 expect 0 kvctl backup series/before-upgrade.kvb
 chooses before-upgrade.kvb series
@@ -28,21 +28,23 @@ chooses "$second" series
 chooses before-upgrade.kvb series --at "$at"
 expect 0 kvctl backup series/monday
 expect 0 kvctl backup series/secret.kvb --backup-key key
-chooses "$second" series
+expect 1 kvctl restore series
+has "the remedy" "newer than series/$second; name the one" "$err"
 has "a file without the suffix" "series/monday is a newer backup" "$err"
 has "an encrypted file" "series/secret.kvb is encrypted" "$err"
 chooses secret.kvb series --backup-key key
 rm series/secret.kvb
 
-say "a backup of a cluster with another name is not taken for the series' newest"
+say "a backup of a cluster with another name makes the choice the operator's"
 KV_CLUSTER="$work/other" start --nodes 1 --partitions 1 --name other
 KV_CLUSTER="$work/other" expect 0 kvctl backup series/other.kvb
 KV_CLUSTER="$work/other" expect 0 kvctl cluster destroy
-chooses "$second" series
-has "the note" "series/other.kvb belongs to another cluster id" "$err"
+expect 2 kvctl restore series --dir unused
+for part in "backups of 2 clusters; name the file" "series/other.kvb" "series/$second"; do has "the refusal" "$part" "$err"; done
 
 say "a damaged head does not make the last file look old"
 cp -r series damaged
+rm damaged/other.kvb
 last="$(back_up damaged --full-every 1)"
 dd if=/dev/zero of="damaged/$last" bs=1 seek=16 count=18 conv=notrunc status=none
 expect 1 kvctl restore damaged

@@ -33,24 +33,29 @@ restores 3 "$(file 3)"
 back_up 4
 same "each id keeps its last chain" "3f 6f 7i 10f 11i" "$(kept)"
 
-say "a directory stands for its newest backup"
+say "a directory stands for its newest backup, unless it has those of several clusters"
 expect 0 kvctl put money 12
 back_up 1
-restores 12 "$series"
-has "which one" "$(file 12)" "$err"
-for last in 3 7; do has "another candidate" "$(file $last) belongs to another cluster id" "$err"; done
+expect 2 kvctl restore "$series" --dir "$work/other"
+for last in 3 7 12; do has "a candidate" "$(file $last)" "$err"; done
+mkdir "$work/one"
+cp "$(file 10)" "$(file 11)" "$(file 12)" "$work/one"
+restores 12 "$work/one"
+has "which one" "$(basename "$(file 12)")" "$err"
 
 say "a damaged last chain does not stand in for a sound one"
 truncate -s -1 "$(file 12)"
-expect 1 kvctl restore "$series" --dir "$work/other"
-has "the way out" "name it: $(file 11)" "$err"
+cp "$(file 12)" "$work/one"
+expect 1 kvctl restore "$work/one" --dir "$work/other"
+has "the way out" "name it: $work/one/$(basename "$(file 11)")" "$err"
 back_up 4
 same "files" "3f 6f 7i 10f 11i 12f 15f 16i" "$(kept)"
 mkdir "$work/named"
 expect 1 kvctl restore "$work/named" --dir "$work/other"
 cp "$(file 15)" "$work/named/friday.kvb"
-cp "$(file 3)" "$work/named/monday.kvb"
 restores 12 "$work/named"
+cp "$(file 3)" "$work/named/monday.kvb"
+expect 2 kvctl restore "$work/named" --dir "$work/other"
 
 say "pipes"
 expect 1 kvctl restore - --dir "$work/other" < <(head -c 100 "$(file 3)")

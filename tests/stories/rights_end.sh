@@ -62,20 +62,34 @@ await 60 queued both/2 0
 expect 4 wait "$holder" # only now, so that both locks expire at the same time
 expect 0 kvctl user add bob --role writer --prefix bob/ --prefix "{bob}" --prefix both/
 
-say "rights do not grow in silence"
-expect 0 kvctl user add ann --role writer --password -q <<<sesame
-has "warning" "prefixes were dropped: it can now access all keys" "$err"
+say "a user gets all keys only if that is spelled out"
+users="$(kvctl user list)"
+expect 2 kvctl user add ann --role writer --password -q <<<sesame
+has "the remedy" "--all-keys" "$err"
+expect 2 kvctl user add bob --role admin
+expect 2 kvctl user add bob --role writer --prefix b --all-keys
+same "the users" "$users" "$(kvctl user list)"
+expect 0 kvctl user add ann --role writer --all-keys --password -q <<<sesame
 expect 0 kvctl user add bob --role writer --prefix b
-has "warning" "can now access additional keys" "$err"
-expect 0 kvctl user add bob --role admin -o json
-has "warning" "existed as writer, and is now admin" "$err"
+expect 0 kvctl user add bob --role admin --all-keys
+same "their prefixes" "[]" "$(kvctl user list -o json | jq -c '[.users[] | select(.name == "ann" or .name == "bob").prefixes[]]')"
+
+say "the backup of a secured cluster is restored without TLS only if that is asked for"
+copy() { env -u KV_IDENTITY KV_CLUSTER="$work/restored" "$@"; }
 expect 0 kvctl backup "$work/saved.kvb"
-expect 0 kvctl restore "$work/saved.kvb" --dir "$work/restored" --nodes 1 -q
-has "warning" "the restored cluster does not require TLS" "$err"
-cp "$work/restored/cluster.yaml" "$work/open.yaml"
-expect 0 kvctl cluster destroy --dir "$work/restored"
-expect 0 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/node" "$work/saved.kvb"
-has "note" "will run without TLS" "$err"
+expect 0 copy kvctl restore "$work/saved.kvb" --nodes 1 --timeout 60s
+has "the way back" "--no-secure" "$err"
+expect 0 copy kvctl user list --timeout 60s
+expect 0 grep -x 'security: keys' "$work/restored/cluster.yaml"
+grep -v '^security:' "$work/restored/cluster.yaml" >"$work/open.yaml"
+expect 0 copy kvctl cluster destroy
+expect 0 copy kvctl restore "$work/saved.kvb" --nodes 1 --timeout 60s --no-secure
+expect 0 test ! -e "$work/restored/keys"
+expect 0 copy kvctl cluster destroy
+expect 78 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/node" "$work/saved.kvb"
+has "the remedy" "--security none" "$err"
+expect 0 test ! -e "$work/node" -a ! -e "$work/node.restoring"
+expect 0 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/node" "$work/saved.kvb" --security none
 
 say "the audit tells what was refused"
 expect 3 kvctl user remove eve
@@ -183,7 +197,7 @@ expect 0 later node-4 get old/k
 say "a cluster file that names the removed node gets a warning, also in a later restore"
 sed 's/id: 1/id: 4/; s/\[1\]/[4]/' "$work/open.yaml" >"$work/four.yaml"
 for backup in later second; do
-    expect 0 kvd restore --config "$work/four.yaml" --node 4 --dir "$work/four-$backup" "$work/$backup.kvb"
+    expect 0 kvd restore --config "$work/four.yaml" --node 4 --identity "$keys/node-4.pem" --dir "$work/four-$backup" "$work/$backup.kvb"
     has "warning" "node 4 was removed, because the cluster file names it" "$err"
     same "revocations" "" "$(grep "once removed" <<<"$err")"
 done

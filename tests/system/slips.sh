@@ -54,13 +54,14 @@ expect_soon 0 "gate down" kvctl cluster status
 KVGATE_OPTIONS="--http $chosen" start
 expect_soon 0 OK kvctl ready "$chosen"
 for options in --unknown "--redis ${node#tcp://}" "--endpoints $node"; do
-    KVGATE_OPTIONS="$options" expect 0 kvctl cluster restart gate
-    has "warning" "without KVGATE_OPTIONS" "$err"
+    KVGATE_OPTIONS="$options" expect 1 kvctl cluster restart gate
+    has "the remedy" "correct KVGATE_OPTIONS" "$err"
+    expect 0 kvctl cluster restart gate
     has "it keeps its address" "$chosen" "$out"
 done
 for word in --unknown -x -é --help=1 stray; do
-    KVGATE_OPTIONS="--console $word" expect 0 kvctl cluster restart gate --dir cluster
-    has "the warning names the word" "'$word'" "$err"
+    KVGATE_OPTIONS="--console $word" expect 1 kvctl cluster restart gate --dir cluster
+    has "the error names the word" "'$word'" "$err"
 done
 
 say "advice names the cluster that the command was for"
@@ -70,7 +71,7 @@ expect 2 kvctl cluster start --nodes 7 --dir "my cluster"; has "after another si
 expect 2 kvctl cluster kill 7 --dir cluster; has "after a wrong node" "status --dir cluster'" "$err"
 expect 2 kvctl cluster kill 7; has "without the option" "'kvctl cluster status'" "$err"
 expect 0 kvctl user add ann --role reader --cluster cluster; has "after a new user" "secure --dir cluster'" "$err"
-expect 0 kvctl restore b.gz --nodes 1 --dir open; has "after a restore" "secure --dir open'" "$err"
+expect 0 kvctl restore b.gz --nodes 1 --dir open --no-secure
 expect 0 kvctl cluster stop --dir open
 expect 9 kvctl status --cluster open --timeout 100ms; has "after silence" "start --dir open'" "$err"
 ln -s open "my open"
@@ -84,6 +85,7 @@ expect 9 kvctl status --cluster etc/cluster.yaml --timeout 100ms; has "no advice
 expect 0 kvctl user add bob --role reader --endpoints "$node"; has "nor to secure the default cluster" "secure --dir DIR'" "$err"
 
 say "a gateway with TLS"
+expect 0 kvctl cluster restart gate
 expect 5 kvctl ready "https://$chosen" --timeout 1s
 expect 0 openssl req -x509 -newkey ed25519 -nodes -subj /CN=gate -keyout tls.key -out tls.crt
 KVGATE_OPTIONS="--tls-cert $work/tls.crt --tls-key $work/tls.key --http $chosen" expect 0 kvctl cluster restart gate

@@ -1,6 +1,8 @@
 """A mirror makes an exact copy, shows only whole transactions, and destroys no data by a slip."""
+import base64
 import concurrent.futures
 import contextlib
+import http.client
 import itertools
 import json
 import os
@@ -472,6 +474,98 @@ class Switches(Case):
         target(f"mirror {source} --once")
 
 
+class Receipts(Case):
+    PROGRAM = """
+    function pay(a) local sum = (kv.get("paid") or 0) + 1; kv.put("paid", sum); return sum end
+    function show(key) return kv.get(key) end
+    """
+
+    def setUp(self) -> None:
+        self.source, self.target = self.pair()
+        pathlib.Path("p.lua").write_text(self.PROGRAM)
+        self.source("procedures load p.lua --yes")
+        self.target("tags enable --yes")
+        self.source("user add ann --role writer --password --yes <<<secret")
+        self.source("user add bob --role writer --password <<<secret")
+        self.target("user add bob --role writer --password --yes <<<secret")  # So it has ann's number.
+
+    def post(self, cluster: Cluster, user: str, path: str, body: object, key: str = "") -> tuple[bool, Any]:
+        """Return whether the request was a repeat, and its answer."""
+        host, port = cluster.gate["http"].split("//")[-1].rsplit(":", 1)
+        headers = {"Content-Type": "application/json", "Authorization": "Basic " + base64.b64encode(f"{user}:secret".encode()).decode()}
+        with contextlib.closing(http.client.HTTPConnection(host, int(port), timeout=PATIENCE_S)) as connection:
+            connection.request("POST", path, json.dumps(body), {**headers, **({"Idempotency-Key": key} if key else {})})
+            response = connection.getresponse()
+            answer = json.load(response)
+        self.assertEqual(response.status, 200, answer)
+        return "Idempotent-Replayed" in response.headers, answer
+
+    def pay(self, cluster: Cluster, user: str, key: str) -> tuple[bool, Any]:
+        repeated, answer = self.post(cluster, user, "/v1/call", {"tag": "{a}", "procedure": "p.pay"}, key)
+        return repeated, answer.get("result")
+
+    def test_a_call_that_is_repeated_after_a_switch_runs_once_for_its_own_user(self) -> None:
+        source, target = self.source, self.target
+        self.assertEqual(self.pay(source, "ann", "copied"), (False, "1"))
+        target(f"mirror {source} --once")
+        self.assertEqual([self.pay(source, "ann", "replayed"), self.pay(source, "bob", "his")], [(False, "2"), (False, "3")])
+        target(f"mirror {source} --once")
+        self.assertEqual(self.pay(source, "ann", "lost"), (False, "4"))
+        target("promote")
+        self.assertEqual([self.pay(target, *request) for request in (("ann", "copied"), ("ann", "replayed"), ("bob", "his"), ("bob", "copied"))],
+                         [(True, "1"), (True, "2"), (True, "3"), (False, "4")])
+        for line in "history --prefix 7b", "scan --all":
+            shown = source(f"{line} --encoding hex")
+            self.assertEqual((b"{a}paid".hex() in shown, "005702322e" in shown), (True, False), line)
+
+        target("keep-history '' --for 1h")  # The failback takes back the lost call, with its receipt.
+        source(f"mirror {target} --once --yes")
+        source("promote")
+        self.assertEqual([self.pay(source, "bob", "copied"), self.pay(source, "ann", "lost")], [(True, "4"), (False, "5")])
+
+    def test_a_tenant_keeps_its_receipts_if_its_user_is_added_after_the_move(self) -> None:
+        source, target = self.source, self.target
+        target("procedures load p.lua --yes")
+        self.assertEqual(self.pay(source, "ann", "first"), (False, "1"))
+        target(f"mirror {source} --prefix '{{a}}' --once")
+        self.assertNotIn("ann", target("user list"))
+        target("promote --prefix '{a}'")
+        for name in "eve", "ann":
+            target(f"user add {name} --role writer --password <<<secret")
+        self.assertEqual([self.pay(target, "ann", "first"), self.pay(target, "eve", "first")], [(True, "1"), (False, "2")])
+
+    def test_an_erased_tenant_is_in_no_stored_answer_and_a_late_repeat_runs_nothing(self) -> None:
+        source, target = self.source, self.target
+        secret = "Zq7-private"
+        source(f"put '{{a}}/card' '\"{secret}\"'")
+        write = {"ops": [["get", "{a}/card"], ["incr", "{a}/n"]]}
+        requests = [("/v1/call", {"tag": "{a}", "procedure": "p.show", "argument": '"/card"'}, "call"),
+                    ("/v1/call", {"tag": "{b}", "procedure": "p.show", "argument": '"{a}/card"', "borrow_read": ["{a}/card"]}, "borrow"),
+                    ("/v1/txn", write, "write"), (f"/v1/txn?once={'7' * 32}.1", write, "")]
+        for request in requests:
+            self.assertIn(secret, str(self.post(source, "ann", *request)))
+        target(f"mirror {source} --once")
+        source("delete --prefix '{a}/n'")  # That erases no tenant.
+        self.assertIn(secret, str(self.post(source, "ann", *requests[0])))
+        for line in "freeze '{a}/' --allow-deletes", "delete --prefix '{a}/'", "freeze '{a}/' --off":
+            source(line)
+        target(f"mirror {source} --once")
+        target("promote")
+        source("keep-history '' --off --yes")
+
+        def is_erased(cluster: Cluster) -> bool:
+            cluster("backup erased.kvb")
+            backup = pathlib.Path("erased.kvb").read_bytes()
+            return secret.encode() not in backup and secret.encode().hex().encode() not in backup
+
+        for cluster in source, target:
+            until(lambda: is_erased(cluster))
+            for request in requests:
+                repeated, answer = self.post(cluster, "ann", *request)
+                self.assertEqual((repeated, secret in str(answer)), (True, False), request)
+            self.assertEqual(cluster("scan --prefix '{a}/'"), "")
+
+
 class Surprises(Case):
     def mends(self, target: Cluster) -> list[str]:
         row = json.loads(run("kvctl mirror -o json", KV_CLUSTER=target.dir).stdout)["result"][0]
@@ -498,12 +592,12 @@ class Surprises(Case):
         for cluster in source, target:
             must(f"install -D -t {cluster}/procedures $KV_BIN/procedures/examples.so")
             for name in "ann", "bob", "eve":
-                cluster(f"user add {name} --role writer --password <<<old")
+                cluster(f"user add {name} --role writer --password --yes <<<old")
             cluster("freeze thawed/")
-        with self.following(source, target):
+        with self.following(source, target, "--no-copy-users"):
             until(lambda: target.state() == "whole")
             self.assertEqual((self.mends(target), self.findings(target)), ([], {}))
-            source("user add ann --role writer --password <<<secret")
+            source("user add ann --role writer --password --yes <<<secret")
             source("user rotate bob")
             source("user remove eve")
             source("user add new --role reader --prefix \"it's \\$(touch injected)\"")
@@ -519,7 +613,7 @@ class Surprises(Case):
         self.assertEqual(self.findings(target), {"mirror_differs": "note"})
         commands = self.mends(target)
         self.assertEqual([command.removeprefix("kvctl ") for command in commands], [
-            "user remove 'eve'", "user add 'new' --role reader --prefix $'it\\x27s $(touch injected)'", "user rotate 'bob'",
+            "user add 'new' --role reader --prefix $'it\\x27s $(touch injected)'",
             "user add 'ann' --role writer --password", "tags enable --yes", "procedures use 'examples'", "procedures mode '{a}' verify",
             "move --tag '{a}' --to 2", "freeze --allow-deletes -- 'full/'", "freeze --off -- 'thawed/'"])
         self.exits(0, target, "mirror --lag 1h", *commands)
@@ -536,19 +630,18 @@ class Surprises(Case):
         for cluster in source, target:
             for name in "ann", "bob", "eve":
                 cluster(f"user add {name} --role writer")
-            cluster("user add dan --role writer --password <<<old")
+            cluster("user add dan --role writer --password --yes <<<old")
         target("user add own --role reader")
-        source("user add dan --role reader --password <<<new")
-        source("user rotate bob")
-        source("user remove eve")
-        target(f"mirror {source} --once")
+        source("user add dan --role reader --password --yes <<<new")
+        target("user add ann --role writer --prefix a/")
+        target(f"mirror {source} --once --no-copy-users")
         self.exits(3, target, "mirror --dismiss", "promoted or thawed")
         target("promote")
         self.assertEqual(self.findings(target), {"mirror_differs": "note"})
         dan = "kvctl user add 'dan' --role reader"
-        self.assertEqual(self.mends(target), [dan, "kvctl user remove 'eve'", "kvctl user remove 'own'", "kvctl user rotate 'bob'", f"{dan} --password"])
-        target("user add dan --role reader --password <<<new")
-        for line in "remove eve", "add eve --role writer", "rotate bob --password <<<new", "add new --role reader", "add ann --role reader":
+        self.assertEqual(self.mends(target), ["kvctl user add 'ann' --role writer --all-keys", dan, "kvctl user remove 'own'", f"{dan} --password"])
+        target("user add dan --role reader --password --yes <<<new")
+        for line in "remove eve", "add eve --role writer", "rotate bob --password --yes <<<new", "add new --role reader", "add ann --role reader --all-keys":
             target(f"user {line}")
         self.assertEqual(self.mends(target), ["kvctl user remove 'own'"])
         target("mirror --dismiss")
@@ -577,7 +670,7 @@ class Surprises(Case):
     @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
     def test_copied_users_have_the_sources_rights_passwords_and_revocations(self) -> None:
         source, target = self.pair(options="--secure")
-        for line in "leaked --role reader --password <<<old", "wide --role writer", "chief --role admin", "back --role reader":
+        for line in "leaked --role reader --password --yes <<<old", "wide --role writer", "chief --role admin", "back --role reader":
             source(f"user add {line}")
             target(f"user add {line}")
         for name in "chief", "wide", "back":
@@ -586,14 +679,14 @@ class Surprises(Case):
             target(f"user {line}")
         for name in "copier", "back":
             target(f"keygen user {name}")
-        for line in ("password leaked <<<new", "add wide --role writer --prefix a/", "add chief --role reader", "rotate back",
-                     "add new --role writer --password <<<secret", "add gone --role reader"):
+        for line in ("password leaked --yes <<<new", "add wide --role writer --prefix a/", "add chief --role reader", "rotate back",
+                     "add new --role writer --password --yes <<<secret", "add gone --role reader"):
             source(f"user {line}")
         target("keygen user gone")
         source("user remove gone")
         identity = f"--identity={target}/keys/user-%s.pem"
         copy = f"mirror {source} --once --copy-users {identity % 'copier'} --source-identity={source}/keys/user-admin.pem"
-        self.exits(2, target, copy + " --prefix a/", "use --revoke")
+        self.exits(2, target, copy + " --prefix a/", "omit it")
         said = self.exits(0, target, copy)
         self.assertLess(said.index("removed the user 'own'"), said.index("password of the user 'leaked'"))
         self.assertEqual(self.mends(target), ["kvctl user remove 'copier'"])
@@ -603,21 +696,49 @@ class Surprises(Case):
             self.exits(7, target, f"{line} {identity % name}")
         target("user add gone --role reader")
         self.exits(7, target, f"get a/key {identity % 'gone'}")
-        source("user add copier --role reader --password <<<weak")
-        source("user password new <<<newer")
+        source("user add copier --role reader --password --yes <<<weak")
+        source("user password new --yes <<<newer")
         said = self.exits(0, target, copy, "the mirror's own user, who is no admin at the source")
         self.assertNotRegex(said, "copied the password|secure the source")
         file = pathlib.Path(f"{source}/cluster.yaml")
         file.write_text(file.read_text().replace("security: keys", "security: both"))
-        until(lambda: "the source does not require mutual TLS" in self.exits(0, target, copy))
+        until(lambda: "secure the source, or omit --copy-users" in run(f"kvctl {copy}", KV_CLUSTER=target.dir).stderr)
+        for line in "add mole --role admin", "remove wide":
+            source(f"user {line}")
+        self.exits(0, target, copy.replace(" --copy-users", ""), "only removals", "removed the user 'wide'")
+        self.assertNotIn("mole", target("user list"))
+
+    def test_a_mirror_of_all_keys_copies_users_and_keeps_those_of_the_standby(self) -> None:
+        source, target = self.pair()
+
+        def users() -> dict[str, Any]:
+            return {row["name"]: (row["role"], row["password"]) for row in json.loads(target("user list -o json"))["users"]}
+
+        for line in "add eve --role reader", "add ann --role reader --password --yes <<<secret":
+            source(f"user {line}")
+        for line in "add own --role admin", "add eve --role writer":
+            target(f"user {line}")
+        before = users()
+        source("user remove eve")
+        target(f"mirror {source} --restore")
+        self.assertEqual(users(), before)
+        self.exits(0, target, f"mirror {source} --once --again --no-copy-users", "removed the user 'eve'")
+        self.assertEqual(set(users()), {"admin", "own"})
+        self.exits(0, target, f"mirror {source} --once", "--no-copy-users")
+        self.assertEqual(users(), {"admin": ("admin", False), "own": ("admin", False), "ann": ("reader", True)})
+        source("user remove ann")
+        target(f"mirror {source} --once")
+        self.assertEqual(set(users()), {"admin", "own"})
+        target(f"mirror {source} --once --copy-users")
+        self.assertEqual(set(users()), {"admin"})
 
     def test_a_full_table_of_users_delays_no_removal_and_no_password(self) -> None:
         source, target = self.pair()
         for cluster in source, target:
-            cluster("user add bob --role reader --password <<<old")
-        source("user password bob <<<new")
+            cluster("user add bob --role reader --password --yes <<<old")
+        source("user password bob --yes <<<new")
         rights = "--role reader " + " ".join(f"--prefix {i:x}{'p' * 479}" for i in range(16))
-        source(f"user add late-and-large {rights} --password <<<secret")
+        source(f"user add late-and-large {rights} --password --yes <<<secret")
         for number in itertools.count():
             if (done := run(f"kvctl user add own{number} {rights}", KV_CLUSTER=target.dir)).returncode != 0:
                 break
@@ -630,7 +751,7 @@ class Surprises(Case):
         rights = "--role reader " + " ".join(f"--prefix {i:x}{'p' * 479}" for i in range(16))
         for cluster, password in (source, "new"), (target, "old"):
             cluster("user add root --role admin")
-            cluster(f"user add bob --role reader --password <<<{password}")
+            cluster(f"user add bob --role reader --password --yes <<<{password}")
         source("user add gone --role reader")
         source("user remove gone")
         target("user add eve --role admin")
@@ -651,13 +772,13 @@ class Surprises(Case):
         east, west = self.pair()
         west("keep-history '' --for 1h")
         for cluster in east, west:
-            cluster("user add bob --role reader --password <<<old")
+            cluster("user add bob --role reader --password --yes <<<old")
         west(f"mirror {east} --once")
-        east("user rotate bob --password <<<new")
+        east("user rotate bob --password --yes <<<new")
         west(f"mirror {east} --once --revoke")
         west("promote")
         self.assertEqual(self.mends(west), ["kvctl user add 'bob' --role reader --password"])
-        for line in "password bob <<<newer", "add chief --role admin", "remove admin":
+        for line in "password bob --yes <<<newer", "add chief --role admin", "remove admin":
             west(f"user {line}")
         self.assertEqual(self.findings(west), {})
         east(f"mirror {west} --once --copy-users --yes")
@@ -694,8 +815,8 @@ class Surprises(Case):
         source, target = self.pair()
         steps = [(source, True), (target, False), (target, False), (source, True), (source, True), (target, False)]
         for number, (cluster, differs) in enumerate(steps):
-            cluster(f"user add ann --role reader --password <<<p{number}")
-            target(f"mirror {source} --once")
+            cluster(f"user add ann --role reader --password --yes <<<p{number}")
+            target(f"mirror {source} --once --no-copy-users")
             self.assertEqual(any("--password" in command for command in self.mends(target)), differs, number)
 
     def test_a_mirror_of_a_prefix_compares_only_what_concerns_it(self) -> None:
@@ -709,55 +830,55 @@ class Surprises(Case):
     def test_a_failback_lists_what_has_changed_and_not_what_was_only_repeated(self) -> None:
         east, west = self.pair()
         west("keep-history '' --for 1h")
-        west(f"mirror {east} --once")
+        west(f"mirror {east} --once --no-copy-users")
         for cluster in east, west:
             for name in "ann", "bob", "cat", "dan":
-                cluster(f"user add {name} --role writer --password <<<old")
+                cluster(f"user add {name} --role writer --password --yes <<<old")
             for name in "cat", "dan":
                 cluster(f"user rotate {name}")
             if cluster is east:
-                east("user add ann --role writer --password <<<newer")
-            west(f"mirror {east} --once")
+                east("user add ann --role writer --password --yes <<<newer")
+            west(f"mirror {east} --once --no-copy-users")
         self.assertEqual(self.mends(west), [])
         west("promote")
-        west("user add ann --role writer --password <<<newest")  # Both have now had two passwords.
+        west("user add ann --role writer --password --yes <<<newest")  # Both have now had two passwords.
         west("user rotate dan")
-        for _ in range(2):
-            east(f"mirror {west} --once")
-            self.assertEqual(self.mends(east), ["kvctl user rotate 'dan'", "kvctl user add 'ann' --role writer --password"])
+        for revoked in ["dan"], []:
+            self.assertEqual(re.findall(r"the user '(\w+)'", self.exits(0, east, f"mirror {west} --once --no-copy-users")), revoked)
+            self.assertEqual(self.mends(east), ["kvctl user add 'ann' --role writer --password"])
         for command in self.mends(east):
             must(f"{command} <<<newest", KV_CLUSTER=east.dir)
-        east(f"mirror {west} --once")
+        east(f"mirror {west} --once --no-copy-users")
         east("promote")
-        east("user add bob --role writer --password <<<newest")
-        west(f"mirror {east} --once --again")
+        east("user add bob --role writer --password --yes <<<newest")
+        west(f"mirror {east} --once --no-copy-users --again")
         self.assertEqual(self.mends(west), ["kvctl user add 'bob' --role writer --password"])
 
     def test_a_first_comparison_does_not_trust_equal_numbers_of_changes(self) -> None:
         source, target = self.pair()
         for cluster in source, target:
             for number in range(2):
-                cluster(f"user add ann --role writer --password <<<{cluster}-{number}")
-        target(f"mirror {source} --once")
+                cluster(f"user add ann --role writer --password --yes <<<{cluster}-{number}")
+        target(f"mirror {source} --once --no-copy-users")
         self.assertEqual(self.mends(target), ["kvctl user add 'ann' --role writer --password"])
 
     def test_a_first_password_differs_only_from_one_that_the_standby_had_before(self) -> None:
         source, target = self.pair()
-        target("user add ann --role writer --password <<<old")
-        target(f"mirror {source} --once")
-        source("user add ann --role writer --password <<<new")
+        target("user add ann --role writer --password --yes <<<old")
+        target(f"mirror {source} --once --no-copy-users")
+        source("user add ann --role writer --password --yes <<<new")
         for cluster in source, target:
-            cluster("user add bob --role writer --password <<<same")
-        target(f"mirror {source} --once")
+            cluster("user add bob --role writer --password --yes <<<same")
+        target(f"mirror {source} --once --no-copy-users")
         self.assertEqual(self.mends(target), ["kvctl user add 'ann' --role writer --password"])
 
     def test_the_commands_for_a_prefix_leave_other_tenants_their_rights(self) -> None:
         source, target = self.pair()
         for line in ("app --prefix shop/", "agency --prefix shop/ --prefix acme/", "both --prefix shop/ --prefix acme/a",
                      "role --prefix shop/ --prefix acme/", "short --prefix ac", "all", "login --prefix shop/ --prefix acme/ --password"):
-            target(f"user add {line} --role writer <<<own")
+            target(f"user add {line} --role writer --yes <<<own")
         for line in "app --prefix acme/ --password", "both --prefix acme/ --password", "wide --prefix a", "all --prefix acme/", "login --prefix acme/":
-            source(f"user add {line} --role writer <<<secret")
+            source(f"user add {line} --role writer --yes <<<secret")
         source("user add role --role reader --prefix acme/")
         target(f"mirror {source} --prefix acme/ --once")
         for command in filter(None, self.mends(target)):
@@ -800,15 +921,15 @@ class Surprises(Case):
 
     def test_the_end_of_a_mirror_says_when_it_last_compared(self) -> None:
         source, target = self.pair()
-        with self.following(source, target):
+        with self.following(source, target, "--no-copy-users"):
             until(lambda: target.state() == "whole")
             source("user add ann --role reader")
             added_us = time.time() * 1e6
             until(lambda: json.loads(target("mirror -o json"))["result"][0]["time_us"] > added_us)
         self.assertRegex(self.exits(0, target, "promote"), "user add 'ann'|last compared at")
-        target(f"mirror {source} --once --again")
+        target(f"mirror {source} --once --no-copy-users --again")
         self.assertNotIn("last compared", self.exits(0, target, "freeze '' --off", "user add 'ann'"))
-        target(f"mirror {source} --once --again")
+        target(f"mirror {source} --once --no-copy-users --again")
         self.assertEqual(json.loads(target("freeze '' --off -o json"))["mend"][0]["command"], "kvctl user add 'ann' --role reader")
 
     def test_a_promotion_that_is_repeated_much_later_lists_no_differences(self) -> None:

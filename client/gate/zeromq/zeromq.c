@@ -311,6 +311,16 @@ static void submit(const struct envelope *from, struct kvctl_operation *operatio
     }
 }
 
+static json_t *turned_away_json(const struct kvctl_operation *operation, kv_status status)
+{
+    return json_pack("{sO? ss sn ss ss}", "id", operation->id, "status", "failed", "result",
+                     "error", kv_status_name(status), "text",
+                     status == KV_REFUSED
+                         ? "the cluster wants a login, which ZeroMQ clients cannot give; run the "
+                           "gateway with --anonymous USER, for a user that exists"
+                         : "the cluster has not answered this gateway yet");
+}
+
 /* Only a request that has been parked has a place, which this takes. */
 static void on_request(const struct envelope *from, kv_slice line, struct place *place)
 {
@@ -326,12 +336,16 @@ static void on_request(const struct envelope *from, kv_slice line, struct place 
     share.context = client;
     share.runs_client = true;
     const enum gate_line parsed = gate_line_parse(&share, line, options, &operation);
+    const kv_status admitted = gate_account_admits(from->server->account);
     if (parsed == GATE_LINE_BUSY) {
         const struct sent sent = zeromq_answer(from, gate_busy_json(&share, &operation));
         leave(place, sent.peer_has_gone, /* answered */ NULL);
     } else if (parsed != GATE_LINE_READY) {
         zeromq_on_other(from, &operation);
         leave(place, /* peer_has_gone */ false, /* answered */ NULL);
+    } else if (admitted != KV_OK) {
+        const struct sent sent = zeromq_answer(from, turned_away_json(&operation, admitted));
+        leave(place, sent.peer_has_gone, /* answered */ NULL);
     } else if (place != NULL) {
         submit(from, &operation, &share, place);
     } else {
@@ -538,7 +552,7 @@ struct zeromq_server *zeromq_server_new(struct gate *gate, int listener)
         STAILQ_INIT(&server->lanes[i].parked);
     }
     server->runs = bind_socket(server, listener) &&
-                   gate_account_take(server->account, &server->client) == KV_OK &&
+                   gate_account_take_early(server->account, &server->client) == KV_OK &&
                    pthread_create(&server->thread, NULL, run_thread, server) == 0;
     if (!server->runs) {
         zeromq_server_destroy(&server);

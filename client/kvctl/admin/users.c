@@ -8,8 +8,10 @@
 #include "client/format/input.h"
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/cli/advice.h"
+#include "client/kvctl/cli/confirm.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
+#include "client/lib/admin/kv_users.h"
 #include "client/survey/survey.h"
 #include "multicast/base/assert.h"
 
@@ -42,38 +44,31 @@ static enum kvctl_exit read_password(const struct kvctl_options *options, struct
                      PASSWORD_BYTES_MAX);
 }
 
-/* In which ways `user add` gives an existing user more than it had. */
-struct growth {
-    const kv_user *wanted;
-    const char *role; /* the former one, if the new one is higher */
-    bool keys;
-};
+#define FIRST_PASSWORD                                                                             \
+    "once a user has a password, the gateways refuse clients that do not log in, unless they run " \
+    "with --anonymous USER"
 
-static size_t rank_of(const char *role)
+/* With mutual TLS, the gateways want a login anyway. */
+static enum kvctl_exit confirm_first_password(const struct kvctl_command *command,
+                                              const struct kvctl_options *options,
+                                              kv_client *client)
 {
-    return role == NULL ? 0 : strcmp(role, "admin") == 0 ? 2 : strcmp(role, "writer") == 0;
-}
-
-static void find_growth(void *context, const kv_user *user)
-{
-    struct growth *growth = context;
-    const kv_user *wanted = growth->wanted;
-    if (strcmp(user->name, wanted->name) != 0) {
-        return;
+    struct wire_users users = {0};
+    const kv_status status = kv_users_fetch(client, &users);
+    const bool is_first = !kv_users_have_password(&users) && !kv_has_identity(client);
+    wire_users_close(&users);
+    if (status != KV_OK) {
+        return kvctl_fail_status(options, client, status, command->name);
     }
-    if (rank_of(wanted->role) > rank_of(user->role)) {
-        growth->role = rank_of(user->role) == 0 ? "reader" : "writer";
+    if (!is_first || kvctl_given(options, KVCTL_OPTION_YES) ||
+        (kvctl_is_typed(options) &&
+         kvctl_agrees(options, STDIN_FILENO,
+                      "This is the first password, and " FIRST_PASSWORD ". Go on?"))) {
+        return KVCTL_EXIT_OK;
     }
-    growth->keys = user->prefix_count > 0 && wanted->prefix_count == 0;
-    for (uint32_t i = 0; i < wanted->prefix_count && user->prefix_count > 0; i++) {
-        bool had = false;
-        for (uint32_t k = 0; k < user->prefix_count; k++) {
-            const kv_bytes old = user->prefixes[k];
-            had = had || (old.size <= wanted->prefixes[i].size &&
-                          memcmp(old.data, wanted->prefixes[i].data, old.size) == 0);
-        }
-        growth->keys = growth->keys || !had;
-    }
+    return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                      "%s: nothing was changed, because " FIRST_PASSWORD "; to go on, add --yes",
+                      command->name);
 }
 
 static kv_status add(kv_client *client, const struct kvctl_options *options, const char *name,
@@ -87,21 +82,9 @@ static kv_status add(kv_client *client, const struct kvctl_options *options, con
                           .role = options->role,
                           .prefixes = prefixes,
                           .prefix_count = options->prefix_count};
-    struct growth growth = {.wanted = &user};
-    kv_status status = user.role == NULL ? KV_OK : kv_user_list(client, find_growth, &growth);
-    status = status == KV_OK ? kv_user_set(client, &user, password) : status;
-    if (status == KV_OK && growth.role != NULL) {
-        kvctl_warn(options, "user '%s' existed as %s, and is now %s", name, growth.role, user.role);
-    }
-    if (status == KV_OK && growth.keys) {
-        kvctl_warn(options,
-                   "user '%s' existed, and its prefixes were %s; to limit it, run 'user add' again "
-                   "with --prefix",
-                   name,
-                   user.prefix_count == 0 ? "dropped: it can now access all keys"
-                                          : "replaced: it can now access additional keys");
-    }
-    return status;
+    return kvctl_given(options, KVCTL_OPTION_ALL_KEYS)
+               ? kv_user_set_all_keys(client, name, options->role, password)
+               : kv_user_set(client, &user, password);
 }
 
 static kv_status change(kv_client *client, const struct kvctl_options *options,
@@ -128,13 +111,27 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
     struct kv_buffer text = {0};
     const char *password = NULL;
     kv_client *client = NULL;
+    if (kvctl_given(options, KVCTL_OPTION_ALL_KEYS) && options->prefix_count > 0) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "user add: give either --prefix or --all-keys");
+    }
     enum kvctl_exit code = act == KVCTL_USER_PASSWORD || kvctl_given(options, KVCTL_OPTION_PASSWORD)
                                ? read_password(options, &text, &password)
                                : KVCTL_EXIT_OK;
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &client) : code;
-    if (code == KVCTL_EXIT_OK) {
-        const kv_status status = change(client, options, act, name, password);
-        code = status == KV_OK ? code : kvctl_fail_status(options, client, status, command->name);
+    if (code == KVCTL_EXIT_OK && password != NULL && password[0] != '\0') {
+        code = confirm_first_password(command, options, client);
+    }
+    const kv_status status =
+        code == KVCTL_EXIT_OK ? change(client, options, act, name, password) : KV_OK;
+    if (status == KV_EXISTS) {
+        code = kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "user add: '%s' exists, and has prefixes; give each that it is to have "
+                          "with --prefix, or add --all-keys. To change only its password, run "
+                          "'kvctl user password %s'",
+                          name, name);
+    } else if (status != KV_OK) {
+        code = kvctl_fail_status(options, client, status, command->name);
     }
     if (code == KVCTL_EXIT_OK && options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout,

@@ -9,6 +9,7 @@
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/admin/kv_inspect.h"
+#include "multicast/base/note.h"
 #include "partition/backup/backup_progress.h"
 
 /* How long the nodes have to say who they are. */
@@ -35,6 +36,17 @@ static enum kvctl_exit fail(const struct backup *backup, enum kvctl_exit code)
                       backup->path);
 }
 
+/* A cluster that is on its way to mutual TLS counts as secured once one node requires it. */
+static enum backup_security security_of(const kv_cluster_status *status)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        if (strcmp(kv_cluster_status_node_note(status, i, NOTE_SECURITY), "keys") == 0) {
+            return BACKUP_SECURED;
+        }
+    }
+    return BACKUP_OPEN;
+}
+
 /* Whose cluster it is. */
 static enum kvctl_exit look_at_cluster(struct backup *backup)
 {
@@ -51,6 +63,7 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
     snprintf(backup->head.cluster, sizeof backup->head.cluster, "%s",
              kv_cluster_status_name(status));
     backup->head.partitions = kv_cluster_status_partitions(status);
+    backup->head.security = security_of(status);
     if (backup->parent->instead != NULL &&
         backup->parent->id.value != kv_cluster_status_id(status)) {
         backup_increment_destroy(&backup->increment); /* a chain is of one cluster */

@@ -13,18 +13,20 @@
 #include "multicast/file/file_facts.h"
 #include "partition/backup/backup_chain.h"
 
-/* Warn of a path such as s3:bucket or https://host/bucket. A time in a file's name has digits
+/* Refuse a path such as s3:bucket or https://host/bucket. A time in a file's name has digits
  * before its colon. */
-static void warn_of_remote_path(const struct kvctl_options *options, const char *path)
+static enum kvctl_exit check_local_path(const struct kvctl_options *options, const char *path)
 {
     const size_t name = strcspn(path, ":/");
     const bool is_time = name >= 2 && strspn(path + name - 2, "0123456789:") >= strlen("12:34");
     if (name > 0 && path[name] == ':' && !is_time) {
-        kvctl_warn(options,
-                   "backup: '%s' is taken as a path on this machine; to reach a remote store, back "
-                   "up into a directory with --keep and --upload, or write './%s' if this is meant",
-                   path, path);
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "backup: '%s' would be a path on this machine; to reach a remote store, "
+                          "back up into a directory with --keep and --upload, or write './%s' if "
+                          "this is meant",
+                          path, path);
     }
+    return KVCTL_EXIT_OK;
 }
 
 static enum kvctl_exit check_upload(const struct kvctl_options *options, bool series)
@@ -50,10 +52,10 @@ static enum kvctl_exit back_up(const struct kvctl_options *options, const struct
                         kvctl_given(options, KVCTL_OPTION_KEEP) ||
                         kvctl_given(options, KVCTL_OPTION_FULL_EVERY);
     if (kvctl_check_output(options, "backup", path) != KVCTL_EXIT_OK ||
-        check_upload(options, series) != KVCTL_EXIT_OK) {
+        check_upload(options, series) != KVCTL_EXIT_OK ||
+        check_local_path(options, path) != KVCTL_EXIT_OK) {
         return KVCTL_EXIT_USAGE;
     }
-    warn_of_remote_path(options, path);
     if (service_is_named(options)) {
         return series || parent.path != NULL || key != NULL
                    ? kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -133,10 +135,10 @@ static enum kvctl_exit check_one(const struct kvctl_options *options, const stru
 static enum kvctl_exit check_all(const struct kvctl_options *options, const struct backup_key *key,
                                  struct kvctl_arguments arguments)
 {
-    if (arguments.count == 0) { /* scripts may have a backup of that name */
-        kvctl_note(options,
-                   "note: no FILE to check was given, so this writes a backup named 'check'");
-        return kvctl_backup_once(options, key, "check", &(struct kvctl_parent){0});
+    if (arguments.count == 0) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "backup check: name the files to check; to write a backup named 'check', "
+                          "run 'kvctl backup ./check'");
     }
     enum kvctl_exit code = KVCTL_EXIT_OK;
     json_t *rows = json_array();
@@ -207,13 +209,15 @@ static const struct kvctl_command commands[] = {
      "  kvctl salvage saved.backup n1 n3 --fill-from monday.kvb\n"
      "  kvctl salvage saved.kvb rome-data --cluster vault.kvs\n"},
     {"restore", "FILE|DIR|-", 1, 1,
-     KVCTL_SET(KVCTL_WITH_NEW_CLUSTER, KVCTL_WITH(AT), KVCTL_WITH(BACKUP_KEY)), 0,
-     kvctl_run_restore, "start a new local cluster from a backup",
+     KVCTL_SET(KVCTL_WITH_NEW_CLUSTER, KVCTL_WITH(NO_SECURE), KVCTL_WITH(AT),
+               KVCTL_WITH(BACKUP_KEY)),
+     0, kvctl_run_restore, "start a new local cluster from a backup",
      "Works like 'kvctl cluster start', in a directory that is missing or empty (otherwise "
      "exit code 2). The name and partitions default to those of the backup; with --partitions, "
      "partitions are added or retired afterwards. The file is verified first: exit code 1 if "
      "it is damaged. The cluster gets a new id, so it refuses running clients of the old one. "
-     "It runs without TLS unless --secure is given. Given a DIR, it restores the newest backup "
+     "The backup of a secured cluster gets new certificates, and requires TLS. Given a DIR with "
+     "the backups of one cluster, it restores the newest backup "
      "there, or the newest that is not later than --at; a TIME without a zone is local. "
      "A pipe or gzip file is first copied to $TMPDIR or /var/tmp.\n"
      "\n"
@@ -228,17 +232,19 @@ static const struct kvctl_command commands[] = {
     {"mirror", "[SOURCE]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(ONCE), KVCTL_WITH(AGAIN),
                KVCTL_WITH(RESTORE), KVCTL_WITH(YES), KVCTL_WITH(SOURCE_IDENTITY), KVCTL_WITH(LAG),
-               KVCTL_WITH(REVOKE), KVCTL_WITH(COPY_USERS), KVCTL_WITH(DISMISS)),
+               KVCTL_WITH(REVOKE), KVCTL_WITH(COPY_USERS), KVCTL_WITH(NO_COPY_USERS),
+               KVCTL_WITH(DISMISS)),
      0, kvctl_run_mirror, "keep this cluster a copy of another one, or list its mirrors",
      "The cluster that is selected as usual is the TARGET: its keys are replaced, and it refuses "
      "other writers until 'kvctl promote'. SOURCE is a cluster file, its directory or "
      "HOST:PORT,..., and needs a history ('kvctl keep-history'). The first copy asks if the "
-     "target has keys. A later run goes on where the last one stopped. Exit code 4 if the target "
+     "target has keys. A mirror of all keys also copies the users. A later run goes on where the "
+     "last one stopped. Exit code 4 if the target "
      "was promoted or another mirror runs, and 8 if the history is too short. Without SOURCE, "
      "the exit code is 9 if a mirror lags, and 3 if there is none. See "
      "docs/operations/mirror.md.\n"
      "\n"
-     "  kvctl --cluster west mirror east --copy-users            a standby\n"
+     "  kvctl --cluster west mirror east                         a standby\n"
      "  kvctl --cluster west mirror east --prefix acme/ --once   copy one tenant, and exit\n"
      "  kvctl mirror kv-monday --prefix acme/ --restore          return a tenant to a backup\n"
      "  kvctl --cluster west mirror --lag 10s\n",

@@ -160,20 +160,23 @@ static enum kvctl_exit upload_and_record(const struct series *series, const char
 }
 
 /* The upload command copies the whole directory, also the files from before it had a key. */
-static void warn_of_plain_files(const struct series *series, const struct backup_catalog *catalog)
+static enum kvctl_exit check_plain_files(const struct series *series,
+                                         const struct backup_catalog *catalog)
 {
+    enum kvctl_exit code = KVCTL_EXIT_OK;
     if (series->key == NULL || kvctl_upload_command(series->options) == NULL) {
-        return;
+        return code;
     }
     for (uint32_t i = 0; i < catalog->count; i++) {
         const struct file_path path = backup_catalog_path(catalog, &catalog->entries[i]);
         if (access(path.text, R_OK) == 0 && !backup_is_encrypted(path.text)) {
-            kvctl_warn(series->options,
-                       "backup: %s is not encrypted, and the upload command may copy it; move it "
-                       "out of that directory, and delete any uploaded copy",
-                       path.text);
+            code = kvctl_fail(series->options, KVCTL_EXIT_FAILURE,
+                              "backup: nothing is uploaded, because %s is not encrypted; move it "
+                              "out of that directory, and delete any uploaded copy",
+                              path.text);
         }
     }
+    return code;
 }
 
 /* The upload has its own result. Pruning goes on after its failure, so that an outage of the remote
@@ -185,14 +188,15 @@ static enum kvctl_exit add(const struct series *series, enum kvctl_exit *ret_upl
     struct file_path added = {""};
     uint64_t created_us = 0;
     enum kvctl_exit code = backup_catalog_open(&catalog, options, series->key, series->directory);
-    if (code == KVCTL_EXIT_OK) {
-        warn_of_plain_files(series, &catalog);
-    }
+    const enum kvctl_exit may_upload =
+        code == KVCTL_EXIT_OK ? check_plain_files(series, &catalog) : code;
     code = code == KVCTL_EXIT_OK ? remove_partial(series) : code;
     code = code == KVCTL_EXIT_OK ? add_to(series, &catalog, &added, &created_us) : code;
     backup_catalog_close(&catalog);
     if (code == KVCTL_EXIT_OK) {
-        *ret_upload = upload_and_record(series, added.text, created_us);
+        *ret_upload = may_upload == KVCTL_EXIT_OK
+                          ? upload_and_record(series, added.text, created_us)
+                          : may_upload;
     }
     if (kvctl_upload_command(options) != NULL && !kvctl_interrupted()) {
         kvctl_upload_tell(options, code != KVCTL_EXIT_OK || *ret_upload != KVCTL_EXIT_OK);

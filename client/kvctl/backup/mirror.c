@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mirror: the arguments, questions and output of `kvctl mirror` and `kvctl promote`. */
-#include "client/lib/admin/kv_users.h"
 #include "client/mirror/mirror.h"
 
 #include <inttypes.h>
@@ -108,6 +107,9 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
     const char *prefix = options->prefix != NULL ? options->prefix : "";
     const bool restores = kvctl_given(options, KVCTL_OPTION_RESTORE);
     const bool once = restores || kvctl_given(options, KVCTL_OPTION_ONCE);
+    const bool removes_users = kvctl_given(options, KVCTL_OPTION_COPY_USERS);
+    const bool only_revokes = kvctl_given(options, KVCTL_OPTION_REVOKE) ||
+                              kvctl_given(options, KVCTL_OPTION_NO_COPY_USERS);
     const bool follows = source != NULL && !once;
     /* An unset variable in a script must not turn a tenant's restore into that of all keys. */
     if (options->prefix_count > 1 || (options->prefix != NULL && prefix[0] == '\0')) {
@@ -121,9 +123,9 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
         .once = once,
         .again = restores || kvctl_given(options, KVCTL_OPTION_AGAIN),
         .restores = restores,
-        .revokes = kvctl_given(options, KVCTL_OPTION_REVOKE) ||
-                   kvctl_given(options, KVCTL_OPTION_COPY_USERS),
-        .copies_users = kvctl_given(options, KVCTL_OPTION_COPY_USERS),
+        .revokes = !restores,
+        .copies_users = removes_users || (!restores && options->prefix == NULL && !only_revokes),
+        .removes_users = removes_users,
         .timeout_ms = follows ? 0 : kvctl_timeout_ms(options, WAIT_MS_DEFAULT),
         .say = say,
         .progress = show_progress,
@@ -327,12 +329,6 @@ static enum kvctl_exit copy(struct run *run)
             return code;
         }
     }
-    if (run->settings.copies_users && kv_has_identity(run->settings.target) &&
-        !kv_requires_identity(run->settings.source)) {
-        kvctl_warn(run->options, "mirror: the source does not require mutual TLS, so anybody can "
-                                 "add an admin there, and "
-                                 "--copy-users adds it to the target; secure the source");
-    }
     status = mirror_run(run->mirror, &facts);
     if (status != KV_OK) {
         return fail(run, status);
@@ -351,15 +347,15 @@ enum kvctl_exit kvctl_run_mirror(const struct kvctl_command *command,
     const bool copies_users = kvctl_given(options, KVCTL_OPTION_COPY_USERS);
     const bool revokes = copies_users || kvctl_given(options, KVCTL_OPTION_REVOKE);
     const bool dismisses = kvctl_given(options, KVCTL_OPTION_DISMISS);
-    const bool copies = revokes || kvctl_given(options, KVCTL_OPTION_ONCE) ||
+    const bool copies = revokes || kvctl_given(options, KVCTL_OPTION_NO_COPY_USERS) ||
+                        kvctl_given(options, KVCTL_OPTION_ONCE) ||
                         kvctl_given(options, KVCTL_OPTION_AGAIN) ||
                         kvctl_given(options, KVCTL_OPTION_RESTORE) ||
                         kvctl_given(options, KVCTL_OPTION_YES) || options->source_identity != NULL;
     if (arguments.count == 0 ? copies : options->lag_ms != 0 || dismisses) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "mirror: --once, --again, --restore, --revoke, --copy-users, --yes and "
-                          "--source-identity need a SOURCE, and --lag and --dismiss are for the "
-                          "listing without one");
+                          "mirror: --lag and --dismiss are for the listing without a SOURCE, and "
+                          "the options for copying need one; see 'kvctl help mirror'");
     }
     if (revokes && kvctl_given(options, KVCTL_OPTION_RESTORE)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -369,7 +365,7 @@ enum kvctl_exit kvctl_run_mirror(const struct kvctl_command *command,
     if (copies_users && options->prefix != NULL && options->prefix[0] != '\0') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "mirror: --copy-users would replace the users of the target's other "
-                          "keys too; with --prefix, use --revoke");
+                          "keys too; omit it with --prefix");
     }
     if (arguments.count > 0 && arguments.words[0][0] == '\0') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,

@@ -12,7 +12,6 @@
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/admin/elastic.h"
-#include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/service/service_backup.h"
@@ -101,42 +100,26 @@ static enum kvctl_exit check_directory(struct kvctl_cluster *cluster)
                             "restore: %s is not empty; give another --dir", path);
 }
 
-static void count_user(void *count, const kv_user *user)
+static enum kvctl_exit start(struct kvctl_cluster *cluster, bool is_secured)
 {
-    (void)user;
-    ++*(uint32_t *)count;
-}
-
-/* A backup has the users, but neither certificates nor whether they were required. */
-static void tell_access(const struct kvctl_cluster *cluster)
-{
-    const struct kvctl_options *options = cluster->options;
-    struct kvctl_target target;
-    kv_client *client = NULL;
-    uint32_t users = 0;
-    if (kvctl_given(options, KVCTL_OPTION_SECURE)) {
-        kvctl_note(options, "note: the users come from the backup and need new certificates; check "
-                            "'kvctl user list'");
-        return;
+    const struct kvctl_options *given = cluster->options;
+    struct kvctl_options *options = memcpy(kv_alloc(sizeof *options), given, sizeof *options);
+    const bool follows_backup = is_secured && !kvctl_given(given, KVCTL_OPTION_SECURE) &&
+                                !kvctl_given(given, KVCTL_OPTION_NO_SECURE);
+    options->given[KVCTL_OPTION_SECURE] |= follows_backup;
+    cluster->options = options;
+    const enum kvctl_exit code = kvctl_cluster_start(cluster);
+    cluster->options = given;
+    if (follows_backup) {
+        kvctl_note(given, "note: the backup is that of a secured cluster, so its copy requires "
+                          "TLS too; --no-secure restores it without");
     }
-    if (kvctl_target_of_path(options, cluster->local.directory, &target) == KVCTL_EXIT_OK &&
-        kvctl_connect(options, &target, &client) == KVCTL_EXIT_OK) {
-        (void)kv_user_list(client, count_user, &users);
+    if (code == KVCTL_EXIT_OK && kvctl_given(options, KVCTL_OPTION_SECURE)) {
+        kvctl_note(given, "note: the users come from the backup and need new certificates; check "
+                          "'kvctl user list'");
     }
-    kv_client_close(&client);
-    kvctl_target_close(&target);
-    if (users > 1) {
-        kvctl_warn(options,
-                   "the backup has %u users, but the restored cluster does not require TLS, so "
-                   "anyone who can connect has full access; run 'kvctl cluster secure%s', or use "
-                   "'restore --secure'",
-                   users, kvctl_advise_dir(options->directory).text);
-    } else {
-        kvctl_note(options,
-                   "note: the restored cluster does not require TLS, even if the original "
-                   "did; enable it with 'kvctl cluster secure%s'",
-                   kvctl_advise_dir(options->directory).text);
-    }
+    kv_free(options);
+    return code;
 }
 
 enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
@@ -159,12 +142,12 @@ enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
     }
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_open(cluster, false) : code;
     code = code == KVCTL_EXIT_OK ? check_directory(cluster) : code;
-    code = code == KVCTL_EXIT_OK ? kvctl_cluster_start(cluster) : code;
+    if (code == KVCTL_EXIT_OK) {
+        code =
+            start(cluster, cluster->load == NULL && backup_file_is_secured(cluster->backup, key));
+    }
     kvctl_backup_input_close(&source);
     backup_key_destroy(&key);
-    if (code == KVCTL_EXIT_OK) {
-        tell_access(cluster);
-    }
     if (code == KVCTL_EXIT_OK && options->partitions != 0) {
         code = kvctl_partitions_resize(command, options, cluster->local.directory);
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* restore_choice: which backup of a directory a restore takes. It never passes over a file that may
- * be newer without saying so. */
+/* restore_choice: which backup of a directory a restore takes. It refuses to choose between
+ * clusters, or to pass over a file that may be newer. */
 #include <dirent.h>
 #include <inttypes.h>
 #include <string.h>
@@ -18,8 +18,7 @@
 struct choice {
     const struct kvctl_options *options;
     struct backup_catalog catalog;
-    uint64_t at_us;                    /* UINT64_MAX: without --at */
-    const struct backup_entry *series; /* the newest file of the series that has a head, or NULL */
+    uint64_t at_us; /* UINT64_MAX: without --at */
 };
 
 /* A backup is taken after the time in its name. 0: it has none. */
@@ -57,10 +56,11 @@ static bool tell_compressed(const struct choice *choice, uint64_t after_us)
         }
         const char *program = file_compressor(path.text);
         if (program != NULL) {
-            kvctl_warn(choice->options,
-                       "%s may be the backup that you want, but is compressed; to include it, "
-                       "unpack it with '%s -d'",
-                       path.text, program);
+            kvctl_note(
+                choice->options,
+                "restore: %s may be the backup that you want, but is compressed; to include it, "
+                "unpack it with '%s -d'",
+                path.text, program);
             has_any = true;
         }
     }
@@ -103,12 +103,9 @@ static enum kvctl_exit remove_later(struct choice *choice)
     return KVCTL_EXIT_OK;
 }
 
-/* A series says which cluster the directory is for. */
-static bool is_candidate(const struct choice *choice, const struct backup_entry *entry)
+static bool is_candidate(const struct backup_entry *entry)
 {
-    return entry->status == STATUS_OK && entry->has_suffix &&
-           (choice->series == NULL ||
-            strcmp(entry->head.cluster, choice->series->head.cluster) == 0);
+    return entry->status == STATUS_OK && entry->has_suffix;
 }
 
 /* The file that may be the newest whatever its head says, because that may be damaged: the last one
@@ -134,7 +131,7 @@ static enum kvctl_exit check(const struct choice *choice, const struct backup_en
     }
     for (uint32_t i = 0; i < catalog->count; i++) {
         const struct backup_entry *intact = &catalog->entries[i];
-        if (intact != entry && is_candidate(choice, intact) &&
+        if (intact != entry && is_candidate(intact) &&
             backup_catalog_check(catalog, intact, &other) == STATUS_OK) {
             return kvctl_fail(
                 choice->options, KVCTL_EXIT_FAILURE,
@@ -146,30 +143,61 @@ static enum kvctl_exit check(const struct choice *choice, const struct backup_en
                       "restore: %s; no older backup is intact either", error.text);
 }
 
-/* The chosen one may be that of a store that came back empty, so the newest of each id is named. */
-static void tell_others(const struct choice *choice, const struct backup_entry *chosen)
+/* A cluster that came back empty has its old name, and the newest backups. */
+static enum kvctl_exit check_one_cluster(const struct choice *choice)
 {
     const struct backup_catalog *catalog = &choice->catalog;
+    const struct backup_entry *last = NULL;
+    struct kv_buffer list = {0};
+    uint32_t clusters = 0;
     for (uint32_t i = 0; i < catalog->count; i++) {
         const struct backup_entry *entry = &catalog->entries[i];
-        const struct file_path path = backup_catalog_path(catalog, entry);
-        const bool is_newest_of_id = i == 0 || !backup_entry_is_of_same_cluster(entry, entry - 1);
-        if (entry->status != STATUS_OK) {
-            if (!entry->in_series || named_time_us(entry) + SECOND_US > chosen->head.created_us) {
-                kvctl_warn(choice->options, "a file that may be newer cannot be read: %s",
-                           entry->error.text);
-            }
-        } else if (is_newest_of_id && !backup_entry_is_of_same_cluster(entry, chosen)) {
-            kvctl_note(choice->options,
-                       "note: %s belongs to another cluster id (%016" PRIx64 "); if the cluster "
-                       "was lost since then, restore that file instead",
-                       path.text, entry->id.value);
-        } else if (is_newest_of_id && kv_timestamp_compare(entry->head.cut, chosen->head.cut) > 0) {
-            kvctl_warn(choice->options,
-                       "%s is a newer backup, but is not named *.kvb; to restore it, name it",
-                       path.text);
+        if (is_candidate(entry) &&
+            (last == NULL || !backup_entry_is_of_same_cluster(entry, last))) {
+            char line[FILE_PATH_BYTES + 4 * BACKUP_NAME_BYTES_MAX];
+            (void)snprintf(line, sizeof line, "  %s  # cluster %s, id %016" PRIx64 ", taken %s",
+                           backup_catalog_path(catalog, entry).text, entry->head.cluster,
+                           entry->id.value, backup_time_text(entry->head.created_us).text);
+            kv_text_tame(line);
+            kv_buffer_append(&list, line, strlen(line));
+            kv_buffer_append(&list, "\n", 1);
+            last = entry;
+            clusters++;
         }
     }
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    if (clusters > 1) {
+        code = kvctl_fail(choice->options, KVCTL_EXIT_USAGE,
+                          "restore: %s has backups of %u clusters; name the file instead. The "
+                          "newest of each is:",
+                          catalog->directory, clusters);
+        (void)fwrite(list.data, 1, list.size, stderr);
+    }
+    kv_buffer_close(&list);
+    return code;
+}
+
+/* Name the files that may be newer than the chosen one, and return whether there are any. */
+static bool tell_newer(const struct choice *choice, const struct backup_entry *chosen)
+{
+    const struct backup_catalog *catalog = &choice->catalog;
+    bool has_any = tell_compressed(choice, chosen->head.created_us);
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        const struct backup_entry *entry = &catalog->entries[i];
+        if (entry->status != STATUS_OK) {
+            if (!entry->in_series || named_time_us(entry) + SECOND_US > chosen->head.created_us) {
+                kvctl_note(choice->options, "restore: a file that may be newer cannot be read: %s",
+                           entry->error.text);
+                has_any = true;
+            }
+        } else if (backup_entry_is_of_same_cluster(entry, chosen) &&
+                   kv_timestamp_compare(entry->head.cut, chosen->head.cut) > 0) {
+            kvctl_note(choice->options, "restore: %s is a newer backup, but is not named *.kvb",
+                       backup_catalog_path(catalog, entry).text);
+            has_any = true;
+        }
+    }
+    return has_any;
 }
 
 static enum kvctl_exit choose(struct choice *choice, struct file_path *ret)
@@ -178,11 +206,7 @@ static enum kvctl_exit choose(struct choice *choice, struct file_path *ret)
     const struct backup_entry *doubtful = find_doubtful(catalog);
     const struct backup_entry *chosen = doubtful;
     for (uint32_t i = catalog->count; i-- > 0;) {
-        const struct backup_entry *entry = &catalog->entries[i];
-        choice->series = entry->in_series && entry->status == STATUS_OK ? entry : choice->series;
-    }
-    for (uint32_t i = catalog->count; i-- > 0;) {
-        chosen = is_candidate(choice, &catalog->entries[i]) ? &catalog->entries[i] : chosen;
+        chosen = is_candidate(&catalog->entries[i]) ? &catalog->entries[i] : chosen;
     }
     KV_ASSERT(chosen != NULL); /* a file with the suffix is left, with or without a head */
     enum kvctl_exit code =
@@ -192,15 +216,18 @@ static enum kvctl_exit choose(struct choice *choice, struct file_path *ret)
         return code;
     }
     *ret = backup_catalog_path(catalog, chosen);
-    const char *kind = tell_compressed(choice, chosen->head.created_us) ? "uncompressed " : "";
+    if (tell_newer(choice, chosen)) {
+        return kvctl_fail(choice->options, KVCTL_EXIT_FAILURE,
+                          "restore: another file may be newer than %s; name the one to restore",
+                          ret->text);
+    }
     if (choice->at_us == UINT64_MAX) {
-        kvctl_note(choice->options, "restore: the newest %sbackup is %s", kind, ret->text);
+        kvctl_note(choice->options, "restore: the newest backup is %s", ret->text);
     } else {
-        kvctl_note(choice->options, "restore: the newest %sbackup up to %s is %s, taken at %s",
-                   kind, backup_time_text(choice->at_us).text, ret->text,
+        kvctl_note(choice->options, "restore: the newest backup up to %s is %s, taken at %s",
+                   backup_time_text(choice->at_us).text, ret->text,
                    backup_time_text(chosen->head.created_us).text);
     }
-    tell_others(choice, chosen);
     return KVCTL_EXIT_OK;
 }
 
@@ -215,6 +242,7 @@ enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options,
     struct choice choice = {.options = options, .at_us = at.last_us != 0 ? at.last_us : UINT64_MAX};
     enum kvctl_exit code = backup_catalog_open(&choice.catalog, options, key, directory);
     code = code == KVCTL_EXIT_OK ? remove_later(&choice) : code;
+    code = code == KVCTL_EXIT_OK ? check_one_cluster(&choice) : code;
     code = code == KVCTL_EXIT_OK ? choose(&choice, ret) : code;
     backup_catalog_close(&choice.catalog);
     return code;

@@ -27,7 +27,9 @@ enum kvctl_exit kvctl_run_salvage(const struct kvctl_command *command,
         return service_salvage(options, local.kvd);
     }
     if (kvctl_given(options, KVCTL_OPTION_CLUSTER)) {
-        kvctl_warn(options, "--cluster is ignored, because it names no BFT service");
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "salvage: --cluster names no BFT service; give its NAME.kvs, or omit the option");
     }
     words.given[0] = local.kvd;
     words.given[1] = command->name;

@@ -108,9 +108,10 @@
     X(ONCE, "once", 0, NULL, SWITCH, "exit when the copy has caught up")                           \
     X(AGAIN, "again", 0, NULL, SWITCH, "replace an earlier copy, even one that was promoted")      \
     X(RESTORE, "restore", 0, NULL, SWITCH, "as --once --again, but keep leased keys and a freeze") \
-    X(REVOKE, "revoke", 0, NULL, SWITCH, "repeat the source's removals and revocations of users")  \
-    X(COPY_USERS, "copy-users", 0, NULL, SWITCH,                                                   \
-      "as --revoke, and copy the users with their rights and passwords")                           \
+    X(REVOKE, "revoke", 0, NULL, SWITCH, "the same as --no-copy-users")                            \
+    X(COPY_USERS, "copy-users", 0, NULL, SWITCH, "also remove the users that only the target has") \
+    X(NO_COPY_USERS, "no-copy-users", 0, NULL, SWITCH,                                             \
+      "repeat only the source's removals and revocations of users")                                \
     X(DISMISS, "dismiss", 0, NULL, SWITCH, "accept the users that still differ after a promotion") \
     X(SOURCE_IDENTITY, "source-identity", 0, "FILE", TEXT(source_identity),                        \
       "identity file for the source; default: found as for the target")                            \
@@ -151,11 +152,13 @@
       "how long a call may wait for a signal; default: no wait")                                   \
     X(TRY, "try", 0, NULL, SWITCH, "show what a Lua procedure would do, and change nothing")       \
     X(ROLE, "role", 0, "ROLE", TEXT(role), "reader, writer or admin")                              \
+    X(ALL_KEYS, "all-keys", 0, NULL, SWITCH, "let a user that has prefixes access all keys")       \
     X(PASSWORD, "password", 0, NULL, SWITCH,                                                       \
       "set the user's password, read from the terminal or stdin")                                  \
     X(DAYS, "days", 0, "N", NUMBER(days, KVCTL_DAYS_MAX),                                          \
       "days that a certificate is valid; default: 730")                                            \
     X(SECURE, "secure", 0, NULL, SWITCH, "create certificates and require mutual TLS")             \
+    X(NO_SECURE, "no-secure", 0, NULL, SWITCH, "restore a secured cluster without TLS and logins") \
     X(DRY_RUN, "dry-run", 0, NULL, SWITCH, "show what would be done, and change nothing")          \
     X(BY, "by", 0, "MEASURE", PARSED(balance_by_parse, by, "size, load, both or count"),           \
       "even out size, load, both or count; default: both, for tagged keys")                        \

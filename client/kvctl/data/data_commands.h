@@ -42,4 +42,9 @@ kvctl_run kvctl_run_session_open;
 kvctl_run kvctl_run_session_list;
 kvctl_run kvctl_run_session_end;
 
+/* Call this after deleting a prefix. If an admin has frozen exactly that with --allow-deletes, it
+ * is a tenant that is being erased, and stored answers must not outlast it. Reports a failure. */
+enum kvctl_exit kvctl_finish_erasure(const struct kvctl_options *options, kv_client *client,
+                                     kv_bytes prefix);
+
 #endif

@@ -391,6 +391,10 @@ static enum kvctl_exit delete_all(struct range *range)
                                 "delete the rest",
                                 count);
     }
+    code = dry ? code : kvctl_finish_erasure(options, range->client, range->request->prefix);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss ss sI sb}", "op", "delete", "status", "ok",
                                            "deleted", count, "dry_run", dry));

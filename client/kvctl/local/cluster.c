@@ -280,8 +280,9 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
         kvctl_note(options, "note: with one replica per group, the cluster cannot survive the "
                             "failure of a node; use three nodes and --replicas 3");
     }
-    file->security =
-        kvctl_given(options, KVCTL_OPTION_SECURE) ? NODE_SECURITY_KEYS : NODE_SECURITY_UNSAID;
+    file->security = kvctl_given(options, KVCTL_OPTION_SECURE)      ? NODE_SECURITY_KEYS
+                     : kvctl_given(options, KVCTL_OPTION_NO_SECURE) ? NODE_SECURITY_NONE
+                                                                    : NODE_SECURITY_UNSAID;
     cluster->created = true;
     return KVCTL_EXIT_OK;
 }
@@ -461,7 +462,9 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
         code = enable_tags(cluster);
     }
     if (code == KVCTL_EXIT_OK) {
-        kvctl_gate_ensure(cluster);
+        code = kvctl_gate_ensure(cluster);
+    }
+    if (code == KVCTL_EXIT_OK) {
         print_result(cluster, true);
     }
     return code;

@@ -13,6 +13,7 @@
 
 #include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/target.h"
+#include "client/lib/admin/kv_users.h"
 #include "multicast/file/file.h"
 
 /* A port may be taken between looking for it and listening. */
@@ -61,20 +62,29 @@ bool kvctl_gate_find(struct file_path *ret)
            access(ret->text, X_OK) == 0;
 }
 
-void kvctl_gate_split_options(const struct kvctl_cluster *cluster, char *text,
-                              struct kv_buffer *words)
+static const char *given_options(void)
 {
-    if (strpbrk(text, "\"'") != NULL) {
-        kvctl_warn(cluster->options,
-                   "%s: the quotes in " KVCTL_GATE_OPTIONS
-                   " reach kvgate as part of its options; remove them",
-                   cluster->command->name);
+    const char *text = getenv(KVCTL_GATE_OPTIONS);
+    return text == NULL ? "" : text;
+}
+
+enum kvctl_exit kvctl_gate_split_options(const struct kvctl_cluster *cluster,
+                                         struct kv_buffer *text, struct kv_buffer *words)
+{
+    if (strpbrk(given_options(), "\"'") != NULL) {
+        return kvctl_fail(cluster->options, KVCTL_EXIT_USAGE,
+                          "%s: the quotes in " KVCTL_GATE_OPTIONS
+                          " would reach kvgate as part of its options; remove them",
+                          cluster->command->name);
     }
-    for (const char *word; (word = strsep(&text, " \t\r\n")) != NULL;) {
+    kv_buffer_append(text, given_options(), strlen(given_options()) + 1);
+    char *rest = (char *)text->data;
+    for (const char *word; (word = strsep(&rest, " \t\r\n")) != NULL;) {
         if (word[0] != '\0') {
             kv_buffer_append(words, (const void *)&word, sizeof word);
         }
     }
+    return KVCTL_EXIT_OK;
 }
 
 bool kvctl_gate_has_option(const struct kv_buffer *words, const char *prefix)
@@ -86,12 +96,6 @@ bool kvctl_gate_has_option(const struct kv_buffer *words, const char *prefix)
         }
     }
     return false;
-}
-
-static const char *given_options(void)
-{
-    const char *text = getenv(KVCTL_GATE_OPTIONS);
-    return text == NULL ? "" : text;
 }
 
 enum start { START_LISTENS, START_EXITED, START_FAILED };
@@ -168,31 +172,32 @@ static enum start start_with(struct kvctl_cluster *cluster, struct file_path *pr
     return result;
 }
 
-/* Earlier versions ignored the variable, so the gateway must still start with an unusable one. */
 static bool start(struct kvctl_cluster *cluster, struct file_path *program, char error[ERROR_BYTES])
 {
     struct kv_buffer text = {0}, options = {0};
     enum start result = START_EXITED;
-    kv_buffer_append(&text, given_options(), strlen(given_options()) + 1);
-    kvctl_gate_split_options(cluster, (char *)text.data, &options);
-    if (kvctl_gate_has_option(&options, "--e")) {
-        snprintf(error, ERROR_BYTES, "--endpoints would lead it to another cluster");
+    if (kvctl_gate_split_options(cluster, &text, &options) != KVCTL_EXIT_OK) {
+        snprintf(error, ERROR_BYTES, "its options cannot be used");
+    } else if (kvctl_gate_has_option(&options, "--e") || kvctl_gate_has_option(&options, "--cl")) {
+        snprintf(error, ERROR_BYTES, "--endpoints and --cluster would lead it to another cluster");
     } else {
         result = start_with(cluster, program, &options, error);
-    }
-    if (result == START_EXITED && options.size > 0) {
-        kvctl_warn(cluster->options,
-                   "the gateway starts without " KVCTL_GATE_OPTIONS " (%s); correct that, and run "
-                   "'kvctl cluster restart gate%s'",
-                   error, kvctl_advise_dir(cluster->options->directory).text);
-        result = start_with(cluster, program, &(struct kv_buffer){0}, error);
     }
     kv_buffer_close(&options);
     kv_buffer_close(&text);
     return result == START_LISTENS;
 }
 
-void kvctl_gate_ensure(struct kvctl_cluster *cluster)
+static enum kvctl_exit fail_with_options(const struct kvctl_cluster *cluster, const char *error)
+{
+    return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
+                      "%s: the gateway did not start: %s; correct " KVCTL_GATE_OPTIONS
+                      ", and run 'kvctl cluster restart gate%s'",
+                      cluster->command->name, error,
+                      kvctl_advise_dir(cluster->options->directory).text);
+}
+
+enum kvctl_exit kvctl_gate_ensure(struct kvctl_cluster *cluster)
 {
     struct file_path program;
     char error[ERROR_BYTES];
@@ -215,20 +220,19 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
     if (has_program && (cluster->local.lock >= 0 || kvctl_cluster_lock(cluster) == KVCTL_EXIT_OK) &&
         !kvctl_process_is_current(&cluster->local, KVCTL_GATE) &&
         !start(cluster, &program, error)) {
+        if (given_options()[0] != '\0' && !kvctl_interrupted()) {
+            return fail_with_options(cluster, error);
+        }
         kvctl_note(cluster->options, "note: the gateway did not start: %s",
                    kvctl_interrupted() ? "interrupted" : error);
     }
+    return KVCTL_EXIT_OK;
 }
 
 void kvctl_gate_stop(const struct kvctl_cluster *cluster)
 {
     bool killed;
     (void)kvctl_process_stop(&cluster->local, KVCTL_GATE, /* grace_ms */ 0, &killed);
-}
-
-static void find_user(void *found, const kv_user *user)
-{
-    *(bool *)found = *(bool *)found || strcmp(user->name, USER) == 0;
 }
 
 /* The file first: cut off in between, the next try makes both anew. */
@@ -265,24 +269,32 @@ enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *cho
 {
     struct kvctl_target target;
     kv_client *client = NULL;
-    bool found = false;
+    struct wire_users users = {0};
+    enum kvctl_exit restarted = KVCTL_EXIT_OK;
     if (kvctl_process_of(&cluster->local, KVCTL_GATE) != 0) {
         kvctl_gate_stop(cluster);
-        kvctl_gate_ensure(cluster);
+        restarted = kvctl_gate_ensure(cluster);
     }
     enum kvctl_exit code =
         kvctl_target_of_path(cluster->options, cluster->local.directory, &target);
     code = code == KVCTL_EXIT_OK ? kvctl_connect(cluster->options, &target, &client) : code;
-    if (code == KVCTL_EXIT_OK) {
-        const kv_status status = kv_user_list(client, find_user, &found);
-        code = status != KV_OK
-                   ? kvctl_fail_status(cluster->options, client, status, cluster->command->name)
-               : found ? code
-                       : add_user(cluster, client, chosen);
+    const kv_status status = code == KVCTL_EXIT_OK ? kv_users_fetch(client, &users) : KV_OK;
+    if (status != KV_OK) {
+        code = kvctl_fail_status(cluster->options, client, status, cluster->command->name);
     }
+    /* A removed user keeps its name in the table, and must not come back. */
+    if (code == KVCTL_EXIT_OK && wire_users_find(&users, kv_slice_of_text(USER)) == 0) {
+        code = add_user(cluster, client, chosen);
+    }
+    const struct wire_user *user =
+        wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(USER)));
+    if (user != NULL && user->hash.size == 0) {
+        (void)file_unlink(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "password"), NULL);
+    }
+    wire_users_close(&users);
     kv_client_close(&client);
     kvctl_target_close(&target);
-    return code;
+    return code == KVCTL_EXIT_OK ? restarted : code;
 }
 
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
@@ -293,7 +305,9 @@ enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
     struct file_path program;
     char error[ERROR_BYTES] = KVCTL_GATE_MISSING;
     if (signal == 0 && !(kvctl_gate_find(&program) && start(cluster, &program, error))) {
-        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name, error);
+        return given_options()[0] != '\0' ? fail_with_options(cluster, error)
+                                          : kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: %s",
+                                                       cluster->command->name, error);
     }
     if (signal != 0 && (pid == 0 || kill(pid, signal) != 0)) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,

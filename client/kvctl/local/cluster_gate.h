@@ -24,20 +24,21 @@ bool kvctl_gate_find(struct file_path *ret);
 
 #define KVCTL_GATE_OPTIONS "KVGATE_OPTIONS"
 
-/* Split that variable's value in place, and append a pointer to each word to `words`. */
-void kvctl_gate_split_options(const struct kvctl_cluster *cluster, char *text,
-                              struct kv_buffer *words);
+/* Copy that variable's value to `text`, and append a pointer to each of its words to `words`. A
+ * failure has been reported. */
+enum kvctl_exit kvctl_gate_split_options(const struct kvctl_cluster *cluster,
+                                         struct kv_buffer *text, struct kv_buffer *words);
 
 /* Return whether one of such words begins with `prefix`. */
 bool kvctl_gate_has_option(const struct kv_buffer *words, const char *prefix);
 
 /* Start it unless it runs, on its ports of before if they are free; takes the lock on the
- * directory. A failure is a note. */
-void kvctl_gate_ensure(struct kvctl_cluster *cluster);
+ * directory. A failure is only a note, unless the user has given options. */
+enum kvctl_exit kvctl_gate_ensure(struct kvctl_cluster *cluster);
 void kvctl_gate_stop(const struct kvctl_cluster *cluster);
 
 /* The cluster has been closed: make the user "gate", whose password is in D/gate/password, unless
- * there is one; and start anew a gate that runs, which has served everybody. A failure has been
+ * there is or was one; and restart a gate that runs, which has served everybody. A failure has been
  * reported. The password is random unless one is `chosen`. */
 enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *chosen);
 

@@ -48,8 +48,6 @@ struct run {
     const char *const *addresses;
     pid_t children[NODE + 1];      /* by KVCTL_GATE and NODE; 0: none */
     int lock;                      /* -1: none */
-    const char *gate_options;      /* "": none */
-    bool sifts_options;            /* kvgate has refused them together */
     char password[TEXT_BYTES_MAX]; /* that was chosen for the user gate; "": none */
 };
 
@@ -235,15 +233,15 @@ static enum kvctl_exit ensure_user(const struct run *run)
     if (code == KVCTL_EXIT_OK && chosen != NULL &&
         !(is_stored && kv_slice_equal(kv_buffer_slice(&password), kv_slice_of_text(chosen)))) {
         kvctl_warn(run->cluster->options,
-                   "cluster run: " PASSWORD_VARIABLE " is not used, because the user gate has a "
-                   "password already; to use it, run 'kvctl user remove gate' and restart, which "
-                   "makes gate a writer of all keys");
+                   "cluster run: " PASSWORD_VARIABLE
+                   " is not used, because it counts only at the first start; to change the "
+                   "password, run 'kvctl user password gate'");
     }
     if (code == KVCTL_EXIT_OK && access(file.text, F_OK) == 0) {
         printf("password file: %s\n", file.text);
     } else if (code == KVCTL_EXIT_OK) {
         printf("the password of the user gate is no longer stored here; for a new one, run "
-               "'kvctl user password gate'\n");
+               "'kvctl user password gate', or after its removal 'kvctl user add'\n");
     }
     if (code == KVCTL_EXIT_OK) {
         printf("identity for kvctl: %s\n", path_of(run, KEYS_ADMIN_FILE).text);
@@ -257,77 +255,40 @@ static void add_word(struct kv_buffer *words, const char *word)
     kv_buffer_append(words, (const void *)&word, sizeof word);
 }
 
-/* Ask kvgate whether it takes one option, which has `count` words. */
-static bool is_accepted(struct run *run, const char *program, const char *const *option,
-                        size_t count)
+/* The gateway would ignore these, or serve another cluster. getopt takes abbreviations. */
+static enum kvctl_exit check_gate_options(const struct run *run)
 {
-    const char *const own[] = {program, "--check-options", "--plaintext", "--cluster",
-                               run->cluster->local.directory};
-    struct kv_buffer words = {0};
-    int status = -1;
-    kv_buffer_append(&words, (const void *)own, sizeof own);
-    kv_buffer_append(&words, (const void *)option, count * sizeof *option);
-    /* With --endpoints, a container that has served its own data would turn to another cluster. */
-    const bool has_endpoints = kvctl_gate_has_option(&words, "--e");
-    add_word(&words, NULL);
-    if (!has_endpoints &&
-        spawn(run, KVCTL_GATE, (const char *const *)words.data) == KVCTL_EXIT_OK) {
-        (void)TEMP_FAILURE_RETRY(waitpid(run->children[KVCTL_GATE], &status, 0));
-        run->children[KVCTL_GATE] = 0;
+    static const char *const own[] = {"--r", "--ht", "--cl", "--e", "--ad"};
+    struct kv_buffer words = {0}, text = {0};
+    enum kvctl_exit code = kvctl_gate_split_options(run->cluster, &text, &words);
+    for (size_t i = 0; code == KVCTL_EXIT_OK && i < sizeof own / sizeof own[0]; i++) {
+        if (kvctl_gate_has_option(&words, own[i])) {
+            code = kvctl_fail(run->cluster->options, KVCTL_EXIT_USAGE,
+                              "cluster run: " KVCTL_GATE_OPTIONS " cannot choose the gateway's "
+                              "addresses or cluster; give the addresses as arguments");
+        }
     }
     kv_buffer_close(&words);
-    return status == 0;
+    kv_buffer_close(&text);
+    return code;
 }
 
-/* `words` has the program and then its options. */
-static void drop_refused_options(struct run *run, struct kv_buffer *words)
-{
-    const char *const *all = (const char *const *)words->data;
-    const size_t count = words->size / sizeof *all;
-    struct kv_buffer kept = {0};
-    add_word(&kept, all[0]);
-    for (size_t first = 1, end; first < count; first = end) {
-        end = first + 1;
-        while (end < count && all[end][0] != '-') {
-            end++;
-        }
-        if (is_accepted(run, all[0], all + first, end - first)) {
-            kv_buffer_append(&kept, (const void *)(all + first), (end - first) * sizeof *all);
-        } else {
-            kvctl_warn(run->cluster->options,
-                       "cluster run: kvgate cannot use %s here, so it starts without that option; "
-                       "correct " KVCTL_GATE_OPTIONS,
-                       all[first]);
-        }
-    }
-    kv_buffer_close(words);
-    *words = kept;
-}
-
-/* kvgate itself does not read the variable, which its systemd unit expands. The words of the
- * variable come first, so that they cannot change the addresses. */
+/* kvgate itself does not read the variable, which its systemd unit expands. */
 static enum kvctl_exit start_gateway(struct run *run)
 {
     const struct file_path addresses = path_of(run, "gate/addresses");
-    const char *const own[] = {"--cluster",
-                               run->cluster->local.directory,
-                               "--plaintext",
-                               "--redis",
-                               run->addresses[ADDRESS_REDIS],
-                               "--http",
-                               run->addresses[ADDRESS_HTTP],
-                               "--addresses",
-                               addresses.text};
+    const char *const own[] = {
+        "--cluster", run->cluster->local.directory, "--redis",     run->addresses[ADDRESS_REDIS],
+        "--http",    run->addresses[ADDRESS_HTTP],  "--addresses", addresses.text};
     struct file_path program;
     struct kv_buffer words = {0}, text = {0};
     if (!kvctl_gate_find(&program)) {
         return fail_without_gateway(run->cluster->options);
     }
     add_word(&words, program.text);
-    kv_buffer_append(&text, run->gate_options, strlen(run->gate_options) + 1);
-    kvctl_gate_split_options(run->cluster, (char *)text.data, &words);
-    if (run->sifts_options) {
-        drop_refused_options(run, &words);
+    (void)kvctl_gate_split_options(run->cluster, &text, &words); /* checked before */
+    if (!kvctl_gate_has_option(&words, "--tls")) {
+        add_word(&words, "--plaintext");
     }
     kv_buffer_append(&words, (const void *)own, sizeof own);
     if (!kvctl_gate_has_option(&words, "--pa")) {
@@ -338,21 +299,6 @@ static enum kvctl_exit start_gateway(struct run *run)
     kv_buffer_close(&words);
     kv_buffer_close(&text);
     return code;
-}
-
-/* Earlier versions ignored the variable, so a container with an unusable one must still start. */
-static enum kvctl_exit start_with_fewer_options(struct run *run)
-{
-    if (!run->sifts_options) {
-        run->sifts_options = true;
-        return start_gateway(run);
-    }
-    /* A busy port and an option's missing file give the same exit status. */
-    kvctl_warn(run->cluster->options,
-               "cluster run: kvgate has failed again (see its message above); it starts "
-               "without " KVCTL_GATE_OPTIONS ", in case those are the cause");
-    run->gate_options = "";
-    return start_gateway(run);
 }
 
 /* The kernel ends a process with SIGKILL when its cgroup is out of memory. */
@@ -384,14 +330,7 @@ static enum kvctl_exit supervise(struct run *run)
         } else if (pid == run->children[NODE] || pid == run->children[KVCTL_GATE]) {
             const bool is_node = pid == run->children[NODE];
             run->children[is_node ? NODE : KVCTL_GATE] = 0;
-            const bool refuses_options = !is_node && run->gate_options[0] != '\0' &&
-                                         WIFEXITED(status) &&
-                                         (WEXITSTATUS(status) == KVCTL_EXIT_USAGE ||
-                                          (run->sifts_options && WEXITSTATUS(status) != 0));
-            code =
-                refuses_options
-                    ? start_with_fewer_options(run)
-                    : fail_for_child(run, is_node ? "kvd has exited" : "kvgate has exited", status);
+            code = fail_for_child(run, is_node ? "kvd has exited" : "kvgate has exited", status);
         }
     }
     return code;
@@ -418,14 +357,13 @@ enum kvctl_exit kvctl_run_cluster_run(const struct kvctl_command *command,
     if (!kvctl_gate_find(&(struct file_path){""})) {
         return fail_without_gateway(options);
     }
-    const char *gate_options = getenv(KVCTL_GATE_OPTIONS);
     struct run run = {.cluster = kvctl_cluster_new(command, options),
                       .addresses = arguments.count == 0 ? defaults : arguments.words,
-                      .lock = -1,
-                      .gate_options = gate_options == NULL ? "" : gate_options};
+                      .lock = -1};
     maybe_warn_of_memory(options);
     enum kvctl_exit code = kvctl_cluster_open(run.cluster, /* required */ false);
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_find_kvd(run.cluster) : code;
+    code = code == KVCTL_EXIT_OK ? check_gate_options(&run) : code;
     code = code == KVCTL_EXIT_OK ? read_password(&run) : code;
     code = code == KVCTL_EXIT_OK ? claim_directory(&run) : code;
     code = code == KVCTL_EXIT_OK ? write_cluster_file(&run) : code;

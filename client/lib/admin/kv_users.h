@@ -9,6 +9,9 @@
 /* The current table of users, for an admin's client. Blocks. The caller closes *ret in any case. */
 kv_status kv_users_fetch(kv_client *client, struct wire_users *ret);
 
+/* Return whether any user has a password. A gateway then serves nobody without a login. */
+bool kv_users_have_password(const struct wire_users *users);
+
 /* Repeat another cluster's change of a user. With the time of its removal or rotation, certificates
  * that were issued since stay valid. Blocks. */
 kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct wire_user user);

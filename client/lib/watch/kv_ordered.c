@@ -247,14 +247,16 @@ static unsigned wants_of(unsigned flags)
 {
     return WIRE_WATCH_WHOLE | ((flags & KV_ORDERED_PREVIOUS) != 0 ? WIRE_WATCH_PREVIOUS : 0U) |
            ((flags & KV_ORDERED_HISTORY) != 0 ? WIRE_WATCH_RECORDED : 0U) |
-           ((flags & KV_ORDERED_EXPIRIES) != 0 ? WIRE_WATCH_EXPIRIES : 0U);
+           ((flags & KV_ORDERED_EXPIRIES) != 0 ? WIRE_WATCH_EXPIRIES : 0U) |
+           ((flags & KV_ORDERED_RECEIPTS) != 0 ? WIRE_WATCH_RECEIPTS : 0U);
 }
 
 static kv_status check_cluster(kv_client *client, kv_bytes prefix, unsigned flags)
 {
     if (client == NULL || !kv_may_block(client) ||
         !kv_require(client,
-                    flags <= (KV_ORDERED_PREVIOUS | KV_ORDERED_HISTORY | KV_ORDERED_EXPIRIES),
+                    (flags & ~KV_ORDERED_RECEIPTS) <=
+                        (KV_ORDERED_PREVIOUS | KV_ORDERED_HISTORY | KV_ORDERED_EXPIRIES),
                     "a flag is unknown to this version of libkv")) {
         return KV_INVALID;
     }

@@ -7,6 +7,10 @@
 #include "client/lib/kv.h"
 #include "client/lib/watch/token.h"
 
+/* With KV_ORDERED_HISTORY, from WIRE_LEVEL_LISTED_RECEIPTS: an admin also gets the receipts of
+ * calls. This is far above the public flags. */
+#define KV_ORDERED_RECEIPTS 0x10000u
+
 /* Open a watch after a token that has been parsed. The rest is as for kv_ordered_open. */
 kv_status kv_ordered_open_at(kv_client *client, kv_bytes prefix, const struct token *start,
                              unsigned flags, kv_ordered **ret);

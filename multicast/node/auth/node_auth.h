@@ -110,6 +110,9 @@ kv_slice node_guard_map(const struct node *node, const struct net_route *route, 
 /* Return whether the route's user may read all keys. */
 bool node_guard_sees_all(const struct node *node, const struct net_route *route);
 
+/* A node, and any client of a cluster without TLS that has not logged in, counts as an admin. */
+bool node_guard_is_admin(const struct node *node, const struct net_route *route);
+
 /* Return the route's user if that has prefixes, else NULL. */
 const struct wire_user *node_guard_restricted(const struct node *node,
                                               const struct net_route *route);

@@ -182,7 +182,9 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
     watch->number = request->number;
     watch->from = request->from;
     watch->passed = request->passed;
-    watch->wants = request->wants;
+    watch->wants = node_guard_is_admin(node, route)
+                       ? request->wants
+                       : request->wants & ~(unsigned)WIRE_WATCH_RECEIPTS;
     watch->awaited = request->awaited;
     watch->bytes = request->bytes < WIRE_WATCH_BYTES_MAX ? request->bytes : WIRE_WATCH_BYTES_MAX;
     watch->until = kv_instant_add(

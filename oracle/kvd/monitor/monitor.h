@@ -21,6 +21,8 @@
  *                                                  how far that is
  *   {"ask":"gateway", "host":NAME, ...}            list this gateway in reports for a while
  *   {"ask":"upload", "failed":BOOL}                begin or end the problem upload_fails
+ *   {"ask":"shed", "begin":true}                   drop the recorded results of clients; without
+ *                                                  "begin", only tell how many still have some
  *   {"ask":"upgrade"}                              stop holding the feature level back
  *
  * Threads. Made and destroyed by the node's thread, with the signals blocked that other threads
@@ -45,6 +47,8 @@ struct monitor_settings {
     const char *version, *cluster;
     const char *key_path; /* with which the page asks the nodes of a closed cluster */
     uint64_t slow_ms;     /* 0: the default */
+    uint32_t (*shed)(void *context, bool begins); /* answers "shed"; may be NULL */
+    void *shed_context;
 };
 
 /* STATUS_INVALID: that is no address; STATUS_NETWORK: it cannot be had. *ret is NULL then. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_aging: a group forgets the clients that have gone, and keeps the records of resting ones
- * within a budget. [docs/internals/protocol/sessions.md, X15 to X19]
+ * within a budget. [docs/internals/protocol/sessions.md, X15 to X20]
  *
  * The oracle's leader sends every replica a *list* of the open sessions. A group's leader compares
  * the list with its table, and orders the difference as a RELEASE (wire/release.h). Only that entry
@@ -35,6 +35,10 @@ struct engine_aging_limits {
 /* Replace the limits of a new engine, so that a test reaches them. */
 void engine_aging_set_limits(struct engine *engine, struct engine_aging_limits limits);
 
+/* [X20] With `begins`, ask that the results of all commands so far be dropped. Return the number of
+ * sessions that still have such results, and that a leader will get to. */
+uint32_t engine_aging_shed(struct engine *engine, bool begins);
+
 /* The rest is for the files of the engine. */
 
 /* None of this is replicated or saved. */
@@ -48,6 +52,7 @@ struct engine_aging {
     bool is_behind;        /* the last RELEASE was full */
     kv_timestamp serial;   /* the engine's at the last check */
     kv_instant serial_at;  /* when a check first saw that serial */
+    kv_timestamp shed_to;  /* [X20] zero: nothing is being shed */
 
     /* The oracle's leader uses these. */
     bool has_closes;    /* since the last list */

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_walk: a walk over the rows that users can see. [docs/internals/protocol/call-receipts.md]
  *
- * RC5 Only moves, weights and saved states see the receipts of calls. A walk passes all those of a
- *     tag with one seek, so they count towards no limit. Changes of receipts reach no watch and no
- *     history (kv_places.c), and a COUNT omits them (kv_bonds.c). A status counts all rows.
+ * RC5 Only moves, weights, saved states, and an admin that asks for them see the receipts of calls.
+ *     A walk passes all those of a tag with one seek, so they count towards no limit. A history
+ *     records their changes only for mirrors (kv_places.c), and a COUNT omits them (kv_bonds.c). A
+ *     status counts all rows.
  *
  * Tests. tests/gate/test_calls.py, tests/sim/node/scripts.c */
 #ifndef PARTITION_KV_CALLS_KV_WALK_H

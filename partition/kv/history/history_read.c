@@ -19,6 +19,7 @@
  * H16 */
 #include <sys/param.h>
 
+#include "partition/command/receipt.h"
 #include "partition/kv/history/history_rows.h"
 
 _Static_assert(HISTORY_STEP_ROWS < KV_COMMAND_KEYS_MAX, "the rows of one step fit an answer");
@@ -51,6 +52,7 @@ static void read_changes(const struct kv_machine *machine, const struct history_
                          struct kv_buffer *ret_bytes, struct machine_changes *ret)
 {
     const bool wants_previous = (watch->wants & WIRE_WATCH_PREVIOUS) != 0;
+    const bool wants_receipts = (watch->wants & WIRE_WATCH_RECEIPTS) != 0;
     const uint64_t recorded = watch->recorded_end * WIRE_WATCH_WHOLE_PLACES;
     const uint64_t end = MIN(recorded, track->end);
     *ret = (struct machine_changes){
@@ -64,7 +66,9 @@ static void read_changes(const struct kv_machine *machine, const struct history_
     history_walk_begin(machine, track, watch->from, end, &walk);
     history_walk_await(&walk);
     for (uint32_t seen = 0; history_walk_next(&walk, &record); seen++) {
-        const bool concerns = record.kind != HISTORY_RESTORED && wire_range_has(range, record.key);
+        const bool concerns = record.kind != HISTORY_RESTORED &&
+                              wire_range_has(range, record.key) &&
+                              (wants_receipts || !wire_is_receipt(record.key));
         const bool is_missing = record.kind == HISTORY_RESTORED
                                     ? seen == 0 && watch->from < record.index
                                     : concerns && wants_previous && !record.has_old;
@@ -160,7 +164,7 @@ static uint64_t add_changes(struct history_walk *walk, struct wire_range range, 
             return record.index;
         }
         if (record.kind == HISTORY_RESTORED || record.version.clock.value <= at_us ||
-            !wire_range_has(range, record.key)) {
+            !wire_range_has(range, record.key) || wire_is_receipt(record.key)) {
             continue;
         }
         history_read_values(walk, &record);

@@ -3,5 +3,5 @@ mutate(client/mirror/follow.c
   "if (mirror_batch_is_full(&mirror->batch, commit->count, bytes) &&"
   "@OLD@ !PLANTED(MI5_CUT) &&")
 mutate(client/mirror/follow.c
-  "const struct mirror_write write = write_of(follower->watch, commit, i);"
+  "struct mirror_write write = write_of(follower->watch, commit, i);"
   "@OLD@ if (PLANTED(MI5_CUT) && mirror_batch_is_full(&mirror->batch, 1, 0) && !mirror_flush(mirror)) { return false; }")

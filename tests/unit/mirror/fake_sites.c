@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "client/lib/admin/kv_directory.h"
+#include "client/lib/kv_cursor.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/admin/kv_program_table.h"
 #include "client/lib/admin/kv_users.h"
@@ -493,6 +494,8 @@ GIVES(0, uint64_t kv_ordered_silence_ms(const kv_ordered *ordered, uint32_t part
 GIVES(0, int64_t kv_result_end(const kv_result *result, uint32_t row))
 GIVES(-1, int64_t kv_result_ttl(const kv_result *result, uint32_t row))
 GIVES(client == &sites.source ? 1 : 2, uint64_t kv_client_cluster_id(const kv_client *client))
+GIVES(answer(KV_OK, (kv_result){0}, ret),
+      kv_status kv_read_with_receipts(void *source, const kv_op *op, kv_result **ret))
 GIVES(false, bool kv_client_is_out_of_memory(const kv_client *client))
 GIVES("", const char *kv_client_error(const kv_client *client))
 GIVES("", const char *kv_status_name(kv_status status))
