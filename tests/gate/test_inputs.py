@@ -345,12 +345,16 @@ class Inputs(Case):
         self.check("", "put a 1 --ttl 1h --ttl 1h -q -q --timeout 1m -o json -o plain".split(), {"a": "1"}, None)
         self.check("", "user add app --role writer --prefix shared/ --prefix app/ -q".split(), {}, None)
 
+    def test_a_repair_refuses_two_backups(self):
+        done = subprocess.run([program("kvd"), *"repair none --fill-from a --fill-from=b".split()], capture_output=True, text=True, cwd=self.work)
+        self.assertEqual(done.stderr, "kvd: --fill-from has two values; give the option once\n")
+        self.assertNotEqual(done.returncode, 0)
+
     def test_the_other_programs_warn_once_if_a_repeated_option_drops_a_value(self):
         for line, named, *inherited in [
             ("kvd check none --slow-ms 1 --slow-ms 2", ["--slow-ms"]),
             ("kvd check none", ["--slow-ms"], "--slow-ms 1 --slow-ms 2"),
             ("kvd --slow-ms 2 check none", [], "--slow-ms 1"),
-            ("kvd repair none --fill-from a --fill-from=b", ["--fill-from"]),
             ("kvbench run -n 3 --records 2 -p a=1 -p b=2 --help", ["--records"]),
             ("kvbench run -p a=1 -p b=2 -p b=2 -p a=3 --help", ["a"]),
             ("kvbench run -p target=5 -target 6 -threads 1 -threads 2 --help", ["target", "threadcount"]),

@@ -66,6 +66,7 @@ done
 
 say "advice names the cluster that the command was for"
 has "after a refused option" "restart gate --dir cluster'" "$err"
+expect 2 kvctl cluster start --zones a --dir cluster; has "after other zones" "destroy --dir cluster'" "$err"
 ln -s cluster "my cluster"
 expect 2 kvctl cluster start --nodes 7 --dir "my cluster"; has "after another size" "destroy --dir my\\ cluster'" "$err"
 expect 2 kvctl cluster kill 7 --dir cluster; has "after a wrong node" "status --dir cluster'" "$err"

@@ -296,9 +296,11 @@ static enum kvctl_exit compare(const struct kvctl_cluster *cluster)
                       (options->partitions == 0 || options->partitions == file->partitions) &&
                       (options->replicas == 0 || options->replicas == file->groups[0].count) &&
                       (options->name == NULL || strcmp(options->name, file->name) == 0);
-    if (same && (options->zones != NULL || options->delay != NULL)) {
-        kvctl_note(options, "note: %s holds a cluster already, so --zones and --delay are ignored",
-                   cluster->local.directory);
+    if (same && !kvctl_cluster_has_given_zones(cluster)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "cluster start: %s holds a cluster with other zones or delays; omit "
+                          "--zones and --delay to start it, or run 'kvctl cluster destroy%s' first",
+                          cluster->local.directory, kvctl_advise_dir(options->directory).text);
     }
     return same
                ? KVCTL_EXIT_OK

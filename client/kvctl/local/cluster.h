@@ -96,6 +96,9 @@ const char *kvctl_cluster_path(const struct kvctl_options *options);
  * Without --nodes, each zone gets a node. */
 enum kvctl_exit kvctl_cluster_choose_zones(struct kvctl_cluster *cluster);
 
+/* Return whether an existing cluster agrees with --zones and --delay, as far as they are given. */
+bool kvctl_cluster_has_given_zones(const struct kvctl_cluster *cluster);
+
 /* Store these delays, and give each node its share. NULL: those that are stored, if any. */
 #define KVCTL_DELAYS_NAME "delays"
 enum kvctl_exit kvctl_cluster_write_delays(const struct kvctl_cluster *cluster, const char *delays);

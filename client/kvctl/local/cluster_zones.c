@@ -139,6 +139,28 @@ enum kvctl_exit kvctl_cluster_choose_zones(struct kvctl_cluster *cluster)
     return check_delays(cluster);
 }
 
+bool kvctl_cluster_has_given_zones(const struct kvctl_cluster *cluster)
+{
+    const struct kvctl_options *options = cluster->options;
+    char zone[ITEM_BYTES];
+    uint32_t count = 0;
+    for (const char *rest = options->zones; take_item(&rest, zone); count++) {
+        if (count == cluster->file.node_count ||
+            strcmp(cluster->file.nodes[count].zone, zone) != 0) {
+            return false;
+        }
+    }
+    struct file_path path;
+    struct kv_buffer stored = {0};
+    const bool has =
+        options->delay == NULL ||
+        (file_path_join(&path, cluster->local.directory, KVCTL_DELAYS_NAME, NULL) == STATUS_OK &&
+         file_load(NULL, path.text, DELAYS_BYTES_MAX, &stored, NULL) == STATUS_OK &&
+         kv_slice_equal(kv_buffer_slice(&stored), kv_slice_of_text(options->delay)));
+    kv_buffer_close(&stored);
+    return has;
+}
+
 static void add_line(struct kv_buffer *text, const char *peer, uint64_t delay_us)
 {
     char line[sizeof "clients delay_us=18446744073709551615\n"];
