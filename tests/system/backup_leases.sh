@@ -59,7 +59,7 @@ start --nodes 1 --partitions 2
 expect 0 kvbench run -w put -n 240 --value-bytes 100000 --load-only --timeout 30s # beyond the read-ahead
 for _ in 2 3; do expect 0 kvctl cluster add-node --timeout 60s; done
 block moved
-expect 0 kvctl node even --timeout 60s
+expect 0 kvctl node even --replicas 1 --timeout 60s
 await 60 grep "group [12]: removed the replica" "$KV_CLUSTER/node-1/log"
 expect 0 kvctl backup check - <&"$pipe"
 expect 0 wait "$pid"

@@ -79,8 +79,9 @@ mkdir "$work/saved"
 expect 0 kvctl salvage "$work/saved/mon.kvb" "$KV_CLUSTER/node-1/data" </dev/null
 gzip -c "$work/saved/mon.kvb" >"$work/saved/tue.kvb.gz"
 expect 0 kvctl cluster destroy --yes
-expect 0 kvctl restore "$work/saved" --dir "$KV_CLUSTER" --nodes 1 --secure --timeout 60s
+expect 1 kvctl restore "$work/saved" --dir "$KV_CLUSTER" --nodes 1 --secure --timeout 60s
 has "the compressed backup" "tue.kvb.gz may be" "$err"
+expect 0 kvctl restore "$work/saved/mon.kvb" --dir "$KV_CLUSTER" --nodes 1 --secure --timeout 60s
 same "the changes" "$changes" "$(kvctl history app/a)"
 expect 0 kvctl undo app/a --yes
 same "the earlier value" 1 "$(kvctl get app/a)"
