@@ -10,6 +10,7 @@ state() { kvctl scan --prefix app/many/ --limit 100000 --timeout 60s "$@"; }
 
 make_clock
 LD_PRELOAD="$shim" ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" start --nodes 1 --partitions 2
+redis_port="$(sed -n 's/^redis .*://p' "$work/out")"
 expect 0 kvctl keep-history app/ --for 1w
 expect 0 kvctl keep-history log/ --for 1w
 
@@ -56,6 +57,29 @@ expect 0 kvctl mput app/ann 0 log/1 paid
 expect 4 kvctl undo app/ann --yes
 expect 0 kvctl undo --prefix app/ --since "$(last_change app/ann)" --yes --no-whole -o json
 has "a key of another history" '"cut":1' "$out"
+
+say "writes that only share a command are no transaction"
+# undo_shared PREFIX KIND: take back the last key whose change has the time of another's. A new
+# client's first writes come before it knows the feature level.
+undo_shared() {
+    local key
+    key="$(kvctl history --prefix "$1" | awk -F '\t' -v kind="$2" '$2 == kind && seen[$1]++ { key = $3 } END { print key }')"
+    [ -n "$key" ] || complain "no two writes of $1 share a command"
+    expect 0 kvctl undo "$key" --yes
+    has "the outcome" "undone: 1 of 1" "$out"
+}
+seq 3000 | jq -c '{op: "put", key: "log/piped\(.)", value: "1"}' >"$work/puts"
+expect 0 kvctl pipe --timeout 60s <"$work/puts"
+undo_shared log/piped put
+expect 0 kvctl delete --prefix log/piped
+undo_shared log/piped deleted
+printf 'SET log/set%s 1\r\n' {1..3000} >"$work/sets"
+expect 0 redis-cli -p "$redis_port" --pipe <"$work/sets"
+undo_shared log/set put
+printf '%s\r\n' 'SET log/c 1' 'MSET log/a 1 log/b 1' MULTI 'SET log/d 1' 'SET log/e 1' EXEC \
+    "EVAL \"redis.call('set', KEYS[1], 1) redis.call('set', 'log/g', 1)\" 1 log/f" 'SET log/h 1' >"$work/sets"
+expect 0 redis-cli -p "$redis_port" --pipe <"$work/sets"
+for key in a d f; do expect 4 kvctl undo "log/$key" --yes; done
 
 say "a past state of several windows has every key"
 seq 5000 | jq -c '{key: "app/many/\(.)", value: ("\(.)" + "x" * 600)}' >"$work/rows"

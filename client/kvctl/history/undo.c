@@ -313,9 +313,10 @@ static kv_status open_past(struct undo *undo, uint64_t at_us)
                                format_bytes(undo->range.to), at_us, &undo->snapshot);
 }
 
-static void note_last_cb(void *context, kv_slice key, kv_timestamp version)
+static void note_last_cb(void *context, kv_slice key, kv_timestamp version, bool is_single)
 {
     struct kvctl_selection *selection = context;
+    (void)is_single;
     (void)key;
     selection->until.last_us = MAX(selection->until.last_us, version.clock.value);
     selection->since.before_us = selection->until.last_us - 1;
@@ -335,9 +336,10 @@ static kv_status settle_times(struct undo *undo)
     return status == KV_INVALID ? KV_OK : status; /* --until may be in the future. */
 }
 
-static void note_database_cb(void *context, kv_slice stored, kv_timestamp version)
+static void note_database_cb(void *context, kv_slice stored, kv_timestamp version, bool is_single)
 {
     struct undo *undo = context;
+    (void)is_single;
     (void)version;
     if (redis_database_of(stored) < REDIS_DATABASES &&
         wire_range_has(undo->range, redis_user_key(stored))) {

@@ -50,11 +50,14 @@ static bool is_back(const struct undo_cuts *cuts, kv_slice key)
                    compare_numbers) != NULL;
 }
 
-static void collect_cb(void *context, kv_slice key, kv_timestamp version)
+static void collect_cb(void *context, kv_slice key, kv_timestamp version, bool is_single)
 {
     struct undo_cuts *cuts = context;
     struct kv_buffer *all = &cuts->transactions;
     const struct transaction next = {version.clock.value, version.group.value, false};
+    if (is_single) {
+        return;
+    }
     if (!is_back(cuts, key)) {
         cuts->has_other_keys = true;
     } else if (all->size == 0 ||
@@ -64,14 +67,15 @@ static void collect_cb(void *context, kv_slice key, kv_timestamp version)
 }
 
 /* Each partition adds its own entry for a transaction, but every search finds the same one. */
-static void check_cb(void *context, kv_slice key, kv_timestamp version)
+static void check_cb(void *context, kv_slice key, kv_timestamp version, bool is_single)
 {
     struct undo_cuts *cuts = context;
     const struct transaction sought = {version.clock.value, version.group.value, false};
     struct transaction *found =
         bsearch(&sought, cuts->transactions.data, cuts->transactions.size / sizeof sought,
                 sizeof sought, compare_transactions);
-    if (found == NULL || found->is_cut || undo_is_internal(key) || is_back(cuts, key)) {
+    if (is_single || found == NULL || found->is_cut || undo_is_internal(key) ||
+        is_back(cuts, key)) {
         return;
     }
     found->is_cut = true;

@@ -6,7 +6,7 @@
  *     (`cut` in the code) if it has changed a key that is back and one that is not. Two more passes
  *     over the history find those, in all kept prefixes that the user may read. A key that is back
  *     without a write counts, and so do transactions after `--until`, because money may have passed
- *     through that key.
+ *     through that key. Single writes [H18] are no transaction.
  *
  * The search holds 8 bytes for each key that is back, and 16 for each of their transactions.
  *

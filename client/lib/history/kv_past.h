@@ -92,8 +92,9 @@ kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t a
                           struct token *ret);
 
 /* Call `visit` for each change of the range that is still recorded, one partition after another.
- * Unless `past` is NULL, only the changes between its time and its snapshot count. */
-typedef void kv_history_visitor(void *context, kv_slice key, kv_timestamp version);
+ * Unless `past` is NULL, only the changes between its time and its snapshot count. A change that
+ * `is_single` is no part of a transaction, although others may have its version [H18]. */
+typedef void kv_history_visitor(void *context, kv_slice key, kv_timestamp version, bool is_single);
 kv_status kv_history_visit(kv_client *client, struct wire_range range, const struct kv_past *past,
                            kv_history_visitor *visit, void *context);
 

@@ -50,8 +50,9 @@ struct history_track {
 
 /* Zero is a partition without history. */
 struct kv_tracks {
-    uint32_t count;    /* No later slot is in use. */
-    uint64_t revision; /* These settings were ordered last. */
+    uint32_t count;        /* No later slot is in use. */
+    uint64_t revision;     /* These settings were ordered last. */
+    uint64_t singles_from; /* [H18] Single writes are marked from this position on; 0: never. */
     struct history_track tracks[HISTORY_TRACKS_MAX];
 
     /* The rest is not replicated. */

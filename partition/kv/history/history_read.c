@@ -154,7 +154,8 @@ static uint64_t seek(const struct kv_machine *machine, const struct history_trac
 
 /* Return the index at which the next answer goes on, or 0. */
 static uint64_t add_changes(struct history_walk *walk, struct wire_range range, uint64_t at_us,
-                            struct kv_buffer *ret_entries, struct wire_answer *ret)
+                            struct kv_buffer *ret_entries, struct kv_buffer *ret_singles,
+                            struct wire_answer *ret)
 {
     struct history_record record;
     uint64_t bytes = 0;
@@ -174,6 +175,7 @@ static uint64_t add_changes(struct history_walk *walk, struct wire_range range, 
         wire_pack_past_entry(
             ret_entries,
             &(struct wire_past_entry){record.version, record.old_version, record.old_life, hash});
+        wire_pack_bool(ret_singles, record.is_single);
         ret->rows[ret->row_count++] =
             (struct wire_row){.key = record.key, .value = record.old, .present = record.has_old};
     }
@@ -188,7 +190,7 @@ void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
     const struct history_track *track = history_find(&machine->history, range);
     struct wire_reader reader = wire_reader_of(machine->command.keys[2]);
     struct wire_past_question question;
-    struct kv_buffer entries = {0};
+    struct kv_buffer entries = {0}, singles = {0};
     wire_read_past_question(&reader, &question);
     struct wire_past_facts facts = {.revision = machine->history.revision,
                                     .since_us = track != NULL ? track->since_us : UINT64_MAX,
@@ -207,12 +209,14 @@ void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
         struct history_walk walk;
         history_walk_begin(machine, track, question.from,
                            (question.last - offset + 1) * WIRE_WATCH_WHOLE_PLACES, &walk);
-        facts.next = add_changes(&walk, range, question.at_us, &entries, ret);
+        facts.next = add_changes(&walk, range, question.at_us, &entries, &singles, ret);
     }
     struct kv_buffer *head = &machine->history.scratch;
     kv_buffer_clear(head);
     wire_pack_past_facts(head, &facts);
     kv_buffer_append(head, entries.data, entries.size);
+    kv_buffer_append(head, singles.data, singles.size);
     kv_buffer_close(&entries);
+    kv_buffer_close(&singles);
     ret->rows[0] = (struct wire_row){.value = kv_buffer_slice(head), .present = true};
 }

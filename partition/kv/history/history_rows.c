@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* history_rows: see the header. A record is this sequence of MessagePack values:
  *
- *   kind  serial - timestamp  key  life  old version  old life  has old  nil, or both values */
+ *   kind  serial - timestamp  key  life  old version  old life  has old  nil, or both values
+ *
+ * A single write [H18] then has a true. */
 #include "partition/kv/history/history_rows.h"
 
 #include <endian.h>
@@ -101,6 +103,7 @@ bool history_walk_next(struct history_walk *walk, struct history_record *ret)
         ret->value = wire_read_bytes(&reader, INLINE_BYTES_MAX);
         ret->old = wire_read_bytes(&reader, INLINE_BYTES_MAX);
     }
+    ret->is_single = wire_reader_rest(&reader) > 0 && wire_read_bool(&reader);
     for (uint32_t i = 0; ret->is_large && i < 2; i++) {
         if (!next_row(walk, &ret->parts[i])) {
             return false; /* The store is damaged, and says so. */
@@ -152,6 +155,9 @@ void history_put(struct kv_machine *machine, struct history_track *track,
     } else {
         wire_pack_bytes(bytes, record->value);
         wire_pack_bytes(bytes, record->old);
+    }
+    if (record->is_single) {
+        wire_pack_bool(bytes, true);
     }
     const kv_slice rows[] = {kv_buffer_slice(bytes), record->value, record->old};
     struct history_name room;
@@ -261,6 +267,16 @@ static struct wire_life life_of(const struct machine_context *context, const str
     return (struct wire_life){WIRE_LIFE_TTL, kv_unix_ms(context->timestamp) + left_us / 1000};
 }
 
+/* [H18] */
+static bool is_single(const struct kv_machine *machine)
+{
+    const struct wire_command *command = &machine->command;
+    const uint64_t from = machine->history.singles_from;
+    return from != 0 && machine->context.own_position >= from &&
+           (command->form == WIRE_BUNDLE_PUTS || command->form == WIRE_TXN_UNRELATED ||
+            command->op == WIRE_OP_DELETE);
+}
+
 void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *old,
                     const kv_slice *value, const struct kv_bond *bond)
 {
@@ -296,6 +312,7 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
                                              .life = life_of(context, bond),
                                              .old_life = life_of(context, &old->bond),
                                              .has_old = has_old,
+                                             .is_single = is_single(machine),
                                              .key = key,
                                              .value = value != NULL ? *value : (kv_slice){0},
                                              .old = has_old ? old->value : (kv_slice){0}});

@@ -11,8 +11,12 @@
  * H1  A change is one record, named by its track and its watch index. It has the kind, key,
  *     timestamp and serial, and the new and old values with their expiry. Large values get rows of
  *     their own. A range delete records each key.
+ * H18 A record is *single* if its command only carries writes of one key each: a bundle of puts, a
+ *     gateway's batch of such writes, or a DELETE. Replicas may execute a command at different
+ *     feature levels, so the marks begin at a position. The leader orders KEEP_HISTORY to set it.
  *
- * Tests. tests/sim/history/historian.c */
+ * Tests. tests/sim/history/historian.c; tests/unit/kv/test_history.c and
+ * tests/system/undo_safety.sh for H18 */
 #ifndef PARTITION_KV_HISTORY_HISTORY_ROWS_H
 #define PARTITION_KV_HISTORY_HISTORY_ROWS_H
 
@@ -34,7 +38,8 @@ struct history_record {
     unsigned kind;
     kv_timestamp version, old_version;
     struct wire_life life, old_life;
-    bool has_old; /* false: the old value was left out [H8] */
+    bool has_old;   /* false: the old value was left out [H8] */
+    bool is_single; /* [H18] */
     kv_slice key, value, old;
     uint64_t bytes; /* the size of all its rows */
     bool is_large;  /* The values are in `parts` until history_read_values. */

@@ -29,6 +29,10 @@
 /* A leader checks its tracks this often, and then also repeats an errand that has not arrived. */
 #define DRIVE_US 250000
 
+/* [H18] A saved count of tracks has this bit if `singles_from` follows it. */
+#define SAVED_SINGLES 0x40U
+_Static_assert(HISTORY_TRACKS_MAX < SAVED_SINGLES, "no count has that bit");
+
 /* A trim makes room for this part of a limit, so that trims are few. */
 #define SLACK_PARTS 64
 
@@ -99,6 +103,13 @@ static bool must_stop(const struct history_track *track, const struct wire_histo
     return stops;
 }
 
+/* [H18] */
+static bool can_begin_singles(const struct kv_machine *machine)
+{
+    return machine->history.singles_from == 0 && machine->history.count > 0 &&
+           machine->context.level >= WIRE_LEVEL_SINGLE_WRITES;
+}
+
 /* ---- At delivery ---- */
 
 /* [H5] A partition has no keys before its birth, so a track that begins by then misses nothing. */
@@ -132,6 +143,9 @@ static void follow(struct kv_machine *machine, const struct wire_histories *want
         track->setting.age_ms = wanted->of[i].age_ms;
         track->setting.bytes_max = wanted->of[i].bytes_max;
         history->count = MAX(history->count, (uint32_t)(track - history->tracks) + 1);
+    }
+    if (can_begin_singles(machine)) {
+        history->singles_from = context->own_position + 1;
     }
 }
 
@@ -192,12 +206,13 @@ void history_execute(struct kv_machine *machine)
 /* ---- The leader ---- */
 
 /* [H5, H7] The map comes by gossip, so a new leader's copy may be older than what was ordered. */
-static bool plan_settings(struct kv_tracks *history, struct wire_histories wanted)
+static bool plan_settings(struct kv_machine *machine, struct wire_histories wanted)
 {
+    struct kv_tracks *history = &machine->history;
     if (wanted.revision == 0 || wanted.revision < history->revision) {
         return false;
     }
-    bool differs = wanted.revision != history->revision;
+    bool differs = wanted.revision != history->revision || can_begin_singles(machine);
     wanted.count = history->lacks_space ? 0 : wanted.count;
     for (uint32_t slot = 0; slot < history->count; slot++) {
         const struct history_track *track = &history->tracks[slot];
@@ -264,7 +279,7 @@ static bool plan_errand(struct kv_machine *machine, const struct wire_directory 
     struct kv_tracks *history = &machine->history;
     struct wire_command *command = &machine->dispatch;
     kv_buffer_clear(&history->scratch);
-    const bool sets = plan_settings(history, directory->wanted.histories);
+    const bool sets = plan_settings(machine, directory->wanted.histories);
     bool is_planned = sets;
     for (uint32_t i = 0; i < history->count && !is_planned; i++) {
         history->trimmed = (history->trimmed + 1) % history->count;
@@ -362,7 +377,10 @@ void history_save(const struct kv_tracks *history, struct kv_buffer *ret)
         return;
     }
     wire_pack_uint(ret, history->revision);
-    wire_pack_uint(ret, history->count);
+    wire_pack_uint(ret, history->count | (history->singles_from != 0 ? SAVED_SINGLES : 0));
+    if (history->singles_from != 0) {
+        wire_pack_uint(ret, history->singles_from);
+    }
     for (uint32_t slot = 0; slot < history->count; slot++) {
         const struct history_track *track = &history->tracks[slot];
         wire_pack_history(ret, &track->setting);
@@ -377,7 +395,10 @@ bool history_load(struct kv_tracks *history, struct kv_le_reader *reader)
 {
     struct wire_reader packed = wire_reader_of(reader->rest);
     history->revision = wire_read_u64(&packed);
-    history->count = (uint32_t)wire_read_uint(&packed, (uint64_t)HISTORY_TRACKS_MAX);
+    const uint32_t count = (uint32_t)wire_read_uint(&packed, SAVED_SINGLES | HISTORY_TRACKS_MAX);
+    wire_reader_require(&packed, (count & ~SAVED_SINGLES) <= HISTORY_TRACKS_MAX);
+    history->singles_from = (count & SAVED_SINGLES) != 0 ? wire_read_u64(&packed) : 0;
+    history->count = packed.status == STATUS_OK ? count & ~SAVED_SINGLES : 0;
     for (uint32_t slot = 0; slot < history->count; slot++) {
         struct history_track *track = &history->tracks[slot];
         wire_read_history(&packed, &track->setting);

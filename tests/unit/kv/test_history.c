@@ -54,4 +54,31 @@ CASE(nothing_is_ordered_for_a_history_that_has_been_removed)
     fixture_destroy(&fixture);
 }
 
+CASE(a_history_begins_to_mark_single_writes_once_at_their_level)
+{
+    const kv_group_id group = {1};
+    (void)state;
+    fixture = fixture_new_with(group, kv_machine_new(group, 1), 0);
+    struct kv_machine *machine = fixture->machine.state;
+    map.wanted.histories = (struct wire_histories){
+        .revision = 1,
+        .count = 1,
+        .of = {{.prefix = {1, "a"}, .id = 1, .age_ms = 1000, .bytes_max = 1000}}};
+    machine->context.level = WIRE_LEVEL_SINGLE_WRITES - 1;
+    assert_int_equal(drive(), 1);
+    assert_int_equal(machine->history.singles_from, 0);
+    machine->context.level = WIRE_LEVEL_SINGLE_WRITES;
+    machine->context.own_position = 7;
+    assert_int_equal(drive(), 1);
+
+    struct kv_buffer saved = {0};
+    struct kv_tracks loaded = {0};
+    history_save(&machine->history, &saved);
+    assert_true(history_load(&loaded, &(struct kv_le_reader){.rest = kv_buffer_slice(&saved)}));
+    assert_int_equal(loaded.singles_from, 8);
+    assert_int_equal(loaded.count, 1);
+    kv_buffer_close(&saved);
+    fixture_destroy(&fixture);
+}
+
 CASES_MAIN(NULL, NULL)
