@@ -11,7 +11,7 @@
 #include "multicast/bft/core/bft_list.h"
 
 /* Two for each place. */
-#define SERVICE_ADDRESSES_MAX 32
+#define SERVICE_ADDRESSES_MAX   32
 
 #define SERVICE_CLIENT_KEY_FILE "client.key"
 

@@ -38,11 +38,11 @@ struct mirror {
     uint64_t frozen_us;      /* when the target was last seen to be frozen */
     struct kv_buffer spared; /* [MI11] a hash of each leased key that a restore has skipped */
 
-    uint64_t compare_at_us;      /* [MI10] when the settings are compared next */
-    uint32_t differences;        /* at the last comparison */
+    uint64_t compare_at_us; /* [MI10] when the settings are compared next */
+    uint32_t differences;   /* at the last comparison */
     /* [MI14] Each of these is reported once. */
     bool has_withheld_passwords, has_withheld_users, has_copied_users;
-    uint64_t revoke_at_us;       /* [MI12] when revocations are repeated next */
+    uint64_t revoke_at_us; /* [MI12] when revocations are repeated next */
 
     uint16_t numbers[WIRE_USER_NUMBERS]; /* [MI15] the target's by the source's; 0: unknown */
 

@@ -56,7 +56,7 @@ struct kv_tracks {
     struct history_track tracks[HISTORY_TRACKS_MAX];
 
     /* The rest is not replicated. */
-    uint32_t place; /* The machine counts all changes of the command that executes. */
+    uint32_t place;    /* The machine counts all changes of the command that executes. */
     uint32_t receipts; /* Recorded receipts of calls are counted apart. */
     kv_instant drive_at;
     uint32_t trimmed; /* the slot that the leader has checked last */
