@@ -60,6 +60,7 @@ expect 0 old kvctl cluster kill 1 2 3 gate
 [ "$failures" = 0 ] || done_
 
 say "this version opens the store"
+export KVGATE_OPTIONS=--anonymous=admin # Users have passwords, but not all clients log in.
 start --kvd "$KV_BIN/kvd"
 await 30 status_is '.level >= 13'
 expect 4 kvctl put locked 1 --no-wait
@@ -78,6 +79,9 @@ say "it restores the chain, and keeps it for the id that it has"
 expect 0 kvctl cluster destroy -q
 KV_CLUSTER="$work/restored"
 expect 0 kvctl restore "$work/series" --nodes 1 --timeout 60s
+has "an old backup with users" "that of a secured cluster" "$err"
+expect 0 kvctl cluster destroy -q
+expect 0 kvctl restore "$work/series" --nodes 1 --timeout 60s --no-secure
 has "an increment" incr.kvb "$err"
 install -D -t "$KV_CLUSTER/procedures" "$work/examples.so"
 expect 0 kvctl procedures use examples

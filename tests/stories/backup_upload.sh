@@ -85,11 +85,14 @@ say "the timer's user can read what a first run by root has left for good"
 expect 0 sh -c 'umask 077 && kvctl backup --keep 1 private --upload true'
 same "the modes" "644 755" "$(stat -c %a private/.uploaded private/.uploaded-1 | xargs)"
 
-say "an upload with a key is preceded by a warning of each file without one"
+say "a series with a key is not uploaded beside a file without one"
 expect 0 kvctl keygen backup backup.key
 expect 0 kvctl backup --keep 9 fixed --backup-key backup.key
+expect 1 kvctl backup --keep 9 fixed --backup-key backup.key --upload 'echo copying'
+same "the messages" "$(echo fixed/000004*) is not encrypted" "$(grep -oE '\S+ is not encrypted|copying' <<<"$err" | xargs)"
+rm fixed/000004*
 expect 0 kvctl backup --keep 9 fixed --backup-key backup.key --upload 'echo copying'
-same "the messages" "$(echo fixed/000004*) is not encrypted copying" "$(grep -oE '\S+ is not encrypted|copying' <<<"$err" | xargs)"
+has "the upload" copying "$err"
 recorded="$(last)"
 
 say "the command's processes end with kvctl, and hold the directory's lock until then"
@@ -111,8 +114,10 @@ say "slips"
 expect 2 kvctl backup single.kvb --upload true
 has "the error" "requires a series" "$err"
 expect 2 kvctl backup --keep 5 backups --upload ''
-expect 0 kvctl backup --keep 3 s3:backups
-has "the warning" "--upload" "$err"
+expect 2 kvctl backup --keep 3 s3:backups
+has "the remedy" "--upload" "$err"
+expect 2 kvctl backup check
+expect 0 test ! -e s3:backups -a ! -e check
 for name in ./s3:file 2027-01-01T12:00:00.kvb; do
     expect 0 kvctl backup "$name" -q
     same "the warnings" "" "$err"

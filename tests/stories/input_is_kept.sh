@@ -87,7 +87,7 @@ printf '%b' 'service: vault\nkind: crash\nfaults: 1\nplaces:\n' >"$work/service.
 for i in 1 2 3; do
     printf '  - {name: p%s, address: 127.0.0.%s, run: env A=a\xc2\xa0b}\n' "$i" "$i"
 done >>"$work/service.yaml"
-expect 0 kvctl service plan "$work/service.yaml"
+expect 2 kvctl service plan "$work/service.yaml"
 has "a service" "service.yaml:5: this line has a no-break" "$err"
 
 say "with the cluster down, every line is counted"

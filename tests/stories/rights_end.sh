@@ -81,6 +81,11 @@ expect 0 copy kvctl restore "$work/saved.kvb" --nodes 1 --timeout 60s
 has "the way back" "--no-secure" "$err"
 expect 0 copy kvctl user list --timeout 60s
 expect 0 grep -x 'security: keys' "$work/restored/cluster.yaml"
+expect 0 copy kvctl user remove admin
+expect 0 copy kvctl backup "$work/other-admins.kvb" --identity "$work/restored/keys/node-1.pem"
+expect 0 copy kvctl cluster destroy
+expect 0 copy kvctl restore "$work/other-admins.kvb" --nodes 1 --timeout 60s
+expect 0 copy kvctl user list --timeout 60s
 grep -v '^security:' "$work/restored/cluster.yaml" >"$work/open.yaml"
 expect 0 copy kvctl cluster destroy
 expect 0 copy kvctl restore "$work/saved.kvb" --nodes 1 --timeout 60s --no-secure

@@ -316,15 +316,15 @@ class Refusals(Case):
     def test_only_admins_mirror_and_different_users_get_a_warning(self) -> None:
         source, target = self.pair(options="--secure")
         source("put key 1")
-        self.assertNotIn("users", self.exits(0, target, f"mirror {source} --once"))
+        self.assertNotIn("different users", self.exits(0, target, f"mirror {source} --once"))
         for cluster, role in (source, "reader"), (target, "writer"):
             cluster(f"user add ann --role {role}")
             cluster("keygen user ann")
         self.exits(7, target, f"mirror {source} --once --source-identity {source}/keys/user-ann.pem", "admin")
         self.exits(7, target, f"mirror {source} --once --identity {target}/keys/user-admin.pem", "--source-identity")
         self.exits(7, target, f"promote --identity {target}/keys/user-ann.pem")
-        self.exits(0, target, f"mirror {source} --once --identity {target}/keys/user-admin.pem --source-identity {source}/keys/user-admin.pem",
-                   "different users")
+        self.exits(0, target, f"mirror {source} --once --identity {target}/keys/user-admin.pem --source-identity {source}/keys/user-admin.pem"
+                   " --no-copy-users", "different users")
         self.assertEqual((target.state(), target("get key")), ("whole", "1"))
 
 

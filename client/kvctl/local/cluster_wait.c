@@ -266,6 +266,31 @@ static bool is_ready(struct kvctl_cluster *cluster, kv_client *client, uint32_t 
     return ready;
 }
 
+static void find_admin(void *found, const kv_user *user)
+{
+    *(bool *)found = *(bool *)found || strcmp(user->name, "admin") == 0;
+}
+
+/* kvctl and the gateway of a local cluster are the user "admin", which a backup may lack. A node is
+ * admitted whatever the users are. Return whether that user has been added. */
+static bool add_admin(const struct kvctl_cluster *cluster, const struct kvctl_target *target)
+{
+    struct file_path identity = {""};
+    kv_client *client = NULL;
+    bool found = false;
+    (void)file_path_join(&identity, cluster->local.directory, "keys/node-1.pem", NULL);
+    const kv_client_options options = {.struct_size = sizeof options, .identity = identity.text};
+    const bool is_added =
+        kv_client_open(target->endpoints.list, &options, &client) == KV_OK &&
+        kv_user_list(client, find_admin, &found) == KV_OK && !found &&
+        kv_user_set(client, &(kv_user){.name = "admin", .role = "admin"}, NULL) == KV_OK;
+    kv_client_close(&client);
+    if (is_added) {
+        kvctl_note(cluster->options, "note: the backup has no user 'admin', so this copy gets one");
+    }
+    return is_added;
+}
+
 enum kvctl_wait kvctl_cluster_wait(struct kvctl_cluster *cluster, uint32_t node,
                                    uint64_t timeout_ms, uint32_t *ret_place)
 {
@@ -295,6 +320,13 @@ enum kvctl_wait kvctl_cluster_wait(struct kvctl_cluster *cluster, uint32_t node,
         if (is_ready(cluster, client, node, kv_now_us() < settle_us)) {
             wait = KVCTL_WAIT_READY;
             break;
+        }
+        if (cluster->backup != NULL && kv_client_is_turned_away(client) &&
+            add_admin(cluster, &target)) {
+            kv_client_close(&client);
+            if (kvctl_connect(cluster->options, &target, &client) != KVCTL_EXIT_OK) {
+                break;
+            }
         }
         kvctl_pause(ASK_PAUSE_MS);
         wait = kvctl_interrupted() ? KVCTL_WAIT_INTERRUPTED : KVCTL_WAIT_TIMEOUT;

@@ -12,6 +12,8 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "multicast/base/little_endian.h"
+#include "multicast/wire/users.h"
 #include "partition/backup/backup_file.h"
 #include "multicast/base/bytes.h"
 #include "tests/unit/file/fail_each.h"
@@ -222,12 +224,62 @@ static void any_call_that_fails_leaves_a_whole_file(void **state)
     assert_int_equal(check(fixture->path, &head, parts), STATUS_OK);
 }
 
+/* Make the oracle's image one blob, which has this table of users after other bytes. */
+static void put_users(struct fixture *fixture, const struct wire_users *users)
+{
+    struct kv_buffer image = {0};
+    kv_buffer_append(&image, "--magic-\0\0\1\0\0\0\0\0\1e", 18);
+    kv_le_write_u64(&image, 250);
+    kv_buffer_append(&image, "U\7\0\0\0 other bytes U", 19);
+    kv_le_write_u32(&image, (uint32_t)users->bytes.size);
+    kv_buffer_append(&image, users->bytes.data, users->bytes.size);
+    memcpy(fixture->image, image.data, image.size);
+    kv_buffer_close(&image);
+}
+
+static void change_user(struct wire_users *users, enum wire_user_change kind,
+                        enum wire_user_role role)
+{
+    struct kv_buffer change = {0};
+    wire_user_change_encode(
+        kind, &(struct wire_user){.name = kv_slice_of_text("ann"), .role = role}, &change);
+    assert_int_equal(wire_users_change(users, kv_buffer_slice(&change)), STATUS_OK);
+    kv_buffer_close(&change);
+}
+
+static bool is_secured(struct fixture *fixture, enum backup_security security)
+{
+    struct backup_head head;
+    struct backup_part parts[KV_GROUPS_MAX];
+    fixture->head.security = security;
+    (void)unlink(fixture->path);
+    write_file(fixture);
+    assert_int_equal(check(fixture->path, &head, parts), STATUS_OK);
+    assert_string_equal(head.cluster, "demo");
+    return backup_file_is_secured(fixture->path, /* key */ NULL);
+}
+
+static void users_count_as_security_only_if_that_is_not_recorded(void **state)
+{
+    struct wire_users users = {0};
+    change_user(&users, WIRE_USER_SET, WIRE_USER_READER);
+    put_users(*state, &users);
+    assert_true(is_secured(*state, BACKUP_UNRECORDED));
+    assert_false(is_secured(*state, BACKUP_OPEN));
+    change_user(&users, WIRE_USER_REMOVE, WIRE_USER_NONE);
+    put_users(*state, &users);
+    assert_false(is_secured(*state, BACKUP_UNRECORDED));
+    assert_true(is_secured(*state, BACKUP_SECURED));
+    wire_users_close(&users);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(what_is_written_is_found_where_the_parts_say),
         TEST(a_file_that_was_cut_off_anywhere_is_refused),
+        TEST(users_count_as_security_only_if_that_is_not_recorded),
         TEST(a_flipped_bit_anywhere_is_found),
         TEST(an_image_that_is_not_what_was_announced_ends_it),
         TEST(any_call_that_fails_leaves_a_whole_file),

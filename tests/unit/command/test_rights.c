@@ -184,6 +184,18 @@ CASE(a_range_must_lie_within_one_prefix)
     assert_true(may_use(&user, WIRE_OP_TXN, inside, WIRE_RANGE_DELETE_ELSE));
 }
 
+CASE(only_an_admin_lists_the_receipts_of_calls)
+{
+    wire_command_begin(&command, WIRE_OP_SCAN);
+    command.key_count = 2;
+    command.keys[0] = kv_slice_of_text("{");
+    command.keys[1] = kv_slice_of_text("|");
+    command.number = WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE | WIRE_SCAN_RECEIPTS;
+    assert_non_null(
+        wire_command_forbidden(&command, &(struct wire_user){.role = WIRE_USER_WRITER}));
+    assert_null(wire_command_forbidden(&command, &(struct wire_user){.role = WIRE_USER_ADMIN}));
+}
+
 CASE(the_page_says_who_may_do_what)
 {
     static char page[64 * 1024];
