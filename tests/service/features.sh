@@ -126,7 +126,9 @@ describe "$kind" $count
 sed "s/^key: .*/key: $(kvctl service keygen other.key)/" old.kvs >other.kvs
 expect 4 service deploy --from vault.kvb --cluster other.kvs
 expect 1 service deploy --from damaged.kvb --cluster old.kvs
-deploy --from vault.kvb --cluster old.kvs
+expect 4 service deploy --from vault.kvb --cluster old.kvs
+has "what would be lost" "the old service had procedures" "$err"
+deploy --from vault.kvb --cluster old.kvs --anyway
 expect 0 cmp rows <(ask scan --encoding base64)
 expect 0 test "$(ask ttl timed -o json | jq '.. | .ttl_ms? // empty')" -gt 3000000
 expect 1 cmp vault.pem before.pem

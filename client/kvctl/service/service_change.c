@@ -363,11 +363,11 @@ static bool open_backup(struct service *service, const char *path, struct servic
         return service_fail(service, KVCTL_EXIT_CONDITION, "%s is not signed by the service of %s",
                             path, trusted);
     }
-    if (ret->image.module_count > 0 && service->procedures.text[0] == '\0') {
-        return service_fail(
-            service, KVCTL_EXIT_CONDITION,
-            "the old service had procedures, which a backup does not hold; add 'procedures:' to "
-            "the file, with an empty directory to do without them");
+    if (ret->image.module_count > 0 && service->procedures.text[0] == '\0' &&
+        !kvctl_given(service->options, KVCTL_OPTION_ANYWAY)) {
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "the old service had procedures, which a backup does not hold; add "
+                            "'procedures:' to the file, or use --anyway");
     }
     return true;
 }
