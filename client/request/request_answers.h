@@ -2,7 +2,7 @@
 /* request_answers: drops the answers that receipts keep, as the last step of erasing a tenant.
  * [call-receipts.md]
  *
- * RC6 Every receipt loses its answer, because none says whose keys that shows: a write's receipt
+ * RC7 Every receipt loses its answer, because none says whose keys that shows: a write's receipt
  *     names no key, and a call may have borrowed any. The rest of it stays, with its expiry. So a
  *     repeat runs nothing, and is answered as if its answer had been too large to keep.
  *     The partitions then drop the results that they have recorded for sessions [sessions.md, X20].
