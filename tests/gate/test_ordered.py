@@ -133,7 +133,8 @@ class Ordered(WebCase):
             self.assertIn(cause, json.dumps(self.expect(400, "GET", "/v1/watch?" + query)))
         code, text = refusal("watch", "a", "--ordered", "--from", token.split("-")[0] + f"-1:{2**40},2:1,3:1")
         self.assertEqual((code, "list the keys again" in text), (8, True))
-        self.assertEqual(refusal("watch", "keep-previous", "--timeout=200ms")[0], 5)  # It is still a prefix.
+        self.assertEqual(refusal("watch", "keep-previous")[0], 2)
+        self.assertEqual(refusal("watch", "keep-previous", "--literal", "--timeout=200ms")[0], 5)  # It is still a prefix.
         self.assertEqual(refusal("watch", "a", "b")[0], 2)
         self.assertEqual(refusal("watch", "keep-previous", "x" * 129)[0], 8)
 

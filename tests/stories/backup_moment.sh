@@ -20,7 +20,7 @@ increment() {
     coproc kvctl pipe --timeout 60s
     for key in "${later[@]}"; do
         [ ! -e "$work/stop" ] || break
-        echo '{"op":"incr","key":"first","number":1}' >&"${COPROC[1]}"
+        echo '{"op":"incr","key":"first","by":1}' >&"${COPROC[1]}"
         read -r answer <&"${COPROC[0]}"
         [[ $answer != *'"ok"'* ]] || echo "{\"op\":\"put\",\"key\":\"$key\",\"value\":\"\"}"
         read -r -t 0.01 <&"${COPROC[0]}" # at most a hundred a second

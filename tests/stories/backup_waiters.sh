@@ -30,7 +30,7 @@ for reader in "${readers[@]}"; do
 done
 
 say "writers of several kinds go on waiting, and each write executes once"
-for command in "$both" '{"op":"incr","key":"count","number":1}' '{"op":"delete","key":"gone"}' '{"op":"move","keys":["moved"],"to":2}'; do
+for command in "$both" '{"op":"incr","key":"count","by":1}' '{"op":"delete","key":"gone"}' '{"op":"move","keys":["moved"],"to":2}'; do
     queue "$command"
 done
 for reader in "${readers[@]}"; do

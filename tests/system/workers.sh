@@ -26,7 +26,7 @@ expect 2 workers 65
 expect 2 workers 1 nobody
 
 say "while commands go on"
-for i in $(seq 1 30); do echo "{\"op\":\"incr\",\"key\":\"n$((i % 5))\",\"number\":1}"; done >"$work/commands"
+for i in $(seq 1 30); do echo "{\"op\":\"incr\",\"key\":\"n$((i % 5))\",\"by\":1}"; done >"$work/commands"
 for workers in 1 8 64 0 auto; do
     kvctl pipe <"$work/commands" >"$work/answers" 2>&1 &
     pipe=$!

@@ -47,6 +47,17 @@ static void search_all(kv_client *client, kv_slice prefix, struct search ret[RED
     }
 }
 
+static enum kvctl_exit fail_search(const struct kvctl_options *options, const kv_client *client,
+                                   kv_status status)
+{
+    const enum kvctl_exit code = kvctl_fail_status(options, client, status, options->arguments[0]);
+    kvctl_note(options,
+               "%s: nothing was changed, because Redis databases 1 to 15 could not be searched for "
+               "the prefix; add --skip-databases to leave them out",
+               options->arguments[0]);
+    return code;
+}
+
 enum kvctl_exit kvctl_check_databases(const struct kvctl_options *options, kv_client *client,
                                       kv_slice prefix, const char *advice, uint32_t *databases)
 {
@@ -61,11 +72,7 @@ enum kvctl_exit kvctl_check_databases(const struct kvctl_options *options, kv_cl
     for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
         const kv_status status = searches[database].status;
         if (status != KV_OK && status != KV_NOT_FOUND && status != KV_REFUSED) {
-            return kvctl_fail(
-                options, format_exit_of(status, /* is_write */ false),
-                "%s: Redis databases 1 to 15 could not be searched for the prefix, so nothing was "
-                "changed: %s; see 'kvctl status', or add --skip-databases",
-                options->arguments[0], kv_status_text(status));
+            return fail_search(options, client, status);
         }
         *databases |= status == KV_OK ? 1U << database : 0;
         if ((*databases >> database & 1) != 0) {
