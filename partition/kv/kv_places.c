@@ -208,7 +208,7 @@ __attribute__((noinline)) static void note_receipt(struct kv_machine *machine, k
                                                    const struct kv_bond *bond)
 {
     struct kv_tracks *history = &machine->history;
-    if (machine->context.level < WIRE_LEVEL_LISTED_RECEIPTS ||
+    if (!history_has_marks(history, machine->context.own_position) ||
         machine->command.op == WIRE_OP_EXPIRE || !history_covers(machine, key)) {
         return;
     }

@@ -50,9 +50,9 @@ struct history_track {
 
 /* Zero is a partition without history. */
 struct kv_tracks {
-    uint32_t count;        /* No later slot is in use. */
-    uint64_t revision;     /* These settings were ordered last. */
-    uint64_t singles_from; /* [H18] Single writes are marked from this position on; 0: never. */
+    uint32_t count;      /* No later slot is in use. */
+    uint64_t revision;   /* These settings were ordered last. */
+    uint64_t marks_from; /* [H18] See history_has_marks; 0: never. */
     struct history_track tracks[HISTORY_TRACKS_MAX];
 
     /* The rest is not replicated. */
@@ -67,6 +67,13 @@ struct kv_tracks {
 struct kv_machine;
 struct kv_state;
 struct kv_bond;
+
+/* [H18] Return whether the command at this position has its single writes marked, and its receipts
+ * recorded. The level cannot decide that, because replicas execute a command at different times. */
+static inline bool history_has_marks(const struct kv_tracks *history, uint64_t position)
+{
+    return history->marks_from != 0 && position >= history->marks_from;
+}
 
 /* ---- history_tracks.c ---- */
 

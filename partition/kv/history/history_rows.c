@@ -271,8 +271,7 @@ static struct wire_life life_of(const struct machine_context *context, const str
 static bool is_single(const struct kv_machine *machine)
 {
     const struct wire_command *command = &machine->command;
-    const uint64_t from = machine->history.singles_from;
-    return from != 0 && machine->context.own_position >= from &&
+    return history_has_marks(&machine->history, machine->context.own_position) &&
            (command->form == WIRE_BUNDLE_PUTS || command->form == WIRE_TXN_UNRELATED ||
             command->op == WIRE_OP_DELETE);
 }

@@ -29,7 +29,7 @@
 /* A leader checks its tracks this often, and then also repeats an errand that has not arrived. */
 #define DRIVE_US 250000
 
-/* [H18] A saved count of tracks has this bit if `singles_from` follows it. */
+/* [H18] A saved count of tracks has this bit if `marks_from` follows it. */
 #define SAVED_SINGLES 0x40U
 _Static_assert(HISTORY_TRACKS_MAX < SAVED_SINGLES, "no count has that bit");
 
@@ -106,7 +106,7 @@ static bool must_stop(const struct history_track *track, const struct wire_histo
 /* [H18] */
 static bool can_begin_singles(const struct kv_machine *machine)
 {
-    return machine->history.singles_from == 0 && machine->history.count > 0 &&
+    return machine->history.marks_from == 0 && machine->history.count > 0 &&
            machine->context.level >= WIRE_LEVEL_SINGLE_WRITES;
 }
 
@@ -145,7 +145,7 @@ static void follow(struct kv_machine *machine, const struct wire_histories *want
         history->count = MAX(history->count, (uint32_t)(track - history->tracks) + 1);
     }
     if (can_begin_singles(machine)) {
-        history->singles_from = context->own_position + 1;
+        history->marks_from = context->own_position + 1;
     }
 }
 
@@ -377,9 +377,9 @@ void history_save(const struct kv_tracks *history, struct kv_buffer *ret)
         return;
     }
     wire_pack_uint(ret, history->revision);
-    wire_pack_uint(ret, history->count | (history->singles_from != 0 ? SAVED_SINGLES : 0));
-    if (history->singles_from != 0) {
-        wire_pack_uint(ret, history->singles_from);
+    wire_pack_uint(ret, history->count | (history->marks_from != 0 ? SAVED_SINGLES : 0));
+    if (history->marks_from != 0) {
+        wire_pack_uint(ret, history->marks_from);
     }
     for (uint32_t slot = 0; slot < history->count; slot++) {
         const struct history_track *track = &history->tracks[slot];
@@ -397,7 +397,7 @@ bool history_load(struct kv_tracks *history, struct kv_le_reader *reader)
     history->revision = wire_read_u64(&packed);
     const uint32_t count = (uint32_t)wire_read_uint(&packed, SAVED_SINGLES | HISTORY_TRACKS_MAX);
     wire_reader_require(&packed, (count & ~SAVED_SINGLES) <= HISTORY_TRACKS_MAX);
-    history->singles_from = (count & SAVED_SINGLES) != 0 ? wire_read_u64(&packed) : 0;
+    history->marks_from = (count & SAVED_SINGLES) != 0 ? wire_read_u64(&packed) : 0;
     history->count = packed.status == STATUS_OK ? count & ~SAVED_SINGLES : 0;
     for (uint32_t slot = 0; slot < history->count; slot++) {
         struct history_track *track = &history->tracks[slot];

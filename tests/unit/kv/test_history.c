@@ -66,7 +66,7 @@ CASE(a_history_begins_to_mark_single_writes_once_at_their_level)
         .of = {{.prefix = {1, "a"}, .id = 1, .age_ms = 1000, .bytes_max = 1000}}};
     machine->context.level = WIRE_LEVEL_SINGLE_WRITES - 1;
     assert_int_equal(drive(), 1);
-    assert_int_equal(machine->history.singles_from, 0);
+    assert_int_equal(machine->history.marks_from, 0);
     machine->context.level = WIRE_LEVEL_SINGLE_WRITES;
     machine->context.own_position = 7;
     assert_int_equal(drive(), 1);
@@ -75,7 +75,7 @@ CASE(a_history_begins_to_mark_single_writes_once_at_their_level)
     struct kv_tracks loaded = {0};
     history_save(&machine->history, &saved);
     assert_true(history_load(&loaded, &(struct kv_le_reader){.rest = kv_buffer_slice(&saved)}));
-    assert_int_equal(loaded.singles_from, 8);
+    assert_int_equal(loaded.marks_from, 8);
     assert_int_equal(loaded.count, 1);
     kv_buffer_close(&saved);
     fixture_destroy(&fixture);
