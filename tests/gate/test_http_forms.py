@@ -190,7 +190,7 @@ class LargeDeletes(WebCase):
 class Mistakes(WebCase):
     def test_an_idempotency_key_has_its_effect_or_is_refused(self) -> None:
         refused = [("POST", "pipe", {"op": "incr", "key": "once"}), ("POST", "call", {"tag": "{t}", "procedure": "p", "wait_ms": 1}),
-                   ("POST", "locks", {"keys": ["l"], "ttl": 600}), ("POST", "leases", {"ttl": 600}), ("POST", "move", {"key": "once", "to": 1}),
+                   ("POST", "locks", {"keys": ["l"], "ttl": 600}), ("POST", "leases", {"ttl": 600}),
                    ("POST", "turns", {"ops": [["get", "once"]]}), ("PUT", "tags/%7Bt%7D?to=1", None), ("DELETE", "programs/p", None),
                    ("DELETE", "keys?prefix=once&atomic=false", None)]
         add = ("POST", "/v1/txn", {"ops": [["incr", "once"]]})

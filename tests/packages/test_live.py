@@ -3,6 +3,7 @@ import concurrent.futures
 import json
 import os
 import pathlib
+import subprocess
 import tempfile
 import unittest.mock
 
@@ -10,7 +11,7 @@ from harness import ROOT, drivers_of_checkout
 from live import faults, proxy, table
 from live.application import Application
 from live.calls import Card, Failed
-from rig import Case, kvctl
+from rig import Case, kvctl, program
 
 
 class Table(unittest.TestCase):
@@ -63,7 +64,7 @@ class InTag(Live):
         app.has_tags = True
         with app:
             faults.disturb(app, list(proxy.ODDS))
-        self.assertEqual(app.violations, {})
+        self.assertEqual(dict(app.violations), {})
         self.assertIn("transact", {call for _, call in app.successes})
 
 
@@ -92,7 +93,7 @@ class BesideSlowCalls(Live):
             callers = [threads.submit(keep_calling) for _ in range(3)]
             faults.disturb(app, list(proxy.ODDS))
         numbers = sorted(number for caller in callers for number in caller.result())
-        self.assertEqual(app.violations, {})
+        self.assertEqual(dict(app.violations), {})
         self.assertEqual(numbers, list(range(1, len(numbers) + 1)))
 
 
@@ -140,13 +141,14 @@ class BesideBorrowingCalls(Live):
             results = [caller.result() for caller in callers]
             replacer.result()
         numbers, doubts = [number for each, _ in results for number in each], sum(each for _, each in results)
-        self.assertEqual(app.violations, {})
+        self.assertEqual(dict(app.violations), {})
         self.assertEqual(len(set(numbers)), len(numbers))
         self.assertIn(int(app.store.get("{teller}shifts").value) - len(numbers), range(doubts + 1))
 
 
 class BesideLuaCalls(BesideBorrowingCalls):
-    """The same with a Lua program, which is replaced all the time."""
+    """The same with a Lua program, which is replaced all the time. Meanwhile the takers of a queue are killed, which loses no job
+    unless their leader fails at that time."""
 
     @staticmethod
     def install(version=0, **options):
@@ -159,10 +161,17 @@ class BesideLuaCalls(BesideBorrowingCalls):
         return card.ask("borrow", keys=keys, procedure="teller.shift", value=json.dumps(keys[:2]))
 
     def keep_replacing(self, app):
-        loads = 0
-        while not app.stopping.wait(app.rest_s):
+        loads, lost, take = 0, 0, ("call", "{teller}", "jobs.take", "--timeout=60s")
+        kvctl("procedures", "load", ROOT / "docs/examples/jobs.lua", "--timeout=60s")
+        while not app.stopping.is_set():
+            with subprocess.Popen([program("kvctl"), *take, "--wait=60s"]) as taker:
+                app.stopping.wait(app.rest_s)
+                taker.kill()
+            kvctl("call", "{teller}", "jobs.give", loads, "--timeout=60s")
+            lost += kvctl(*take, check=False) != str(loads)
             loads += bool(self.install(loads + 1, check=False))  # A load may meet a fault.
-        self.assertGreater(loads, 0)
+        self.assertGreater(loads, 2 * app.node_faults)
+        self.assertLessEqual(lost, app.node_faults)
 
 
 class OnRelease(Live):

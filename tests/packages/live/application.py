@@ -40,6 +40,7 @@ class Application:
 
     def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05, decks=None, kept=None, gateway_options=()):
         self.gateway_options, self.restricted_until, self.refusals = gateway_options, -math.inf, 0
+        self.node_faults = 0
         self.decks, self.kept, self.may_serve = decks, prefix if kept is None else kept, True
         self.has_tags = False  # The keys have a hash tag that counts, so they cannot be placed singly.
         self.stages = {language: Stage(command, gate, prefix) for language, command in drivers.items()}

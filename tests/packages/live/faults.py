@@ -40,6 +40,7 @@ def disturb(app, proxy_faults):
         for _ in range(random.randint(2, 4) * sum(not job.done() for job in app.jobs)):
             before = app.played.total()
             until(lambda: app.played.total() > before or app.has_played_all())
+        app.node_faults += victim == "node"
         with nodes_down(verb, random.randint(1, 3)) if victim == "node" else gateway_down(verb, app, random.choice(app.proxies)):
             time.sleep(random.uniform(0.2, 4))
 
