@@ -257,7 +257,7 @@ durations: ## copy the CPU seconds of each test's last run to tests/tiers.txt; o
 .PHONY: bench-calls bench-elastic bench-backup bench-catch-up bench-regions bench-services
 .PHONY: bench-service-pace bench-size bench-ycsb
 
-LAST_RELEASE := 0.11
+LAST_RELEASE := 0.12
 RELEASE_BUILD = $(BUILD)/optimized-$(LAST_RELEASE)
 
 bench: everything ## gets, puts and wide commands on 3 nodes, interleaved with the last release and a bare program

@@ -25,9 +25,10 @@ kv_compat(0.8 backups_0.8 data_0.8 rolling_0.8 waiting_0.8 splits_0.8)
 kv_compat(0.9 backups_0.9 clocks_0.9 data_0.9 rolling_0.9 waiting_0.9 splits_0.9)
 kv_compat(0.10 backups_0.10 data_0.10 service_0.10 rolling_0.10 upgrade_calls_0.10 waiting_0.10 splits_0.10)
 kv_compat(0.11 backups_0.11 data_0.11 rolling_0.11 upgrade_calls_0.11 waiting_0.11 splits_0.11)
+kv_compat(0.12 backups_0.12 rolling_0.12 upgrade_calls_0.12 waiting_0.12)
 
 # The released packages run their own scenarios against today's gateways.
-foreach(version 0.7 0.8 0.9 0.10 0.11)
+foreach(version 0.7 0.8 0.9 0.10 0.11 0.12)
   set(old_tests ${PROJECT_BINARY_DIR}/released-${version}/released/tests)
   kv_python(compat packages_${version} test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
   set_tests_properties(compat.packages_${version} PROPERTIES FIXTURES_REQUIRED released_${version})

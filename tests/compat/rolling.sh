@@ -17,6 +17,7 @@ case "$release" in
     0.9) held=34 ;;
     0.10) held=35 ;;
     0.11) held=39 ;;
+    0.12) held=44 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()

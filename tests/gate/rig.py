@@ -123,12 +123,13 @@ class Case(unittest.TestCase):
     cluster = ("--nodes", 1, "--partitions", 3)
     listeners = ("redis", "http", "zeromq")
     has_passwords = False  # If true, clients without a login go on as the admin.
+    gate_options = ""  # They apply to the cluster's own gateway too.
 
     @classmethod
     def setUpClass(cls):
         cls.work = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="kv-gate-"))
         os.environ.update(KV_CLUSTER=cls.work + "/cluster", KV_ENDPOINTS="", HOME=cls.work, XDG_CONFIG_HOME=cls.work, no_proxy="*")
-        os.environ["KVGATE_OPTIONS"] = "--anonymous=admin" if cls.has_passwords else ""
+        os.environ["KVGATE_OPTIONS"] = cls.gate_options + (" --anonymous=admin" if cls.has_passwords else "")
         cls.addClassCleanup(kvctl, "cluster", "destroy")
         cls.started = json.loads(kvctl("cluster", "start", "--timeout", "60s", "-o", "json", *cls.cluster))["gate"]
         cls.gate = Gate("--timeout", "30s", listeners=cls.listeners)

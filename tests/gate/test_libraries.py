@@ -30,9 +30,8 @@ MARGIN_S = 3
 LONGEST_S = 3 * PATIENCE_S
 
 
-class Clients(Case):
+class Clients(test_sentinel.Alone):
     cluster = ("--nodes", 1, "--partitions", 2)
-    listeners = ("redis",)
 
     def start(self, name, *ports):
         words = ["node", HERE / "apps/failover.js"] if re.match("io|node|bull", name) else [sys.executable, "-B", "-W", "ignore", HERE / "apps/failover.py"]
@@ -41,6 +40,7 @@ class Clients(Case):
         self.addCleanup(os.killpg, process.pid, signal.SIGKILL)
 
     def gates(self, count):
+        os.environ["KVGATE_OPTIONS"] = ""  # These agree.
         logs = [self.enterContext(tempfile.NamedTemporaryFile()) for _ in range(count)]
         gates = [Gate(listeners=self.listeners, stderr=log) for log in logs]
         for gate, log in zip(gates, logs):

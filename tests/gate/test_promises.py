@@ -117,13 +117,9 @@ class Promises(Case):
             self.redis.delete("{a}last")
             self.wire.read()
 
-    def test_classes_of_events_that_version_0_2_accepted_are_accepted(self):
-        self.addCleanup(self.redis.config_set, "notify-keyspace-events", "")
-        self.assertTrue(self.redis.config_set("notify-keyspace-events", "KEAnm"))
-        self.assertIn("KEAnm", str(self.redis.config_get("notify-keyspace-events")))
-
     def test_what_would_have_no_effect_is_refused(self):
-        for reply in self.pipeline("config set notify-keyspace-events Eq; script flush now;"
+        for reply in self.pipeline("config set notify-keyspace-events Eq; config set notify-keyspace-events KEAn; config set notify-keyspace-events Em;"
+                                   "script flush now;"
                                    "config set hash-max-listpack-entries x; memory usage k junk; client no-touch x; client setinfo a b"):
             self.assertRegex(reply, b"^-ERR")
         self.assertEqual(self.pipeline("config set zset-max-ziplist-entries 7; config get zset-max-listpack-entries")[1][2], b"$7")

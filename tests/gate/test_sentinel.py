@@ -1,4 +1,4 @@
-"""Each gateway is a sentinel that names itself while it can serve, so Redis libraries fail over without a balancer."""
+"""Each gateway is a sentinel that names a master while it can serve, so Redis libraries fail over without a balancer."""
 import concurrent.futures
 import json
 import os
@@ -18,6 +18,7 @@ from rig import PATIENCE_S, TIMED, Case, Gate, Wire, client, kvctl, ordered_comm
 
 MANUAL = pathlib.Path(__file__).parents[2] / "docs/operations/proxies.md"
 ASK = ("sentinel", "get-master-addr-by-name", "kv")
+ALONE = "--no-sentinel-agree"
 REPORT_BYTES = 2000  # about the size of a small node's report
 
 # Each program keeps writing its gateway's process id to the key `app:NAME`.
@@ -64,9 +65,13 @@ def gate_at(host, *options, port=0):
     return gate
 
 
-class Answers(Case):
+class Alone(Case):
+    """Gateways without TLS or --plaintext name themselves."""
+    listeners, gate_options = ("redis",), ALONE
+
+
+class Answers(Alone):
     has_passwords = True
-    listeners = ("redis",)
 
     def test_a_gateway_names_only_itself(self):
         wire, own = Wire(self.gate.redis), client(self.gate.redis)
@@ -147,10 +152,9 @@ def switch(old, new, name="kv"):
     return [b"*", b"$message", b"$+switch-master", ("$%s %s %d %s %d" % (name, *place(old.redis), *place(new.redis))).encode()]
 
 
-class Listening(Case):
+class Listening(Alone):
     """As Jedis does, a test subscribes at every gateway. The nodes list a gateway beyond its end, so a class has one test."""
     cluster = ("--nodes", 1, "--partitions", 2)
-    listeners = ("redis",)
 
     def start(self, *options, host="127.0.0.1", port=0):
         log = self.enterContext(tempfile.NamedTemporaryFile())
@@ -211,7 +215,12 @@ class Switches(Listening):
         self.assertEqual(survivor.events.read(), switch(frozen, survivor, "mymaster"))
 
 
-class Agreement(Listening):
+class Agreeing(Listening):
+    def setUp(self):
+        self.enterContext(mock.patch.dict(os.environ, KVGATE_OPTIONS=""))
+
+
+class Agreement(Agreeing):
     def await_agreement(self, master, *others):
         for gate in (master, *others):
             rest = {place(each.redis) for each in (master, *others) if each is not gate}
@@ -220,36 +229,54 @@ class Agreement(Listening):
             self.assertEqual(client(gate.redis).sentinel_masters()["kv"]["num-other-sentinels"], len(others))
 
     def test_gateways_name_the_oldest_one_and_list_each_other(self):
-        alone, first, second = self.listen(), self.start("--sentinel-agree"), self.start("--sentinel-agree")
-        third = self.listen("--sentinel-agree")
+        other_user, alone = self.start("--anonymous=admin"), self.listen(ALONE)
+        first, second = self.start(), self.start("--sentinel-agree")
+        third = self.listen()
         self.await_agreement(first, second, third)
         self.await_agreement(alone)
+        self.await_agreement(other_user)
         first.close()
         self.assertEqual(third.events.read(), switch(first, second))
         self.await_agreement(second, third)
-        first = self.start("--sentinel-agree", port=first.port)
+        first = self.start(port=first.port)
         self.await_agreement(second, third, first)
         second.process.kill()
         self.assertEqual(third.events.read(), switch(second, third))
         self.await_agreement(third, first)
-        for listener, advice in (("--redis=0.0.0.0:0", "add --sentinel-address"), ("--http=127.0.0.1:0", "add --redis")):
+        for listener, advice in (("--redis=0.0.0.0:0", "add --sentinel-address"), ("--http=127.0.0.1:0", "add --redis"), (ALONE, "keep one")):
             ended = subprocess.run([program("kvgate"), "--sentinel-agree", "--plaintext", listener], capture_output=True, text=True, timeout=PATIENCE_S)
             self.assertEqual((ended.returncode, advice in ended.stderr), (2, True), ended)
 
 
-class Names(Listening):
+class Names(Agreeing):
     def test_only_gateways_with_a_name_agree_on_it(self):
         def masters(gate):
             return {name: (row["ip"], row["port"], row["num-other-sentinels"]) for name, row in client(gate.redis).sentinel_masters().items()}
 
-        jobs, first = (self.start("--sentinel-agree", "--master-name", name) for name in ("jobs", "cache"))
-        second = self.listen("--sentinel-agree", "--master-name", "cache")
+        jobs, first = (self.start("--master-name", name) for name in ("jobs", "cache"))
+        second = self.listen("--master-name", "cache")
         until(lambda: masters(second) == {"cache": (*place(first.redis), 1), "kv": (*place(jobs.redis), 2)})
         until(lambda: masters(jobs) == {"jobs": (*place(jobs.redis), 0), "kv": (*place(jobs.redis), 2)})
         self.assertEqual(Wire(second.redis)(*ASK[:2], "cache"), address(*place(first.redis)))
         first.close()
         self.assertEqual(second.events.read(), switch(first, second, "cache"))
         self.assertEqual(masters(second)["kv"], (*place(jobs.redis), 1))
+
+
+class Unasked(Agreeing):
+    def test_an_outage_closes_no_connection_until_some_gateway_has_a_sentinel_client(self):
+        master, other = self.start("--timeout=1s"), self.start("--timeout=1s")
+        wire = Wire(master.redis)
+        kvctl("cluster", "pause", 1)
+        for _ in range(3):  # That outlasts a probe.
+            self.assertRegex(wire("get", "a"), b"^-TRYAGAIN")
+        kvctl("cluster", "resume", 1)
+        self.assertEqual((wire("ping"), master.log() + other.log()), (b"+PONG", ""))
+        until(lambda: Wire(other.redis)(*ASK) == address(*place(master.redis)))
+        self.await_watch(master, other)
+        kvctl("cluster", "pause", 1)
+        self.addCleanup(kvctl, "cluster", "resume", 1)
+        self.assertEqual(wire.read(), b"")
 
 
 class Calm(Listening):
@@ -425,9 +452,8 @@ class Minority(Listening):
         self.assertEqual(observer.events.read(), switch(other, observer))
 
 
-class Outage(Case):
+class Outage(Alone):
     cluster = ("--nodes", 3, "--partitions", 2, "--replicas", 1)
-    listeners = ("redis",)
 
     def test_a_gateway_names_itself_while_any_partition_answers(self):
         oracle, *others = (group["leader"] for group in json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"])
@@ -452,10 +478,9 @@ class Outage(Case):
         self.assertEqual(waiter.file.read(), b"")
 
 
-class Libraries(Case):
+class Libraries(Alone):
     """The manual's examples run with TLS, as a user with a prefix."""
     has_passwords = True
-    listeners = ("redis",)
 
     def setUp(self):
         self.certificate, self.key = self.work + "/gate.pem", self.work + "/gate.key"
@@ -510,7 +535,7 @@ class Libraries(Case):
 
     def test_clients_connect_to_the_announced_address(self):
         announced = self.start_gate()
-        asked = self.start_gate(f"--sentinel-address=localhost:{announced.port}")
+        asked = self.start_gate(ALONE, f"--sentinel-address=localhost:{announced.port}")
         self.start_clients(asked, asked)
         self.await_clients(announced)
 

@@ -50,7 +50,7 @@ struct gate {
     const char *master_name;        /* a second name for SENTINEL; NULL: none */
     uint64_t idle_timeout_ms;       /* for Redis clients; 0: none. The main thread's alone. */
     enum gate_paging paging;
-    bool agrees_on_master; /* --sentinel-agree */
+    bool agrees_on_master; /* with other gateways; see switches.h */
     bool orders_by_key;    /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
     struct gate_account *own; /* with the gate's key: never for a user's keys */

@@ -59,13 +59,12 @@ struct http_request {
     bool chunked;          /* the request's HTTP version streams in chunks */
     bool keeps_order;      /* the request is a pipe with the parameter "ordered" */
     bool answered;
-    bool is_repeat;      /* the outcome comes from an earlier request with this Idempotency-Key */
-    bool has_receipt;    /* the outcome is that of a call's receipt, and so holds for every copy */
-    bool closes;         /* the connection is closed after the response */
-    bool wants_events;   /* the request is a watch whose client gives up at any status but 200 */
-    const char *origin;  /* for Access-Control-Allow-Origin; NULL: none */
-    const char *warning; /* static text for the header Kv-Warning; NULL: none */
-    const char *policy;  /* static text for Content-Security-Policy; NULL: nothing may run */
+    bool is_repeat;     /* the outcome comes from an earlier request with this Idempotency-Key */
+    bool has_receipt;   /* the outcome is that of a call's receipt, and so holds for every copy */
+    bool closes;        /* the connection is closed after the response */
+    bool wants_events;  /* the request is a watch whose client gives up at any status but 200 */
+    const char *origin; /* for Access-Control-Allow-Origin; NULL: none */
+    const char *policy; /* static text for Content-Security-Policy; NULL: nothing may run */
 
     /* The state of a response that is made while it is sent. */
     bool (*more)(struct http_request *request); /* false: there is no more; may be NULL */

@@ -97,6 +97,11 @@ bool gate_is_loopback(const char *address)
     return false;
 }
 
+uint32_t gate_access_hash(const struct gate *gate)
+{
+    return 0;
+}
+
 void gate_log_warning(_Atomic uint64_t *logged_us, const char *text)
 {
     facts.warnings++;

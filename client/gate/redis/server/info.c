@@ -209,17 +209,12 @@ static void get_parameters(const struct server *server, struct redis_call *call)
 
 bool server_parse_events(kv_slice text, char ret[GATE_EVENTS_BYTES])
 {
+    /* Redis also has m and n, but a watch does not learn of a miss, or that a key is new. */
     if (text.size >= GATE_EVENTS_BYTES ||
-        strspn((const char *)text.data, "KEAg$lshzxetdmn") != text.size) {
+        strspn((const char *)text.data, "KEAg$lshzxetd") != text.size) {
         return false;
     }
     memcpy(ret, text.data, text.size + 1);
-    /* A watch does not learn of a miss, or that a key is new. */
-    if (strpbrk(ret, "mn") != NULL) {
-        fputs("kvgate: warning: the classes m and n of notify-keyspace-events have no events "
-              "here; use the class $ or A to hear of new keys\n",
-              stderr);
-    }
     return true;
 }
 

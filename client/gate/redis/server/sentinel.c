@@ -129,7 +129,7 @@ void server_sentinel_turn(struct server *server)
 {
     struct server_sentinel *sentinel = &server->sentinel;
     const bool is_in_use =
-        sentinel->contact != SERVER_CONTACT_UNKNOWN || server->gate->agrees_on_master;
+        sentinel->contact != SERVER_CONTACT_UNKNOWN || sentinel->is_asked_elsewhere;
     if (!is_in_use || server->gate->draining || kv_now_us() < sentinel->probe_us) {
         return;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sentinel: each gateway is a Redis Sentinel that names itself as the master, so a client can list
- * several gateways and fail over between them. With --sentinel-agree, it names the master of
- * switches.h instead. On the loop's thread. [gate.md]
+/* sentinel: each gateway is a Redis Sentinel, so a client can list several gateways and fail over
+ * between them. It names the master of switches.h, or itself if it does not agree on one. On the
+ * loop's thread. [gate.md]
  *
  * R74 From its first SENTINEL command on, a gateway probes the cluster every PROBE_PAUSE_US. It is
  *     *cut off* if neither the oracle nor any partition answers, each within half of `--timeout`.
@@ -40,6 +40,7 @@ struct server_sentinel {
     enum server_contact probed;          /* the result of the periodic probe's job */
     uint64_t probe_us;                   /* when the next probe is due */
     bool has_named_itself;
+    bool is_asked_elsewhere; /* Another gateway has Sentinel clients, and may name this one. */
 };
 
 extern const struct redis_command server_sentinel_commands[];

@@ -15,9 +15,12 @@
  *     - Applications subscribe to patterns for other reasons too. So a subscriber by pattern makes
  *       a gateway watched only after a SENTINEL command. Until a gateway has seen a watched one,
  *       its rounds are LOOK_US apart, except for LINGER_US after a subscription.
- *     - With --sentinel-agree, a gateway is always watched, and always probes (R74). Unless it is
- *       cut off, it is a *candidate*, and its entry has the time of its start. The oldest candidate
- *       is the master, which such gateways name and announce instead of themselves.
+ *     - A gateway that *agrees* is always watched. Unless it is cut off (R74), it is a *candidate*,
+ *       and its entry has the time of its start. The oldest candidate is the master, which such
+ *       gateways name and announce instead of themselves. Those on loopback agree only with each
+ *       other, and only on one host. All must have the same gate_access_hash.
+ *     - Most deployments have no Sentinel clients. So such a gateway probes, and closes connections
+ *       in an outage, only once it or another one has been asked.
  *     - For a master's name other than `kv`, only the entries with the hash of that name count, and
  *       those of 0.11, which have no hash.
  *
@@ -46,7 +49,7 @@ void server_switches_note(struct server_switches *switches,
 void server_switches_turn(struct server_switches *switches);
 
 /* Return the address of a candidate that has this master name, or NULL after the last. Rank 0 is
- * the master. The text lasts until the next round ends. A gateway without --sentinel-agree knows no
+ * the master. The text lasts until the next round ends. A gateway that does not agree knows no
  * candidates. */
 const char *server_switches_candidate(const struct server_switches *switches, const char *name,
                                       uint32_t rank);
