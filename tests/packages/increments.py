@@ -80,7 +80,6 @@ def the_advice_after_endless_conflicts_works(stage):
     client.release(lock=lock)
 
 
-# A gateway of version 0.7 has everything that these need.
 QUICK = [
     an_increment_conflicts_only_if_its_key_is_read,
     an_increment_combines_with_other_writes_as_if_each_ran_alone,

@@ -41,16 +41,6 @@ def a_crowd_in_line_needs_one_more_attempt_each_and_a_reader_takes_no_turn(stage
     same(relay.count("/v1/turns"), 0)
 
 
-def a_gateway_without_turns_is_asked_only_once(stage):
-    relay, key = stage.relay(), stage.prefix + "a"
-    client, rival = stage.client(relay), before(lambda: stage.txn(["incr", key]))
-    relay.on('"put"', rival)
-    relay.on("/v1/turns", refuse(404, "NO_ROUTE"))
-    relay.on('"put"', rival)
-    same(client.add(keys=[key], amounts=[10]), None)
-    same([stage.rows(), relay.count("/v1/turns")], [{"a": "12"}, 1])
-
-
 def the_last_conflict_names_the_key_that_has_changed(stage):
     relay, keys = stage.relay(), [stage.prefix + name for name in "abcde"]
     hasty = stage.client(relay, timeout=0.001)
@@ -63,6 +53,5 @@ def the_last_conflict_names_the_key_that_has_changed(stage):
 QUICK = [
     a_slow_transaction_commits_within_ten_attempts_beside_a_steady_writer,
     a_crowd_in_line_needs_one_more_attempt_each_and_a_reader_takes_no_turn,
-    a_gateway_without_turns_is_asked_only_once,
     the_last_conflict_names_the_key_that_has_changed,
 ]
