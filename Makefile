@@ -82,7 +82,7 @@ deps-all:
 	@cmake/install-dependencies.sh --all
 
 ##@ Test
-.PHONY: test test-change soak release-check test-zeromq check test-slow test-long
+.PHONY: test test-change soak release-check test-zeromq
 
 # docs/internals/testing.md describes the tiers. "slow" is the earlier name of the gate.
 ALSO :=
@@ -90,8 +90,7 @@ STRICT :=
 RUN = tests/run.sh $(BUILD) $(if $(AREA),--area '$(AREA)') $(if $(MINUTES),--minutes '$(MINUTES)')
 
 test: ## the quick tests; ALSO=gate adds those of CI; ends with "N passed, N failed, N skipped"
-	$(if $(filter-out gate slow share-%,$(ALSO)),$(error ALSO takes "gate", not "$(ALSO)"; 'make soak' runs the other tests))
-	$(if $(filter share-%,$(ALSO)),$(warning the long tests have no shares now; 'make soak' runs them))
+	$(if $(filter-out gate,$(ALSO)),$(error ALSO takes "gate", not "$(ALSO)"; 'make soak' runs the other tests))
 	@cmake/install-dependencies.sh $(if $(ALSO),--ci,--quick)
 	@KV_TARGET=$(if $(ALSO),all,kv_quick) $(RUN) $(if $(filter-out 0,$(STRICT)),--strict) -L '^(quick$(if $(ALSO),|gate))$$'
 
@@ -111,14 +110,6 @@ release-check: deps-all ## in a second clone: this release's part of the soak, C
 
 test-zeromq: deps-ci ## all system tests that apply to it, with libzmq as every process's transport
 	@KV_TRANSPORT=zeromq $(RUN) -L '^(system|story)$$' -LE '^direct$$' -E '_long|_all|impatient'
-
-# The names of earlier versions.
-check: test
-test-long: deps-all
-	$(if $(SHARE),$(warning the long tests have no shares now; MINUTES and AREA limit the soak))
-	@$(RUN) --soak
-test-slow: deps-ci
-	@$(RUN) -L '^gate$$'
 
 ##@ Simulators, fuzzers and sanitizers
 .PHONY: sim sim-cores sim-bft bank build-fuzz fuzz asan build-asan asan-quick tsan build-tsan
@@ -328,9 +319,3 @@ bench-services: everything ## benchmark BFT services against a crash-tolerant on
 
 bench-service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
 	@KV_BIN="$(abspath $(BUILD))/bin" bash tests/service/pace.sh
-
-# The names of earlier versions.
-RENAMED := services service-pace calls elastic catch-up regions scaling scaling-curves compare
-.PHONY: $(RENAMED) sim-sealed
-$(RENAMED): %: bench-%
-sim-sealed: sim-bft

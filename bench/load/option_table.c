@@ -202,7 +202,7 @@ void bench_option_table_help(const struct bench_option_table *table, FILE *out)
         const bool has_letter = text->letter != 0 && !is_word(text);
         char form[48];
 
-        if ((text->kinds & table->kind) == 0 || text->text == NULL) {
+        if ((text->kinds & table->kind) == 0) {
             continue;
         }
         snprintf(form, sizeof form, "%s%s%s%s", is_word(text) ? "" : "--", text->name,

@@ -20,7 +20,7 @@ struct bench_option_text {
     char letter;          /* 0: none */
     const char *argument; /* NULL: none. "TIME WHAT NODE" may be three words. */
     unsigned kinds;       /* commands that have it, as bits */
-    const char *text;     /* NULL: it only keeps an abbreviation working, and the help omits it */
+    const char *text;
 };
 
 struct bench_option_table {

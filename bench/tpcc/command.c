@@ -23,7 +23,6 @@ enum option {
     TERMINALS,
     SECONDS,
     LOCAL,
-    LOCAL_ABBREVIATED,
     BY_DISTRICT,
     PROCEDURES,
     LUA,
@@ -46,7 +45,6 @@ static const struct bench_option_text TEXTS[OPTIONS] = {
     {"terminals", 't', "N", 1, "for each warehouse; default: 1"},
     {"seconds", 's', "N", 1, "length of the run; 0 only loads and checks; default: 10"},
     {"local", 0, NULL, 1, "no transaction uses a second warehouse"},
-    {"l", 0, NULL, 1, NULL},
     {"by-district", 0, NULL, 1, "a delivery takes one transaction for each district"},
     {"procedures", 0, NULL, 1, "each transaction is one call; installs tpcc.so in a local cluster"},
     {"lua", 0, NULL, 1, "each transaction is one call of the Lua program tpcc, which it loads"},
@@ -102,7 +100,6 @@ static const char *set_option(void *context, int option, const char *text)
     case SECONDS:
         return set_number(text, 0, BENCH_SECONDS_MAX, &settings->seconds);
     case LOCAL:
-    case LOCAL_ABBREVIATED:
         settings->is_local = true;
         return NULL;
     case BY_DISTRICT:

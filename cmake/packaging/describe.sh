@@ -54,7 +54,6 @@ END
 # A link into the source tree, which is not installed, becomes its text.
 mkdir -p "$manual"
 cp -r "$here/../../docs/." "$manual"
-"$here/old_pages.sh" "$manual"
 sed 's|](docs/|](|g' "$here/../../CHANGELOG.md" >"$manual/CHANGELOG.md"
 # shellcheck disable=SC2016 # Perl expands these
 find "$manual" -name '*.md' -exec perl -0777 -pi -e '($directory = $ARGV) =~ s,[^/]*$,,;

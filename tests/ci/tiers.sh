@@ -38,10 +38,4 @@ same "make release-check" "$(cat all)" "$(names make -s release-check 2>warning 
 expect 0 grep 'not committed' warning
 same "its ledger" "$PWD/tests/ledger.txt" "$(readlink build/release-check/tests/ledger.txt)"
 chmod +x tests/run.sh
-
-say "the targets of earlier versions"
-same "make check" "$(cat quick)" "$(names make -s check)"
-same "ALSO=slow" "$(cat gate)" "$(names make -s test ALSO="slow share-3" 2>/dev/null)"
-same "make test-slow" "$(comm -13 quick gate)" "$(names make -s test-slow)"
-same "make test-long" "$(cat pieces)" "$(names make -s test-long)"
 done_

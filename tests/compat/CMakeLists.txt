@@ -12,8 +12,6 @@ function(kv_compat version)
   endforeach()
 endfunction()
 
-kv_script(compat abbreviations abbreviations.sh)
-
 kv_compat(0.1 data programs upgrade secure recycled tags waiting_0.1)
 kv_compat(0.2 backups_0.2 data_0.2 service_0.2 rolling_0.2 vetoes_0.2 waiting_0.2 splits_0.2)
 kv_compat(0.3 data_0.3 rolling_0.3 vetoes_0.3 waiting_0.3 splits_0.3)

@@ -338,7 +338,7 @@ class Inputs(Case):
             ("user add app --role reader --prefix shared/ --role writer --prefix app/", "--role"),
             ("put a 1 --ttl 1h --tt=2h --ttl 2h", "--ttl"),
             ("trace put a 1 --lease 1.1 --lease 2.1", "--lease"),
-            ("put a 1 --lease 1.1 --session 2.1", "--lease"),
+            ("put a 1 --session 1.1 --lease 2.1", "--lease"),
         ]:
             with self.subTest(line):
                 self.check("", line.split(), {}, f"{named} is given with different values", 2)

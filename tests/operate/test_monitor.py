@@ -87,7 +87,7 @@ class Monitor(Case):
             def records():
                 return [parse(line) for line in self.log(1)[before:].split("\n")[:-1]]
 
-            restart(1, f"--log-format {name} --log 4096")
+            restart(1, f"--log-format {name} --log-mib-max 4096")
             kvctl("put", "k", "v")
             self.assertIn(("info", "1"), {(record["level"], str(record.get("group"))) for record in records()})
             self.assertNotIn("debug", {record["level"] for record in records()})

@@ -14,9 +14,6 @@ for file in share/doc/kv-client/{README.md,CHANGELOG.md,console.png,status-page.
     lib/systemd/system/{kvd{,@}.service.d/hardening.conf,kvgate.service,kv-backup.timer,kv-mirror.service}; do
     expect 0 test -s "$root/$file"
 done
-for name in security services; do
-    has "a page that earlier releases name" "(operations/$name.md)" "$(cat "$root/share/doc/kv-client/$name.md")"
-done
 same "links to missing files" "" "$(broken_links "$root")"
 has "a link within the manual" "[quickstart](quickstart.md)" "$(cat "$root/share/doc/kv-client/README.md")"
 has "a link into the source" "kv.h, which works in" "$(cat "$root/share/doc/kv-client/clients/c.md")"

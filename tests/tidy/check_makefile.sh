@@ -21,12 +21,6 @@ while read -r _ target _; do
     [[ "$target" = bench || "$target" = bench-* ]] || complain "the benchmark $target is not named bench-*"
 done < <(sed -n '/^Benchmark$/,/^$/p' <<<"$help" | grep '^  make ')
 
-same_commands() { [ "$(make -n "$1")" = "$(make -n "$2")" ] || complain "make $1 differs from make $2"; }
-for old in calls catch-up compare elastic regions scaling scaling-curves service-pace services; do
-    same_commands "$old" "bench-$old"
-done
-same_commands sim-sealed sim-bft
-
 # The last argument that `make install` passes to CMake.
 prefix_of() { bash -c 'cmake() { echo "${!#}"; }; '"$(make -n install PREFIX="$1" | grep -e --prefix)"; }
 [ "$(prefix_of "/opt/Ann's  kv")" = "/opt/Ann's  kv" ] || complain "make install splits a PREFIX with spaces"

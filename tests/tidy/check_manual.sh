@@ -15,7 +15,7 @@ done
 loose=(*.md) pages=()
 [ "${#loose[@]}" -le 10 ] || complain "docs/ has ${#loose[@]} loose pages; put some into its folders"
 
-index="$(sed '/^## Old names$/,$d' README.md)"
+index="$(<README.md)"
 # The pages that tell a user what to do, so not the glossary or the benchmarks.
 for page in "${loose[@]}" {use,clients,operations,reference}/*.md; do
     [ "$page" = glossary.md ] || pages+=("$page")

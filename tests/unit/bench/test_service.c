@@ -320,7 +320,7 @@ static void each_application_has_its_options(void **state)
     assert_string_equal(error, "unexpected argument \"now\"");
 }
 
-static void the_graph_has_options_and_older_abbreviations_still_work(void **state)
+static void the_graph_has_options(void **state)
 {
     bool help;
 
@@ -333,7 +333,6 @@ static void the_graph_has_options_and_older_abbreviations_still_work(void **stat
     assert_false(parse(SERVICE_CHIRPER, "--communities 0", &help));
     assert_false(parse(SERVICE_CHIRPER, "--skew 0", &help));
     assert_false(parse(SERVICE_CHIRPER, "--regroup 10ms", &help));
-    assert_true(parse(SERVICE_CHIRPER, "--sc --cli 2 --u 9 --f 2 --l 5 --h", &help));
 }
 
 static void the_page_plots_spanning_commands_and_throughput(void **state)
@@ -423,7 +422,7 @@ int main(void)
         cmocka_unit_test(each_application_has_its_options),
         cmocka_unit_test(communities_can_be_unequal_and_stay_whole_where_they_fit),
         cmocka_unit_test(regrouping_changes_the_communities_and_keeps_the_bot),
-        cmocka_unit_test(the_graph_has_options_and_older_abbreviations_still_work),
+        cmocka_unit_test(the_graph_has_options),
         cmocka_unit_test(the_page_plots_spanning_commands_and_throughput),
         cmocka_unit_test(the_help_of_an_application_has_its_options_only),
         cmocka_unit_test(the_report_says_what_was_done_and_the_verdict),

@@ -40,16 +40,12 @@ static void options_may_stand_before_and_behind_arguments(void **state)
     assert_given(KVCTL_WITH(OUTPUT), KVCTL_WITH(TIMEOUT), KVCTL_WITH(STALE), KVCTL_WITH(ENCODING));
 }
 
-static void lease_names_a_lease_except_for_import(void **state)
+static void lease_is_a_second_name_of_session(void **state)
 {
     (void)state;
     assert_true(parse("--lease", "17.3", "put", "a", "1"));
     assert_given(KVCTL_WITH(SESSION));
     assert_int_equal(options.session.clock, 17);
-
-    assert_true(parse("--lease=10m", "import", "-"));
-    assert_given(KVCTL_WITH(LEASE_TTL));
-    assert_int_equal(options.lease_ttl_ms, 600000);
 
     assert_false(parse("put", "a", "1", "--lease", "10m"));
     assert_non_null(strstr(error, "--lease takes a lease id"));
@@ -181,7 +177,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(options_may_stand_before_and_behind_arguments),
-        cmocka_unit_test(lease_names_a_lease_except_for_import),
+        cmocka_unit_test(lease_is_a_second_name_of_session),
         cmocka_unit_test(nothing_behind_two_dashes_is_an_option),
         cmocka_unit_test(negative_numbers_and_a_single_dash_are_arguments),
         cmocka_unit_test(an_unknown_option_is_an_error_that_names_it),
