@@ -248,15 +248,16 @@ static void a_failure_beside_a_lock_names_the_lock(void **state)
     kv_token token = lock(client);
     FAILS(kv_execute(client, &(kv_op){KV_OP_GET, .key = key, .no_wait = true}, NULL), KV_LOCKED,
           "is locked");
-    FAILS(kv_execute(client, &(kv_op){KV_OP_GET, .key = key, .deadline_us = kv_now_us() + 50000},
-                     NULL),
-          KV_UNAVAILABLE, "own locks");
+    for (uint64_t wait_us = 1; wait_us <= 100000; wait_us *= 10) {
+        const kv_op get = {KV_OP_GET, .key = key, .deadline_us = kv_now_us() + wait_us};
+        FAILS(kv_execute(client, &get, NULL), KV_UNAVAILABLE, "own locks");
+    }
     OK(kv_unlock(client, token));
     FAILS(kv_unlock(client, token), KV_LOCK_LOST, "has expired");
     FAILS(kv_session_close(client, token), KV_SESSION_ENDED, "session");
     FAILS(kv_get(client, TEXT("absent"), NULL), KV_NOT_FOUND, "no such key");
     const kv_token held = lock(other);
-    FAILS(kv_lock(client, &key, 1, &(kv_lock_options){.wait_ms = 50}, &token), KV_IN_DOUBT,
+    FAILS(kv_lock(client, &key, 1, &(kv_lock_options){.wait_ms = 1000}, &token), KV_IN_DOUBT,
           "waited for a lock");
     OK(kv_unlock(other, held));
 }
