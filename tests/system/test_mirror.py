@@ -48,7 +48,7 @@ class Cluster:
     def __init__(self, case: unittest.TestCase, options: str = "", **variables: str) -> None:
         self.dir = f"cluster-{next(NUMBERS)}"
         case.addCleanup(run, f"kvctl cluster destroy --dir {self.dir}")
-        self.start(f"--nodes 1 {options}", **variables)
+        self.start(options if "--nodes" in options else f"--nodes 1 {options}", **variables)
 
     def __str__(self) -> str:
         return self.dir
