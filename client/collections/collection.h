@@ -25,7 +25,7 @@
  *     such a header is refused.
  * R2  A command on a value of the wrong type gives WRONGTYPE, and one on a corrupt collection gives
  *     ERR. An empty collection is deleted, unless it is a stream (stored.c).
- * R30 With paging (R42), a write that leaves a collection above FLAT_BYTES_MAX converts it into
+ * R30 With paging, a write that leaves a collection above FLAT_BYTES_MAX converts it into
  *     pages. Its key then holds a *head*: a random *generation*, an *epoch* that counts its
  *     commits, and the roots of its trees. Deleting, overwriting or expiring the head abandons the
  *     generation, whose pages the sweeper then deletes (R36).

@@ -24,7 +24,7 @@
 #define REDIS_OWN_PREFIX    "\0kvgate\0"
 #define REDIS_OWN_KEY(name) kv_slice_of(REDIS_OWN_PREFIX name, sizeof(REDIS_OWN_PREFIX name) - 1)
 
-/* This key exists if paging is on in the cluster. [gate.md, R42] */
+/* Releases 0.4 to 0.12 stored a setting here, which nothing reads now. */
 #define REDIS_PAGING_KEY REDIS_OWN_KEY("paging")
 
 /* The lowest key above those that begin with the prefix. */

@@ -267,7 +267,7 @@ static const char *why_too_large(const struct redis_collection *collection)
     }
     return !redis_collection_can_page(collection)
                ? TOO_LARGE "; only keys of at most 442 bytes can have larger collections"
-               : TOO_LARGE "; start kvgate with --paging on for larger collections";
+               : TOO_LARGE "; start kvgate without --paging off for larger collections";
 }
 
 bool redis_collection_is_nearly_full(const struct redis_collection *collection)

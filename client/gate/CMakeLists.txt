@@ -73,7 +73,7 @@ kv_library(gate_servers
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/struct.c redis/scripts/values.c
   redis/server/key_counts.c redis/server/pubsub.c redis/server/read_keys.c redis/server/relay.c redis/server/scripts.c redis/server/sweeper.c redis/server/switches.c redis/server/waiters.c redis/server/wide.c
   redis/server/backlog.c redis/server/channels.c redis/server/closing.c redis/server/connection.c redis/server/server.c redis/server/jobs.c redis/server/greeting.c
-  redis/server/keyspace.c redis/server/paging.c redis/server/procedures.c redis/server/info.c redis/server/sentinel.c redis/server/session.c redis/server/tracking.c redis/server/tracking_own.c
+  redis/server/keyspace.c redis/server/procedures.c redis/server/info.c redis/server/sentinel.c redis/server/session.c redis/server/tracking.c redis/server/tracking_own.c
   http/http.c http/http_connections.c http/http_console.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   http/http_locks.c http/http_once.c http/http_programs.c http/http_tags.c http/http_turns.c http/http_watch.c http/hub.c http/outlet.c
   LIBS gate_admission gate_feeds gate_redis kv_endpoints kv_file kv_request kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM

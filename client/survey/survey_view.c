@@ -349,7 +349,7 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
 }
 
 /* A gateway looks for abandoned pages all the time, in ranges whose bounds are its prefix and one
- * letter (names.h). It also settles the setting for paging, and renews its lists of subscriptions.
+ * letter (names.h). It also renews its lists of subscriptions.
  * Under a light load those would hide the users' keys. */
 static bool is_housekeeping(const json_t *row)
 {
@@ -359,7 +359,7 @@ static bool is_housekeeping(const json_t *row)
         return false;
     }
     const char *name = key + strlen(prefix);
-    return strlen(name) <= 1 || strcmp(name, "paging") == 0 || name[0] == 'U';
+    return strlen(name) <= 1 || name[0] == 'U';
 }
 
 /* The heaviest rows of all nodes. Replicas that serve stale reads have rows of their own. */

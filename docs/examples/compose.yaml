@@ -65,7 +65,7 @@ services:
   # It has no TLS, so its ports are published only on loopback. Clients must log in.
   gate:
     <<: *kv
-    command: [kvgate, --plaintext, --paging=on, --redis=0.0.0.0:6379, --http=0.0.0.0:7380]
+    command: [kvgate, --plaintext, --redis=0.0.0.0:6379, --http=0.0.0.0:7380]
     environment: {KV_CLUSTER: /config}
     healthcheck: {test: [CMD-SHELL, "kvctl ready 127.0.0.1:7380 || exit 1"]}
     volumes: [gate-config:/config:ro]

@@ -151,10 +151,6 @@ class Container(Case):
         self.assertIn("kvgate has exited", output())
         self.assertNotIn("refuses KVGATE_OPTIONS", output())
 
-    def test_a_value_in_those_options_leaves_paging_on(self):
-        process, *_ = self.start_container(KVGATE_OPTIONS="--allow-origin http://test--pay.example")
-        self.assertIn(b"--paging=on", subprocess.check_output(["pgrep", "-aP", str(process.pid), "kvgate"]))
-
     def test_the_first_password_comes_from_a_file_and_is_never_printed(self):
         secret, environment = pathlib.Path("secret"), {**os.environ, "KV_GATEWAY_PASSWORD_FILE": "secret"}
         self.assertIn("cannot read", refusal("kvctl", "cluster", "run", "--dir=kv-cluster", env=environment))

@@ -57,7 +57,7 @@ class Pages(Case):
 
     def fresh(self):
         """A gateway with nothing in its cache."""
-        return self.another_gate("--timeout=30s", "--paging=on").redis
+        return self.another_gate("--timeout=30s").redis
 
     @classmethod
     def setUpClass(cls):

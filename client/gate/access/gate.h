@@ -21,9 +21,6 @@ struct gate_counters {
     _Atomic int64_t identity_ends_s;    /* Unix time; 0: the gateway has no certificate */
 };
 
-/* Either the cluster's setting or --paging decides whether large collections are paged. */
-enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
-
 /* The size of notify-keyspace-events: Redis has 15 letters. */
 #define GATE_EVENTS_BYTES 16
 
@@ -49,9 +46,9 @@ struct gate {
     const char *redis_address;      /* sentinel_address, or else the Redis listener's; NULL: none */
     const char *master_name;        /* a second name for SENTINEL; NULL: none */
     uint64_t idle_timeout_ms;       /* for Redis clients; 0: none. The main thread's alone. */
-    enum gate_paging paging;
-    bool agrees_on_master; /* with other gateways; see switches.h */
-    bool orders_by_key;    /* a pipeline keeps only the order of commands that share a key */
+    bool paging;                    /* large collections become pages */
+    bool agrees_on_master;          /* with other gateways; see switches.h */
+    bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
     struct gate_account *own; /* with the gate's key: never for a user's keys */
     /* For clients that do not log in; NULL: refuse them. When the login of `anonymous_user` has

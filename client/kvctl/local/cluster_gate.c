@@ -201,12 +201,6 @@ enum kvctl_exit kvctl_gate_ensure(struct kvctl_cluster *cluster)
 {
     struct file_path program;
     char error[ERROR_BYTES];
-    /* Gateways look for this file. No older program has to read a new cluster's collections. */
-    if (cluster->created) {
-        (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
-        (void)file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "paging"),
-                           (kv_slice){0}, NULL);
-    }
     if (given_options()[0] != '\0' && kvctl_process_is_current(&cluster->local, KVCTL_GATE)) {
         kvctl_note(cluster->options,
                    "note: the gateway is running already; if " KVCTL_GATE_OPTIONS

@@ -291,9 +291,6 @@ static enum kvctl_exit start_gateway(struct run *run)
         add_word(&words, "--plaintext");
     }
     kv_buffer_append(&words, (const void *)own, sizeof own);
-    if (!kvctl_gate_has_option(&words, "--pa")) {
-        add_word(&words, "--paging=on");
-    }
     add_word(&words, NULL);
     const enum kvctl_exit code = spawn(run, KVCTL_GATE, (const char *const *)words.data);
     kv_buffer_close(&words);

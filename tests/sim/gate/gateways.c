@@ -235,7 +235,7 @@ static int run_gateway(void *context)
                         .timeout_ms =
                             gateways.timeout_ms != 0 ? gateways.timeout_ms : os_spread(500, 5000),
                         .messages_key = REDIS_OWN_KEY("messages"),
-                        .paging = GATE_PAGING_ON};
+                        .paging = true};
     gateway->gate = &gate;
     gate_budget_open(&gate);
     gate_accounts_open(&gate, /* open */ true);

@@ -30,7 +30,6 @@
 #include "client/gate/redis/server/sentinel.h"
 #include "client/gate/redis/server/server.h"
 #include "client/gate/redis/server/session.h"
-#include "client/gate/redis/server/paging.h"
 #include "client/gate/redis/server/sweeper.h"
 #include "client/gate/redis/server/switches.h"
 #include "client/gate/redis/server/tracking.h"
@@ -185,7 +184,6 @@ struct server {
     struct server_waiters *waiters;
     struct server_pubsub *pubsub;
     struct server_sweeper *sweeper;
-    struct server_paging paging;
     struct server_sentinel sentinel;
     struct server_switches *switches;
     struct redis_cache *pages, *scripts;
