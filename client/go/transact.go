@@ -18,10 +18,8 @@ import (
 const (
 	// Beyond so many reads, or so many attempts whose reads were outdated, a snapshot is cheaper.
 	checkedReadsMax, outdatedMax = 64, 4
-	// A read waits so long before the gateway says whether a lock is the cause.
-	lockNotice = 250 * time.Millisecond
-	// The attempt after that brief one begins within this time, whatever the client's timeout is.
-	secondAttempt = 2 * time.Second
+	// A read of a range does not queue for a lock, so it asks again after this time.
+	lockPause = 250 * time.Millisecond
 	// A snapshot needs every partition, so it gets one short attempt, and a full one after each
 	// pause.
 	snapshotAttempt, snapshotPause = 2 * time.Second, 5 * time.Second
@@ -54,6 +52,11 @@ type plan struct {
 
 	wantsSnapshot, snapshotDenied bool
 	snapshotAfter                 time.Time // None is tried before this.
+
+	unconfirmed int      // These attempts have failed their final check.
+	ahead       []string // The last of them has read these keys.
+	hasMetLock  bool
+	began       time.Time
 }
 
 type write struct {
@@ -82,6 +85,9 @@ type Tx struct {
 
 	scans       []Step // A turn also covers the rows beyond their limits.
 	hasFallback bool   // A snapshot can still keep its reads from becoming outdated.
+
+	ignoresLocks  bool // Some reads have not been checked against locks.
+	isUnconfirmed bool
 }
 
 // Transact runs a function and commits its writes, and repeats that on a conflict.
@@ -94,6 +100,7 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		p.fences = append(p.fences, WithLock(scope.Lock))
 	}
 	began := time.Now()
+	p.began = began
 	p.turns.line.function = reflect.ValueOf(function).Pointer()
 	p.turns.end = began.Add(c.timeout())
 	for {
@@ -103,7 +110,8 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		if done || err != nil && !hasCode(err, errRerun.Code) {
 			return err
 		}
-		if tx.hasFallback && tx.err != nil { // A function that only reads never conflicts.
+		// A function that only reads never conflicts.
+		if tx.isUnconfirmed || tx.hasFallback && tx.err != nil {
 			continue
 		}
 		p.turns.conflicts++
@@ -126,7 +134,11 @@ func (tx *Tx) attempt(function func(*Tx) error) (bool, error) {
 		}
 	}
 	hasFallback := !tx.wantsSnapshot
-	if err := tx.run(function); err != nil {
+	err := tx.run(function)
+	if tx.err == nil && (err != nil || len(tx.writes) == 0) {
+		err = first(tx.confirm(), err)
+	}
+	if err != nil {
 		tx.hasFallback = hasFallback && tx.turns.name == ""
 		return false, err
 	}
@@ -135,6 +147,33 @@ func (tx *Tx) attempt(function func(*Tx) error) (bool, error) {
 		tx.noteCommit()
 	}
 	return done, err
+}
+
+// A snapshot or a page may show half of a lock holder's work, which a commit would notice. So an
+// attempt without one checks its guards. If they fail, the next attempt reads all its keys with its
+// first request. A listing of busy keys would never pass, so it runs again only after a lock. Under
+// a lock, only keys outside of it are read in a snapshot, and no command has both.
+func (tx *Tx) confirm() error {
+	if !tx.ignoresLocks || tx.scope.Lock != nil {
+		return nil
+	}
+	answer, err := tx.ask(nil)
+	if errors.Is(err, ErrInvalid) { // The reads exceed the limits of a command.
+		return nil
+	} else if err != nil || answer.Held {
+		return err
+	} else if !tx.hasMetLock && (len(tx.scans) > 0 || tx.unconfirmed >= outdatedMax) {
+		return nil
+	}
+	tx.ahead = nil
+	for _, guard := range tx.guards {
+		if guard[0] == "version" {
+			tx.ahead = append(tx.ahead, guard[1].(string))
+		}
+	}
+	tx.unconfirmed++
+	tx.wantsSnapshot, tx.outdated, tx.isUnconfirmed = false, 0, true
+	return errRerun
 }
 
 func (tx *Tx) run(function func(*Tx) error) error {
@@ -341,13 +380,11 @@ func (tx *Tx) send(r request, result any) error {
 	return err
 }
 
-func (tx *Tx) mayOpen() bool { return !tx.snapshotDenied && time.Now().After(tx.snapshotAfter) }
-
 // open leaves tx.snapshot empty if the attempt must go on without one.
 func (tx *Tx) open(insists bool) error {
 	r := Range{Prefix: tx.scope.Prefix, KeysOnly: true}.pageRequest(1, "new")
 	if !insists {
-		if !tx.mayOpen() {
+		if tx.snapshotDenied || !time.Now().After(tx.snapshotAfter) {
 			return nil
 		}
 		r.timeout = time.Nanosecond
@@ -366,7 +403,7 @@ func (tx *Tx) open(insists bool) error {
 	case err != nil:
 		return err
 	}
-	tx.snapshot, tx.wantsSnapshot = p.Snapshot, true
+	tx.snapshot, tx.wantsSnapshot, tx.ignoresLocks = p.Snapshot, true, true
 	// A check of the present would miss a key that exists only in the snapshot.
 	for _, guard := range tx.guards {
 		if holds, err := tx.holdsInSnapshot(guard); err != nil || !holds {
@@ -408,6 +445,9 @@ func (tx *Tx) read(wanted []string) (err error) {
 	if err != nil || keys == nil {
 		return err
 	}
+	if len(tx.guards) == 0 {
+		keys = tx.withKeysAhead(keys)
+	}
 	tx.beforeRead(keys...)
 	read := tx.check
 	if tx.snapshot != "" {
@@ -422,6 +462,20 @@ func (tx *Tx) read(wanted []string) (err error) {
 		tx.values[keys[i]] = entry.Value
 	}
 	return err
+}
+
+// withKeysAhead leaves out those that the function has written, whose values are its own.
+func (tx *Tx) withKeysAhead(keys []string) []string {
+	has := map[string]bool{}
+	for i := 0; i < len(keys) && len(tx.ahead) > 0; i++ {
+		has[keys[i]] = true
+	}
+	for _, key := range tx.ahead {
+		if _, known := tx.values[key]; !known && !has[key] {
+			keys, has[key] = append(keys, key), true
+		}
+	}
+	return keys
 }
 
 func (tx *Tx) readSnapshot(keys []string) (entries []*Entry, err error) {
@@ -443,53 +497,20 @@ func lockHasEnded(e *Error) bool {
 // check reads at a moment at which all earlier reads hold, which may be that of a new snapshot.
 func (tx *Tx) check(keys []string) ([]*Entry, error) {
 	tx.checks++
-	for began := time.Now(); ; pause(tx.ctx, lockNotice) {
-		brief := tx.mayOpen()
-		entries, err := tx.ask(keys, brief)
-		var e *Error
-		if !errors.As(err, &e) || e == errRerun || tx.snapshotDenied {
-			return entries, err
-		}
-		locked := metLock(e) && e.Code != "ABORTED"
-		if e.Kind == ErrUnavailable && !locked {
-			return nil, e
-		}
+	answer, err := tx.ask(keys)
+	var e *Error
+	if errors.As(err, &e) && e.Kind != ErrUnavailable && !metLock(e) && !tx.snapshotDenied {
 		// Only a snapshot can serve a read beyond the limits of a command or of the lock.
-		if err := tx.open(!locked && !lockHasEnded(e)); err != nil {
+		if err := tx.open(!lockHasEnded(e)); err != nil {
 			return nil, err
 		} else if tx.snapshot != "" {
 			return tx.readSnapshot(keys)
 		}
-		if !locked || !brief && time.Since(began) >= tx.client.timeout() {
-			return nil, e
-		}
-		tx.cause = e
-		tx.client.warn(began, e.Code, e.Text)
 	}
-}
-
-func (tx *Tx) ask(keys []string, brief bool) ([]*Entry, error) {
-	r, fields := txnRequest, Txn{Guards: tx.guards, Then: readingSteps(keys)}.fields()
-	if tx.scope.Lock != nil {
-		fields["lock_token"] = tx.scope.Lock.Token
-	}
-	r.yieldsToLocks = !tx.snapshotDenied
-	if brief {
-		fields["timeout_ms"] = milliseconds(lockNotice)
-	}
-	if tx.client.timeout() < secondAttempt {
-		r.timeout = secondAttempt
-	}
-	r.makeBody = func() []byte {
-		// Only the first attempt is brief, because a distant or busy cluster needs longer.
-		defer delete(fields, "timeout_ms")
-		return fields.text()
-	}
-	var answer txnAnswer
-	switch err := tx.send(r, &answer); {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case answer.Held:
+	} else if answer.Held {
+		tx.ignoresLocks = false
 		return answer.entries(), nil
 	}
 	tx.outdated++
@@ -497,6 +518,25 @@ func (tx *Tx) ask(keys []string, brief bool) ([]*Entry, error) {
 		tx.wantsSnapshot = true
 	}
 	return nil, errRerun
+}
+
+// ask waits for locks.
+func (tx *Tx) ask(keys []string) (answer txnAnswer, err error) {
+	r, fields := txnRequest, Txn{Guards: tx.guards, Then: readingSteps(keys)}.fields()
+	if tx.scope.Lock != nil {
+		fields["lock_token"] = tx.scope.Lock.Token
+	}
+	r.yieldsToLocks, r.makeBody = true, fields.text
+	for ; ; pause(tx.ctx, lockPause) {
+		var e *Error
+		err = tx.send(r, &answer)
+		if !errors.As(err, &e) || !metLock(e) || e.Code == "ABORTED" ||
+			time.Since(tx.began) >= tx.client.timeout() {
+			return answer, err
+		}
+		tx.hasMetLock, tx.cause = true, e
+		tx.client.warn(tx.began, e.Code, e.Text)
+	}
 }
 
 // scan leaves out the keys that the transaction has put or deleted.
@@ -543,6 +583,7 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 			tx.guards = append(tx.guards, Step{"range", low, high, p.Digest})
 		}
 	}
+	tx.ignoresLocks = tx.ignoresLocks || len(tx.scans) > 0
 	// A single page in ascending order comes from a snapshot of its own.
 	if tx.snapshot == "" && (len(tx.guards) > 1 || len(tx.guards) == 1 && keys.Reverse) {
 		_, err = tx.check(nil)

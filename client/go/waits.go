@@ -166,7 +166,9 @@ func detach(function func()) <-chan struct{} {
 }
 
 // cleanUp waits although the caller's context has ended, because the program may exit next.
-func cleanUp(function func()) { await(context.Background(), detach(function), cleanUpTime) }
+func cleanUp(function func() error) {
+	await(context.Background(), detach(func() { _ = function() }), cleanUpTime)
+}
 
 func random(size int) []byte {
 	b := make([]byte, size)

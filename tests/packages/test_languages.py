@@ -96,9 +96,8 @@ class Languages(Case):
         script = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
             const kv = new Client('{self.started["http"]}');""" + """
             const version = await kv.put('js', [49]);
-            await kv.put('js', '2', { colour: 'red' });
+            await kv.put('js', '2');
             await kv.put('js2', '', { ifVersion: undefined, ifAbsent: true });
-            await kv.delete('js2', { ifVersion: undefined });
             for (const slip of [
                 () => kv.put('js', '', { if_version: version }), () => kv.transact((tx) => tx).then((tx) => tx.put('js', '')),
                 () => kv.get(['users', 'bob']), () => kv.put('js', ['a']), () => kv.put('js', new Uint16Array([256])), () => kv.put('js', '', 60),
@@ -106,13 +105,12 @@ class Languages(Case):
                 () => kv.transact(function* (tx) { yield tx.delete('js'); }),
                 () => kv.transact((tx) => (function* () { yield tx.delete('js'); })()),
                 () => kv.mput(Promise.resolve({ js: '' })), () => kv.mput(kv.items('js')),
+                () => kv.put('js', '', { colour: 'red' }), () => kv.delete('js', { ifVersion: undefined }), () => kv.lock(['js'], 5000),
             ]) await slip().catch((error) => console.log(error.name));"""
         done = subprocess.run(["node", "--input-type=module", "-e", script], text=True, capture_output=True, timeout=PATIENCE_S)
-        self.assertEqual((done.stdout.split(), self.kv.get("js").value), (["Conflict", "Invalid"] + ["TypeError"] * 11, b"2"), done.stderr)
-        self.assertIn('put has no option "colour"', done.stderr)
-        self.assertEqual(re.findall(r"the ifVersion of (\w+) is undefined", done.stderr), ["delete"])
+        self.assertEqual((done.stdout.split(), self.kv.get("js").value), (["Conflict", "Invalid"] + ["TypeError"] * 14, b"2"), done.stderr)
 
-    def test_every_method_of_javascript_warns_of_an_unknown_option(self) -> None:
+    def test_every_method_of_javascript_refuses_an_unknown_option(self) -> None:
         script = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
             const kv = new Client('{self.started["http"]}');""" + """
             const given = { close: [], shutdown: [], release: [], lease: [], mget: [['odd']], mput: [{ odd: '1' }], put: ['odd', '1'], incr: ['odd', 1],
@@ -122,16 +120,39 @@ class Languages(Case):
                 for (const name of Object.getOwnPropertyNames(Object.getPrototypeOf(object))) {
                     if (['constructor', 'held', 'start', 'renew'].includes(name)) continue;
                     console.log(front + name);
-                    try { await (await object[name](...given[name] || ['odd'], { colour: 'red' }))?.next?.(); } catch {}
+                    try { await (await object[name](...given[name] || ['odd'], { colour: 'red' }))?.next?.(); } catch (error) { console.error(String(error)); }
                 }
             }
             await kv.transact((tx) => Promise.all([tx.get('odd', null), tx.get('odd', { at: undefined }), ...['a', 'b'].map(tx.get, tx)]));
             await kv.transact((tx) => tryAll('tx.', tx));
             await tryAll('hold.', await kv.lease());
-            await tryAll('', kv);"""
+            await tryAll('', kv);
+            await kv.shutdown();"""
         done = subprocess.run(["node", "--input-type=module", "-e", script], text=True, capture_output=True, timeout=PATIENCE_S, check=True)
-        warnings = [line.split(";")[0] for line in re.findall(r"KvWarning: (?:kvclient: )?(.*option.*)", done.stderr)]
-        self.assertEqual(warnings, [f'{name} has no option "colour"' for name in done.stdout.split()])
+        refusals = [line.split(";")[0] for line in re.findall(r"TypeError: (.*option.*)", done.stderr)]
+        self.assertEqual(refusals, [f'{name} has no option "colour"' for name in done.stdout.split()])
+
+    def test_a_lock_that_has_ended_early_is_reported_at_its_release(self) -> None:
+        async def in_asyncio() -> None:
+            async with kvclient.AsyncClient(self.started["http"]).lock("early", ttl=600) as lock:
+                kvctl("unlock", lock.token)
+
+        with self.assertRaisesRegex(kvclient.Lost, "ended before its block"), self.kv.lock("early", ttl=600) as lock:
+            kvctl("unlock", lock.token)
+        with self.assertRaisesRegex(kvclient.Lost, "ended before its block"), self.kv.lock("early", ttl=1) as lock:
+            kvctl("unlock", lock.token, check=False)
+            lock.wait_lost()
+        self.assertRaises(kvclient.Lost, asyncio.run, in_asyncio())
+        with self.assertRaises(KeyError), self.kv.lock("early", ttl=600) as lock:
+            kvctl("unlock", lock.token)
+            raise KeyError
+        with self.kv.lock("early", ttl=600) as lock:
+            lock.release()
+        with self.kv.elect("early/chair", "ann") as leader:
+            kvctl("session", "end", leader.token)
+
+    def test_the_result_of_a_txn_is_true_only_if_its_guards_held(self) -> None:
+        self.assertEqual([bool(self.kv.txn([("put", "truth", "")], guards=[("absent", "truth")])) for _ in range(2)], [True, False])
 
     def test_python_works_with_mocks_other_loops_and_other_resolvers(self) -> None:
         command = [os.environ.get("KV_PYTHON", sys.executable), "-B", pathlib.Path(__file__).with_name("drivers") / "runtime.py"]

@@ -23,6 +23,8 @@ export class Hold {
     /** Only the client reads this. */
     this.wasReleased = false;
     /** @private */
+    this.wasLost = false;
+    /** @private */
     this.gateways = () => gateways; // A hold that is logged must not show the password.
     gateways.holds.add(this);
     /** This is aborted when the hold is lost or released. */
@@ -55,15 +57,22 @@ export class Hold {
     return !this.signal.aborted;
   }
 
-  /** End it. If no gateway answers, its TTL ends it.
+  /** End it, and give false if it had been lost before. If no gateway answers, its TTL ends it.
    * @param {unknown} options */
   async release(options = {}) {
     takesNone('hold.release', options);
+    const isFirst = !this.wasReleased;
+    if (isFirst && !this.held) this.wasLost = true;
     this.wasReleased = true;
     this.end('it was released');
     const { cleanUps, holds } = this.gateways();
-    await this.send('DELETE', this.left(1), new Call(cleanUps)).catch(() => {});
+    const call = new Call(cleanUps);
+    await this.send('DELETE', this.left(1), call).catch((error) => {
+      // After a repeat, the first attempt may have ended it.
+      if (error instanceof Lost && isFirst && !call.cause) this.wasLost = true;
+    });
     holds.delete(this);
+    return !this.wasLost;
   }
 
   /** Only the client calls this.

@@ -112,7 +112,7 @@ class PendingHold(Pending[H]):
         return self._hold
 
     async def __aexit__(self, *exception: object) -> None:
-        await self._hold.arelease()
+        await self._hold.__aexit__(*exception)
 
 
 class PendingList(Pending[list[T]]):

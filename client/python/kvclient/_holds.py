@@ -8,7 +8,6 @@ import math
 import os
 import threading
 import time
-from contextlib import suppress
 from typing import TypeVar
 
 from ._errors import Denied, Error, Lost
@@ -31,7 +30,7 @@ class Hold:
         self.token = token
         self._gateways, self._path, self._ttl, self._sent = gateways, path + token, ttl, sent
         self._ended, self._process = Signal(), os.getpid()
-        self._released = False
+        self._released = self._was_lost = False
         gateways.process.releases.add(self.release)
 
     async def _confirm(self, call: Call) -> None:
@@ -67,10 +66,14 @@ class Hold:
     def release(self) -> None:
         """End it. If no gateway answers, its TTL ends it."""
         if self._process == os.getpid():
+            is_first, call = not self._released, Call()
             self._released = self._released or self.held
+            self._was_lost = self._was_lost or not self._released
             self._ended.set()
-            with suppress(Error):
-                block(self._send("DELETE", self._left(1), Call()))
+            try:
+                block(self._send("DELETE", self._left(1), call))
+            except Error as error:  # After a repeat, the first attempt may have ended it.
+                self._was_lost |= isinstance(error, Lost) and is_first and not call.cause
             self._gateways.process.releases.discard(self.release)
 
     async def await_lost(self) -> None:
@@ -126,7 +129,26 @@ class Hold:
 
 
 class Lock(Hold):
-    """Reserves keys for its holder. `token` is its fencing token."""
+    """Reserves keys for its holder. `token` is its fencing token.
+
+    Its `with` block raises Lost if the lock ended first, unless the block raises another error.
+    """
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.arelease()
+        self._require_kept(exception[0])
+
+    def __exit__(self, *exception: object) -> None:
+        self.release()
+        self._require_kept(exception[0])
+
+    def _require_kept(self, raised: object) -> None:
+        if self._was_lost and not raised:
+            raise Lost(
+                "LOCK_LOST",
+                "the lock ended before its block, so another holder may have run meanwhile; "
+                "check what the block has done without a fence",
+            )
 
 
 class Lease(Hold):

@@ -419,6 +419,8 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		return holdOf(c.Lock).Held(), nil
 	case "release":
 		holdOf(c.Lock).Release()
+	case "kept": // This also compiles with releases whose Release returns nothing.
+		return any(holdOf(c.Lock)).(interface{ Release() error }).Release() == nil, nil
 	case "history":
 		changes := []any{}
 		client.History(ctx, raw(c.Key))(func(each kv.Change, failed error) bool {

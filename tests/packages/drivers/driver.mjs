@@ -123,7 +123,8 @@ const COMMANDS = {
   lease: (_, options) => client.lease(options).then(keep),
   elect: ({ key, value }, options) => client.elect(key, value, options).then(keep),
   held: (_, { lock }) => lock.held,
-  release: (_, { lock }) => lock.release(),
+  release: async (_, { lock }) => { await lock.release(); },
+  kept: (_, { lock }) => lock.release(),
   watch: ({ prefix }, options) => { follow(raw(prefix), options); },
 };
 

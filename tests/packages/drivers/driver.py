@@ -129,6 +129,13 @@ async def script(lines, **options):
     return results
 
 
+async def kept(lock):
+    with contextlib.suppress(kvclient.Lost):
+        await got(lock.__aexit__(None) if ASYNC else lock.__exit__(None))
+        return True
+    return False
+
+
 async def follow(**options):
     try:
         async for event in elements(client.watch(**options)):
@@ -204,6 +211,7 @@ COMMANDS = {
     "elect": lambda key, value, **fields: keep(client.elect(key, value, **fields)),
     "held": lambda lock: lock.held,
     "release": lambda lock: lock.arelease() if ASYNC else lock.release(),
+    "kept": kept,
     "watch": lambda **fields: start(follow(**fields)),
     "peek": peek,
 }

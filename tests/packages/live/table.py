@@ -94,7 +94,7 @@ def names_in_javascript():
         import { OPERATIONS } from './options.js';
         const calls = Object.entries({ '': Client, 'tx.': Transaction, 'hold.': Hold }).flatMap(([front, kind]) =>
             Object.getOwnPropertyNames(kind.prototype).filter((name) => name !== 'constructor').map((name) => front + name));
-        console.log(JSON.stringify([...calls, ...Object.entries(OPERATIONS).flatMap(([call, [known]]) => known.map((name) => `${call} ${name}`))]));"""
+        console.log(JSON.stringify([...calls, ...Object.entries(OPERATIONS).flatMap(([call, known]) => known.map((name) => `${call} ${name}`))]));"""
     return json.loads(subprocess.check_output(["node", "--input-type=module", "-e", script], cwd=ROOT / "client/javascript/src"))
 
 
