@@ -62,17 +62,19 @@ class Promises(Case):
                 replies = [self.wire(*each.split()) for each in commands.split(";")]
                 self.assertEqual([(each[:1] == b":" and 3000 < int(each[1:]) <= 3600) or each for each in replies], wanted, commands)
 
-    def test_a_copy_that_loses_its_lease_is_logged(self) -> None:
+    def test_a_copy_that_would_lose_its_lease_is_refused(self) -> None:
         lease = kvctl("session", "open", "--ttl=10m")
-        for words in ("rename", "leased", "kept"), ("copy", "leased", "kept", "replace"), ("move", "leased", 1):
-            gate, log = self.logging_gate()
-            wire = Wire(gate.redis)
-            kvctl("put", "leased", "v", "--lease", lease)
-            wire("set", "plain", "v")
-            self.assertEqual([wire("rename", "plain", "other"), wire("append", "leased", "w"), wire("ttl", "leased")], [b"+OK", b":2", b":-1"])
-            self.assertNotIn("lease", log())
-            self.assertIn(wire(*words), (b"+OK", b":1"))
-            self.assertIn("never expires", log())
+        for words in (("rename", "leased", "kept"), ("renamenx", "leased", "kept"), ("copy", "leased", "kept", "replace"), ("move", "leased", 1),
+                      ("eval", "return redis.call('rename', KEYS[1], KEYS[2])", 2, "leased", "kept")):
+            for is_guessed in (True, False):
+                self.wire("del", "kept")
+                kvctl("put", "leased", "v", "--lease", lease)
+                if is_guessed:
+                    self.assertEqual(self.wire("append", "leased", "w"), b":2")
+                self.assertIn(b"the key has a lease", self.wire(*words))
+                self.assertEqual(self.wire("exists", "leased", "kept"), b":1")
+        self.assertEqual([self.wire("expire", "leased", 600), self.wire("rename", "leased", "kept")], [b":1", b"+OK"])
+        self.assertGreater(int(self.wire("ttl", "kept")[1:]), 500)
 
     def test_a_subscriber_has_the_message_when_publish_has_counted_it(self):
         for channel in ["news", "__keyboard"] * 25:

@@ -65,6 +65,12 @@ static void run_object(struct redis_call *call)
 static bool copy(struct redis_call *call)
 {
     struct redis_entry *from = redis_entry(call, 1), *to = redis_entry(call, 2);
+    if (from->life == REDIS_LIFE_KEPT && from->ttl_ms == REDIS_TTL_LEASE) {
+        redis_error(&call->reply,
+                    "ERR the key has a lease, which the new key would lack; nothing was changed; "
+                    "write the new key with that lease, or give this one a TTL with EXPIRE first");
+        return false;
+    }
     if (from->value.kind == REDIS_STRING) {
         redis_entry_set(to, from->value.bytes);
         (void)redis_value_grow(&to->value, 0);
@@ -72,9 +78,6 @@ static bool copy(struct redis_call *call)
         redis_entry_store(to, redis_collection_copy(from->value.items, to->key));
     } else {
         return false;
-    }
-    if (from->life == REDIS_LIFE_KEPT && from->ttl_ms == REDIS_TTL_LEASE) {
-        call->view->drops_lease = true;
     }
     to->life = from->life == REDIS_LIFE_KEPT ? REDIS_LIFE_ENDS : from->life;
     to->end_ms = redis_entry_end(call->view, from);

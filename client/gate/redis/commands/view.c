@@ -137,7 +137,6 @@ void redis_view_clear(struct redis_view *view)
     }
     redis_pager_clear(&view->pager);
     view->lacks_ttls = false;
-    view->drops_lease = false;
     view->found = 0;
     view->indexed = 0;
 }

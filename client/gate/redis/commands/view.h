@@ -48,9 +48,8 @@ struct redis_view {
     uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
     int64_t now_ms;               /* Unix time */
     bool has_groups;              /* the cluster's feature level allows new consumer groups */
-    bool is_blind;    /* the keys could not be read, and only seem absent [gate.md, R28] */
-    bool lacks_ttls;  /* a command has needed an unknown TTL, so the replies do not count */
-    bool drops_lease; /* a command has copied a key with a lease, and the copy has none */
+    bool is_blind;   /* the keys could not be read, and only seem absent [gate.md, R28] */
+    bool lacks_ttls; /* a command has needed an unknown TTL, so the replies do not count */
     struct kv_prng chance;
     uint64_t nonce;             /* for sealing: see redis_collection_seal */
     size_t plain_message_bytes; /* messages.c: where the sharded messages begin in their value */

@@ -195,7 +195,6 @@ struct server {
     struct gate_watch_table watches;
     struct gate_share share; /* the descriptors of its connections */
     _Atomic uint64_t logged_us, lost_logged_us, keys_logged_us; /* state for gate_log_limit */
-    _Atomic uint64_t lease_logged_us;                           /* state for gate_log_warning */
     int64_t accepted, processed;
     ev_tstamp opened_at, idle_search_at;
     int64_t maxmemory; /* CONFIG SET */
