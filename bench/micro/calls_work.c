@@ -35,8 +35,9 @@ static void work(kv_call *call)
     }
     memcpy(&order, kv_call_argument(call).data, sizeof order);
     for (int i = 0; i < order.taken && i < CALLS_ROWS_MAX; i++) {
-        money[i] = kv_text_number(order.shape == CALLS_UPGRADE ? kv_call_look(call, order.rows[i])
-                                                               : kv_call_get(call, order.rows[i]));
+        money[i] =
+            kv_call_number(call, order.shape == CALLS_UPGRADE ? kv_call_look(call, order.rows[i])
+                                                              : kv_call_get(call, order.rows[i]));
     }
     if (order.us > 0) {
         take_time(&order);
@@ -45,10 +46,11 @@ static void work(kv_call *call)
         kv_call_put(call, order.rows[i], kv_call_decimal(call, money[i] + (i % 2 == 0 ? -1 : 1)));
     }
     if (order.shape == CALLS_CART) {
-        const int64_t number = kv_text_number(kv_call_get(call, CALLS_COUNTER)) + 1;
+        const int64_t number = kv_call_number(call, kv_call_get(call, CALLS_COUNTER)) + 1;
         kv_call_put(call, CALLS_COUNTER, kv_call_decimal(call, number));
         kv_call_put(call, kv_call_decimal(call, -number).data, kv_text_of(order.rows[0]));
     }
 }
 
+KV_ALLOW_IMPORTS; /* The clock decides only how long a call takes. */
 KV_PROCEDURES({"work", work});

@@ -71,7 +71,8 @@ static void remove_key(struct tpcc_tx *tx, const char *key)
 static void add(struct tpcc_tx *tx, const char *key, int64_t amount)
 {
     kv_call *call = call_of(tx);
-    const uint64_t sum = (uint64_t)kv_text_number(kv_call_get_key(call, key)) + (uint64_t)amount;
+    const uint64_t sum =
+        (uint64_t)kv_call_number(call, kv_call_get_key(call, key)) + (uint64_t)amount;
     kv_call_put_key(call, key, kv_call_decimal(call, (int64_t)sum));
 }
 

@@ -36,6 +36,9 @@ function(kv_procedures name source)
   add_library(procedures_${name} MODULE ${source})
   target_link_libraries(procedures_${name} PRIVATE kv_flags)
   target_include_directories(procedures_${name} PRIVATE ${PROJECT_SOURCE_DIR}/partition/calls)
+  if(KV_COVERAGE) # libgcov reads the environment and writes files.
+    target_link_options(procedures_${name} PRIVATE LINKER:--defsym=kv_allows_imports=kv_procedures_1)
+  endif()
   set_target_properties(procedures_${name} PROPERTIES
     PREFIX "" OUTPUT_NAME ${name} LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin/procedures)
 endfunction()

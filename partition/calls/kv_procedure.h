@@ -56,6 +56,11 @@ typedef struct {
     KV_PROCEDURES_LINKAGE __attribute__((visibility("default")))                                   \
     const kv_procedure kv_procedures_1[] = {__VA_ARGS__, {NULL, NULL}}
 
+/* `kvctl procedures use` refuses a file that imports a function such as time or getenv. With this
+ * line, you vouch that no forbidden import decides a result. */
+#define KV_ALLOW_IMPORTS                                                                           \
+    KV_PROCEDURES_LINKAGE __attribute__((visibility("default"))) const char kv_allows_imports = 1
+
 /* For the functions below. It only grows. */
 struct kv_call_functions {
     kv_text (*argument)(kv_call *call);
@@ -259,13 +264,6 @@ static inline int64_t kv_call_sum(kv_call *call, int64_t a, int64_t b)
         kv_call_refuse(call, "the sum would be out of range");
     }
     return sum;
-}
-
-/* Return the number that a text begins with, or 0. This ignores the rest, so "5.99" is 5; prefer
- * kv_call_number. */
-static inline int64_t kv_text_number(kv_text text)
-{
-    return text.data == NULL ? 0 : strtoll(text.data, NULL, 10);
 }
 
 /* Return a number's text, as `kvctl incr` knows it. */

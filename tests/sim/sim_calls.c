@@ -9,6 +9,7 @@
 #include "partition/calls/calls_run.h"
 #include "partition/kv/kv_internal.h"
 #include "tests/sim/sim.h"
+#include "tests/support/text_number.h"
 
 #define TAGS         2
 #define TAKE_WAIT_MS 700
@@ -46,7 +47,7 @@ static void mimic_step(kv_call *call, const struct wire_command *command, uint32
                                             row.data != NULL, NULL};
         answer->row_count += answer->verdict == WIRE_VERDICT_OK;
     } else if (step.kind == WIRE_STEP_INCR) {
-        answer->number = kv_text_number(row) + step.number + (is_wrong ? 1000 : 0);
+        answer->number = text_number(row) + step.number + (is_wrong ? 1000 : 0);
         kv_call_put(call, name, kv_call_decimal(call, answer->number));
     } else {
         const size_t kept = step.kind == WIRE_STEP_APPEND && row.data != NULL ? row.size : 0;
@@ -82,13 +83,13 @@ static void mimic(kv_call *call)
 
 static void give(kv_call *call)
 {
-    kv_call_put(call, "q", kv_call_decimal(call, kv_text_number(kv_call_get(call, "q")) + 1));
+    kv_call_put(call, "q", kv_call_decimal(call, text_number(kv_call_get(call, "q")) + 1));
     kv_call_signal(call, "more", UINT32_MAX);
 }
 
 static void take(kv_call *call)
 {
-    const int64_t count = kv_text_number(kv_call_get(call, "q"));
+    const int64_t count = text_number(kv_call_get(call, "q"));
     if (count == 0) {
         kv_call_again(call, "more");
     }

@@ -45,11 +45,21 @@ rm "$files"/*.so
 expect_soon 0 "no longer in the --procedures directory" kvctl procedures list
 await 60 exits 1 pgrep -f -- "--probe $KV_CLUSTER"
 
-say "every forbidden import is named, with what to use instead, and the file still works"
-make_procedures "$files/clock.so" 'if (count < 0) printf("%p", malloc(time(NULL) + rand()))' -O2 -D_FORTIFY_SOURCE=2
+say "a file whose imports make replicas differ is refused, unless it allows them"
+for import in "time(NULL):kv_call_time_us" "rand():kv_call_random" 'getenv("A"):the argument' 'strtok(words[0], ""):_r'; do
+    make_procedures "$files/clock.so" "if (count < 0) printf(\"%p\", malloc((long)${import%:*}))" -O2 -DCHECKS_IMPORTS
+    expect 4 kvctl procedures use clock
+    expect 0 grep "clock.so uses '${import%%(*}', .*${import##*:}.*KV_ALLOW_IMPORTS" <<<"$err"
+done
+expect 3 kvctl call '{a}' clock --timeout 60s
+make_procedures "$files/clock.so" 'if (count < 0) time(NULL)'
+expect 0 kvctl procedures use clock; same "warnings for allowed imports" "" "$err"
+
+say "the other forbidden imports are named, with what to use instead, and the file works"
+make_procedures "$files/clock.so" 'if (count < 0) printf("%p", malloc(count))' -O2 -D_FORTIFY_SOURCE=2 -DCHECKS_IMPORTS
 expect 0 kvctl procedures use clock
 warnings="$err"
-for advice in "time:kv_call_time_us" "rand:kv_call_random" "malloc:kv_call_memory" "printf:fprintf"; do
+for advice in "malloc:kv_call_memory" "printf:fprintf"; do
     expect 0 grep "warning: .*clock.so uses '${advice%:*}', .*use ${advice#*:}" <<<"$warnings"
 done
 expect 0 kvctl call '{a}' clock --timeout 60s; same "the answer" 2 "$out"
@@ -59,5 +69,5 @@ say "--procedures-check names them too"
 listen="$(kvctl node list -o json | jq -r '.nodes[0].endpoint | ltrimstr("tcp://")')"
 expect 0 kvctl cluster stop -q
 kvd --dev --listen "$listen" --dir "$work/dev" --procedures "$files" --procedures-check 2>"$work/dev.log" &
-await 60 grep "clock.so uses 'time', .*use kv_call_time_us" "$work/dev.log"
+await 60 grep "clock.so uses 'malloc', .*use kv_call_memory" "$work/dev.log"
 done_

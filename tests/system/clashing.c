@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* clashing: procedures, a helper and a variable that are not static and have names of libc. */
 #include "kv_procedure.h"
+#include "tests/support/text_number.h"
 
 void revoke(kv_call *call);
 void advance(kv_call *call);
@@ -21,7 +22,7 @@ void revoke(kv_call *call)
 
 void advance(kv_call *call)
 {
-    kv_call_answer(call, kv_call_decimal(call, step(kv_text_number(kv_call_argument(call)))));
+    kv_call_answer(call, kv_call_decimal(call, step(text_number(kv_call_argument(call)))));
 }
 
 KV_PROCEDURES({"revoke", revoke}, {"advance", advance});

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lending: procedures for the tests of calls that borrow keys. Their arguments are whole keys. */
 #include "kv_procedure.h"
+#include "tests/support/text_number.h"
 
 static int64_t add(kv_call *call, const char *key, int64_t amount)
 {
-    const int64_t sum = kv_text_number(kv_call_get_key(call, key)) + amount;
+    const int64_t sum = text_number(kv_call_get_key(call, key)) + amount;
     kv_call_put_key(call, key, kv_call_decimal(call, sum));
     return sum;
 }
@@ -12,7 +13,7 @@ static int64_t add(kv_call *call, const char *key, int64_t amount)
 /* "FROM TO" moves 1, and answers how many calls of this tag have done that. */
 static void shift(kv_call *call)
 {
-    const int64_t count = kv_text_number(kv_call_get(call, "shifts")) + 1;
+    const int64_t count = text_number(kv_call_get(call, "shifts")) + 1;
     (void)add(call, kv_call_word(call, 0).data, -1);
     (void)add(call, kv_call_word(call, 1).data, 1);
     kv_call_put(call, "shifts", kv_call_decimal(call, count));
@@ -36,7 +37,7 @@ static void swell(kv_call *call)
     const size_t size = (size_t)1024 * 1024;
     const kv_text value = {memset(kv_call_memory(call, size), 'x', size), size};
     char key[64];
-    for (int64_t i = kv_text_number(kv_call_word(call, 1)); i > 0; i--) {
+    for (int64_t i = text_number(kv_call_word(call, 1)); i > 0; i--) {
         (void)snprintf(key, sizeof key, "%s%" PRId64, kv_call_word(call, 0).data, i);
         kv_call_put_key(call, key, (kv_text){value.data, size - 1000});
     }

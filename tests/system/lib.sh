@@ -270,6 +270,9 @@ make_procedures() {
 #include <time.h>
 #include <unistd.h>
 #include "kv_procedure.h"
+#ifndef CHECKS_IMPORTS
+KV_ALLOW_IMPORTS;
+#endif
 __attribute__((constructor)) static void on_load(int count, char **words)
 {
     const int in_node = strcmp(words[1], "member") != 0;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "kv_procedure.h"
+#include "tests/support/text_number.h"
 
 static void crash(kv_call *call)
 {
@@ -54,12 +55,11 @@ static int64_t now_ms(void)
 /* Computes for as many milliseconds as the argument says, and counts. */
 static void slow(kv_call *call)
 {
-    const int64_t end_ms = now_ms() + kv_text_number(kv_call_argument(call));
+    const int64_t end_ms = now_ms() + text_number(kv_call_argument(call));
     while (now_ms() < end_ms) {
         (void)sched_yield();
     }
-    kv_call_put(call, "count",
-                kv_call_decimal(call, kv_text_number(kv_call_get(call, "count")) + 1));
+    kv_call_put(call, "count", kv_call_decimal(call, text_number(kv_call_get(call, "count")) + 1));
 }
 
 /* Takes as many milliseconds as the argument says, without using a core, and adds a row. It takes
@@ -68,8 +68,8 @@ static void idle(kv_call *call)
 {
     const char *trigger = getenv("KV_UNRULY_SLOW"); // NOLINT(concurrency-mt-unsafe)
     const int extra_ms = trigger != NULL && access(trigger, F_OK) == 0 ? 20 : 0;
-    (void)poll(NULL, 0, (int)kv_text_number(kv_call_argument(call)) + extra_ms);
-    const int64_t number = kv_text_number(kv_call_get(call, "count")) + 1;
+    (void)poll(NULL, 0, (int)text_number(kv_call_argument(call)) + extra_ms);
+    const int64_t number = text_number(kv_call_get(call, "count")) + 1;
     kv_call_put(call, "count", kv_call_decimal(call, number));
     kv_call_put(call, kv_call_decimal(call, number).data, kv_text_of(""));
     kv_call_answer(call, kv_call_decimal(call, number));
@@ -97,18 +97,18 @@ static void pid(kv_call *call)
 /* Counts, and wrongly in the process that the argument names. */
 static void count(kv_call *call)
 {
-    const int64_t step = kv_text_number(kv_call_argument(call)) == getpid() ? 1000 : 1;
+    const int64_t step = text_number(kv_call_argument(call)) == getpid() ? 1000 : 1;
     kv_call_put(call, "count",
-                kv_call_decimal(call, kv_text_number(kv_call_get(call, "count")) + step));
+                kv_call_decimal(call, text_number(kv_call_get(call, "count")) + step));
     kv_call_answer(call, kv_call_get(call, "count"));
 }
 
 /* "FIRST ROWS BYTES" */
 static void fill(kv_call *call)
 {
-    const int64_t first = kv_text_number(kv_call_word(call, 0));
-    const int64_t rows = kv_text_number(kv_call_word(call, 1));
-    const size_t size = (size_t)kv_text_number(kv_call_word(call, 2));
+    const int64_t first = text_number(kv_call_word(call, 0));
+    const int64_t rows = text_number(kv_call_word(call, 1));
+    const size_t size = (size_t)text_number(kv_call_word(call, 2));
     const kv_text value = {memset(kv_call_memory(call, size), 'x', size), size};
     for (int64_t row = first; row < first + rows; row++) {
         kv_call_put(call, kv_call_decimal(call, row).data, value);
@@ -127,10 +127,10 @@ static void nest(kv_call *call)
 /* Changes what it has only looked at. */
 static void upgrade(kv_call *call)
 {
-    kv_call_put(call, "count",
-                kv_call_decimal(call, kv_text_number(kv_call_look(call, "count")) + 1));
+    kv_call_put(call, "count", kv_call_decimal(call, text_number(kv_call_look(call, "count")) + 1));
 }
 
+KV_ALLOW_IMPORTS;
 KV_PROCEDURES({"crash", crash}, {"endless", endless}, {"remember", remember}, {"pid", pid},
               {"count", count}, {"fill", fill}, {"nest", nest}, {"upgrade", upgrade},
               {"fail", fail}, {"slow", slow}, {"idle", idle});

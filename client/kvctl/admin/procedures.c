@@ -197,17 +197,23 @@ static enum kvctl_exit await_tests(struct kvctl_elastic *elastic, const char *na
     return code;
 }
 
-/* All nodes have the same file, but older ones do not look at its imports. */
-static void warn_of_imports(const struct kvctl_elastic *elastic, const char *name)
+/* All nodes have the same file. A version that is in use goes on, whatever it imports. */
+static enum kvctl_exit check_imports(const struct kvctl_elastic *elastic, const char *name,
+                                     const struct file *file)
 {
-    char warning[CALLS_IMPORTS_WARNING_BYTES];
-    const char *names = "";
-    for (uint32_t i = 0; i < node_count(elastic) && names[0] == '\0'; i++) {
-        names = note_at(elastic, i, NOTE_MODULE_IMPORTS, name);
+    const struct wire_procedures *used = &elastic->directory.wanted.procedures;
+    const uint32_t at = find_module(used, name);
+    const char *names = note_at(elastic, 0, NOTE_MODULE_IMPORTS, name);
+    char text[CALLS_IMPORTS_REFUSAL_BYTES];
+    if ((at == used->module_count || used->modules[at].hash != file->hash) &&
+        calls_imports_refuse(names, text)) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "procedures use: nothing was changed, because %s.so %s", name, text);
     }
-    while (calls_imports_next_warning(&names, warning)) {
-        kvctl_warn(elastic->options, "procedures use: %s.so %s", name, warning);
+    while (calls_imports_next_warning(&names, text)) {
+        kvctl_warn(elastic->options, "procedures use: %s.so %s", name, text);
     }
+    return KVCTL_EXIT_OK;
 }
 
 enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
@@ -237,7 +243,10 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    warn_of_imports(elastic, elastic->arguments.words[0]);
+    code = check_imports(elastic, elastic->arguments.words[0], &file);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
     code = kvctl_tags_ensure(elastic);
     return code == KVCTL_EXIT_OK ? change(elastic, edit_use) : code;
 }

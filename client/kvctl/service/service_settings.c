@@ -35,14 +35,18 @@ static int is_module(const struct dirent *entry)
     return entry->d_name[0] != '.' && ending != NULL && strcmp(ending, ".so") == 0;
 }
 
-static void warn_of_imports(const struct service *service, const char *name, kv_slice file)
+static bool check_imports(struct service *service, const char *name, kv_slice file)
 {
     char imports[CALLS_IMPORTS_BYTES];
-    char warning[CALLS_IMPORTS_WARNING_BYTES];
+    char text[CALLS_IMPORTS_REFUSAL_BYTES];
     calls_imports_find(file, imports);
-    for (const char *names = imports; calls_imports_next_warning(&names, warning);) {
-        kvctl_warn(service->options, "procedures: %s %s", name, warning);
+    if (calls_imports_refuse(imports, text)) {
+        return service_fail(service, KVCTL_EXIT_CONDITION, "procedures: %s %s", name, text);
     }
+    for (const char *names = imports; calls_imports_next_warning(&names, text);) {
+        kvctl_warn(service->options, "procedures: %s %s", name, text);
+    }
+    return true;
 }
 
 static bool keep_module(struct service *service, const char *name, bft_digest *ret)
@@ -57,7 +61,10 @@ static bool keep_module(struct service *service, const char *name, bft_digest *r
     *ret = bft_sodium()->hash(BFT_HASH_OF_MODULE, (kv_slice){0}, kv_buffer_slice(&bytes));
     const struct file_path to = module_path(service, *ret);
     if (status == STATUS_OK && stat(to.text, &(struct stat){0}) != 0) {
-        warn_of_imports(service, name, kv_buffer_slice(&bytes));
+        if (!check_imports(service, name, kv_buffer_slice(&bytes))) {
+            kv_buffer_close(&bytes);
+            return false;
+        }
         status = file_create_directory(service_path(service, "procedures").text, S_IRWXU, &error);
         status = status == STATUS_OK ? file_replace(NULL, to.text, kv_buffer_slice(&bytes), &error)
                                      : status;

@@ -9,6 +9,7 @@
 #include "partition/calls/calls_probe.h"
 #include "partition/calls/kv_procedure.h"
 #include "partition/engine/engine_batch.h"
+#include "tests/support/text_number.h"
 
 struct calls_attempt;
 
@@ -27,7 +28,7 @@ static void count(kv_call *call)
     const char *row = kv_call_word(call, 0).data;
     const kv_text old =
         kv_call_random(call) % 4 == 0 ? kv_call_look(call, row) : kv_call_get(call, row);
-    const kv_text sum = kv_call_decimal(call, kv_text_number(old) + 1);
+    const kv_text sum = kv_call_decimal(call, text_number(old) + 1);
     const uint64_t times = slowness[os.self->machine->number];
     os_sleep(os_spread(10, 5 * OS_MS) * (times == 0 ? 1 : times)); /* so that calls overlap */
     kv_call_put(call, row, sum);
@@ -37,7 +38,7 @@ static void count(kv_call *call)
 static void count_briefly(kv_call *call)
 {
     const char *row = kv_call_word(call, 0).data;
-    const kv_text sum = kv_call_decimal(call, kv_text_number(kv_call_get(call, row)) + 1);
+    const kv_text sum = kv_call_decimal(call, text_number(kv_call_get(call, row)) + 1);
     os_sleep(os_spread(10, OS_MS / 2));
     kv_call_put(call, row, sum);
     kv_call_answer(call, sum);
@@ -55,7 +56,7 @@ static void enter_order(kv_call *call)
     }
     (void)kv_call_list(call, "5", NULL, KV_CALL_ASCENDING, rows, sizeof rows / sizeof rows[0]);
     if (key[0] != '\0') {
-        const int64_t sum = kv_text_number(kv_call_get_key(call, key)) + 1;
+        const int64_t sum = text_number(kv_call_get_key(call, key)) + 1;
         kv_call_put_key(call, key, kv_call_decimal(call, sum));
     }
 }
@@ -67,7 +68,7 @@ static void list_rows(kv_call *call, const struct script_step *step, struct scri
     ret->count = kv_call_list(call, step->key, step->to, order, rows, step->number);
     for (uint32_t i = 0; i < ret->count; i++) {
         memcpy(ret->rows[i].name, rows[i].name.data, rows[i].name.size);
-        ret->rows[i].value = (uint32_t)kv_text_number(rows[i].value);
+        ret->rows[i].value = (uint32_t)text_number(rows[i].value);
     }
 }
 
@@ -96,7 +97,7 @@ static void run_script(kv_call *call)
     for (uint32_t i = 0; i < SCRIPT_STEPS_MAX && script.steps[i].kind != SCRIPT_END; i++) {
         const struct script_step *step = &script.steps[i];
         if (step->kind == SCRIPT_GET) {
-            reads[i].rows[0].value = (uint32_t)kv_text_number(kv_call_get_key(call, step->key));
+            reads[i].rows[0].value = (uint32_t)text_number(kv_call_get_key(call, step->key));
         } else if (step->kind == SCRIPT_PUT) {
             put_row(call, step, script.end_ms);
             written_key = step->key;
@@ -125,7 +126,7 @@ const char *procedures_await_write(uint64_t until)
 
 static kv_text successor(kv_call *call, kv_text number)
 {
-    return kv_call_decimal(call, kv_text_number(number) + 1);
+    return kv_call_decimal(call, text_number(number) + 1);
 }
 
 static void count_loan(kv_call *call)

@@ -5,6 +5,7 @@
 #include "tests/sim/node/counts.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/os.h"
+#include "tests/support/text_number.h"
 
 #define VOID_ONE_IN 8
 
@@ -13,7 +14,7 @@ extern const kv_procedure kv_procedures_1[]; /* procedures.c defines it. */
 static void check_version(struct calls_task *task, kv_slice source)
 {
     struct script script;
-    const int64_t version = kv_text_number((kv_text){(const char *)source.data, source.size});
+    const int64_t version = text_number((kv_text){(const char *)source.data, source.size});
     memcpy(&script, task->argument.data, sizeof script);
     if (version < script.version_min) {
         os_fail("programs", "a call runs version %d after the load of version %u", (int)version,

@@ -6,6 +6,7 @@
 #include "multicast/base/assert.h"
 #include "partition/calls/calls_run.h"
 #include "tests/support/cases.h"
+#include "tests/support/text_number.h"
 
 #define LANES       8
 #define SEEDS       100
@@ -23,9 +24,9 @@ static const char *row_of(kv_call *call, uint64_t rows)
 /* The rows "a" and "b" always change together. */
 static void use_pair(kv_call *call)
 {
-    const int64_t a = kv_text_number(kv_call_look(call, "a"));
+    const int64_t a = text_number(kv_call_look(call, "a"));
     (void)sched_yield();
-    torn += kv_text_number(kv_call_look(call, "b")) != a;
+    torn += text_number(kv_call_look(call, "b")) != a;
     if (kv_call_random(call) % 2 == 0) {
         kv_call_put(call, "a", kv_call_decimal(call, a + 1));
         kv_call_put(call, "b", kv_call_decimal(call, a + 1));
@@ -35,16 +36,16 @@ static void use_pair(kv_call *call)
 /* A random program, whose path depends on what it reads. The argument is the number of rows. */
 static void wander(kv_call *call)
 {
-    const uint64_t rows = (uint64_t)kv_text_number(kv_call_argument(call));
+    const uint64_t rows = (uint64_t)text_number(kv_call_argument(call));
     int64_t sum = 0;
     KV_ASSERT(rows > 0);
     runs++;
     for (uint64_t steps = kv_call_random(call) % 8; steps > 0; steps--) {
         const uint64_t step = (kv_call_random(call) + (uint64_t)sum) % 64;
         if (step < 16) {
-            sum += kv_text_number(kv_call_get(call, row_of(call, rows)));
+            sum += text_number(kv_call_get(call, row_of(call, rows)));
         } else if (step < 28) {
-            sum += kv_text_number(kv_call_look(call, row_of(call, rows)));
+            sum += text_number(kv_call_look(call, row_of(call, rows)));
         } else if (step < 44) {
             kv_call_put(call, row_of(call, rows), kv_call_decimal(call, sum % 1000 + 1));
         } else if (step < 48) {
@@ -69,7 +70,7 @@ static void wander(kv_call *call)
 /* The first call ends only when all others have begun. */
 static void meet(kv_call *call)
 {
-    const bool is_first = kv_text_number(kv_call_argument(call)) == 0;
+    const bool is_first = text_number(kv_call_argument(call)) == 0;
     (void)kv_call_get(call, kv_call_argument(call).data);
     for (uint32_t i = 1; is_first && i < running->plan.count; i++) {
         while (sem_wait(&arrived) != 0) {
@@ -83,7 +84,7 @@ static void meet(kv_call *call)
 /* Each call holds a block until it ends. The first one waits until the others have had time to. */
 static void hold(kv_call *call)
 {
-    if (kv_text_number(kv_call_argument(call)) == 0) {
+    if (text_number(kv_call_argument(call)) == 0) {
         while (holders < CALLS_AHEAD_BYTES_MAX / BLOCK_BYTES) {
             (void)sched_yield();
         }

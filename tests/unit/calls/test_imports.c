@@ -73,6 +73,18 @@ CASE(each_name_gets_a_warning_even_from_a_later_version)
     assert_false(calls_imports_next_warning(&names, warning));
 }
 
+CASE(only_imports_that_make_replicas_differ_are_refused_and_a_file_can_allow_them)
+{
+    char refusal[CALLS_IMPORTS_REFUSAL_BYTES];
+    assert_false(calls_imports_refuse("malloc printf exit pthread_once novel", refusal));
+    assert_true(calls_imports_refuse("malloc connect time", refusal));
+    assert_non_null(strstr(refusal, "'connect'"));
+    assert_true(calls_imports_refuse("tls_get_addr", refusal));
+    const struct object object =
+        object_with((const char *[]){"time", "+kv_allows_imports", "rand", NULL});
+    assert_string_equal(imports_of(&object, sizeof object), "");
+}
+
 CASE(a_truncated_file_imports_nothing)
 {
     const struct object object = object_with((const char *[]){"time", NULL});

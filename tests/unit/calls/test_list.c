@@ -4,6 +4,7 @@
 
 #include "partition/calls/calls_run.h"
 #include "tests/support/cases.h"
+#include "tests/support/text_number.h"
 
 #define TAG   "{t}"
 #define NAMES 300U /* "000" and so on; this is more than two pages */
@@ -94,8 +95,8 @@ static void change_and_list(kv_call *call)
 static void list_all(kv_call *call)
 {
     kv_call_row rows[NAMES];
-    const kv_call_order order = (kv_call_order)kv_text_number(kv_call_word(call, 0));
-    const uint32_t limit = (uint32_t)kv_text_number(kv_call_word(call, 1));
+    const kv_call_order order = (kv_call_order)text_number(kv_call_word(call, 0));
+    const uint32_t limit = (uint32_t)text_number(kv_call_word(call, 1));
     (void)kv_call_list(call, NULL, NULL, order, rows, limit);
 }
 

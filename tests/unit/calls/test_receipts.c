@@ -4,6 +4,7 @@
 #include "partition/calls/calls_run.h"
 #include "partition/store/store.h"
 #include "tests/support/cases.h"
+#include "tests/support/text_number.h"
 
 #define NOW_MS  UINT64_C(1700000000000)
 #define WRITTEN WIRE_RECEIPT_WRITTEN
@@ -34,11 +35,11 @@ static void add(kv_call *call)
 /* "KEYS VALUE_BYTES ANSWER_BYTES": writes that many keys, of which the first has a value. */
 static void fill(kv_call *call)
 {
-    for (int64_t i = kv_text_number(kv_call_word(call, 0)); i > 0; i--) {
-        const size_t size = i == 1 ? (size_t)kv_text_number(kv_call_word(call, 1)) : 0;
+    for (int64_t i = text_number(kv_call_word(call, 0)); i > 0; i--) {
+        const size_t size = i == 1 ? (size_t)text_number(kv_call_word(call, 1)) : 0;
         kv_call_put(call, kv_call_decimal(call, i).data, (kv_text){filler, size});
     }
-    kv_call_answer(call, (kv_text){filler, (size_t)kv_text_number(kv_call_word(call, 2))});
+    kv_call_answer(call, (kv_text){filler, (size_t)text_number(kv_call_word(call, 2))});
 }
 
 /* Each letter changes "n": with a TTL, keeping it, plainly, by removing it, or with a TTL of 0. */
