@@ -279,6 +279,17 @@ class Unasked(Agreeing):
         self.assertEqual(wire.read(), b"")
 
 
+class Quiet(Agreeing):
+    def test_without_sentinel_clients_a_new_master_is_neither_logged_nor_sent_to_a_pattern(self):
+        master, other = self.start(), self.start()
+        by_pattern, by_name = Wire(other.redis), Wire(other.redis)
+        by_pattern("psubscribe", "*")
+        by_name("subscribe", "+switch-master")
+        master.close()
+        self.assertEqual(by_name.read(), switch(master, other))
+        self.assertEqual((by_pattern("ping")[1], master.log() + other.log()), (b"$pong", ""))
+
+
 class Calm(Listening):
     def test_a_gateway_that_serves_is_not_announced(self):
         """Neither the end of its subscribers, nor an outage of the cluster, nor a stall of the observer makes it look dead."""
