@@ -1,4 +1,4 @@
-"""A waiting call whose caller has gone takes no job. A reconnection or an election withdraws nothing."""
+"""A waiting call whose caller has gone takes no job. Callers that reconnect or find a new leader keep their places."""
 import json
 import pathlib
 import signal
@@ -95,3 +95,12 @@ class Election(Queue):
         for job, taker in enumerate(takers):
             self.give(job)
             self.assert_gets(taker, job)
+
+    def test_a_caller_that_never_finds_the_new_leader_leaves_the_job(self) -> None:
+        taker = self.taker()
+        taker.send_signal(signal.SIGSTOP)
+        leader = json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"][1]["leader"]
+        kvctl("cluster", "restart", leader, "--timeout=60s")
+        self.assertEqual(kvctl("call", "{mail}", "jobs.take", "--wait=3500ms", "--timeout=30s", check=False), "")
+        self.give(7)
+        self.assertEqual(kvctl("call", "{mail}", "jobs.take"), "7")

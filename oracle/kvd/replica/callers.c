@@ -12,12 +12,15 @@
  * every batch, and thousands take only a few percent of the node's thread. */
 #define CHECK_US_PER_CALL 2
 
+/* Callers have this long to find a new leader. One that takes longer may lose its place. */
+#define FINDS_LEADER_US 3000000
+
 struct check {
     const struct node_port *port;
     kv_instant leads_since;
 };
 
-/* A request from before this leadership is outdated, so an election withdraws nothing. */
+/* A request from before this leadership is outdated. */
 static enum calls_caller caller_of(const void *context, kv_message_id id)
 {
     const struct check *check = context;
@@ -28,7 +31,8 @@ static enum calls_caller caller_of(const void *context, kv_message_id id)
         return CALLS_CALLER_GONE;
     }
     if (caller.heard_at.us < check->leads_since.us) {
-        return CALLS_CALLER_WAITS;
+        return check->port->now.us < heard_us + FINDS_LEADER_US ? CALLS_CALLER_WAITS
+                                                                : CALLS_CALLER_CUT_OFF;
     }
     return caller.has_given_up ? CALLS_CALLER_GONE
            : caller.is_cut_off ? CALLS_CALLER_CUT_OFF
