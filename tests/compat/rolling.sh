@@ -131,5 +131,7 @@ say "its own tests of the gateway, with these programs"
 sed -i '/"Answer"\]\["additionalProperties"\] = False/d' "$source/tests/gate/openapi.py" 2>/dev/null
 sed -i 's/assertCountEqual(\[word.split()\[0\] for word in words\], \[step\[0\] for step in used\])/assertLessEqual({step[0] for step in used}, {word.split()[0] for word in words})/' \
     "$source/tests/gate/test_http.py"
+# A failed line now makes kvctl pipe exit with 1.
+sed -i 's/kvctl("pipe", "-q", input=lines)/kvctl("pipe", "-q", input=lines, check=False)/' "$source/tests/gate/test_http.py"
 expect 0 env -C "$source/tests/gate" /usr/bin/python3 -B -W ignore -m unittest test_http test_zeromq
 done_
