@@ -77,7 +77,7 @@ static void await_at_most(struct dropping *dropping, uint32_t in_flight)
     }
 }
 
-/* The mark lets the write pass a full disk, and the tenant's freeze. */
+/* The mark lets the write pass a full disk, and a freeze. */
 static void rewrite(struct dropping *dropping, const kv_result *page, uint32_t row, kv_bytes value)
 {
     const kv_bytes key = kv_result_key(page, row);

@@ -10,6 +10,7 @@
 #include "partition/command/bundle.h"
 #include "partition/command/call.h"
 #include "partition/command/footprint.h"
+#include "partition/command/receipt.h"
 #include "partition/command/removal.h"
 #include "partition/command/rights.h"
 
@@ -148,7 +149,8 @@ static bool is_housekeeping(kv_slice key)
 
 static const struct wire_freeze *find_for_key(struct check *check, kv_slice key)
 {
-    if (is_housekeeping(key)) {
+    /* An erasure drops the answers in the receipts of all tenants, also of frozen ones. */
+    if (is_housekeeping(key) || (wire_is_receipt(key) && is_removal(check))) {
         return NULL;
     }
     const size_t front = wire_gate_front(key);

@@ -478,13 +478,13 @@ class Receipts(Case):
     PROGRAM = """
     function pay(a) local sum = (kv.get("paid") or 0) + 1; kv.put("paid", sum); return sum end
     function show(key) return kv.get(key) end
+    function rest() return kv.wait("never") end
     """
 
     def setUp(self) -> None:
         self.source, self.target = self.pair()
         pathlib.Path("p.lua").write_text(self.PROGRAM)
         self.source("procedures load p.lua --yes")
-        self.target("tags enable --yes")
         self.source("user add ann --role writer --password --yes <<<secret")
         self.source("user add bob --role writer --password <<<secret")
         self.target("user add bob --role writer --password --yes <<<secret")  # So it has ann's number.
@@ -507,11 +507,14 @@ class Receipts(Case):
     def test_a_call_that_is_repeated_after_a_switch_runs_once_for_its_own_user(self) -> None:
         source, target = self.source, self.target
         self.assertEqual(self.pay(source, "ann", "copied"), (False, "1"))
+        for number in range(12):
+            self.post(source, "ann", "/v1/call", {"tag": "{a}", "procedure": "p.show", "argument": '"paid"'}, str(number))
         target(f"mirror {source} --once")
         self.assertEqual([self.pay(source, "ann", "replayed"), self.pay(source, "bob", "his")], [(False, "2"), (False, "3")])
         target(f"mirror {source} --once")
         self.assertEqual(self.pay(source, "ann", "lost"), (False, "4"))
         target("promote")
+        target("tags enable --yes")  # That has to bring the receipts to their tag.
         self.assertEqual([self.pay(target, *request) for request in (("ann", "copied"), ("ann", "replayed"), ("bob", "his"), ("bob", "copied"))],
                          [(True, "1"), (True, "2"), (True, "3"), (False, "4")])
         for line in "history --prefix 7b", "scan --all":
@@ -536,6 +539,7 @@ class Receipts(Case):
 
     def test_an_erased_tenant_is_in_no_stored_answer_and_a_late_repeat_runs_nothing(self) -> None:
         source, target = self.source, self.target
+        target("tags enable --yes")
         secret = "Zq7-private"
         source(f"put '{{a}}/card' '\"{secret}\"'")
         write = {"ops": [["get", "{a}/card"], ["incr", "{a}/n"]]}
@@ -547,7 +551,11 @@ class Receipts(Case):
         target(f"mirror {source} --once")
         source("delete --prefix '{a}/n'")  # That erases no tenant.
         self.assertIn(secret, str(self.post(source, "ann", *requests[0])))
-        for line in "freeze '{a}/' --allow-deletes", "delete --prefix '{a}/'", "freeze '{a}/' --off":
+        ann = redis.Redis(port=int(source.gate["redis"].rsplit(":", 1)[1]), host="127.0.0.1", username="ann", password="secret")
+        self.addCleanup(ann.close)
+        ann.connection_pool.get_connection("kv.call").send_command("kv.call", "{a}", "p.rest", "", "WAIT", 8000)  # It holds its session's floor.
+        self.assertIn(secret.encode(), ann.execute_command("kv.call", "{a}", "p.show", '"/card"'))
+        for line in "freeze '{b}'", "freeze '{a}/' --allow-deletes", "delete --prefix '{a}/'", "freeze '{a}/' --off", "freeze '{b}' --off":
             source(line)
         target(f"mirror {source} --once")
         target("promote")

@@ -8,8 +8,10 @@
 #include "client/format/reserved.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/target.h"
+#include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_cursor.h"
 #include "multicast/base/assert.h"
+#include "multicast/wire/level.h"
 #include "partition/command/call.h"
 
 #define NAMED_MAX 10
@@ -194,7 +196,12 @@ kv_status kvctl_strays_check_all(struct kvctl_strays *strays)
     kv_cursor cursor;
     const kv_result *page = NULL;
     kv_status status = begin_pass(strays);
-    kv_cursor_init_prefix(&cursor, kv_read_client, strays->client, KV_OP_KEYS, kv_bytes_of("{", 1));
+    /* A mirror may have brought receipts of calls, which must be with their tags too. */
+    const bool has_receipts =
+        strays->moves && kv_client_level(strays->client) >= WIRE_LEVEL_LISTED_RECEIPTS;
+    kv_cursor_init_prefix(&cursor, has_receipts ? kv_read_with_receipts : kv_read_client,
+                          strays->client, has_receipts ? KV_OP_SCAN_REVERSE : KV_OP_KEYS,
+                          kv_bytes_of("{", 1));
     while (status == KV_OK && kv_cursor_next(&cursor, &page)) {
         status = check_page(strays, page);
     }

@@ -111,8 +111,9 @@ static enum kvctl_exit start(struct kvctl_cluster *cluster, bool is_secured)
     const enum kvctl_exit code = kvctl_cluster_start(cluster);
     cluster->options = given;
     if (follows_backup) {
-        kvctl_note(given, "note: the backup is that of a secured cluster, so its copy requires "
-                          "TLS too; --no-secure restores it without");
+        kvctl_note(given, "note: the backup is that of a secured cluster, or an older one with "
+                          "users, so its copy requires "
+                          "TLS; --no-secure restores it without");
     }
     if (code == KVCTL_EXIT_OK && kvctl_given(options, KVCTL_OPTION_SECURE)) {
         kvctl_note(given, "note: the users come from the backup and need new certificates; check "
