@@ -78,4 +78,12 @@ void reference_sessions_close(struct reference_sessions **sessions);
 enum reference_judgement reference_judge(struct reference_sessions *sessions,
                                          const struct reference_message *message, uint64_t floor);
 
+/* [execution.md, X13] Deliver the RELEASE of a client that has closed. */
+void reference_end(struct reference_sessions *sessions, kv_session_id id, kv_timestamp timestamp);
+
+/* [execution.md, X15] Deliver one pair of a RELEASE: a floor of 0 enters the session if there is
+ * room, UINT64_MAX drops it, and any other becomes its floor if that is higher. */
+void reference_release(struct reference_sessions *sessions, kv_session_id id, uint64_t floor,
+                       kv_timestamp timestamp);
+
 #endif

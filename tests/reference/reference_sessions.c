@@ -12,6 +12,7 @@ struct seen {
 struct session {
     kv_session_id id;
     uint64_t floor;
+    bool has_ended;
     kv_timestamp last;
     uint32_t count, capacity;
     struct seen *seen;
@@ -50,6 +51,15 @@ static struct session *find(struct reference_sessions *sessions, kv_session_id i
     return NULL;
 }
 
+static void drop(struct reference_sessions *sessions, struct session *dropped)
+{
+    if (kv_session_compare(dropped->id, sessions->floor) > 0) {
+        sessions->floor = dropped->id;
+    }
+    kv_free(dropped->seen);
+    *dropped = sessions->sessions[--sessions->count];
+}
+
 static void drop_oldest(struct reference_sessions *sessions)
 {
     uint32_t oldest = 0;
@@ -58,12 +68,7 @@ static void drop_oldest(struct reference_sessions *sessions)
             oldest = i;
         }
     }
-    struct session *dropped = &sessions->sessions[oldest];
-    if (kv_session_compare(dropped->id, sessions->floor) > 0) {
-        sessions->floor = dropped->id;
-    }
-    kv_free(dropped->seen);
-    *dropped = sessions->sessions[--sessions->count];
+    drop(sessions, &sessions->sessions[oldest]);
 }
 
 static struct session *find_or_add(struct reference_sessions *sessions, kv_session_id id)
@@ -86,6 +91,33 @@ static struct session *find_or_add(struct reference_sessions *sessions, kv_sessi
     session = &sessions->sessions[sessions->count++];
     *session = (struct session){.id = id};
     return session;
+}
+
+void reference_end(struct reference_sessions *sessions, kv_session_id id, kv_timestamp timestamp)
+{
+    struct session *session = find(sessions, id);
+    if (session != NULL) {
+        session->has_ended = true;
+        session->last = timestamp;
+    }
+}
+
+void reference_release(struct reference_sessions *sessions, kv_session_id id, uint64_t floor,
+                       kv_timestamp timestamp)
+{
+    struct session *session = find(sessions, id);
+    if (session == NULL) {
+        const bool has_room = sessions->max == 0 || sessions->count < sessions->max;
+        session = floor == 0 && has_room ? find_or_add(sessions, id) : NULL;
+        if (session != NULL) {
+            session->last = timestamp;
+        }
+    } else if (floor == UINT64_MAX) {
+        drop(sessions, session);
+    } else if (floor > session->floor && !session->has_ended) {
+        session->floor = floor;
+        session->last = timestamp;
+    }
 }
 
 static struct seen *seen_of(struct session *session, uint64_t sequence)
@@ -119,6 +151,9 @@ enum reference_judgement reference_judge(struct reference_sessions *sessions,
         return REFERENCE_NO_SESSION;
     }
     session->last = message->timestamp;
+    if (session->has_ended) {
+        return REFERENCE_NO_SESSION;
+    }
     if (floor > session->floor) {
         session->floor = floor;
     }

@@ -5,6 +5,23 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/wire/release.h"
+
+/* The first byte of the RELEASE that ends a session, whose id follows (engine_release.c). */
+#define RELEASE_CLOSE 1
+
+static void release(struct reference_sessions *sessions, kv_slice body, kv_timestamp timestamp)
+{
+    struct kv_le_reader reader = {body, false};
+    if (kv_le_read_u8(&reader) == RELEASE_CLOSE) {
+        reference_end(sessions, (kv_session_id){kv_le_read_timestamp(&reader)}, timestamp);
+    }
+    reader = wire_release_pairs(body);
+    for (struct wire_session_floor pair; wire_release_next(&reader, &pair);) {
+        reference_release(sessions, pair.session, pair.floor, timestamp);
+    }
+}
+
 static void judge_all(struct check_order *group, uint32_t sessions_max)
 {
     struct reference_sessions *sessions = reference_sessions_new(sessions_max);
@@ -14,6 +31,8 @@ static void judge_all(struct check_order *group, uint32_t sessions_max)
                                                   .timestamp.clock = {i + 1}};
         if (!kv_session_is_none(message.id.session)) {
             delivery->judgement = reference_judge(sessions, &message, delivery->entry->floor);
+        } else if (wire_is_release_id(message.id)) {
+            release(sessions, wire_entry_body(delivery->entry), message.timestamp);
         }
     }
     reference_sessions_close(&sessions);
