@@ -78,7 +78,6 @@ struct sim_result {
 };
 
 struct sim {
-    uint64_t raised_us; /* when an engine first had the newest level; 0: none has */
     struct sim_options options;
     struct sim_parameters parameters;
     struct sim_report report;
@@ -150,16 +149,6 @@ static inline bool sim_checks(const struct sim *sim, enum sim_checker checker)
 static inline uint32_t sim_last_group(const struct sim *sim)
 {
     return (uint32_t)(sim->parameters.partitions + sim->parameters.added);
-}
-
-/* The feature level that a node believes in. In some runs it rises late, node by node. */
-static inline uint16_t sim_level(const struct sim *sim, const struct sim_node *node)
-{
-    const uint64_t at = sim->parameters.level_us * node->id.value;
-    if (sim->now >= at) {
-        return WIRE_VERSION;
-    }
-    return sim->now >= at / 2 || sim->parameters.wide != 0 ? WIRE_LEVEL_TRUST : WIRE_LEVEL_FIRST;
 }
 
 /* sim_elastic.c: in each loop of a node; and what it adds to a WELCOME. */

@@ -46,7 +46,6 @@ struct sim_client {
     uint32_t probes; /* of the liveness phase, still to be asked */
     uint64_t timer_at;
     struct sim_lock {
-        bool deletes; /* The lock holds its keys at their homes too [locks.md, L13]. */
         kv_timestamp
             token;     /* the last one that this client was given, in this life or the one before */
         uint32_t asks; /* what it wants to do under it */

@@ -19,9 +19,6 @@ struct machine sim_machine_new(const struct sim *sim, kv_group_id group)
         return oracle;
     }
     const struct machine machine = kv_machine_new(group, partitions);
-    if (sim->now >= sim->parameters.level_us) { /* so restarted members may differ from others */
-        kv_machine_set_wide(&machine);
-    }
     if (sim->parameters.copy_rows > 0) {
         kv_machine_set_copy_rows(&machine, (uint32_t)sim->parameters.copy_rows);
     }
@@ -131,31 +128,6 @@ static void carry_proposals(struct sim *sim, struct sim_node *node, struct sim_m
     }
 }
 
-/* As node_level.c does. It is repeated, because a LEVEL may be vetoed. */
-static void raise_level(struct sim *sim, struct sim_node *node, struct sim_member *member)
-{
-    const struct sim_parameters *p = &sim->parameters;
-    if (sim->raised_us == 0 && engine_level(member->engine).number == WIRE_VERSION) {
-        sim->raised_us = sim->now;
-    }
-    if (p->raise_us == 0 || sim->now < p->raise_us || member->raises_at > sim->now ||
-        !kv_group_equal(member->group, KV_GROUP_ORACLE) ||
-        engine_level(member->engine).number == WIRE_VERSION) {
-        return;
-    }
-    struct kv_buffer body = {0};
-    member->raises_at = sim->now + p->election_us;
-    wire_level_encode((struct wire_level){WIRE_VERSION, {1}}, &body);
-    (void)!sim_member_step(
-        sim, node, member,
-        (struct order_event){.kind = ORDER_EVENT_SUBMIT,
-                             .submit = {.id = wire_level_id((kv_clock){sim->now}),
-                                        .destinations = kv_group_set_up_to((uint32_t)p->partitions),
-                                        .body = kv_buffer_slice(&body),
-                                        .by_application = true}});
-    kv_buffer_close(&body);
-}
-
 /* A driver takes the state of a cut at some time behind its mark, or too late. */
 static void take_cut(struct sim *sim, struct sim_member *member)
 {
@@ -186,9 +158,6 @@ void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *memb
     carry_replies(sim, node, member);
     carry_sends(sim, node, member);
     carry_proposals(sim, node, member);
-    if (event.leads) {
-        raise_level(sim, node, member);
-    }
     if (member->executions.announce) {
         (void)sim_member_step_raft(sim, node, member,
                                    (struct raft_event){.kind = RAFT_EVENT_ANNOUNCE});

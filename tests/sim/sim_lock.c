@@ -56,7 +56,7 @@ static void draw_under(struct sim *sim, struct sim_lock *lock)
     const bool all = lock->count > 1 && happens(sim, 50);
     wire_command_begin(command, all ? (reads ? WIRE_OP_MGET : WIRE_OP_MPUT)
                                     : (reads ? WIRE_OP_GET : WIRE_OP_PUT));
-    if (!reads && !all && lock->deletes && happens(sim, 40)) {
+    if (!reads && !all && happens(sim, 40)) {
         command->op = WIRE_OP_DELETE;
     }
     command->token = lock->token;
@@ -120,9 +120,7 @@ void sim_lock_granted(struct sim *sim, struct sim_client *client, uint32_t numbe
     *lock = (struct sim_lock){.token = operation->timestamp,
                               .asks = below(sim, ASKS_MAX),
                               .count = command->key_count,
-                              .shared = command->shared,
-                              .deletes = sim->parameters.level_us == 0 && sim->raised_us != 0 &&
-                                         operation->asked_us > sim->raised_us};
+                              .shared = command->shared};
     for (uint32_t i = 0; i < command->key_count; i++) {
         memcpy(lock->keys[i], command->keys[i].data, command->keys[i].size);
     }

@@ -10,6 +10,7 @@
 
 #include "multicast/base/assert.h"
 #include "partition/placement/placement_passing.h"
+#include "partition/engine/engine_internal.h"
 #include "tests/sim/sim.h"
 
 /* Physical clocks begin here: far from 0, so that they can jump back. */
@@ -19,6 +20,15 @@ static kv_clock wall_clock(const struct sim *sim, const struct sim_node *node)
 {
     int64_t us = (int64_t)(WALL_CLOCK_START_US + sim->now) + node->wall_offset_us;
     return (kv_clock){us < 1 ? 1 : (uint64_t)us};
+}
+
+/* The state begins as if a LEVEL had preceded the log. kvsim-node orders real ones. */
+static void begin_at_top_level(struct sim_member *member)
+{
+    member->engine->level = (struct wire_level){WIRE_VERSION, {1}};
+    if (member->machine.ops->raised != NULL) {
+        member->machine.ops->raised(member->machine.state, WIRE_VERSION);
+    }
 }
 
 void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
@@ -49,8 +59,10 @@ void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
         settings.raft.trace = &member->trace;
     }
     member->order = order_new(&settings, sim_node_now(sim, node));
+    order_set_level(member->order, WIRE_VERSION);
     member->machine = sim_machine_new(sim, group);
     member->engine = engine_new(group, member->machine, (uint32_t)sim->parameters.sessions_max);
+    begin_at_top_level(member);
     member->executed = 0;
     member->durable = 0;
     uint64_t every = sim->parameters.snapshot_us;
@@ -123,7 +135,6 @@ enum status sim_member_step(struct sim *sim, struct sim_node *node, struct sim_m
 {
     event.raft.now = sim_node_now(sim, node);
     event.physical = wall_clock(sim, node);
-    order_set_level(member->order, sim_level(sim, node));
     order_set_offers(member->order,
                      kv_prng_chance(&sim->offers, (uint32_t)sim->parameters.offers_percent, 100));
     /* A node is busy for a quarter of the time, in periods of 65 ms. */

@@ -132,8 +132,6 @@
       "a group without its values votes as usual (H3)")                                            \
     X(CROSS_HOLLOW_FILLED, cross_hollow_filled, CORE,                                              \
       "a late request fills the leader's hollow proposal (H4)")                                    \
-    X(CROSS_TRIM_BELOW_LEVEL, cross_trim_below_level, CORE,                                        \
-      "commands are trimmed at any feature level (H6)")                                            \
     X(CROSS_EARLY_ACK_ANY_ID, cross_early_ack_any_id, CORE,                                        \
       "an early acknowledgement counts for another attempt (S7)")                                  \
     X(CROSS_VOTES_SETTLE_ALL, cross_votes_settle_all, CORE,                                        \

@@ -68,7 +68,6 @@ struct sim_member {
     struct order_effects effects;
     struct order_effects handled; /* being carried out: what follows from it goes into `effects` */
     bool carrying;
-    uint64_t raises_at;                  /* it submits no LEVEL before that */
     struct engine_effects executions;    /* of the engine's last step */
     struct kv_buffer remote;             /* scratch: the body of a REMOTE entry */
     uint64_t executed;                   /* position of the last execution */

@@ -157,7 +157,6 @@ static void draw_split(struct kv_prng *prng, struct sim_parameters *p)
         draw_elastic(prng, p);
     }
     p->part_keys = kv_prng_between(prng, 1, 3);
-    p->raise_us = 1;
 }
 
 static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
@@ -236,9 +235,9 @@ static void draw_offers(struct kv_prng *prng, bool always, struct sim_parameters
     p->veto_us = hasty ? kv_prng_between(prng, 1, 2 * p->delay_us_max) : ORDER_PATIENCE_US;
 }
 
-/* A healthy cluster with the settings of kvd. The seed's last digit gives the partitions, an odd
- * tens digit makes the commands read, and an odd hundreds digit keeps the feature level low. The
- * thousands give the size of values in hundreds of bytes, and a million makes leaders offer. */
+/* A healthy cluster with the settings of kvd. The seed's last digit gives the partitions, and an
+ * odd tens digit makes the commands read. The thousands give the size of values in hundreds of
+ * bytes, and a million makes leaders offer. */
 static void set_wide(uint64_t seed, struct sim_parameters *p)
 {
     const uint64_t partitions = seed % 10;
@@ -246,7 +245,6 @@ static void set_wide(uint64_t seed, struct sim_parameters *p)
         .wide = 1,
         .partitions = partitions >= 1 && partitions < SIM_GROUPS_MAX ? partitions : 1,
         .reads_percent = seed / 10 % 2 * 100,
-        .level_us = seed / 100 % 2 * 3600 * SECOND,
         .nodes = 3,
         .members = 3,
         .clients = 2,
@@ -301,7 +299,6 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
         const bool late = ret->lease_slack_us == 0 && kv_prng_chance(&prng, 1, 3);
         ret->company_us = kv_prng_between(&prng, 1, late ? 300 : 20) * MILLISECOND;
     }
-    ret->level_us = kv_prng_chance(&prng, 1, 4) ? kv_prng_below(&prng, ret->safety_us / 2) : 0;
     ret->look_ahead_us = sometimes(&prng, 1, 50) * MILLISECOND;
     ret->no_fast_path = kv_prng_chance(&prng, 1, 2);
     ret->partitions += kv_prng_chance(&prng, 1, 4) ? 3 : 0; /* up to six; such runs take longer */
@@ -314,9 +311,6 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     draw_offers(&prng, profile == SIM_PROFILE_ISOLATION, ret);
     if (profile == SIM_PROFILE_WIDE) {
         set_wide(seed, ret);
-    }
-    if (ret->locks_percent > 0 && profile != SIM_PROFILE_ELASTIC && kv_prng_chance(&prng, 3, 4)) {
-        ret->raise_us = 1 + ret->level_us * ret->nodes + sometimes(&prng, 1, 1000) * MILLISECOND;
     }
 }
 

@@ -49,8 +49,6 @@
     X(news_us, "how long a commit index waits for entries that it can travel with")                \
     X(company_us, "how long RESOLVE and REMOTE wait for them")                                     \
     X(look_ahead_us, "of a proposal")                                                              \
-    X(raise_us, "from then on the oracle orders a LEVEL for the engines; 0: never")                \
-    X(level_us, "node n knows from n times this on that the newest feature level is in force")     \
     X(offers_percent, "messages to several groups that a leader offers")                           \
     X(veto_us, "the patience of an offer")                                                         \
     X(no_fast_path, "facts come by FIX only")                                                      \

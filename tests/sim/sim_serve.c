@@ -62,11 +62,8 @@ void sim_serve_hello(struct sim *sim, struct sim_node *node, uint32_t client,
     message->group = (kv_group_id){0};
     message->from = node->id;
     message->to = KV_NODE_NONE;
-    /* Where the engines keep their first level, clients take the locks of earlier versions. */
-    const bool has_old_locks = sim->parameters.locks_percent > 0 && sim->parameters.raise_us == 0;
-    const uint16_t newest = has_old_locks ? WIRE_LEVEL_PLACED - 1 : WIRE_VERSION;
     *welcome = (struct wire_welcome){
-        .version = sim_level(sim, node) == WIRE_VERSION ? newest : WIRE_LEVEL_TRUST,
+        .version = WIRE_VERSION,
         .cluster_name = kv_slice_of_text("sim"),
         .map_version = 1,
         .partitions = (uint32_t)sim->parameters.partitions,
@@ -108,7 +105,7 @@ static void add_waiter(struct sim_member *member, kv_message_id id, uint32_t cli
 }
 
 /* What the group logs of a request; it may borrow from *room. */
-static struct order_submit trim(struct sim *sim, const struct sim_node *node, kv_group_id group,
+static struct order_submit trim(struct sim *sim, kv_group_id group,
                                 const struct wire_request *request, struct kv_buffer *room)
 {
     static struct wire_command scratch;
@@ -116,16 +113,13 @@ static struct order_submit trim(struct sim *sim, const struct sim_node *node, kv
     const struct wire_trim wish = {.body = request->body,
                                    .destinations = request->destinations,
                                    .group = group,
-                                   .level = sim_level(sim, node),
+                                   .level = WIRE_VERSION,
                                    .saves_least = least == 0 ? WIRE_TRIM_BYTES : least};
     struct order_submit submit = {.id = request->id,
                                   .destinations = request->destinations,
                                   .floor = request->floor,
                                   .body = request->body};
     if (wire_command_trim(&wish, &scratch, room)) {
-        if (sim->now < sim->parameters.level_us) { /* then no node has the level */
-            sim_report_fail(&sim->report, "order", "a command is trimmed below the feature level");
-        }
         history_keep_request(&sim->history, request->id, request->body);
         sim->counters.trimmed++;
         submit.body = kv_buffer_slice(room);
@@ -141,7 +135,7 @@ static void submit(struct sim *sim, struct sim_node *node, struct sim_member *me
     add_waiter(member, request->id, client);
     struct kv_buffer room = {0};
     const struct order_event event = {.kind = ORDER_EVENT_SUBMIT,
-                                      .submit = trim(sim, node, member->group, request, &room)};
+                                      .submit = trim(sim, member->group, request, &room)};
     enum status status = sim_member_step(sim, node, member, event);
     kv_buffer_close(&room);
     if (status == STATUS_OK || status == STATUS_EXISTS) {

@@ -426,7 +426,7 @@ void gate_run_draw_world(void)
         world.nodes *= 2;
         world.isolation = WORLD_ISOLATION_DEFAULT;
     }
-    world.level_held = 0;
+    world.level_held = false;
     world.secure = false;
     world.procedures = false;
     world.segment_bytes = 1024 * KIB;

@@ -519,11 +519,6 @@ mutate(multicast/order/order_submit.c
   "if (known != NULL) {"
   "if (known != NULL && PLANTED(CROSS_HOLLOW_FILLED) && submit->request_bytes != 0) { struct order_message *filled = order_messages_find(&order->messages, submit->id); struct wire_entry *full = wire_entry_new(WIRE_ENTRY_PROPOSE, submit->body); full->term = known->entry->term; full->index = known->entry->index; full->id = known->entry->id; full->destinations = known->entry->destinations; full->floor = known->entry->floor; full->timestamp = known->entry->timestamp; full->reach = known->entry->reach; wire_entry_drop(&filled->entry); filled->entry = full; } if (known != NULL) {")
 
-# cross_trim_below_level
-mutate(partition/command/trim.c
-  "trim->level < WIRE_LEVEL_TRIM"
-  "(trim->level < WIRE_LEVEL_TRIM && !PLANTED(CROSS_TRIM_BELOW_LEVEL))")
-
 # cross_plain_hides_guard
 mutate(partition/kv/kv_vote.c
   "&& own->guards_hold &&"

@@ -56,11 +56,6 @@ OS_WRAP(engine_veto_footprint, void, (struct engine * engine), (engine))
     __real_engine_veto_footprint(engine);
 }
 
-uint64_t attempts_vetoes(void)
-{
-    return vetoes;
-}
-
 static void on_done(void *client, kv_status status, kv_result *result)
 {
     (void)result;

@@ -206,8 +206,7 @@ static void await_end_of_lead(uint64_t lead_us)
 /* [CK2] After a start, a leader is sure to have heard only those who have elected it. */
 static bool is_outvoted(struct slip slip, bool restarts)
 {
-    return world.level_held == 0 &&
-           (restarts ? slip.count == 1 && world.replicas > 1 : 2 * slip.count <= machine_count());
+    return restarts ? slip.count == 1 && world.replicas > 1 : 2 * slip.count <= machine_count();
 }
 
 static void let_clocks_slip(void)
@@ -339,10 +338,8 @@ void clocks_draw_world(void)
     world.replicas = world.nodes < 3 || (world.labels == 0 && os_one_in(4)) ? 1 : 3;
     world.partitions = 2;
     world.apart = (kv_group_set){0};
-    /* Below that level, nodes know as little of each other's clocks as of those of release 0.9. */
-    world.level_held = os_one_in(4) ? WIRE_LEVEL_FROZEN - 1 : 0;
     world.drift_permille = 0;
-    world.secure = world.zones = world.old_waits = false;
+    world.secure = world.zones = world.level_held = false;
     network = (struct network){.latency_us = os_spread(50, OS_MS), .bloat = 1};
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
         world.machines[i].wall_base_us = world.machines[0].wall_base_us;
@@ -371,7 +368,7 @@ void clocks_run(void)
         os_fail("clocks", "the history has lost changes that are younger than its age");
     }
     wake_all_machines();
-    if (world.level_held == 0 && world.replicas == 1 && world.nodes >= 3) {
+    if (world.replicas == 1 && world.nodes >= 3) {
         expect_compensated_skew();
     }
     if (at_founding.count > 0) {

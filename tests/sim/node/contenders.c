@@ -241,11 +241,11 @@ static void run_snapshot(kv_client *client)
     kv_snapshot_close(&reader.snapshot);
 }
 
-/* [watches.md, OW1] At the older levels, a write that waits for a lock keeps its timestamp. */
+/* [watches.md, OW1] */
 static void check_version_rises(uint32_t key, const kv_change *change)
 {
     static uint64_t newest[SERIAL_KEYS];
-    if (change->kind != KV_CHANGE_PUT || world.level_held != 0 || world.old_waits) {
+    if (change->kind != KV_CHANGE_PUT) {
         return;
     }
     if (change->version < newest[key]) {

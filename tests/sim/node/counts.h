@@ -59,7 +59,6 @@ enum count_scope {
     X(FLOORS_RAISED, CLUSTER, "floors of resting sessions that a replica has raised")              \
     X(SLOW_TICKS, CLUSTER, "TICKs that have counted for a second or more")                         \
     X(LINES, CLUSTER, "lines of waiting locks that were granted in order")                         \
-    X(RISES_WITH_WAITERS, CLUSTER, "rises of the feature level while locks waited")                \
     X(FLOOD_REFUSED, CLUSTER, "commands of floods that were not executed")                         \
     X(BESIDE_FLOOD, CLUSTER, "commands of floods that were begun while another write waited")      \
     X(READS_QUEUED, CLUSTER, "reads that have waited for their turn")                              \

@@ -126,7 +126,7 @@ void expiry_run_date(kv_client *client)
                              kv_step_number(KV_STEP_LAST, bytes_of(&key), (int64_t)lasts_ms),
                              {.code = KV_STEP_STAT, .key = bytes_of(&key)}};
     kv_result *result = NULL;
-    if (world.level_held == 0 && kv_txn(client, NULL, 0, steps, 3, NULL, 0, &result) == KV_OK) {
+    if (kv_txn(client, NULL, 0, steps, 3, NULL, 0, &result) == KV_OK) {
         move_sometimes(client, bytes_of(&key));
         for (int i = 0; i < 2; i++) {
             clients_let_run(client, os_between(0, lasts_ms * OS_MS));
@@ -153,15 +153,13 @@ void expiry_run_client_end(kv_client *client)
     }
     const kv_op end = {.code = KV_OP_CLIENT_END,
                        .token = {session.clock.value, session.group.value}};
-    /* [locks.md, K8] Below this level, the answer does not wait for the partitions. */
-    const bool is_confirmed = kv_client_level(client) >= WIRE_LEVEL_CONFIRMED;
     kv_client *other = clients_open(os_spread(500, 4000));
     const kv_status status = kv_execute(other, &end, NULL);
     kv_client_close(&other);
     if (status == KV_OK) {
         os_count(COUNT_CLIENT_ENDED);
         const bool is_same = kv_timestamp_compare(session_of_a_write(client), session) == 0;
-        if (is_same && is_confirmed && !world.mistaken) {
+        if (is_same && !world.mistaken) {
             os_fail("session", "a write executes in a client session that has been ended");
         }
     }

@@ -347,6 +347,9 @@ static struct world_text draw_isolation(void)
                         (unsigned)os_spread(2, 250));
 }
 
+/* The top level of the previous release. */
+#define LEVEL_HELD WIRE_LEVEL_AGING
+
 static void start(struct host *host)
 {
     static struct world_text level;
@@ -364,9 +367,8 @@ static void start(struct host *host)
     host->lacked_memory = false;
     host->kvd =
         os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
-    level =
-        world_format("KV_LEVEL_MAX=%u", world.old_waits ? WIRE_LEVEL_LINE - 1 : world.level_held);
-    host->kvd->environment[0] = host->level_held || world.old_waits ? level.of : NULL;
+    level = world_format("KV_LEVEL_MAX=%u", (unsigned)LEVEL_HELD);
+    host->kvd->environment[0] = host->level_held ? level.of : NULL;
     host->starts++;
     host->kvd->owner = host;
     host->kvd->on_line = on_line;

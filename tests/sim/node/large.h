@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* large: the part of the workload whose commands need WIRE_LEVEL_LARGE.
+/* large: the part of the workload whose commands have very many keys.
  *
  * All clients write, delete, move and lock the same keys, always all at once. So every read must
  * find them all with one value, or all absent. The history does not record these commands. */

@@ -162,5 +162,3 @@
 {"watch_cuts_value", 3}, /* 4 of 4 */
 {"watch_from_now", 1}, /* 4 of 4 */
 {"watch_misses_creation", 12}, /* 2 of 4 */
-{"watch_past_parked", 440}, /* 3 of 4 */
-{"withdrawn_keeps_keys", 4}, /* 4 of 4 */

@@ -229,10 +229,10 @@ static bool restart_all(void)
 
 void operator_raise_level(void)
 {
-    if (world.old_waits) {
-        os_sleep(5 * OS_SECOND); /* the level rises by itself; `upgrade` would lift the limit */
-    } else {
-        operator_insist("upgrade");
+    operator_insist("upgrade");
+    EACH_HOST(host)
+    {
+        host->level_held = false;
     }
 }
 
@@ -246,16 +246,6 @@ static void upgrade(void)
         }
         (void)restart_all();
     }
-    operator_raise_level();
-    EACH_HOST(host)
-    {
-        host->level_held = false;
-    }
-}
-
-void operator_leave_old_waits(void)
-{
-    world.old_waits = false;
     operator_raise_level();
 }
 
@@ -527,12 +517,11 @@ static void insert_task(struct plan *plan, uint64_t at, const struct task *task)
     plan->tasks[at] = task;
 }
 
-/* This task has a draw of its own, because it stands for a dozen commands. They need the newest
- * feature level. */
+/* This task has a draw of its own, because it stands for a dozen commands. */
 static void maybe_add_actions(struct plan *plan)
 {
     static const struct task actions = {"acts on keys", operator_act_on_keys, 0};
-    if (world.with_actions || (!world.catch_up && !world.old_waits && os_one_in(ACTS_ONE_IN))) {
+    if (world.with_actions || (!world.catch_up && os_one_in(ACTS_ONE_IN))) {
         insert_task(plan, os_between(0, plan->count), &actions);
     }
 }
@@ -599,7 +588,7 @@ int operator_run(void *unused)
     hosts_begin();
     operator_lay_out(world.nodes, world.replicas, world.partitions);
     for (uint32_t i = 0; i < world.nodes; i++) {
-        world.hosts[i].level_held = world.level_held != 0;
+        world.hosts[i].level_held = world.level_held;
         host_enable(&world.hosts[i]);
     }
     if (world.need == WORLD_NEEDS_LONE_REPLICA) {
@@ -622,7 +611,7 @@ int operator_run(void *unused)
     clients_begin();
     operator_await_health();
     (void)hosts_map(); /* a first copy: all nodes may be down when a task needs the map */
-    if (world.level_held != 0) {
+    if (world.level_held) {
         faults_set(FAULTS_RAGE);
         (void)let_faults_rage();
         upgrade();

@@ -43,9 +43,8 @@ void operator_await_health(void);
 /* Repair all faults, and wait for health. */
 void operator_settle(void);
 
-/* To the highest level that the world has. The second also ends world.old_waits. */
+/* Wait until the top level is in force, which ends any hold. */
 void operator_raise_level(void);
-void operator_leave_old_waits(void);
 
 /* Give the first `nodes` hosts ids and a cluster file, and no data. They are not started yet.
  * The groups of world.apart get the last of them. */
@@ -123,8 +122,5 @@ void attempts_check(void);
 
 /* Returns a counter of kv_client_stats_json. */
 uint64_t attempts_counter(kv_client *client, const char *name);
-
-/* Returns how often any replica has delivered a vetoed command. */
-uint64_t attempts_vetoes(void);
 
 #endif

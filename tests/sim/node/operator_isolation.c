@@ -88,7 +88,7 @@ static void start_spanner(struct isolation *isolation)
 
 static bool is_isolated(void)
 {
-    return world.isolation != WORLD_ISOLATION_MIXED && world.level_held == 0;
+    return world.isolation != WORLD_ISOLATION_MIXED;
 }
 
 /* If nodes may not offer, a command that is not served only ends the probes. */
@@ -283,9 +283,7 @@ bool operator_stop_partition(void)
         return false;
     }
     operator_settle();
-    if (world.level_held == 0) {
-        finish_raising_level();
-    }
+    finish_raising_level();
     if (!can_stop(isolation.stopped)) {
         return false;
     }

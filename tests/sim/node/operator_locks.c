@@ -2,7 +2,7 @@
 /* operator_locks: lets requests wait for locks, and checks docs/internals/protocol/lock-waits.md:
  *
  * 1. A waiting request delays nothing but later locks on its keys.
- * 2. Locks are granted in the order of their requests, also across restarts and upgrades.
+ * 2. Locks are granted in the order of their requests, also across restarts.
  * 3. A caller that has gone is granted nothing, and its write is not executed.
  * 4. Locks that follow each other without a gap starve no write, no other lock, no range
  *    delete that is repeated, and no move of their tag. */
@@ -37,14 +37,12 @@ static struct scene {
     uint32_t queued, granted;
     struct os_process *waiters[WAITERS_MAX];
     bool has_tag, is_over;
-    bool may_reorder; /* A listed request may have been vetoed (lock-waits-old.md). */
 } scene;
 
 static void begin_scene(void)
 {
     static uint32_t count;
-    scene = (struct scene){.client = clients_open(PROBE_MS),
-                           .has_tag = !world.old_waits && world.level_held == 0 && os_one_in(2)};
+    scene = (struct scene){.client = clients_open(PROBE_MS), .has_tag = os_one_in(2)};
     for (uint32_t i = 0; i < KEYS; i++) {
         const int size = snprintf(scene.texts[i], sizeof scene.texts[i], "%sline%u",
                                   scene.has_tag ? TAG : "", ++count);
@@ -99,7 +97,7 @@ static int wait_in_line(void *slot)
     kv_client *client = clients_open(LONG_MS);
     const kv_token token =
         expect(client, "a waiting lock", lock_of(FIRST, place == 0 ? FREE : 1), KV_OK);
-    if (place != scene.granted && !scene.may_reorder) {
+    if (place != scene.granted) {
         os_fail("locks", "request %u is granted before request %u", place, scene.granted);
     }
     scene.granted++;
@@ -210,24 +208,13 @@ static void check_line(void)
 {
     const kv_token first = expect(scene.client, "a lock", lock_of(FIRST, 1), KV_OK);
     const kv_token second = expect(scene.client, "a lock", lock_of(SECOND, 1), KV_OK);
-    const bool rises = world.old_waits;
-    const uint64_t vetoes = attempts_vetoes();
     queue_waiters((uint32_t)os_between(1, WAITERS_MAX - 1));
-    if (rises) {
-        os_count(COUNT_RISES_WITH_WAITERS);
-        operator_leave_old_waits();
-        scene.may_reorder = attempts_vetoes() > vetoes;
-    } else {
-        probe_beside_waiters();
-        let_callers_go();
-    }
-    if (!rises && os_one_in(3)) {
+    probe_beside_waiters();
+    let_callers_go();
+    if (os_one_in(3)) {
         restart_from_checkpoints();
     }
     queue_waiters(1);
-    if (rises && os_one_in(3)) { /* a checkpoint does not list waiters of the older level */
-        restart_from_checkpoints();
-    }
     unlock(scene.client, first);
     os_sleep(os_spread(OS_MS, 2 * OS_SECOND));
     unlock(scene.client, second);

@@ -120,9 +120,7 @@ void pipeline_run(uint64_t until)
         for (uint32_t key = 0; key < KEYS; key++) {
             judge(all, key);
         }
-        if (world.level_held == 0) {
-            check_range(client);
-        }
+        check_range(client);
         os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
     }
     kv_client_close(&client);

@@ -159,9 +159,6 @@ mutate(multicast/order/order_offer.c
 mutate(partition/engine/waits/engine_stuck.c
   "return !is_locked_out(engine);"
   "return !is_locked_out(engine) && !PLANTED(STUCK_KEY_SPREADS);")
-mutate(partition/engine/waits/engine_withdraw.c
-  "if (named.count > 0) {"
-  "if (named.count > 0 && !PLANTED(WITHDRAWN_KEEPS_KEYS)) {")
 mutate(oracle/core/oracle_leases.c
   "lease->locks || lease->awaits_votes"
   "@OLD@ || PLANTED(SESSION_OUTLIVES)")
@@ -216,10 +213,6 @@ mutate(client/lib/kv_snapshot.c
 mutate(client/lib/kv_snapshot.c
   "lookup->sought[i] = !lookup->rows[i].present;"
   "lookup->sought[i] = !lookup->rows[i].present && !PLANTED(GET_ASKS_OWNER_ONLY);")
-
-mutate(partition/engine/engine_scan.c
-  "run->stays = !strict && is_behind_lock(run);"
-  "run->stays = (!strict || PLANTED(WATCH_PAST_PARKED)) && is_behind_lock(run);")
 
 mutate(client/lib/kv_snapshot.c
   "prefix, positions, snapshot->count,"

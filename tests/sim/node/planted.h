@@ -66,7 +66,6 @@
     X(NO_RELAY, "no_relay", 300)                                                                   \
     X(NO_VETO, "no_veto", 100)                                                                     \
     X(STUCK_KEY_SPREADS, "stuck_key_spreads", 300)                                                 \
-    X(WITHDRAWN_KEEPS_KEYS, "withdrawn_keeps_keys", 300)                                           \
     X(SESSION_OUTLIVES, "session_outlives", 300)                                                   \
     X(PART_LEAVES_UNNOTED, "part_leaves_unnoted", 10)                                              \
     X(ORACLE_IGNORES_EDGE, "oracle_ignores_edge", 10)                                              \
@@ -89,7 +88,6 @@
     X(ROUNDS_OVERLAP, "rounds_overlap", 100)                                                       \
     X(VIEW_MISSES_NEW_PARTITION, "view_misses_new_partition", 600)                                 \
     X(GET_ASKS_OWNER_ONLY, "get_asks_owner_only", 100)                                             \
-    X(WATCH_PAST_PARKED, "watch_past_parked", 600)                                                 \
     X(WATCH_FROM_NOW, "watch_from_now", 100)                                                       \
     X(READS_NOT_RECHECKED, "reads_not_rechecked", 600)                                             \
     X(NO_OWN_WRITES, "no_own_writes", 100)                                                         \

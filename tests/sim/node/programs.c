@@ -16,10 +16,9 @@ static struct {
 
 void programs_maybe_load(void)
 {
-    if (os_one_in(2) || world.old_waits) { /* The latter keeps the feature level low. */
+    if (os_one_in(2)) {
         return;
     }
-    operator_raise_level();
     disk_put_bytes(os.self->machine->disk, PROGRAM ".lua", kv_slice_of_text("0"));
     operator_insist("procedures load " PROGRAM ".lua");
     run.phase = PHASE_LOADED;

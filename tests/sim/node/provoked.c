@@ -272,8 +272,8 @@ void provoked_draw_world(void)
     world.replicas = VOTERS;
     world.partitions = 2;
     world.apart = kv_group_set_of((kv_group_id){2});
-    world.level_held = world.sessions_max = 0;
-    world.secure = world.zones = world.old_waits = world.keeps_little = false;
+    world.sessions_max = 0;
+    world.secure = world.zones = world.level_held = world.keeps_little = false;
     world.isolation = WORLD_ISOLATION_DEFAULT;
     world.view_bytes_max = 0; /* A move would cost a reader its snapshot. [snapshots.md, SN3] */
     network = (struct network){.latency_us = os_spread(50, OS_MS), .bloat = 1};

@@ -4,7 +4,6 @@
 
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_read.h"
-#include "multicast/wire/level.h"
 #include "partition/command/call.h"
 #include "tests/sim/node/contenders.h"
 #include "tests/sim/node/operator.h"
@@ -267,7 +266,7 @@ static void await_answers(kv_client *client)
 }
 
 /* Most dates pass within a few operations. */
-static void draw_newer_options(struct call *call)
+static void draw_options(struct call *call)
 {
     static uint64_t slots;
     uint8_t slot[WIRE_RECEIPT_SLOT_BYTES] = {0};
@@ -326,9 +325,7 @@ void scripts_run(kv_client *client)
                                             : draw_pause_us());
         call->script.version_min = programs_version();
         call->status = KV_UNAVAILABLE;
-        if (kv_client_level(client) >= WIRE_LEVEL_RECEIPTS) {
-            draw_newer_options(call);
-        }
+        draw_options(call);
         for (uint32_t i = 0; i < count; i++) {
             draw_step(call, i, tag);
         }

@@ -36,7 +36,6 @@ void splits_draw_world(void)
 {
     if (world.with_splits || world.with_tags) {
         world.partitions = MAX(world.partitions, 2);
-        world.level_held = 0;
         world.procedures =
             world.procedures || (!world.transactions && !world.gateways && os_one_in(2));
     }

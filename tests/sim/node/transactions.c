@@ -173,7 +173,7 @@ void transactions_run(void)
     if (world.with_calls) {
         scripts_begin();
     }
-    /* A watch keeps a key's order only once its client has heard of feature level 9. */
+    /* A new cluster's level rises by itself, and the clients are to begin at its top. */
     os_sleep(2 * OS_SECOND);
     struct os_process *watcher = spawn(CLIENTS_MAX, contenders_watch_all, &stop);
     for (uint32_t i = 0; i < count; i++) {
@@ -190,6 +190,8 @@ void transactions_run(void)
         splits_maybe_move();
         if (!grown && os_one_in(4)) {
             grown = operator_add_partition();
+        } else if (world.hosts[0].level_held && os_one_in(6)) {
+            operator_raise_level();
         } else if (os_one_in(12)) {
             disturb();
         }

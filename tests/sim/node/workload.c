@@ -326,8 +326,7 @@ static void scan_eras(kv_client *client, uint32_t first_era, uint32_t last_era)
     const struct name first = first_era == last_era ? key_of(first_era, 'a') : (struct name){"0"};
     const struct name last = first_era == last_era ? key_of(last_era, 'z') : (struct name){":"};
     kv_result *result = NULL;
-    if (world.level_held == 0 &&
-        kv_scan(client, bytes_of(first.of), bytes_of(last.of), 0, &result) == KV_OK &&
+    if (kv_scan(client, bytes_of(first.of), bytes_of(last.of), 0, &result) == KV_OK &&
         !kv_result_more(result)) {
         const uint64_t to = record_moment();
         for (uint32_t era = first_era; era <= last_era; era++) {
@@ -397,10 +396,9 @@ static void run_bank(kv_client *client)
     kv_snapshot *snapshot = NULL;
     kv_result *result = NULL;
     if (os_one_in(2)) {
-        (void)kv_transact(client, world.level_held == 0 && os_one_in(2) ? audit : transfer, NULL,
-                          0);
-    } else if (world.level_held == 0 && kv_snapshot_open(client, all_accounts.from, all_accounts.to,
-                                                         0, &snapshot) == KV_OK) {
+        (void)kv_transact(client, os_one_in(2) ? audit : transfer, NULL, 0);
+    } else if (kv_snapshot_open(client, all_accounts.from, all_accounts.to, 0, &snapshot) ==
+               KV_OK) {
         (void)kv_client_run(client, (int)os_spread(1, 3000));
         const kv_status status = kv_snapshot_execute(snapshot, &all_accounts, &result);
         check_sum(NULL, status, result);
@@ -700,7 +698,7 @@ void workload_try_every_command(kv_bytes low, kv_bytes high, const char *when)
     try_views(write, when);
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
         (void)must_succeed(client, ops[i], when);
-        if (ops[i].code == KV_OP_MOVE && kv_client_level(client) >= WIRE_LEVEL_PLACED) {
+        if (ops[i].code == KV_OP_MOVE) {
             try_delete_under_lock(client, write, when);
             (void)must_succeed(client, ops[i], when);
         }
@@ -755,7 +753,7 @@ void workload_on_change(struct workload_watcher *watcher, const kv_change *chang
         record_read(change->key, &change->value, 0, record_moment());
     }
     if (change->kind != KV_CHANGE_PUT || key[change->key.size - 1] != 'n' || world.mistaken ||
-        world.level_held != 0 || workload.is_reset[number_of(change->key)]) {
+        workload.is_reset[number_of(change->key)]) {
         return;
     }
     int64_t *seen = &watcher->seen[number_of(change->key)];

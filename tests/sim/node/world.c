@@ -8,7 +8,6 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/net/keys.h"
-#include "multicast/wire/level.h"
 #include "tests/sim/gate/run.h"
 #include "tests/sim/history/historian.h"
 #include "tests/sim/node/bft.h"
@@ -183,8 +182,6 @@ static bool meets_need(void)
         return world.replicas == 3 && world.partitions > 1;
     case WORLD_NEEDS_PROCEDURES:
         return world.replicas == 3 && world.procedures;
-    case WORLD_NEEDS_OLD_WAITS:
-        return world.old_waits;
     case WORLD_NEEDS_LOANS:
         return world.queues_loans;
     case WORLD_NEEDS_APART:
@@ -195,7 +192,7 @@ static bool meets_need(void)
 
 static int begin(void *unused)
 {
-    os_say("%u nodes, %u replicas, %u partitions, level held at %u, %u workers, secure %d, "
+    os_say("%u nodes, %u replicas, %u partitions, level held %d, %u workers, secure %d, "
            "procedures %d",
            world.nodes, world.replicas, world.partitions, world.level_held, world.workers,
            world.secure, world.procedures);
@@ -224,7 +221,6 @@ static void draw_transactions(void)
 {
     world.nodes = world.replicas = os_one_in(8) ? 1 : 3;
     world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);
-    world.level_held = 0;
     world.procedures = world.with_calls;
     if (world.splits) {
         world.partitions = 3;
@@ -253,8 +249,8 @@ static void draw_loans(void)
     const bool is_main_profile =
         !world.transactions && !world.gateways && !world.clocks && !world.provoked;
     const bool has_partition_apart = kv_group_set_without(world.apart, KV_GROUP_ORACLE).bits != 0;
-    world.queues_loans = is_main_profile && has_partition_apart && !world.old_waits &&
-                         (world.replicas == 3 || os_one_in(4));
+    world.queues_loans =
+        is_main_profile && has_partition_apart && (world.replicas == 3 || os_one_in(4));
     world.procedures = world.procedures || world.queues_loans;
 }
 
@@ -265,12 +261,12 @@ void world_run(void)
     world.replicas = os_one_in(4) ? 1 : os_one_in(8) ? 2 : 3;
     world.replicas = world.replicas < world.nodes ? world.replicas : world.nodes;
     world.partitions = (uint32_t)os_between(1, os_one_in(4) ? 4 : 2);
-    world.level_held = os_one_in(8) ? (uint32_t)os_between(WIRE_LEVEL_EPOCH, WIRE_VERSION - 1) : 0;
+    world.level_held = os_one_in(8);
     world.drift_permille = os_one_in(2) ? 0 : (uint32_t)os_between(1, 50);
     draw_sizes();
     world.keeps_little = os_one_in(2);
     world.workers = os_one_in(4) ? (uint32_t)os_between(1, 2) : 0;
-    world.secure = world.level_held == 0 && os_one_in(4);
+    world.secure = os_one_in(4);
     world.procedures = os_one_in(5);
     world.view_bytes_max = os_one_in(4) ? os_spread(64, 1024) : 0;
     world.sessions_max = os_one_in(4) ? (uint32_t)os_between(8, 16) : 0;
@@ -280,11 +276,12 @@ void world_run(void)
     if (world.bft) {
         world.nodes = world.replicas = os_one_in(4) ? (uint32_t)os_between(4, 5) : 3;
         world.partitions = 1;
-        world.level_held = world.sessions_max = 0;
+        world.level_held = false;
+        world.sessions_max = 0;
         world.procedures = os_one_in(2);
     } else if (world.catch_up) {
         world.nodes = world.replicas = 3;
-        world.level_held = 0;
+        world.level_held = false;
         world.keeps_little = !os_one_in(3);
     } else if (world.need == WORLD_NEEDS_LONE_REPLICA) {
         world.nodes = 2;
@@ -313,9 +310,6 @@ void world_run(void)
     sizes_bft_bytes = small ? world.chunk_bytes : SIZES_BFT_BYTES_REAL;
     draw_machines();
     overload_draw();
-    world.old_waits = !world.bft && !world.splits && !world.with_splits && !world.ordered &&
-                      !world.with_history && !world.with_actions && !world.with_tags &&
-                      world.level_held == 0 && os_one_in(world.transactions ? 2 : 4);
     draw_loans();
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
     if (world.clocks) {

@@ -59,13 +59,12 @@ enum world_need {
     WORLD_NEEDS_PARTITIONS,   /* several, with three replicas */
     WORLD_NEEDS_PROCEDURES,   /* and three replicas */
     WORLD_NEEDS_BROKEN_LINK,  /* between such partitions; the operator breaks one more often */
-    WORLD_NEEDS_OLD_WAITS,
-    WORLD_NEEDS_OVERLOAD, /* every world then has it */
-    WORLD_NEEDS_SPLITS,   /* every world then has them */
-    WORLD_NEEDS_HISTORY,  /* every world then has one */
-    WORLD_NEEDS_TAGS,     /* every world then has them */
-    WORLD_NEEDS_CALLS,    /* every world then has the option */
-    WORLD_NEEDS_LOANS,    /* the operator queues borrowing calls */
+    WORLD_NEEDS_OVERLOAD,     /* every world then has it */
+    WORLD_NEEDS_SPLITS,       /* every world then has them */
+    WORLD_NEEDS_HISTORY,      /* every world then has one */
+    WORLD_NEEDS_TAGS,         /* every world then has them */
+    WORLD_NEEDS_CALLS,        /* every world then has the option */
+    WORLD_NEEDS_LOANS,        /* the operator queues borrowing calls */
     WORLD_NEEDS_SLOW_LINKS,
     WORLD_NEEDS_APART /* a group on nodes of its own */
 };
@@ -73,9 +72,8 @@ enum world_need {
 extern struct world {
     uint32_t nodes, replicas, partitions; /* as in the first cluster file */
     kv_group_set apart;                   /* groups to which it gives nodes of their own */
-    uint32_t level_held;                  /* 0: none */
-    bool old_waits;          /* nodes know no level with the oracle's line (lock-waits.md) */
-    uint32_t drift_permille; /* most that a monotonic clock is off */
+    bool level_held;                      /* The run begins at the previous release's level. */
+    uint32_t drift_permille;              /* most that a monotonic clock is off */
     uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes, chunk_bytes;
     uint64_t log_bytes_max;  /* 0: the default */
     uint64_t view_bytes_max; /* 0: the default */
