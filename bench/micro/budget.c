@@ -22,6 +22,7 @@
 #define LEADER      1
 #define PARTITION   ((kv_group_id){1})
 #define CLUSTER     ((kv_cluster_id){7})
+#define LEVEL       ((struct wire_level){WIRE_VERSION, {1}})
 #define VALUE_BYTES 100
 #define KEYS        10000
 #define TURN_US     100
@@ -60,6 +61,12 @@ static struct {
     uint64_t submitted, completed;
     kv_instant now;
 } budget;
+
+static void begin_frame(struct wire_frame_writer *frame, kv_node_id from, kv_node_id to)
+{
+    wire_frame_begin(frame, CLUSTER, from, to);
+    wire_frame_set_level(frame, LEVEL);
+}
 
 /* ---- Members ---- */
 
@@ -196,14 +203,14 @@ static void turn(struct member *member)
     bool any = false;
     if (member->node.value == LEADER && budget.to_leader.count > 0) {
         take_frame(member, &budget.to_leader);
-        wire_frame_begin(&budget.to_leader, CLUSTER, KV_NODE_NONE, member->node);
+        begin_frame(&budget.to_leader, KV_NODE_NONE, member->node);
         any = true;
     }
     for (uint16_t from = 1; from <= MEMBERS; from++) {
         struct wire_frame_writer *frame = &budget.members[from].to_members[member->node.value];
         if (frame->count > 0) {
             take_frame(member, frame);
-            wire_frame_begin(frame, CLUSTER, (kv_node_id){from}, member->node);
+            begin_frame(frame, (kv_node_id){from}, member->node);
             any = true;
         }
     }
@@ -246,11 +253,12 @@ static void open_member(uint16_t number)
                                .seed = number,
                                .bootstrap = budget.groups[1]};
     member->order = order_new(&settings, budget.now);
+    order_set_level(member->order, WIRE_VERSION);
     member->engine = engine_new(PARTITION, kv_machine_new(PARTITION, 1), 0);
     for (uint16_t to = 1; to <= MEMBERS; to++) {
-        wire_frame_begin(&member->to_members[to], CLUSTER, member->node, (kv_node_id){to});
+        begin_frame(&member->to_members[to], member->node, (kv_node_id){to});
     }
-    wire_frame_begin(&member->to_client, CLUSTER, member->node, KV_NODE_NONE);
+    begin_frame(&member->to_client, member->node, KV_NODE_NONE);
 }
 
 static void all_turns(void)
@@ -327,7 +335,7 @@ COUNTED void budget_client(uint32_t in_flight, uint64_t operations)
         while ((status = wire_frame_next(&budget.reader, &message)) == STATUS_OK) {
             hear(budget.slot, &message);
         }
-        wire_frame_begin(frame, CLUSTER, (kv_node_id){LEADER}, KV_NODE_NONE);
+        begin_frame(frame, (kv_node_id){LEADER}, KV_NODE_NONE);
     }
     on_effects();
     while (budget.submitted < operations && budget.submitted - budget.completed < in_flight) {
@@ -392,6 +400,27 @@ static void open_session(void)
     kv_buffer_close(&body);
 }
 
+/* Order a LEVEL, as a new cluster does before its first write. */
+static void raise_level(void)
+{
+    struct kv_buffer body = {0};
+    wire_level_encode(LEVEL, &body);
+    step(&budget.members[LEADER],
+         (struct order_event){.kind = ORDER_EVENT_SUBMIT,
+                              .submit = {.id = wire_level_id((kv_clock){budget.now.us}),
+                                         .destinations = kv_group_set_of(PARTITION),
+                                         .body = kv_buffer_slice(&body),
+                                         .by_application = true}});
+    flush(&budget.members[LEADER]);
+    kv_buffer_close(&body);
+    for (uint16_t i = 1; i <= MEMBERS; i++) {
+        while (engine_level(budget.members[i].engine).number != WIRE_VERSION) {
+            budget.now.us += TURN_US;
+            all_turns();
+        }
+    }
+}
+
 static void open_all(void)
 {
     for (uint32_t g = 0; g < 2; g++) {
@@ -407,11 +436,12 @@ static void open_all(void)
         budget.now.us += TURN_US;
         all_turns();
     }
+    raise_level();
     struct client_settings settings = {
         .seed = 1, .outstanding_max = CLIENT_OUTSTANDING_MAX, .endpoint_count = 1};
     settings.endpoints[0] = kv_slice_of_text("tcp://node:7400");
     budget.client = client_new(&settings, budget.now);
-    wire_frame_begin(&budget.to_leader, CLUSTER, KV_NODE_NONE, (kv_node_id){LEADER});
+    begin_frame(&budget.to_leader, KV_NODE_NONE, (kv_node_id){LEADER});
     welcome();
     submit();
     open_session();

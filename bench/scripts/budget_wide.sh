@@ -18,7 +18,7 @@ while read -r partitions budget; do
     echo "$partitions partitions: $found instructions, the budget is $budget"
     ((found * 100 <= budget * 103 && found * 100 >= budget * 97)) || status=1
 done <<'END'
-2 143400
-8 959100
+2 147800
+8 971300
 END
 exit $status
