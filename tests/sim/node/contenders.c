@@ -571,8 +571,7 @@ static void run_dated_write(kv_client *client)
     }
 }
 
-/* One TXN reads the values, versions and dates of all keys. */
-static void run_stat(kv_client *client)
+void contenders_stat(kv_client *client)
 {
     struct serial_operation operation = begin("stat");
     kv_step steps[2 * SERIAL_KEYS];
@@ -593,7 +592,8 @@ static void run_stat(kv_client *client)
 
 /* With calls, every seed also has what shows their versions, dates and snapshots. */
 static void (*const kinds_with_calls[])(kv_client *client) = {
-    scripts_run, scripts_run, scripts_run, run_dated_write, run_dated_write, run_stat, run_listing};
+    scripts_run,     scripts_run,     scripts_run, run_dated_write,
+    run_dated_write, contenders_stat, run_listing};
 #define KINDS_WITH_CALLS (sizeof kinds_with_calls / sizeof kinds_with_calls[0])
 
 static void (*const kinds[])(kv_client *client) = {

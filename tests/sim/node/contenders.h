@@ -39,4 +39,7 @@ uint64_t contenders_locks_and_snapshots(void);
 /* In a healthy cluster, every key must be found and a snapshot must open. */
 void contenders_read_at_the_end(void);
 
+/* Read the values, versions and dates of all keys, and check them. */
+void contenders_stat(kv_client *client);
+
 #endif

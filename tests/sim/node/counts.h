@@ -98,6 +98,10 @@ enum count_scope {
     X(LISTING_CALLS, WITH_CALLS, "listings by calls")                                              \
     X(DATED_CALLS, WITH_CALLS, "calls that have set expiry dates")                                 \
     X(REPEATED_CALLS, WITH_CALLS, "calls that were answered from a receipt")                       \
+    X(REFUSED_IMPOSTORS, WITH_CALLS, "other calls that a receipt has refused")                     \
+    X(KEPT_DATES, WITH_CALLS, "calls that have kept the date of an earlier call")                  \
+    X(WOKEN_CALLS, WITH_CALLS, "waiting calls that a signal has woken")                            \
+    X(TRIES, WITH_CALLS, "tries of a Lua procedure")                                               \
     X(LOCKED_CALLS, WITH_CALLS, "calls that have met a locked key")                                \
     X(LUA_RUNS, WITH_CALLS, "runs of a Lua procedure")                                             \
     X(REPLACED_PROGRAMS, WITH_CALLS, "loads that have replaced the Lua program")                   \

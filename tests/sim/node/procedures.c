@@ -4,6 +4,7 @@
 
 #include <elf.h>
 #include <link.h>
+#include <sys/param.h>
 
 #include "multicast/wire/level.h"
 #include "partition/calls/calls_probe.h"
@@ -67,22 +68,72 @@ static void list_rows(kv_call *call, const struct script_step *step, struct scri
     const kv_call_order order = step->is_descending ? KV_CALL_DESCENDING : KV_CALL_ASCENDING;
     ret->count = kv_call_list(call, step->key, step->to, order, rows, step->number);
     for (uint32_t i = 0; i < ret->count; i++) {
-        memcpy(ret->rows[i].name, rows[i].name.data, rows[i].name.size);
+        memcpy(ret->rows[i].name, rows[i].name.data, MIN(rows[i].name.size, SCRIPT_KEY_BYTES));
         ret->rows[i].value = (uint32_t)text_number(rows[i].value);
     }
+}
+
+static uint32_t get_row(kv_call *call, const struct script_step *step)
+{
+    const char *name = step->key + step->name_at;
+    const kv_text value = step->name_at == 0         ? kv_call_get_key(call, name)
+                          : step->kind == SCRIPT_GET ? kv_call_look(call, name)
+                                                     : kv_call_get(call, name);
+    return (uint32_t)kv_call_number(call, value);
+}
+
+static void keep_row(kv_call *call, const struct script_step *step)
+{
+    (step->name_at == 0 ? kv_call_put_key_keep_ttl : kv_call_put_keep_ttl)(
+        call, step->key + step->name_at, kv_call_decimal(call, step->number));
 }
 
 /* A second write, which keeps the TTL, changes nothing. */
 static void put_row(kv_call *call, const struct script_step *step, uint64_t end_ms)
 {
-    const kv_text value = step->number == 0 ? (kv_text){0} : kv_call_decimal(call, step->number);
-    if (end_ms == 0) {
-        kv_call_put_key(call, step->key, value);
-        return;
+    const bool is_key = step->name_at == 0;
+    const char *name = step->key + step->name_at;
+    const kv_text value = kv_call_decimal(call, step->number);
+    kv_call_signal(call, step->key, UINT32_MAX);
+    if (step->number == 0) {
+        (is_key ? kv_call_remove_key : kv_call_remove)(call, name);
+    } else if (end_ms == 0) {
+        (is_key ? kv_call_put_key : kv_call_put)(call, name, value);
+    } else {
+        const int64_t ttl_ms = (int64_t)(end_ms - kv_call_time_us(call) / OS_MS);
+        (is_key ? kv_call_put_key_ttl : kv_call_put_ttl)(call, name, value, ttl_ms);
     }
-    kv_call_put_key_ttl(call, step->key, value, (int64_t)(end_ms - kv_call_time_us(call) / OS_MS));
-    if (step->number % 2 == 0) {
-        kv_call_put_key_keep_ttl(call, step->key, value);
+    if (step->number != 0 && step->number % 2 == 0) {
+        keep_row(call, step);
+    }
+}
+
+static void run_step(kv_call *call, const struct script_step *step, uint64_t end_ms,
+                     struct script_reads *ret)
+{
+    switch (step->kind) {
+    case SCRIPT_GET:
+    case SCRIPT_AWAIT:
+        ret->rows[0].value = get_row(call, step);
+        if (step->kind == SCRIPT_AWAIT && ret->rows[0].value == step->known) {
+            kv_call_again(call, step->key);
+        }
+        return;
+    case SCRIPT_PUT:
+        put_row(call, step, end_ms);
+        return;
+    case SCRIPT_KEEP:
+        if (get_row(call, step) != step->known) {
+            kv_call_refuse(call, PROCEDURES_SCRIPT);
+        }
+        keep_row(call, step);
+        return;
+    case SCRIPT_LIST:
+        list_rows(call, step, ret);
+        return;
+    case SCRIPT_END:
+    case SCRIPT_REFUSE:
+        kv_call_refuse(call, PROCEDURES_SCRIPT);
     }
 }
 
@@ -90,22 +141,19 @@ static void run_script(kv_call *call)
 {
     struct script script;
     struct script_answer answer = {.time_us = kv_call_time_us(call)};
-    struct script_reads *reads = answer.reads;
     const char *written_key = NULL;
     const uint64_t times = slowness[os.self->machine->number];
     memcpy(&script, kv_call_argument(call).data, sizeof script);
+    if (script.depth > 0) {
+        script.depth--;
+        const kv_text argument = {(const char *)&script, sizeof script};
+        kv_call_answer(call, kv_call_run(call, PROCEDURES_SCRIPT, argument));
+        return;
+    }
     for (uint32_t i = 0; i < SCRIPT_STEPS_MAX && script.steps[i].kind != SCRIPT_END; i++) {
         const struct script_step *step = &script.steps[i];
-        if (step->kind == SCRIPT_GET) {
-            reads[i].rows[0].value = (uint32_t)text_number(kv_call_get_key(call, step->key));
-        } else if (step->kind == SCRIPT_PUT) {
-            put_row(call, step, script.end_ms);
-            written_key = step->key;
-        } else if (step->kind == SCRIPT_LIST) {
-            list_rows(call, step, &reads[i]);
-        } else {
-            kv_call_refuse(call, PROCEDURES_SCRIPT);
-        }
+        run_step(call, step, script.end_ms, &answer.reads[i]);
+        written_key = step->kind == SCRIPT_PUT ? step->key : written_key;
         os_sleep(script.sleep_us * (times == 0 ? 1 : times));
     }
     if (script.pause_us > 0 && written_key != NULL) {

@@ -30,14 +30,25 @@
 
 struct script {
     struct script_step {
-        enum { SCRIPT_END, SCRIPT_GET, SCRIPT_PUT, SCRIPT_LIST, SCRIPT_REFUSE } kind;
-        char key[SCRIPT_KEY_BYTES]; /* a whole key; LIST: the first name */
+        enum {
+            SCRIPT_END,
+            SCRIPT_GET,
+            SCRIPT_PUT,   /* A PUT also gives the signal that has the key's name. */
+            SCRIPT_KEEP,  /* As PUT, but keep the TTL. Refuse unless the value is `known`. */
+            SCRIPT_AWAIT, /* As GET, but wait for that signal while the value is `known`. */
+            SCRIPT_LIST,
+            SCRIPT_REFUSE
+        } kind;
+        char key[SCRIPT_KEY_BYTES]; /* a whole key; LIST: the first name. An empty bound is none. */
         char to[SCRIPT_KEY_BYTES];
         uint32_t number; /* PUT: the value, or 0 to remove the key; LIST: the limit */
+        uint32_t known;
         uint32_t is_descending;
+        uint32_t name_at; /* Use the functions for names, with the key from here on; 0: do not. */
     } steps[SCRIPT_STEPS_MAX];
     uint32_t sleep_us;    /* after each step, and longer on a slow machine */
     uint32_t pause_us;    /* at the end */
+    uint32_t depth;       /* The procedure runs itself this many times, one within the other. */
     uint32_t version_min; /* see programs.h */
     uint64_t end_ms;      /* The values expire then; 0: never. The call is declined from then on. */
 };

@@ -6,7 +6,8 @@
  * does. So replicas differ, or a history is wrong, unless all take the outcome of one run.
  *
  * Its source is a number, which rises whenever it is replaced. The check `programs` requires that
- * no call which begins after a load runs an earlier version. */
+ * no call which begins after a load runs an earlier version, and that no node goes back to an
+ * earlier table. */
 #ifndef KV_SIM_NODE_PROGRAMS_H
 #define KV_SIM_NODE_PROGRAMS_H
 

@@ -26,8 +26,9 @@ OS_WRAP(calls_scripts_run, void, (struct calls_task * task, kv_slice name), (tas
 {
     const struct wire_program *program =
         wire_programs_find(task->attempt->setting->table, wire_program_of(name));
-    const kv_slice function =
-        kv_slice_of(name.data + sizeof PROCEDURES_PROGRAM, name.size - sizeof PROCEDURES_PROGRAM);
+    const bool is_try = name.data[name.size - 1] == '?';
+    const kv_slice function = kv_slice_of(name.data + sizeof PROCEDURES_PROGRAM,
+                                          name.size - sizeof PROCEDURES_PROGRAM - is_try);
     if (program == NULL) {
         os_fail("programs", "a batch runs with a table that lacks its program");
     }
@@ -40,9 +41,30 @@ OS_WRAP(calls_scripts_run, void, (struct calls_task * task, kv_slice name), (tas
             procedure->run(&task->call);
         }
     }
+    if (is_try) {
+        calls_inside_drop_changes(task);
+    }
     if (os_one_in(VOID_ONE_IN)) { /* Every caller takes this verdict for "not executed". */
         calls_inside_leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
     }
+}
+
+/* [LP6] */
+OS_WRAP(calls_programs_set, bool,
+        (struct calls_programs * programs, const struct wire_programs *table), (programs, table))
+{
+    static struct {
+        int pid;
+        uint64_t version;
+    } newest[OS_MACHINES];
+    const uint32_t machine = os.self->machine->number;
+    if (newest[machine].pid == os.self->pid && table->version < newest[machine].version) {
+        os_fail("programs", "a node goes back from table %" PRIu64 " to table %" PRIu64,
+                newest[machine].version, table->version);
+    }
+    newest[machine].pid = os.self->pid;
+    newest[machine].version = table->version;
+    return __real_calls_programs_set(programs, table);
 }
 
 OS_WRAP(calls_scripts_check, void,

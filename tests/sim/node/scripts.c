@@ -3,6 +3,7 @@
 #include "tests/sim/node/scripts.h"
 
 #include "client/lib/admin/kv_inspect.h"
+#include "client/lib/kv_operations.h"
 #include "client/lib/kv_read.h"
 #include "partition/command/call.h"
 #include "tests/sim/node/contenders.h"
@@ -23,21 +24,39 @@
 /* One in this many lasts while a snapshot opens, or while a backup is taken. */
 #define LASTING_ONE_IN 4
 
+/* A call that waits this long must not time out if its signal comes within SIGNAL_US. */
+#define PATIENT_MS 5000
+#define SIGNAL_US  OS_SECOND
+
+/* The last value that a script was to write, which a later call keeps the date of, or waits on. */
+static struct write {
+    uint32_t key, value;
+    uint64_t end_ms;
+} last_write;
+
+/* A slot whose call has ended, so that the tag's next call can take it with a higher number. */
+static struct slot {
+    uint64_t name, number; /* name 0: none */
+} free_slots[SERIAL_KEYS];
+
 static kv_slice verified_tag; /* empty: no tag has the mode `verify` */
 
 struct call {
     bool lender_follows; /* The next call is on the tag of the first key that this one writes. */
+    bool follows_loan;   /* This is that next call. */
     struct script script;
     struct {
         uint32_t key, to;
     } spans[SCRIPT_STEPS_MAX];
     kv_step borrowed[SCRIPT_STEPS_MAX];
     uint32_t borrowed_count;
-    bool borrows, refuses;
+    kv_bytes declared[SERIAL_KEYS];
+    uint32_t tag_key; /* the first key of its tag */
+    bool borrows, refuses, is_try, is_answered;
     struct serial_operation operation;
     kv_op op;
     bool takes_receipt;
-    struct wire_receipt receipt;
+    struct slot slot;
     uint32_t runs;    /* copies that say that the procedure ran for them */
     kv_status status; /* the first that holds for all copies, or else the most doubtful one */
     struct script_answer answer;
@@ -80,9 +99,9 @@ static void gather_tags(void)
 
 static void draw_mode(void)
 {
-    static const char *const modes[] = {"order", "turns", "verify"};
+    static const char *const modes[] = {"order", "turns", "verify", "declared"};
     const kv_slice tag = any_tag().name;
-    const char *mode = modes[os_between(0, 2)];
+    const char *mode = modes[os_one_in(4) ? 3 : os_between(0, 2)];
     operator_insist(
         world_format("procedures mode %.*s %s", (int)tag.size, (const char *)tag.data, mode).of);
     if (strcmp(mode, "verify") == 0) {
@@ -123,6 +142,12 @@ static void borrow_key_of_step(struct call *call, uint32_t i, uint32_t key)
     struct script_step *step = &call->script.steps[i];
     call->spans[i].key = key;
     memcpy(step->key, contenders_names[key], sizeof step->key);
+    if (tag_of(key).from == call->tag_key && os_one_in(2)) {
+        step->name_at = (uint32_t)tag_of(key).name.size;
+    }
+    if (step->kind == SCRIPT_AWAIT) { /* A call with a wait limit cannot borrow. */
+        return;
+    }
     call->borrowed[call->borrowed_count++] =
         (kv_step){step->kind == SCRIPT_GET ? KV_STEP_BORROW_READ : KV_STEP_BORROW,
                   .key = kv_bytes_of(step->key, strlen(step->key))};
@@ -132,20 +157,28 @@ static void draw_step(struct call *call, uint32_t i, struct tag tag)
 {
     struct script_step *step = &call->script.steps[i];
     const bool is_of_lender = call->lender_follows && i == 0;
-    const bool lists = !is_of_lender && os_one_in(3);
+    const bool lists_loan = call->follows_loan && i == 0 && os_one_in(2);
+    const bool lists = lists_loan || (!is_of_lender && os_one_in(3));
     uint32_t key =
         lists || !call->borrows ? (uint32_t)os_between(tag.from, tag.to - 1) : draw_borrowed_key();
     if (is_of_lender && key >= tag.from && key < tag.to) {
         key = tag.to % SERIAL_KEYS;
     }
     if (lists) {
+        key = lists_loan ? tag.from : key;
         call->spans[i].key = key;
-        call->spans[i].to = (uint32_t)os_between(key + 1, tag.to);
+        call->spans[i].to = lists_loan ? tag.to : (uint32_t)os_between(key + 1, tag.to);
         step->kind = SCRIPT_LIST;
         step->number = (uint32_t)os_between(1, SERIAL_KEYS);
         step->is_descending = os_one_in(2);
         (void)snprintf(step->key, sizeof step->key, "t%c", '0' + (int)key);
         (void)snprintf(step->to, sizeof step->to, "t%c", '0' + (int)call->spans[i].to);
+        if (key == tag.from && os_one_in(2)) { /* The range then has the tag's receipts. */
+            step->key[0] = '\0';
+        }
+        if (call->spans[i].to == tag.to && os_one_in(2)) {
+            step->to[0] = '\0';
+        }
         return;
     }
     step->kind = !is_of_lender && os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
@@ -153,7 +186,25 @@ static void draw_step(struct call *call, uint32_t i, struct tag tag)
     if (step->number != 0 && call->script.end_ms != 0) {
         contenders.dated = key;
     }
+    if (step->number != 0) {
+        last_write = (struct write){key, step->number, call->script.end_ms};
+    }
     borrow_key_of_step(call, i, key);
+}
+
+/* The call goes on only if it finds the last write, so its value's date is known beforehand. */
+static void draw_keeping_step(struct call *call)
+{
+    call->script.end_ms = last_write.end_ms;
+    call->script.steps[0] = (struct script_step){
+        SCRIPT_KEEP, .number = values_new(last_write.end_ms), .known = last_write.value};
+    last_write.value = call->script.steps[0].number;
+    borrow_key_of_step(call, 0, last_write.key);
+}
+
+static bool keeps_date(const struct call *call)
+{
+    return call->script.steps[0].kind == SCRIPT_KEEP;
 }
 
 static void see(struct serial_operation *operation, uint32_t key, uint32_t value)
@@ -203,16 +254,26 @@ static void conclude(struct call *call)
     }
     for (uint32_t i = 0; i < SCRIPT_STEPS_MAX; i++) {
         const struct script_step *step = &call->script.steps[i];
-        if (step->kind == SCRIPT_PUT) {
+        if (step->kind == SCRIPT_KEEP) {
+            see(&call->operation, call->spans[i].key, step->known);
+        }
+        if (step->kind == SCRIPT_PUT || step->kind == SCRIPT_KEEP) {
             call->operation.writes |= 1u << call->spans[i].key;
             call->operation.written[call->spans[i].key] = step->number;
-        } else if (step->kind == SCRIPT_GET && status == KV_OK) {
+        } else if ((step->kind == SCRIPT_GET || step->kind == SCRIPT_AWAIT) && status == KV_OK) {
             see(&call->operation, call->spans[i].key, reads[i].rows[0].value);
         } else if (step->kind == SCRIPT_LIST && status == KV_OK) {
             see_listing(call, i, &reads[i]);
         }
     }
-    if (!call->refuses && (status == KV_OK || kv_status_in_doubt(status))) {
+    if (call->is_try) {
+        call->operation.writes = 0;
+        memset(call->operation.written, 0, sizeof call->operation.written);
+    }
+    if (status == KV_OK && (call->is_try || keeps_date(call))) {
+        os_count(call->is_try ? COUNT_TRIES : COUNT_KEPT_DATES);
+    }
+    if (!call->refuses && (status == KV_OK || (kv_status_in_doubt(status) && !call->is_try))) {
         serial_add(&call->operation);
     }
 }
@@ -222,16 +283,18 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     struct call *call = context;
     struct script_answer answer = {0};
     const int64_t bits = kv_result_number(result);
-    const bool may_decline = call->refuses || call->script.end_ms != 0;
+    const bool may_decline = call->refuses || call->script.end_ms != 0 || keeps_date(call);
     if ((status == KV_OK && call->refuses) || (status == KV_DECLINED && !may_decline) ||
         status == KV_INVALID || status == KV_PROTOCOL || status == KV_TOO_LARGE ||
-        status == KV_UNSUPPORTED || status == KV_FAILED || status == KV_MISMATCH) {
+        status == KV_UNSUPPORTED || status == KV_FAILED || status == KV_MISMATCH ||
+        (status == KV_TIMED_OUT && call->op.number == 0)) {
         os_fail("client", "a call ends with %s", kv_status_name(status));
     }
     if (status == KV_OK) {
         memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
         values_note_time(answer.time_us);
     }
+    call->is_answered = true;
     call->runs += (bits & WIRE_RECEIPT_WRITTEN) != 0;
     if (call->runs > 1 || (bits != 0) != (call->takes_receipt && is_final(status)) ||
         (is_final(call->status) && is_final(status) &&
@@ -251,10 +314,18 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     }
 }
 
+static struct wire_receipt receipt_of(struct slot slot)
+{
+    uint8_t name[WIRE_RECEIPT_SLOT_BYTES] = {0};
+    memcpy(name, &slot.name, sizeof slot.name);
+    return wire_receipt_of(name, slot.number);
+}
+
 static void send_copies(kv_client *client, struct call *call, uint64_t copies)
 {
+    const struct wire_receipt receipt = receipt_of(call->slot);
     for (; copies > 0; copies--) {
-        (void)kv_submit_once(client, &call->op, &call->receipt, on_answer, call);
+        (void)kv_submit_once(client, &call->op, &receipt, on_answer, call);
     }
 }
 
@@ -265,27 +336,38 @@ static void await_answers(kv_client *client)
     }
 }
 
-/* Most dates pass within a few operations. */
-static void draw_options(struct call *call)
+static void draw_receipt(struct call *call)
 {
     static uint64_t slots;
-    uint8_t slot[WIRE_RECEIPT_SLOT_BYTES] = {0};
-    slots++;
-    memcpy(slot, &slots, sizeof slots);
-    call->receipt = wire_receipt_of(slot, os_between(0, 1));
+    struct slot *used = &free_slots[call->tag_key];
+    call->slot = (struct slot){++slots, os_between(0, 1)};
     call->takes_receipt = os_one_in(3);
+    if (call->takes_receipt && used->name != 0 && os_one_in(2)) {
+        call->slot = (struct slot){used->name, used->number + 1};
+        used->name = 0;
+    }
+}
+
+/* Most dates pass within a few operations. */
+static void draw_date(struct call *call)
+{
     if (values_time_us() != 0 && os_one_in(5)) {
         call->script.end_ms = (values_time_us() + os_spread(10 * OS_MS, OS_SECOND)) / OS_MS;
+    }
+}
+
+static void run_for(kv_client *client, uint64_t us)
+{
+    const uint64_t until = os.now + us;
+    while (os.now < until && kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, 1 + (int)((until - os.now) / OS_MS));
     }
 }
 
 /* [BC11] Let a call's loan begin, and return the tag of one of its keys. */
 static struct tag await_loan(kv_client *client, const struct call *call)
 {
-    const uint64_t until = os.now + os_between(0, call->script.pause_us / 2);
-    while (os.now < until && kv_client_outstanding(client) > 0) {
-        (void)kv_client_run(client, 1 + (int)((until - os.now) / OS_MS));
-    }
+    run_for(client, os_between(0, call->script.pause_us / 2));
     return tag_of(call->spans[0].key);
 }
 
@@ -300,42 +382,134 @@ static void prepare(struct call *call, kv_slice tag, kv_bytes procedure)
                        .step_count = call->borrowed_count};
 }
 
-void scripts_run(kv_client *client)
+/* The declared rows never restrict a call, so any will do. */
+static void declare_rows(struct call *call, struct tag tag)
+{
+    for (uint32_t key = tag.from; key < tag.to; key++) {
+        const char *name = contenders_names[key] + tag.name.size;
+        if (!os_one_in(4)) {
+            call->declared[call->op.count++] = kv_bytes_of(name, strlen(name));
+        }
+    }
+    call->op.keys = call->declared;
+    call->op.limit = (uint32_t)os_between(0, call->op.count);
+}
+
+static kv_bytes c_script(void)
+{
+    return kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT));
+}
+
+static bool is_lua(const struct call *call)
+{
+    return call->op.expect.size != c_script().size;
+}
+
+static void draw_call(struct call *call, struct tag tag, bool must_be_c)
+{
+    const uint32_t count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX);
+    const bool may_keep = last_write.value != 0 && !call->lender_follows && !call->follows_loan &&
+                          (call->borrows || tag_of(last_write.key).from == tag.from);
+    call->tag_key = tag.from;
+    call->script.sleep_us = (uint32_t)os_spread(1, 1000);
+    call->script.pause_us =
+        (uint32_t)(call->lender_follows ? os_between(20 * OS_MS, 200 * OS_MS) : draw_pause_us());
+    call->script.version_min = programs_version();
+    call->status = KV_UNAVAILABLE;
+    draw_receipt(call);
+    draw_date(call);
+    if (may_keep && os_one_in(last_write.end_ms != 0 ? 2 : 16)) {
+        draw_keeping_step(call);
+    } else {
+        for (uint32_t i = 0; i < count; i++) {
+            draw_step(call, i, tag);
+        }
+        call->refuses = count < SCRIPT_STEPS_MAX && os_one_in(12);
+    }
+    if (call->refuses) {
+        call->script.steps[count].kind = SCRIPT_REFUSE;
+    }
+    prepare(call, tag.name, must_be_c ? c_script() : programs_draw_name(PROCEDURES_SCRIPT));
+    call->script.depth = !is_lua(call) && os_one_in(8) ? (uint32_t)os_between(1, 2) : 0;
+    if (!call->borrows && os_one_in(3)) {
+        declare_rows(call, tag);
+    }
+}
+
+/* [LP15] The try has the slot of the real call, and must not use it. */
+static void send_try(kv_client *client, const struct call *call, struct call *ret)
+{
+    static const char name[] = PROCEDURES_PROGRAM "." PROCEDURES_SCRIPT "?";
+    *ret = *call;
+    ret->is_try = true;
+    ret->takes_receipt = false;
+    ret->op.expect = kv_bytes_of(name, strlen(name));
+    send_copies(client, ret, 1);
+}
+
+static void on_impostor(void *unused, kv_status status, kv_result *result)
+{
+    (void)unused;
+    if (is_final(status)) {
+        os_fail("receipts", "a slot that is taken accepts another call, with the bits %d",
+                (int)kv_result_number(result));
+    }
+    if (status == KV_MISMATCH) {
+        os_count(COUNT_REFUSED_IMPOSTORS);
+    }
+}
+
+/* [RC2] Send the call with a lower number, or with another argument. */
+static void send_impostor(kv_client *client, struct call *call)
+{
+    struct slot slot = call->slot;
+    if (slot.number > 0 && os_one_in(2)) {
+        slot.number--;
+    } else {
+        call->script.sleep_us++;
+    }
+    const struct wire_receipt receipt = receipt_of(slot);
+    (void)kv_submit_once(client, &call->op, &receipt, on_impostor, NULL);
+    await_answers(client);
+}
+
+static void repeat(kv_client *client, struct call *call)
+{
+    send_copies(client, call, call->status != KV_OK || os_one_in(2));
+    await_answers(client);
+    conclude(call);
+    if (is_final(call->status)) {
+        if (os_one_in(3)) {
+            send_impostor(client, call);
+        }
+        free_slots[call->tag_key] = call->slot;
+    }
+}
+
+static void run_together(kv_client *client)
 {
     struct call calls[CALLS_AT_ONCE_MAX] = {0};
+    struct call tries[CALLS_AT_ONCE_MAX];
     struct tag tag = any_tag();
     bool borrows = os_one_in(2);
+    bool has_kept = false;
     const bool calls_lender = borrows && os_one_in(2);
-    programs_maybe_replace(client);
     const uint64_t first = os_between(0, CALLS_AT_ONCE_MAX - 1 - calls_lender);
     for (uint64_t c = first; c < CALLS_AT_ONCE_MAX; c++) {
         struct call *call = &calls[c];
         if (calls_lender && c == first + 1) {
             tag = await_loan(client, &calls[first]);
             borrows = os_one_in(3);
+            call->follows_loan = true;
         }
         const bool is_verified = kv_slice_equal(tag.name, verified_tag);
-        const uint32_t count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX);
         call->borrows = borrows && !is_verified;
         call->lender_follows = call->borrows && calls_lender && c == first;
-        call->refuses = count < SCRIPT_STEPS_MAX && os_one_in(12);
-        call->script.sleep_us = (uint32_t)os_spread(1, 1000);
-        call->script.pause_us =
-            (uint32_t)(call->lender_follows ? os_between(20 * OS_MS, 200 * OS_MS)
-                                            : draw_pause_us());
-        call->script.version_min = programs_version();
-        call->status = KV_UNAVAILABLE;
-        draw_options(call);
-        for (uint32_t i = 0; i < count; i++) {
-            draw_step(call, i, tag);
+        draw_call(call, tag, is_verified || (calls_lender && c > first));
+        has_kept = has_kept || keeps_date(call);
+        if (is_lua(call) && os_one_in(6)) {
+            send_try(client, call, &tries[c]);
         }
-        if (call->refuses) {
-            call->script.steps[count].kind = SCRIPT_REFUSE;
-        }
-        prepare(call, tag.name,
-                is_verified || (calls_lender && c > first)
-                    ? kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT))
-                    : programs_draw_name(PROCEDURES_SCRIPT));
         if (call->takes_receipt) {
             send_copies(client, call, os_between(1, COPIES_MAX));
         } else {
@@ -343,13 +517,87 @@ void scripts_run(kv_client *client)
         }
     }
     await_answers(client);
+    if (has_kept) {
+        contenders_stat(client);
+    }
     for (struct call *call = calls; call < calls + CALLS_AT_ONCE_MAX; call++) {
         if (call->takes_receipt) {
-            send_copies(client, call, call->status != KV_OK || os_one_in(2));
-            await_answers(client);
-            conclude(call);
+            repeat(client, call);
         }
     }
+}
+
+/* Prepare a call of one step on the tag of its key. */
+static void prepare_step(struct call *call, uint32_t key, struct script_step step)
+{
+    const struct tag tag = tag_of(key);
+    *call = (struct call){.tag_key = tag.from, .status = KV_UNAVAILABLE};
+    call->script.steps[0] = step;
+    call->script.version_min = programs_version();
+    borrow_key_of_step(call, 0, key);
+    prepare(call, tag.name,
+            kv_slice_equal(tag.name, verified_tag) ? c_script()
+                                                   : programs_draw_name(PROCEDURES_SCRIPT));
+}
+
+/* Return the value that a call has written to the key, or 0 if that is not known. */
+static uint32_t put_by_call(kv_client *client, uint32_t key)
+{
+    struct call call;
+    prepare_step(&call, key, (struct script_step){SCRIPT_PUT, .number = values_new(0)});
+    draw_receipt(&call);
+    if (call.takes_receipt) {
+        send_copies(client, &call, 1);
+    } else {
+        (void)kv_submit(client, &call.op, on_answer, &call);
+    }
+    while (!call.is_answered && kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, -1);
+    }
+    if (call.takes_receipt) {
+        conclude(&call);
+    }
+    return call.status == KV_OK ? call.script.steps[0].number : 0;
+}
+
+/* A call waits while a key has a known value. It gets its signal, times out, or is given up. */
+static void run_waiter(kv_client *client)
+{
+    const uint32_t key = (uint32_t)os_between(0, SERIAL_KEYS - 1);
+    const uint32_t known = put_by_call(client, key);
+    const bool is_patient = !os_one_in(4);
+    const uint64_t began = os.now;
+    struct call waiter;
+    if (known == 0) {
+        return;
+    }
+    prepare_step(&waiter, key, (struct script_step){SCRIPT_AWAIT, .known = known});
+    waiter.op.number = is_patient ? PATIENT_MS : (int64_t)os_spread(1, 100);
+    (void)kv_submit(client, &waiter.op, on_answer, &waiter);
+    run_for(client, os_spread(OS_MS, 100 * OS_MS));
+    if (waiter.is_answered) {
+        return;
+    }
+    if (os_one_in(3)) {
+        (void)kv_cancel(client, on_answer, &waiter);
+    }
+    const bool is_signalled = put_by_call(client, key) != 0 && os.now - began < SIGNAL_US;
+    if (!is_signalled) {
+        (void)kv_cancel(client, on_answer, &waiter);
+    }
+    await_answers(client);
+    if (waiter.status == KV_TIMED_OUT && is_patient && is_signalled) {
+        os_fail("signals", "a call on key %u has timed out long after its signal", key);
+    }
+    if (waiter.status == KV_OK && is_signalled) {
+        os_count(COUNT_WOKEN_CALLS);
+    }
+}
+
+void scripts_run(kv_client *client)
+{
+    programs_maybe_replace(client);
+    os_one_in(6) ? run_waiter(client) : run_together(client);
 }
 
 void scripts_read_loan(kv_client *client, uint32_t key)
@@ -358,7 +606,7 @@ void scripts_read_loan(kv_client *client, uint32_t key)
     if (kv_slice_equal(tag, verified_tag)) {
         return;
     }
-    struct call call = {.borrows = true, .status = KV_UNAVAILABLE};
+    struct call call = {.tag_key = SERIAL_KEYS, .borrows = true, .status = KV_UNAVAILABLE};
     call.script.version_min = programs_version();
     call.script.steps[0].kind = SCRIPT_GET;
     borrow_key_of_step(&call, 0, key);

@@ -4,6 +4,13 @@
  *
  * The other clients then also give keys expiry dates, read their versions, and list and watch
  * single keys. So the checks of serial.h, values.h and watched.h judge what any call does to those.
+ * Scripts use every function of kv_procedure.h that reaches the node, by name and by key. Calls
+ * also declare rows, wait, and are tried first.
+ *
+ * The check `receipts` requires that all copies of a call have one run and one answer, that neither
+ * another request nor a lower number runs in its slot, and that a try leaves the slot alone. The
+ * check `signals` requires that no call waits on after its signal.
+ *
  * Some calls are slow, and with backups some take seconds, so that they run across a cut. */
 #ifndef KV_SIM_NODE_SCRIPTS_H
 #define KV_SIM_NODE_SCRIPTS_H
@@ -13,7 +20,7 @@
 /* In some seeds, move tags to one partition, or give one tag another mode than `auto`. */
 void scripts_begin(void);
 
-/* Run a few calls on one tag at once, so that they can share a batch. */
+/* Run a few calls on one tag at once, so that they can share a batch. Or let one wait. */
 void scripts_run(kv_client *client);
 
 /* Run one call on any tag, which borrows that key and reads it. */

@@ -27,7 +27,10 @@ static struct {
 static void disturb(void)
 {
     struct host *host = hosts_any();
-    if (os_one_in(4)) {
+    if (world.with_calls && os_one_in(2)) { /* The node then loads calls that were open. */
+        (void)os_join(operator_kvctl("checkpoint --timeout 1s"));
+        host_kill(host);
+    } else if (os_one_in(4)) {
         faults_depose_reader();
     } else if (os_one_in(3)) {
         host_kill(host);
