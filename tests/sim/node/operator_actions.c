@@ -361,7 +361,8 @@ void operator_delete_all_and_undo(void)
         os_count(COUNT_ALL_DELETED);
     }
     kv_client_close(&client);
-    operator_insist(world_format("undo --prefix '' --all %s --yes", since.of).of);
+    /* No undo brings back a key that had a lease. The last reads check all others. */
+    operator_insist(world_format("undo --prefix '' --all %s --yes --no-whole", since.of).of);
 }
 
 /* ---- Rights ---- */
