@@ -3,7 +3,7 @@ set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c clocks.c fau
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_actions.c operator_isolation.c operator_loans.c operator_planner.c operator_zones.c outage.c pipeline.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c ordered.c ordered_copy.c os_sockets.c bft_hosts.c bft_operator.c)
-list(APPEND sources aging.c attempts.c contenders.c values.c programs.c programs_host.c scripts.c provoked.c provoked_bundles.c provoked_feed.c provoked_freeze.c provoked_placement.c provoked_sessions.c ../history/historian.c)
+list(APPEND sources aging.c attempts.c contenders.c drawn.c steps.c values.c programs.c programs_host.c scripts.c provoked.c provoked_bundles.c provoked_feed.c provoked_freeze.c provoked_placement.c provoked_sessions.c ../history/historian.c)
 foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
@@ -33,10 +33,11 @@ target_compile_definitions(kvsim-node-mutants PRIVATE PLANTED_IN_CORES)
 
 # The seeds are fixed, so that a test fails for everybody or for nobody; only the soak takes fresh ones. One real thread has no races.
 if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
-  kv_compute(sim node_few kvsim-node --seeds 10 --first 1)
+  kv_compute(sim node_few kvsim-node --seeds 10 --first 1 --commands)
   kv_compute(sim node_fresh kvsim-node --seeds 100)
+  set(checks_with-history --commands)
   foreach(profile transactions backups catch-up ordered gateways bft splits slices with-bundles with-history)
-    kv_compute(sim node_few.${profile} kvsim-node --${profile} --seeds 2 --first 1001)
+    kv_compute(sim node_few.${profile} kvsim-node --${profile} --seeds 2 --first 1001 ${checks_${profile}})
     kv_compute(sim node_fresh.${profile} kvsim-node --${profile} --seeds 40)
   endforeach()
   kv_compute(sim node_fresh.with-actions kvsim-node --with-actions --seeds 40)

@@ -186,7 +186,7 @@ static enum world_need need_of(uint32_t bug)
 #endif
 
 static struct sim_command options;
-static bool prints_counts, slices_all, with_splits, ignores_leads, chooses_leads;
+static bool prints_counts, checks_commands, slices_all, with_splits, ignores_leads, chooses_leads;
 static bool has_real_violation; /* a search has met one that needs no planted bug */
 static uint64_t first_schedule;
 static uint64_t share, shares = 1;
@@ -215,6 +215,7 @@ struct totals {
     uint64_t failed_seed; /* the last one */
     uint64_t seeds, violations, virtual_us, operations, faults, digest;
     uint64_t counts[COUNTS], seeds_with[COUNTS];
+    struct drawn drawn;
     struct sim_verdicts verdicts[SIM_JUDGES];
 };
 
@@ -333,6 +334,7 @@ static bool judge(struct job *job, int ended, struct totals *totals)
     totals->operations += result->operations;
     totals->faults += result->faults;
     totals->digest ^= result->digest;
+    drawn_add(&totals->drawn, &result->drawn);
     for (enum count count = 0; count < COUNTS; count++) {
         totals->counts[count] += result->counts[count];
         totals->seeds_with[count] += result->counts[count] > 0;
@@ -346,13 +348,8 @@ static bool judge(struct job *job, int ended, struct totals *totals)
     return true;
 }
 
-static bool is_counted(enum count count)
+static bool has_scope(enum count_scope wanted)
 {
-    static const enum count_scope scopes[] = {
-#define X(NAME, SCOPE, text) COUNT_IN_##SCOPE,
-        COUNT_MAP(X)
-#undef X
-    };
     static const enum count_scope own[] = {
         [PROFILE_CLUSTER] = COUNT_IN_CLUSTER,   [PROFILE_TRANSACTIONS] = COUNT_IN_CLUSTER,
         [PROFILE_BFT] = COUNT_IN_BFT,           [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
@@ -360,17 +357,32 @@ static bool is_counted(enum count count)
         [PROFILE_SPLITS] = COUNT_IN_SPLITS,     [PROFILE_ORDERED] = COUNT_IN_ORDERED,
         [PROFILE_PROVOKED] = COUNT_IN_PROVOKED, [PROFILE_CLOCKS] = COUNT_IN_CLOCKS};
     if (world.with_calls) {
-        return scopes[count] == COUNT_IN_WITH_CALLS;
+        return wanted == COUNT_IN_WITH_CALLS;
     }
     if (world.with_history) {
-        return scopes[count] == COUNT_IN_WITH_HISTORY;
+        return wanted == COUNT_IN_WITH_HISTORY;
     }
     if (with_splits) {
-        return scopes[count] == COUNT_IN_SPLITS || scopes[count] == COUNT_IN_WITH_SPLITS;
+        return wanted == COUNT_IN_SPLITS || wanted == COUNT_IN_WITH_SPLITS;
     }
     const enum count_scope scope = own[options.profile];
-    return scopes[count] == scope ||
-           (scopes[count] == COUNT_IN_BOTH && (scope == COUNT_IN_CLUSTER || scope == COUNT_IN_BFT));
+    return wanted == scope ||
+           (wanted == COUNT_IN_BOTH && (scope == COUNT_IN_CLUSTER || scope == COUNT_IN_BFT));
+}
+
+static bool is_counted(enum count count)
+{
+    static const enum count_scope scopes[] = {
+#define X(NAME, SCOPE, text) COUNT_IN_##SCOPE,
+        COUNT_MAP(X)
+#undef X
+    };
+    return has_scope(scopes[count]);
+}
+
+static struct drawn_duty duty(void)
+{
+    return (struct drawn_duty){has_scope, .all = prints_counts};
 }
 
 static bool lacks_a_count(const struct totals *totals)
@@ -379,7 +391,8 @@ static bool lacks_a_count(const struct totals *totals)
     for (enum count count = 0; count < COUNTS; count++) {
         lacks = lacks || (is_counted(count) && totals->counts[count] == 0);
     }
-    return prints_counts && lacks;
+    return (prints_counts && lacks) ||
+           (checks_commands && drawn_missing(&totals->drawn, duty()) > 0);
 }
 
 static void print_counts(const struct totals *totals)
@@ -605,6 +618,8 @@ int main(int argc, char **argv)
         {"decisions", "trace, with the decisions of the cores", &world.tells_decisions, NULL},
         {"counts", "print how often rare events happen; each must, if need be in more seeds",
          &prints_counts, NULL},
+        {"commands", "require the profile's part of the command table, as --counts does",
+         &checks_commands, NULL},
         {"slices", "let every node execute in slices of one entry", &slices_all, NULL},
         {"with-splits", "let buckets move in parts, except in bft and provoked", &with_splits,
          NULL},
@@ -640,6 +655,7 @@ int main(int argc, char **argv)
               stderr);
         return SIM_EXIT_USAGE;
     }
+    checks_commands = checks_commands || prints_counts;
     options.trace = options.trace || world.tells_decisions;
     struct job *jobs = mmap(NULL, SIM_JOBS_MAX * sizeof *jobs, PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -653,6 +669,9 @@ int main(int argc, char **argv)
     const struct totals totals = run_series(jobs, scenarios(options.seeds > 0 ? options.seeds : 1));
     if (prints_counts) {
         print_counts(&totals);
+    }
+    if (checks_commands) {
+        drawn_print_missing(&totals.drawn, duty());
     }
     bool passed = totals.violations == 0 && !lacks_a_count(&totals);
     for (enum sim_judge judge = 0; judge < SIM_JUDGES; judge++) {

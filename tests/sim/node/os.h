@@ -14,6 +14,7 @@
 #include "multicast/base/bytes.h"
 #include "multicast/base/prng.h"
 #include "tests/sim/node/counts.h"
+#include "tests/sim/node/drawn.h"
 #include "tests/sim/sim_report.h"
 
 #define OS_NEVER  UINT64_MAX
@@ -70,6 +71,7 @@ struct os_result {
     uint64_t digest; /* hash of everything that has happened */
     uint64_t virtual_us, operations, faults;
     uint64_t counts[COUNTS];
+    struct drawn drawn;
 };
 
 extern struct os {

@@ -213,6 +213,7 @@ static bool is_recorded(const struct client_submit *submit)
         return true;
     }
     return command->op != WIRE_OP_SESSION_CLOSE && command->op != WIRE_OP_SCAN &&
+           (command->key_count > 0 || !wire_op_is_read_only(command->op)) &&
            command->op != WIRE_OP_CALL && submit->aim == NULL && command->ranges.count == 0 &&
            !wire_command_is_large(command) &&
            (command->op != WIRE_OP_MGET || command->form == WIRE_FORM_PLAIN);

@@ -32,8 +32,12 @@ static struct {
     struct kv_buffer edge; /* BUCKET's, where a part was last applied; empty: none */
 } seen;
 
+/* A bucket with this many rows is copied ahead of its move; 0: as in kvd, which no run reaches. */
+static uint32_t copy_rows;
+
 void splits_draw_world(void)
 {
+    copy_rows = !world.provoked && os_one_in(2) ? (uint32_t)os_between(1, 2) : 0;
     if (world.with_splits || world.with_tags) {
         world.partitions = MAX(world.partitions, 2);
         world.procedures =
@@ -63,6 +67,9 @@ OS_WRAP(kv_machine_new, struct machine, (kv_group_id group, uint32_t partitions)
     const struct machine machine = __real_kv_machine_new(group, partitions);
     if (world.splits || world.with_splits || world.provoked) {
         kv_machine_set_part_keys(&machine, (uint32_t)os_between(1, world.splits ? 2 : 4));
+    }
+    if (copy_rows != 0) {
+        kv_machine_set_copy_rows(&machine, copy_rows);
     }
     return machine;
 }

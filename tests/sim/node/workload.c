@@ -18,6 +18,7 @@
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/overload.h"
 #include "tests/sim/node/record.h"
+#include "tests/sim/node/steps.h"
 #include "tests/sim/node/transactions.h"
 
 #define ERA_OPERATIONS 64
@@ -475,6 +476,8 @@ void workload_step(kv_client *client)
         count_operation();
         if (world.with_bundles && os_one_in(4)) {
             run_bundles(client);
+        } else if (!world.bft && os_one_in(16)) {
+            steps_run(client);
         } else if (kinds[kind].run != NULL) {
             kinds[kind].run(client);
         } else {
