@@ -136,6 +136,16 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_BC3_LENT_VALUE_IGNORED] = WORLD_NEEDS_CALLS,
     [PLANTED_BC11_USES_LENT_KEY] = WORLD_NEEDS_CALLS,
     [PLANTED_RC2_RECEIPT_IGNORED] = WORLD_NEEDS_CALLS,
+    [PLANTED_RC3_REFUSAL_KEEPS_WRITES] = WORLD_NEEDS_CALLS,
+    [PLANTED_RC2_ARGUMENT_NOT_HASHED] = WORLD_NEEDS_CALLS,
+    [PLANTED_RC2_LOWER_NUMBER_RUNS] = WORLD_NEEDS_CALLS,
+    [PLANTED_RC5_LISTS_NEW_RECEIPT] = WORLD_NEEDS_CALLS,
+    [PLANTED_Q5_RECEIPT_DROPS_SIGNAL] = WORLD_NEEDS_CALLS,
+    [PLANTED_LP15_TRY_TAKES_RECEIPT] = WORLD_NEEDS_CALLS,
+    [PLANTED_RC2_RECEIPT_NOT_LOADED] = WORLD_NEEDS_CALLS,
+    [PLANTED_BC11_LISTS_BACK_OVER_LOAN] = WORLD_NEEDS_CALLS,
+    [PLANTED_LP6_TAKES_OLDER_TABLE] = WORLD_NEEDS_CALLS,
+    [PLANTED_Q3_KEEP_IGNORES_BATCH] = WORLD_NEEDS_CALLS,
     [PLANTED_Q13_LENT_DATE_DROPPED] = WORLD_NEEDS_CALLS,
     [PLANTED_BC3_LENT_DATE_IGNORED] = WORLD_NEEDS_CALLS,
     [PLANTED_RA7_LISTS_AHEAD] = WORLD_NEEDS_CALLS,
@@ -589,6 +599,26 @@ static int find_all_planted(struct job *jobs)
     return has_real_violation ? SIM_EXIT_VIOLATION : status;
 }
 
+static int run_seeds(struct job *jobs)
+{
+    const struct totals totals = run_series(jobs, scenarios(options.seeds > 0 ? options.seeds : 1));
+    if (prints_counts) {
+        print_counts(&totals);
+    }
+    if (checks_commands) {
+        drawn_print_missing(&totals.drawn, duty());
+    }
+    bool passed = totals.violations == 0 && !lacks_a_count(&totals);
+    for (enum sim_judge judge = 0; judge < SIM_JUDGES; judge++) {
+        passed = sim_verdicts_print(judge, totals.verdicts[judge]) && passed;
+    }
+    printf("%" PRIu64 " seeds from %" PRIu64 ": %" PRIu64 " violations; %" PRIu64
+           " virtual seconds, %" PRIu64 " operations, %" PRIu64 " faults; digest %016" PRIx64 "\n",
+           totals.seeds, options.first, totals.violations, totals.virtual_us / OS_SECOND,
+           totals.operations, totals.faults, totals.digest);
+    return passed ? EXIT_SUCCESS : SIM_EXIT_VIOLATION;
+}
+
 static bool take_cpu_seconds(const char *text)
 {
     return sim_command_number(text, &search_cpu_seconds) && search_cpu_seconds <= UINT32_MAX;
@@ -663,23 +693,5 @@ int main(int argc, char **argv)
         perror("kvsim-node: mmap");
         return SIM_EXIT_USAGE;
     }
-    if (options.all_planted) {
-        return find_all_planted(jobs);
-    }
-    const struct totals totals = run_series(jobs, scenarios(options.seeds > 0 ? options.seeds : 1));
-    if (prints_counts) {
-        print_counts(&totals);
-    }
-    if (checks_commands) {
-        drawn_print_missing(&totals.drawn, duty());
-    }
-    bool passed = totals.violations == 0 && !lacks_a_count(&totals);
-    for (enum sim_judge judge = 0; judge < SIM_JUDGES; judge++) {
-        passed = sim_verdicts_print(judge, totals.verdicts[judge]) && passed;
-    }
-    printf("%" PRIu64 " seeds from %" PRIu64 ": %" PRIu64 " violations; %" PRIu64
-           " virtual seconds, %" PRIu64 " operations, %" PRIu64 " faults; digest %016" PRIx64 "\n",
-           totals.seeds, options.first, totals.violations, totals.virtual_us / OS_SECOND,
-           totals.operations, totals.faults, totals.digest);
-    return passed ? EXIT_SUCCESS : SIM_EXIT_VIOLATION;
+    return options.all_planted ? find_all_planted(jobs) : run_seeds(jobs);
 }

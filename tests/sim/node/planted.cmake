@@ -592,6 +592,38 @@ mutate(partition/kv/calls/kv_borrow.c
   "const struct kv_bond before = bond_of_loan(machine, i);"
   "@OLD@ row.end_ms = PLANTED(Q13_LENT_DATE_DROPPED) ? 0 : row.end_ms;")
 
+# Receipts, signals, tries and programs.
+mutate(partition/calls/calls_receipt.c
+  "calls_inside_drop_changes(task);"
+  "if (!PLANTED(RC3_REFUSAL_KEEPS_WRITES)) { @OLD@ }")
+mutate(partition/calls/calls_receipt.c
+  "hash_piece(&state, call->argument);"
+  "if (!PLANTED(RC2_ARGUMENT_NOT_HASHED)) { @OLD@ }")
+mutate(partition/calls/calls_receipt.c
+  "if (order < 0) {"
+  "if (order < 0 || (order > 0 && PLANTED(RC2_LOWER_NUMBER_RUNS))) {")
+mutate(partition/calls/calls_list.c
+  "wire_is_receipt(key_of(row))"
+  "(@OLD@ && !PLANTED(RC5_LISTS_NEW_RECEIPT))")
+mutate(partition/calls/calls_table.c
+  "calls_table_signal(table, tag, end->signals);"
+  "if (end->receipt == 0 || !PLANTED(Q5_RECEIPT_DROPS_SIGNAL)) { @OLD@ }")
+mutate(partition/calls/calls_inside.c
+  "!(task->attempt->batch->is_lua &&"
+  "@OLD@ !PLANTED(LP15_TRY_TAKES_RECEIPT) &&")
+mutate(partition/calls/calls_table.c
+  "if (reader->failed || !wire_is_tag(name)) {"
+  "if (PLANTED(RC2_RECEIPT_NOT_LOADED)) { call.asked.receipt = (kv_slice){0}; } @OLD@")
+mutate(partition/calls/calls_list.c
+  "stop_at_first(&listing, &batch->lent);"
+  "PLANTED(BC11_LISTS_BACK_OVER_LOAN) && listing.page.backward ? (kv_slice){0} : @OLD@")
+mutate(multicast/node/auth/node_programs.c
+  "version <= programs->table.version ||"
+  "(PLANTED(LP6_TAKES_OLDER_TABLE) ? version == 0 || version == programs->table.version : version <= programs->table.version) ||")
+mutate(partition/calls/calls_run.c
+  "touch->end_ms != CALLS_END_KEPT ||"
+  "PLANTED(Q3_KEEP_IGNORES_BATCH) || @OLD@")
+
 # Calls that borrow keys (docs/internals/protocol/borrowing.md).
 mutate(partition/kv/calls/kv_borrow.c
   "if (!kv_borrow_runs_here(machine)) { return; }"

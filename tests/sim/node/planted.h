@@ -114,6 +114,16 @@
     X(BC3_LENT_VALUE_IGNORED, "bc3_lent_value_ignored", 100)                                       \
     X(BC11_USES_LENT_KEY, "bc11_uses_lent_key", 200)                                               \
     X(RC2_RECEIPT_IGNORED, "rc2_receipt_ignored", 50)                                              \
+    X(RC3_REFUSAL_KEEPS_WRITES, "rc3_refusal_keeps_writes", 100)                                   \
+    X(RC2_ARGUMENT_NOT_HASHED, "rc2_argument_not_hashed", 100)                                     \
+    X(RC2_LOWER_NUMBER_RUNS, "rc2_lower_number_runs", 100)                                         \
+    X(RC5_LISTS_NEW_RECEIPT, "rc5_lists_new_receipt", 100)                                         \
+    X(Q5_RECEIPT_DROPS_SIGNAL, "q5_receipt_drops_signal", 100)                                     \
+    X(LP15_TRY_TAKES_RECEIPT, "lp15_try_takes_receipt", 100)                                       \
+    X(RC2_RECEIPT_NOT_LOADED, "rc2_receipt_not_loaded", 300)                                       \
+    X(BC11_LISTS_BACK_OVER_LOAN, "bc11_lists_back_over_loan", 300)                                 \
+    X(LP6_TAKES_OLDER_TABLE, "lp6_takes_older_table", 100)                                         \
+    X(Q3_KEEP_IGNORES_BATCH, "q3_keep_ignores_batch", 100)                                         \
     X(Q13_LENT_DATE_DROPPED, "q13_lent_date_dropped", 200)                                         \
     X(BC3_LENT_DATE_IGNORED, "bc3_lent_date_ignored", 200)                                         \
     X(RA7_LISTS_AHEAD, "ra7_lists_ahead", 100)                                                     \
