@@ -12,6 +12,12 @@ function(kv_compat version)
   endforeach()
 endfunction()
 
+file(GLOB archives CONFIGURE_DEPENDS stored/archives/*/*.tar.xz)
+foreach(archive ${archives})
+  string(REGEX REPLACE ".*/(.*)\\.tar\\.xz$" "\\1" fixture ${archive})
+  kv_script(compat stored.${fixture} stored.sh ARGS ${fixture} TIMEOUT 600)
+endforeach()
+
 kv_compat(0.1 data programs upgrade secure recycled tags waiting_0.1)
 kv_compat(0.2 backups_0.2 data_0.2 service_0.2 rolling_0.2 vetoes_0.2 waiting_0.2 splits_0.2)
 kv_compat(0.3 data_0.3 rolling_0.3 vetoes_0.3 waiting_0.3 splits_0.3)
