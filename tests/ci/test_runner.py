@@ -225,7 +225,7 @@ class Runner(unittest.TestCase):
         self.says(0, program="check_tiers.py")
 
     def test_a_release_needs_the_final_pieces_again_after_a_change_of_the_product(self):
-        for name in "ci.tsan", "system.live_long", "compat.data_0.10", "system.lives", "sim.node_fresh.catch-up", "sim.fresh.locks", "sim.node":
+        for name in "ci.tsan", "system.live_long", "compat.stored.data_0.9", "system.lives", "sim.node_fresh.catch-up", "sim.fresh.locks", "sim.node":
             self.script(name, "", tier="soak")
         for name in "ci.clang", "sim.easy_planted", "sim.provoked_planted", "sim.node_planted":
             self.script(name, "", tier="soak")

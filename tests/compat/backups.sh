@@ -5,9 +5,6 @@
 . "$(dirname "$0")/lib.sh"
 export KVD_OPTIONS="--segment-mib 1"
 
-# Block hashes and encryption came with 0.5.
-before_hashes="$(jq -n --arg version "$1" '$version | split(".") | map(tonumber) < [0, 5]')"
-
 old() { PATH="$KV_RELEASED/bin:$PATH" "$@"; }
 next=(kvctl backup --keep 9 "$work/series" -o json)
 contents() { kvctl scan --limit 9999 --timeout 30s | cksum; }
@@ -33,14 +30,14 @@ restores
 say "this kvctl continues it from the older nodes, and version $1 restores that"
 expect 0 kvctl put b 2 --timeout 30s
 expect 0 "${next[@]}"
-same "it has read everything" "$before_hashes" "$(jq '.received_bytes >= .bytes' <<<"$out")"
+same "it has read everything" false "$(jq '.received_bytes >= .bytes' <<<"$out")"
 restores old
 
 say "after the upgrade, an increment on an older parent transfers only changes"
 expect 0 old "${next[@]}"
 expect 0 old kvctl cluster stop
 start --kvd "$KV_BIN/kvd" --timeout 60s
-await 60 status_is '.level >= 16'
+await 60 status_is '.level == .nodes[0].level_max'
 expect 0 kvctl put c 3 --timeout 30s
 expect 0 "${next[@]}"
 same "it has read little" true "$(jq '.received_bytes < .bytes / 5' <<<"$out")"
@@ -53,10 +50,5 @@ same "increments" 5 "$(grep -c incremental <<<"$out")"
 restores
 expect 0 kvctl keygen backup "$work/key"
 expect 0 kvctl backup "$work/encrypted" --backup-key "$work/key"
-if "$before_hashes"; then
-    expect 1 old kvctl backup check "$work/encrypted"
-    has "the cause" version "$err"
-else
-    expect 0 old kvctl backup check "$work/encrypted" --backup-key "$work/key"
-fi
+expect 0 old kvctl backup check "$work/encrypted" --backup-key "$work/key"
 done_

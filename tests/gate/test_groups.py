@@ -1,11 +1,10 @@
-"""Consumer groups: waiting, several gateways, large groups, failures and the previous release."""
+"""Consumer groups: waiting, several gateways, large groups and failures."""
 import collections
 import json
 import os
 import re
 import subprocess
 import threading
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
@@ -210,26 +209,6 @@ class HeldLevel(GroupCase):
         self.assertEqual(self.redis.exists("s"), 0)
         kvctl("upgrade")
         until(lambda: self.wire(*create) == b"+OK")
-
-
-class Released(GroupCase):
-    def test_a_gateway_of_the_previous_release_does_not_damage_a_stream_with_groups(self):
-        program = os.environ.get("KV_RELEASED", "") + "/bin/kvgate"
-        if not os.path.exists(program):
-            raise unittest.SkipTest("the previous release is not built")
-        process = subprocess.Popen([program, "--timeout=30s", "--redis=127.0.0.1:0"], stdout=subprocess.PIPE, text=True)
-        self.addCleanup(process.kill)
-        old = Wire(process.stdout.readline().split()[1])
-        for key, count in (("flat", 3), ("paged", 5000)):
-            self.fill(key, count)
-            self.redis.xtrim(key, 2)
-            before = state_of(self.redis, key)
-            for words in [("xadd", key, "*", "n", 1), ("xtrim", key, "maxlen", 0), ("xsetid", key, 2**63), ("rename", key, "to"), ("move", key, 1)]:
-                self.assertRegex(old(*words), b"^-ERR this stream is corrupt")
-            self.assertEqual(old("pexpire", key, 10**7), b":1")
-            self.assertTrue(state_of(client(self.another_gate(listeners=self.listeners).redis), key) == before)
-            self.redis.xgroup_destroy(key, "g")
-            self.assertEqual(old("xlen", key), b":2")
 
 
 class Failures(Case):

@@ -31,10 +31,9 @@ class JavaScriptTable(Table):
 
 class Live(Case):
     cluster, listeners, maxDiff = (), ("http",), None
-    spared = ()
 
     def violations(self, source):
-        proxy_faults = [fault for fault in proxy.ODDS if fault not in self.spared]
+        proxy_faults = list(proxy.ODDS)
         with Application(drivers_of_checkout(self.work, source), self.gate, workers=8, rest_s=0.3, decks=int(os.environ.get("KV_DECKS", 1))) as app:
             faults.disturb(app, proxy_faults)
             app.stop()
@@ -183,7 +182,6 @@ class OnRelease(Live):
         super().setUpClass()
 
 
-# From release 0.9 on, the older side may break no rule either.
 class SoundPackages(Live):
     def test_no_rule_is_broken(self):
         self.assertEqual(self.violations(os.environ["KV_RELEASED"] + "/released"), {})
@@ -192,40 +190,3 @@ class SoundPackages(Live):
 class SoundCluster(OnRelease):
     def test_no_rule_is_broken(self):
         self.assertEqual(self.violations(ROOT), {})
-
-
-# Release 0.8 breaks these rules, in its gateway, in both, and in its packages.
-ONCE, GONE, HEALTHY = "a write takes effect once", "a caller that has gone holds nothing", "a healthy partition's calls finish"
-# Its Python package takes an answer that ends within its head for an empty one, which kills its driver.
-FATAL = ("cut answer",)
-
-
-class ReleasedPackages(Live):
-    spared = FATAL
-
-    def test_only_their_known_faults_show(self):
-        found = self.violations(os.environ["KV_RELEASED"] + "/released")
-        self.assertLessEqual(set(found), {GONE, HEALTHY}, found)
-
-
-class ReleasedPrograms(OnRelease):
-    def violations(self, source):
-        found = super().violations(source)
-        # If a receipt ends with its write while a repeat has just met it, that repeat gets the receipt's own EXISTS.
-        for _, options, _, result in found.pop("a correct call fails only for a fault", []):
-            self.assertTrue(result["code"] == "EXISTS" and {"ttl", "lease"} & set(options), (options, result))
-        return found
-
-
-class ReleasedCluster(ReleasedPrograms):
-    def test_only_its_known_faults_show(self):
-        found = self.violations(ROOT)
-        self.assertLessEqual(set(found), {ONCE, GONE}, found)
-
-
-class Released(ReleasedPrograms):
-    spared = FATAL
-
-    def test_its_known_faults_are_found(self):
-        found = self.violations(os.environ["KV_RELEASED"] + "/released")
-        self.assertCountEqual(found, [ONCE, GONE, HEALTHY], found)

@@ -8,7 +8,7 @@ import tables
 # A release needs these pieces after the last change to its product: the sanitizers, fresh seeds of
 # every simulator profile, the live application, the upgrades with their rollbacks, and the data of all releases.
 FINAL = re.compile(r"ci\.(asan|tsan|clang)|sim\.(easy|provoked)_planted|sim\.(node_)?fresh[\w.-]*"
-                   r"|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|data|backups)[\w.]*")
+                   r"|system\.live(_[\w.]+)?|compat\.(live|rolling|upgrade|stored|backups)[\w.]*")
 # Every simulator runs most of this code, so any change in it needs them all.
 SIMULATED = "client/core/", "client/lib/", "multicast/", "oracle/", "partition/", "tests/sim/"
 

@@ -1,14 +1,13 @@
 #!/usr/bin/env bash
 # A partition retires although two of its buckets have more than 3 MiB of names, one of them in a
 # single tag. While the other is split, it is used, restarted, backed up and salvaged.
-# With KV_RELEASED, the clients are those of that release.
 # shellcheck disable=SC2317 # await calls the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 export KVD_OPTIONS="--segment-mib 8 --unsafe-no-sync"
 
-client() { "${KV_RELEASED:+$KV_RELEASED/bin/}kvctl" --timeout 60s "$@"; }
+client() { kvctl --timeout 60s "$@"; }
 is_at() { [ "$(kvctl where -q "$1")" = "$2" ]; }
 buckets_are() { [ "$(kvctl partition list -o json | jq ".result[0].buckets")" = "$1" ]; }
 contents() { kvctl scan --limit 100000 --timeout 60s | cksum; }
@@ -94,7 +93,6 @@ touch "$work/over"
 wait $writer
 same "failed writes" "" "$(cat "$work/failures")"
 same "contents" "$before" "$(contents)"
-[ -z "${KV_RELEASED:-}" ] || done_
 
 # restores FILE: the new cluster finishes the split, and has all keys.
 restores() {

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# BFT replicas of 0.10 agree with new ones, because version 3 of the settings begins only when all are new.
-# The kvctl of 0.10 keeps working afterwards, and its kvd cannot join.
-. "$(dirname "$0")/../system/lib.sh"
-[ -x "${KV_RELEASED:-}/bin/kvcounter" ] || { echo "skipped: the release is not built; that needs a clone with history"; exit 77; }
+# service.sh VERSION: a BFT service of that release is renewed replica by replica, and fails no command
+# of that release's client. Its client file and receipts stay valid.
+# shellcheck source=tests/compat/lib.sh
+. "$(dirname "$0")/lib.sh"
 cd "$work" || exit 1
 export KV_CLUSTER="$work/vault.kvs"
 trap 'touch enough; wait; kvctl service destroy vault.yaml --yes -q; finish' EXIT
@@ -12,46 +12,37 @@ for i in 1 2 3; do echo "  - {name: p$i, address: '127.0.0.$((i + 1)):7400'}" >>
 expect 0 old service deploy vault.yaml --anyway --timeout 200s
 head -c 500000 /dev/zero | tr '\0' x >large
 expect 0 kvctl --timeout 60s put --read-files large @large
+expect 0 old --timeout 60s put kept 1
+old --timeout 60s get --receipt kept >receipt
 while [ ! -e enough ]; do old --timeout 120s incr n || echo failed; done >counted &
 counter=$!
 
-# leaves COUNT: a key expires, and a closed session leaves that many large answers in the state.
-leaves() {
+# agree: a key expires, and both versions of kvctl back up what the replicas have.
+agree() {
     expect 0 kvctl service backup vault.yaml before.kvb
     expect 0 old --timeout 60s put brief 1 --ttl 500ms
     expect 0 old --timeout 60s txn <<<$'get large\nput seen 1'
     await 120 exits 3 kvctl --timeout 60s get brief
     expect 0 old service backup vault.yaml after.kvb
-    same "the answers that were left" "$1" $((($(stat -c %s after.kvb) - $(stat -c %s before.kvb)) / 400000))
+    same "the large answers that a closed session has left" 0 $((($(stat -c %s after.kvb) - $(stat -c %s before.kvb)) / 400000))
 }
 
-say "old and new replicas agree"
-for place in p1 p2; do
+for place in p1 p2 p3; do
+    say "the replica of $place is renewed"
     await 200 kvctl service renew vault.yaml $place
-    leaves 1
+    agree
 done
-
-say "the last renewal begins the new version, and the old kvctl does not end it"
-await 200 kvctl service renew vault.yaml p3
-leaves 0
-leaves 0
 await 120 old service status vault.yaml
 await 200 kvctl service deploy vault.yaml
+expect 0 kvctl service verify receipt
+old --timeout 60s get --receipt seen >receipt
+expect 0 old service verify receipt
 touch enough
 wait $counter
 same "the counter" "$(seq "$(wc -l <counted)")" "$(cat counted)"
 expect 1 grep -r --include='*.log' ALARM vault.service/places
 
-say "an old replica cannot join"
-expect 4 kvctl service renew vault.yaml p1 --kvd "$KV_RELEASED/bin/kvd"
-has "the reason" "version 0.10 or older" "$err"
-"$KV_RELEASED/bin/kvctl" service renew vault.yaml p1 2>/dev/null &
-renewer=$!
-await 120 grep "the snapshot from .* differs" vault.service/places/vault/p1/member-5/kvd.log
-kill $renewer
-wait $renewer
-
-say "the old kvctl restores what is salvaged, also from a directory of 0.10"
+say "the old kvctl restores what is salvaged, also from a directory of $1"
 expect 0 kvctl service stop vault.yaml
 for directory in vault.service/places/vault/p3/{old-1-*,member-4}/data; do
     rm -f saved.kvb
