@@ -7,16 +7,6 @@
 
 release="$1"
 case "$release" in
-    0.2) held=8 ;;
-    0.3) held=12 ;;
-    0.4) held=15 ;;
-    0.5) held=19 ;;
-    0.6) held=22 ;;
-    0.7) held=28 ;;
-    0.8) held=32 ;;
-    0.9) held=34 ;;
-    0.10) held=35 ;;
-    0.11) held=39 ;;
     0.12) held=44 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")

@@ -7,8 +7,6 @@
 . "$(dirname "$0")/lib.sh"
 
 case "$1" in
-    0.10) held=35 ;;
-    0.11) held=39 ;;
     0.12) held=44 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
@@ -42,10 +40,9 @@ mkdir -p "$KV_CLUSTER/procedures"
 expect 0 cc -shared -fPIC -I"$source/partition/calls" "$source/tests/system/unruly.c" -o "$KV_CLUSTER/procedures/unruly.so"
 expect 0 "${bins[old]}/kvctl" procedures use unruly
 
-say "a file of this version loads on the release, unless it sets a TTL"
+say "a file of this version loads on the release"
 cp "$KV_BIN"/procedures/examples{,_ttl}.so "$KV_CLUSTER/procedures"
 expect 0 "${bins[old]}/kvctl" procedures use examples
-[ "$1" = 0.12 ] || has "the refusal" "undefined symbol: kv_needs_version_0_12" "$("${bins[old]}/kvctl" procedures use examples_ttl 2>&1)"
 expect 0 "${bins[old]}/kvctl" procedures drop examples
 
 touch "$work"/{count,slow}.{old,new}
