@@ -61,9 +61,11 @@ class Data(Beside):
 
 
 class Settings(Beside):
+    has_passwords = True
+
     @classmethod
     def setUpClass(cls):
-        os.environ["KV_LEVEL_MAX"] = "32"  # A row raises it.
+        os.environ["KV_LEVEL_MAX"] = "44"  # A row raises it.
         super().setUpClass()
         del os.environ["KV_LEVEL_MAX"]
 

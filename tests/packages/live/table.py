@@ -1,5 +1,4 @@
 """The calls and options that the application draws, and the check that the packages have no others."""
-import os
 import inspect
 import json
 import re
@@ -60,7 +59,7 @@ GO_STRUCTS = {"Config": "client", "Range": "items", "Watching": "watch", "Lockin
 
 
 def options_of(call, language):
-    if call == "incr" and language != "javascript" and "KV_RELEASED" in os.environ or call == "history" and language == "go":
+    if call == "history" and language == "go":
         return []
     return [option for option in CALLS[call] if (option, language) != ("page", "go")]
 
