@@ -4,7 +4,7 @@ import re
 import threading
 import time
 
-from scenarios import before, fails, refuse, same
+from scenarios import before, fails, same
 
 
 def a_slow_transaction_commits_within_ten_attempts_beside_a_steady_writer(stage):
