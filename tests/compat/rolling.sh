@@ -22,12 +22,10 @@ bank() {
     done
 }
 door() { sed -n "s/^$2 //p" "$work/$1.gate"; }
-# Restarts in quick succession may leave a watch a gap, so only the last change is certain.
+# Restarts in quick succession may leave a watch a gap, after which it lists again. So only the last change is certain.
 has_seen() { cut -f5 "$work/$1.watch" | grep -x "$count"; }
 
-# Nodes before 0.10 do not count what the oracle runs, so the share of the others would mislead.
-# The oracle's share is unknown while a node from before level 35 runs.
-top_fits_the_release() { kvctl top --count 1 --interval 200ms -o json | strict_jq -en "input | .rate > 0 and (.oracle_share == null) == ($held < 35)"; }
+top_fits_the_release() { kvctl top --count 1 --interval 200ms -o json | strict_jq -en "input | .rate > 0 and .oracle_share != null"; }
 
 # Each program of each version adds one to a key that moves.
 use_programs() {
@@ -71,10 +69,11 @@ done
 [ "$failures" = 0 ] || done_
 bank >"$work/bank.json" 2>"$work/bank.err" &
 banker=$!
+expect 0 kvctl put counter $count
 for version in old new; do
-    "${bins[$version]}/kvctl" watch counter >"$work/$version.watch" 2>"$work/$version.said" &
+    "${bins[$version]}/kvctl" watch counter --list >"$work/$version.watch" 2>"$work/$version.said" &
     started+=($!)
-    await 20 grep begins "$work/$version.said"
+    await 20 has_seen $version
 done
 use_programs
 for version in old new; do await 20 has_seen $version; done

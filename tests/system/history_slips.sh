@@ -82,7 +82,7 @@ expect 0 kvctl cluster destroy --yes
 expect 1 kvctl restore "$work/saved" --dir "$KV_CLUSTER" --nodes 1 --secure --timeout 60s
 has "the compressed backup" "tue.kvb.gz may be" "$err"
 expect 0 kvctl restore "$work/saved/mon.kvb" --dir "$KV_CLUSTER" --nodes 1 --timeout 60s
-has "the salvage of a secured cluster" "requires TLS too" "$err"
+has "the salvage of a secured cluster" "copy requires TLS" "$err"
 same "the changes" "$changes" "$(kvctl history app/a)"
 expect 0 kvctl undo app/a --yes
 same "the earlier value" 1 "$(kvctl get app/a)"

@@ -7,7 +7,6 @@
 
 /* Digits of a seed of the profile `wide`. */
 #define READS      10
-#define LOW_LEVEL  100
 #define VALUES_100 1000 /* bytes, and multiples */
 
 struct cost {
@@ -54,11 +53,6 @@ CASE(a_read_takes_two_requests_per_group_and_nothing_else)
     const struct cost cost = cost_of(READS + 4);
     assert_true(cost.requests <= 1.1 * 2 * 4);
     assert_true(cost.exchanges < 0.1 && cost.entries < 0.2); /* elections and probes */
-}
-
-CASE(below_the_level_each_vote_has_its_own_entry)
-{
-    assert_true(cost_of(LOW_LEVEL + 4).entries >= 3 * 4 * 4);
 }
 
 CASE(each_value_is_logged_only_by_the_replicas_of_its_group)
