@@ -34,7 +34,7 @@ for key in {c..f}; do
     kvctl call '{a}' add --borrow "{$key}x" --timeout 120s 2>>"$work/calls" &
     callers+=($!)
 done
-await 60 exits 5 kvctl get '{c}x' --timeout 300ms # it is lent
+await 60 exits 5 kvctl mget '{'{c..f}'}x' --timeout 300ms # One is lent; any of the calls may be the first.
 for tag in a a b; do
     kvctl call "{$tag}" add --timeout 120s 2>>"$work/calls" &
     callers+=($!)
