@@ -1,15 +1,13 @@
 """The clients of stories/gateway_isolation.sh, whose cluster has partition 2 on nodes 4 to 6."""
 import hashlib
 import http.client
-import json
 import socket
-import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 import zmq
 
-from rig import PATIENCE_S, Gate, Wire, client, kvctl, pack, place, program, until
+from rig import PATIENCE_S, Gate, Wire, client, hold_keys, kvctl, pack, place, until
 from web import Web, events
 
 FIELDS = {b"field%d" % i: b"x" * 100 for i in range(300)}
@@ -47,18 +45,8 @@ class Outage(Web):
         client(gate.redis).hset(cls.hashes[2], mapping={**FIELDS, b"own": cls.hashes[2]})
         gate.close()
         cls.stuck = cls.one.pop()
-        cls.hold(cls.stuck, cls.dead.pop())
-        kvctl("upgrade", "--timeout=60s")
+        hold_keys(cls, [cls.stuck], behind=2)
         kvctl("cluster", "pause", 4, 5, 6)
-
-    @classmethod
-    def hold(cls, key, locked):
-        """A write of both keys waits for a lock in partition 2."""
-        kvctl("lock", locked, "--ttl=10m", "--timeout=30s")
-        holder = subprocess.Popen([program("kvctl"), "pipe", "--timeout=10m"], stdin=subprocess.PIPE, text=True)
-        cls.addClassCleanup(holder.kill)
-        print(json.dumps({"op": "mput", "pairs": [[key, "1"], [locked, "1"]]}), file=holder.stdin, flush=True)
-        until(lambda: subprocess.run([program("kvctl"), "get", key, "--timeout=1s"], capture_output=True).returncode == 5)
 
     def setUp(self):
         self.open_gate("--timeout=5m")

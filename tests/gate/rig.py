@@ -113,6 +113,29 @@ def served_reads():
     return partition_count("reads")
 
 
+def hold_keys(case, keys, behind):
+    """A write of these keys of partition 1 is under way until the class `case` ends. In the partition `behind`, it waits for a call."""
+    def spawn(*words):
+        process = subprocess.Popen([program("kvctl"), *words, "--timeout=10m"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True)
+        case.addClassCleanup(process.kill)
+        return process
+
+    def is_held():
+        top = json.loads(kvctl("top", "--count=1", "--interval=50ms", "-o", "json", check=False))
+        read = subprocess.run([program("kvctl"), "get", keys[0], "--timeout=1s"], capture_output=True)
+        return top["tables"]["groups"][1]["waiting"] > 0 and read.returncode == 5
+
+    subprocess.run(["install", "-D", "-t", os.environ["KV_CLUSTER"] + "/procedures", program("procedures/latch.so")], check=True)
+    kvctl("procedures", "use", "latch", "--timeout=60s")
+    rows = [line.split() for line in kvctl("where", *("{held%d}" % i for i in range(40))).splitlines()]
+    tag = next(row[0] for row in rows if row[1] == str(behind))
+    latch = case.enterClassContext(tempfile.NamedTemporaryFile()).name
+    spawn("call", tag, "hold", latch)
+    until(lambda: os.path.getsize(latch) > 0)
+    print(json.dumps({"op": "mput", "pairs": [[key, "1"] for key in [*keys, tag]]}), file=spawn("pipe").stdin, flush=True)
+    until(is_held)
+
+
 def client(address, **options):
     # From version 6 on, redis-py repeats a command whose connection broke, which may execute it twice.
     options.setdefault("retry", Retry(NoBackoff(), 0))

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import zmq
 
-from rig import PATIENCE_S, Gate, Wire, kvctl, program, until
+from rig import PATIENCE_S, Gate, Wire, hold_keys, kvctl, program, until
 from web import WebCase, add_user
 
 TIMEOUT = "--timeout=2s"
@@ -81,7 +81,6 @@ class FailureCase(WebCase):
     """Node 1 has the oracle and partition 1, nodes 2 and 3 have partition 2, and node 4 has partition 3."""
     cluster = ("--nodes", 4, "--partitions", 3, "--secure")
     maxDiff = None
-    environment = {}
 
     @classmethod
     def setUpClass(cls):
@@ -92,7 +91,7 @@ class FailureCase(WebCase):
         head = (directory / "cluster.yaml").read_text().split("\ngroups:")[0]
         groups = "".join(f"  - id: {group}\n    members: {members}\n" for group, members in enumerate([[1], [1], [2, 3], [4]]))
         (directory / "cluster.yaml").write_text(f"{head}\ngroups:\n{groups}")
-        kvctl("cluster", "start", "--timeout=60s", env={**os.environ, **cls.environment})
+        kvctl("cluster", "start", "--timeout=60s")
         rows = [line.split() for line in kvctl("where", *(f"key{i}" for i in range(400))).splitlines()]
         cls.keys = {partition: [row[0] for row in rows if row[1] == str(partition)] for partition in (1, 2, 3)}
 
@@ -193,16 +192,11 @@ class Failures(FailureCase):
 
 
 class StuckKeys(FailureCase):
-    """Until level 21 a request that waits for a lock reserves its other keys, so it is easy to get them stuck."""
-    environment = {"KV_LEVEL_MAX": "20"}
+    """The held keys outlast the test, so it has a cluster of its own."""
 
     def test_a_stuck_key(self):
-        keys, other = self.take(1), self.keys[3].pop()
-        self.lock([other])
-        holder = self.enterContext(subprocess.Popen([program("kvctl"), "pipe", "--timeout=10m"], stdin=subprocess.PIPE, text=True))
-        self.addCleanup(holder.kill)
-        print(json.dumps({"op": "mput", "pairs": [[key, "1"] for key in [*keys, other]]}), file=holder.stdin, flush=True)
-        self.await_error("UNAVAILABLE", "get", keys[0])
+        keys = self.take(1)
+        hold_keys(type(self), keys, behind=3)
         self.addCleanup(kvctl, "cluster", "resume", 4)
         kvctl("cluster", "pause", 4)
         self.await_error("is stuck", "get", keys[0])

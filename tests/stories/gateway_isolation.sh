@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../system/lib.sh"
 . "$(dirname "$0")/../system/apart.sh"
 
-KV_LEVEL_MAX=20 start_apart # until outage.py has a write that holds its keys
+start_apart
 ulimit -Sn "$(ulimit -Hn)"
 (cd "$(dirname "$0")/../gate" && /usr/bin/python3 -B -W ignore -m unittest "${@:-outage}") || complain "the gateway's clients"
 done_

@@ -8,10 +8,10 @@ trap 'kill -9 $(jobs -p) 2>/dev/null; finish' EXIT
 
 waits() { kvctl locks | grep -q "^$1[[:space:]].*waits"; }
 
-KV_LEVEL_MAX=20 start_apart # until hold_keys, waiting requests reserve their keys
+start_apart
 find_keys
 use_procedures unruly
-tag="$(kvctl where \{t{1..30}\}x | awk '$2 == 1 && !seen++ { sub(/x$/, "", $1); print $1 }')"
+tag="$(tag_in 1)"
 expect 0 kvctl mput "${one[0]}" a "${one[1]}" b "${three[0]}" c "${tag}held" d "${tag}free" e
 expect 0 kvctl lock "${two[0]}" --ttl 5m
 token="$out"
@@ -26,21 +26,31 @@ withdrawn() {
 }
 on_time withdrawn
 
-say "a waiting lock is named, and goes when its client is killed"
+say "a waiting lock is listed, and goes when its client is killed"
 kvctl lock "${two[0]}" "${one[0]}" --timeout 5m &
 await 20 waits "${one[0]}"
-expect 5 kvctl get "${one[0]}" --timeout 1s
-has "the cause" "'${one[0]}' is reserved by a waiting lock" "$err"
-expect 6 kvctl put "${one[0]}" a --timeout 1s
-has "the cause" "'${one[0]}' is reserved by a waiting lock" "$err"
+expect 0 kvctl put "${one[0]}" a --timeout 30s
 kill -9 $! && wait $! 2>/dev/null
+await 60 exits 1 waits "${one[0]}"
 expect 0 kvctl get "${one[0]}" --timeout 30s
+expect 0 kvctl unlock "$token" --timeout 30s
+
+say "a lock that waits for a command under way reserves its other keys, and is named"
+hold_keys "${one[3]}"
+kvctl lock "${one[3]}" "${one[0]}" --ttl 5m --timeout 5m >"$work/token" &
+locker=$!
+await 20 waits "${one[0]}"
+expect_soon 5 "'${one[0]}' is reserved by a waiting lock" kvctl get "${one[0]}" --timeout 1s
+expect_soon 6 "'${one[0]}' is reserved by a waiting lock" kvctl put "${one[0]}" a --timeout 1s
+release_keys
+expect 0 wait "$locker"
+expect 0 kvctl unlock "$(cat "$work/token")" --timeout 30s
 
 say "a command is under way when partition 2 stops"
 expect 0 kvctl session open --ttl 5m -q
 session="$out"
 expect 0 kvctl mput "${one[2]}" leased "${two[2]}" leased --session "$session"
-hold_keys "${one[0]}" "${tag}held" "${two[0]}"
+hold_keys "${one[0]}" "${tag}held"
 expect 0 kvctl cluster pause 4 5 6
 await 30 status_is 'any(.findings[]; tostring | test("group 1 gets no answer from group 2.*stuck keys: 2; the oldest wait"))'
 
@@ -64,8 +74,7 @@ await 30 exits 3 kvctl get "${one[2]}"
 
 say "everything goes on after the return"
 expect 0 kvctl cluster resume 4 5 6
-expect 0 kvctl unlock "$token" --timeout 30s
-expect 0 wait "$holder"
+release_keys
 expect 0 kvctl get "${one[0]}" --timeout 30s
 same "the value" held "$out"
 await 30 exits 3 kvctl get "${two[2]}"

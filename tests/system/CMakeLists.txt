@@ -162,9 +162,10 @@ if(KV_TESTS)
   set(examples ${PROJECT_SOURCE_DIR}/docs/examples)
   kv_program(timeline ${examples}/timeline_main.c ${examples}/timeline.c LIBS kv_multicast kvd_replica)
   kv_procedures(examples ${PROJECT_SOURCE_DIR}/docs/examples/procedures.c)
-  target_compile_definitions(procedures_examples PRIVATE WITHOUT_TTL) # so that any cluster loads it
+  target_compile_definitions(procedures_examples PRIVATE WITHOUT_TTL) # so that a BFT service loads it
   kv_procedures(examples_ttl ${PROJECT_SOURCE_DIR}/docs/examples/procedures.c)
   kv_procedures(borrowing ${examples}/borrowing.c)
+  kv_procedures(latch latch.c)
   kv_procedures(lending lending.c)
   kv_procedures(unruly unruly.c)
   kv_procedures(clashing clashing.c)

@@ -111,21 +111,29 @@ expect 0 kvctl move --tag '{large}' --to $(($(kvctl where -q '{large}a1') % 3 + 
 has "the estimate" "has 9 keys, and so moves in parts; its procedure calls wait" "$err"
 
 say "a loan delays only the calls that use its key"
-use_procedures unruly
-expect 0 kvctl mput '{e}lent' 1 '{e}other' 2
+use_procedures latch
 expect 0 kvctl move --tag '{e}' --to 2 --timeout 60s
-beside_loan() { # This fails if the loan has not begun, or has ended too early.
-    call '{a}' idle 900 --borrow '{e}lent' >"$work/idled" &
-    sleep 0.2
-    exits 5 kvctl get '{e}lent' --timeout 50ms && call '{e}' peek '{e}other' >"$work/peeked" &&
-        ! kvctl call '{e}' total --timeout 100ms && [ ! -s "$work/idled" ]
-    local status=$?
-    call '{e}' total >"$work/total"
-    wait $!
-    return "$status"
+end_loan() { rm "$work/latch" && wait "$borrower"; }
+# A key that has been lent for a second is stuck, and stops all calls of its tag. So a call that comes
+# too late gets another loan.
+passes_loan() {
+    kvctl mput '{e}lent' 1 '{e}other' 2 --timeout 60s && touch "$work/latch" || return
+    kvctl call '{a}' hold-loan "{e}lent $work/latch" --borrow '{e}lent' --timeout 10m &
+    borrower=$!
+    await 60 test -s "$work/latch" && kvctl call '{e}' peek '{e}other' --timeout 3s >"$work/peeked" && return
+    end_loan
+    return 1
 }
-await 60 beside_loan
-same "the other row, and a listing that has the lent key" "2 3" "$(cat "$work/peeked" "$work/total" | xargs)"
+await 60 passes_loan
+call '{e}' total >"$work/total" &
+lister=$!
+kvctl get '{e}lent' --timeout 60s >"$work/lent" &
+reader=$!
+expect_soon 5 "'{e}lent' is stuck" kvctl get '{e}lent' --timeout 1s
+same "answers during the loan" "" "$(cat "$work/lent" "$work/total")"
+expect 0 end_loan
+for pid in $lister $reader; do expect 0 wait "$pid"; done
+same "the other row, the lent key, and a listing that has both" "2 11 13" "$(cat "$work"/{peeked,lent,total} | xargs)"
 
 say "a signal wakes a call that waits"
 call '{a}' take --wait 60s >"$work/taken" &
@@ -187,14 +195,4 @@ expect 0 kvctl move --tag '{far}' --to 1 --timeout 60s
 same "calls that failed" "" "$(grep '"error"' "$work/called")"
 kill -9 "${callers[@]}"
 wait "${callers[@]}" 2>/dev/null
-expect 0 kvctl cluster destroy
-
-say "an older cluster refuses the call and the file"
-KV_LEVEL_MAX=37 start --nodes 1 --partitions 2
-use_procedures examples
-expect 3 call '{a}' transfer 'ann bob 1' --borrow '{b}bob'; has "the call" "feature level 38" "$err"
-expect 1 kvctl pipe <<<"{\"op\":\"call\",$request,\"borrow\":[\"{b}bob\"]}"
-has "the pipe's reason" "feature level 38" "$(jq -r .text <<<"$out")"
-install -t "$KV_CLUSTER/procedures" "$KV_BIN/procedures/borrowing.so"
-expect 4 kvctl procedures use borrowing; has "the file" "feature level 38" "$err"
 done_
