@@ -2,8 +2,8 @@
 # shared_faults.sh rows|files|two|failpoints: all or most replicas meet the same trouble at once, after
 # their log is pruned. Once the cause is gone, every acknowledged write is readable.
 # shellcheck disable=SC2317 # await and expect call the functions
-# shellcheck source=tests/system/lib.sh
-. "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/system/old_files.sh
+. "$(dirname "$0")/old_files.sh"
 export KVD_OPTIONS="--segment-mib 1 --election-ms 300 --scrub-seconds 1"
 nodes=(1 2 3)
 touch "$work/acked"
@@ -37,19 +37,17 @@ rebuilds() { grep 'rebuilding this replica' "$KV_CLUSTER"/node-*/log; }
 files() { stat -c %i "$KV_CLUSTER"/node-*/data/state/1/data.mdb; }
 
 rows() {
-    say "LMDB refuses to split a page of a file that version 0.5 can read"
-    KV_LEVEL_MAX=19 start --nodes 3 --partitions 1
-    await 60 status_is '.level == 19'
+    say "LMDB refuses to split a page of a file that version 0.1 has created"
+    start_stored data_0.1
     await 60 prune
     for key in "~filler"{1..30}; do expect 0 kvctl delete "$key" --timeout 30s; done
     : >"$work/acked"
     expect 0 kvctl checkpoint --timeout 60s
-    local long before
-    long="$(printf '%0227d' 0)"
-    put 1500 "$long"{100..116} z{a..x}
+    local before
+    put 1500 "${long[@]}" "${short[@]}"
     expect 0 kvctl checkpoint --timeout 60s
     before="$(files)"
-    put 1500 "${long}105"000000000{1..3}
+    put 1500 "${between[@]}"
     expect 0 kvctl checkpoint --timeout 60s
     same "files that were not replaced by a copy" "" "$(grep -xF "$before" <(files))"
     same "writes" 44 "$(wc -l <"$work/acked")"
