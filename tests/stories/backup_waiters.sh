@@ -7,12 +7,19 @@
 trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 
 queue() { "${KV_CLIENT_BIN:-$KV_BIN}/kvctl" pipe --timeout 200s <<<"$1" >>"$work/answers" & }
-both='{"op":"mput","pairs":[["held","2"],["other","2"]]}'
-both_wait() { kvctl top --count 1 --interval 50ms -o json | jq -e 'all(.tables.groups[1:][]; .waiting > 0)'; }
+commands() { status_of '.groups[2].members[0].commands'; }
+has_commands() { [ "$(commands)" -ge "$1" ]; }
+# The write is rejected three times, and then waits in the oracle's line. [lock-waits.md, LW1]
+queue_both() {
+    local before
+    before="$(commands)"
+    queue '{"op":"mput","pairs":[["held","2"],["other","2"]]}'
+    await 60 has_commands $((before + 3))
+}
+a_write_waits() { kvctl top --count 1 --interval 50ms -o json | jq -e '.tables.groups[1].waiting > 0'; }
 readers=("backup $work/all.kvb" "export" "export --prefix other" "scan")
 
-KV_LEVEL_MAX=20 start --partitions 2 # lock_line.sh has the later levels
-await 60 status_is '.level >= 16'
+start --partitions 2
 for key in held count gone moved; do expect 0 kvctl create $key 1 --on 1 --timeout 30s; done
 expect 0 kvctl create other 1 --on 2 --timeout 30s
 expect 0 kvctl lock held count gone moved --ttl 1h --timeout 30s
@@ -20,9 +27,7 @@ token="$out"
 
 say "the writer has gone"
 for reader in "${readers[@]}"; do
-    queue "$both"
-    await 30 both_wait
-    await 30 exits 5 kvctl get other --timeout 500ms
+    queue_both
     kill -9 $! && wait $! 2>/dev/null
     # shellcheck disable=SC2086 # its words
     expect 0 kvctl $reader --timeout 30s
@@ -30,11 +35,12 @@ for reader in "${readers[@]}"; do
 done
 
 say "writers of several kinds go on waiting, and each write executes once"
-for command in "$both" '{"op":"incr","key":"count","by":1}' '{"op":"delete","key":"gone"}' '{"op":"move","keys":["moved"],"to":2}'; do
+queue_both
+for command in '{"op":"incr","key":"count","by":1}' '{"op":"delete","key":"gone"}' '{"op":"move","keys":["moved"],"to":2}'; do
     queue "$command"
 done
 for reader in "${readers[@]}"; do
-    await 30 both_wait
+    await 30 a_write_waits
     # shellcheck disable=SC2086 # its words
     expect 0 kvctl $reader --timeout 30s
 done
