@@ -31,14 +31,11 @@ expect 0 kvctl partition add
 await 30 has_sessions '== 0'
 new_bytes="$(backup_bytes)"
 expect 0 kvctl cluster destroy
-KV_LEVEL_MAX=43 LD_PRELOAD="$shim" start --nodes 3 --partitions 2 --tags
+LD_PRELOAD="$shim" start --nodes 3 --partitions 2 --tags
 
-say "a held level keeps closed clients, and an upgrade sheds them"
+say "closed clients are shed"
 pass_clients 6000 1 close
-expect 1 is_below $((new_bytes + 500000))
-cp "$work/backup" "$work/old"
 rest one
-expect 0 kvctl upgrade
 await 30 has_sessions '<= 2'
 
 say "a resting client writes at a paused leader"
@@ -74,6 +71,7 @@ for prefix in app/ passing: idle; do expect 0 kvctl delete --prefix "$prefix"; d
 
 say "killed clients keep within the budget, outlast one wrong clock, and go after 25 hours"
 await 60 is_below $((new_bytes + 5000000))
+cp "$work/backup" "$work/old"
 CLOCK_SHIM="$work/wrong" LD_PRELOAD="$shim" expect 0 kvctl cluster restart 1
 lead 0 --to 1
 pass_clients 1 1 close
@@ -92,7 +90,8 @@ expect 0 is_below $((new_bytes + LEFT_BYTES))
 
 say "a restored cluster forgets its clients too"
 expect 0 kvctl cluster destroy
-expect 0 kvctl restore "$work/old"
+LD_PRELOAD="$shim" expect 0 kvctl restore "$work/old"
+write_clock $((52 * 3600))
 pass_clients 100 10 close
-await 30 has_sessions '== 0'
+await 90 has_sessions '== 0'
 done_

@@ -46,20 +46,21 @@ same "keys" 100 "$(keys)"
 same "data that were set aside" "" "$(find "$KV_CLUSTER" -name '*.damaged-*')"
 expect 0 kvctl cluster destroy -q
 
-say "a node crashes just before it bootstraps; the others serve and restart; it still bootstraps"
+say "a node crashes just before it bootstraps; the others form their groups and restart; it still bootstraps"
 start --nodes 3 --replicas 1
-elsewhere="$(kvctl where k{1..20} | awk '$2 == 2 { print $1; exit }')"
+others_lead() { status_is '[.groups[].leader] == [1, null, 3]'; }
 wipe 1 2 3
-# It is ready first. Its low level keeps the others from waiting for it with a cluster id.
-KVD_NEW_CLUSTER=1 KV_LEVEL_MAX=2 KV_FAILPOINTS=wal.before_write=kill launch 2
+KVD_NEW_CLUSTER=1 KV_FAILPOINTS=wal.before_write=kill launch 2 # It is ready first.
 launch 1 3
 await 30 grep -q wal.before_write "$KV_CLUSTER/node-2/log"
-await 60 kvctl put "$elsewhere" v
+await 60 others_lead
 kvctl cluster kill 1 3 -q
 launch 1 3
-await 60 kvctl get "$elsewhere"
+await 60 others_lead
 launch 2
 await 60 kvctl status
+expect 0 fill
+same "keys" 100 "$(keys)"
 expect 0 kvctl cluster destroy -q
 
 say "an empty node whose file has other partitions than the cluster does not stay"
