@@ -20,6 +20,7 @@ MANUAL = pathlib.Path(__file__).parents[2] / "docs/operations/proxies.md"
 ASK = ("sentinel", "get-master-addr-by-name", "kv")
 ALONE = "--no-sentinel-agree"
 REPORT_BYTES = 2000  # about the size of a small node's report
+ROUNDS_TO_LEARN = 7  # A gateway may doubt a node's list for five rounds, and reads it in the sixth.
 
 # Each program keeps writing its gateway's process id to the key `app:NAME`.
 PYTHON = """import redis, sys, time
@@ -280,8 +281,20 @@ class Unasked(Agreeing):
 
 
 class Quiet(Agreeing):
+    def await_knowledge(self, observer, gate):
+        """Here the log says nothing, and a question would end the quiet. But each round tells the nodes the number of connections."""
+        def connections(of):
+            rows = json.loads(kvctl("top", "--count=1", "--interval=1ms", "-o", "json", "--timeout=30s"))["tables"]["gateways"]
+            return next((row["connections"] for row in rows if of.redis in row["listeners"].split()), -1)
+
+        until(lambda: connections(gate) >= 0)
+        for count in range(1, ROUNDS_TO_LEARN + 1):
+            self.enterContext(socket.create_connection(place(observer.redis)))
+            until(lambda: connections(observer) == count)
+
     def test_without_sentinel_clients_a_new_master_is_neither_logged_nor_sent_to_a_pattern(self):
         master, other = self.start(), self.start()
+        self.await_knowledge(other, master)
         by_pattern, by_name = Wire(other.redis), Wire(other.redis)
         by_pattern("psubscribe", "*")
         by_name("subscribe", "+switch-master")
