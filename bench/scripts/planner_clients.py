@@ -2,7 +2,7 @@
 """What the planner gains for each kind of client (docs/bench/placement.md).
 
 usage: planner_clients.py BIN [kvctl|redis|redis-sets|python|python-txns ...]
-environment: PLAN_SECONDS=50 OLD_BIN=<the programs of an earlier release>
+environment: PLAN_SECONDS=50 OLD_BIN=<the programs of the previous release>
 
 Each load runs on a new node with eight partitions, and writes the three keys of one of 200 tenants
 together. A visit is a command that a partition delivers. The script counts the visits and the

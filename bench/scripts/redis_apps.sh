@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The speed targets of scripts, queues, large collections and ordered pipelines in kvgate, on 3 nodes, in interleaved rounds. Each line
-# is a ratio, taken round by round: its median and range. OLD is the directory of an earlier kvgate, such as that of version 0.2,
+# is a ratio, taken round by round: its median and range. OLD is the directory of the previous release's kvgate,
 # built with the same optimization: the one that the tests build has none.
 #
 # usage: bench/scripts/redis_apps.sh [BIN [OLD [ROUNDS]]]

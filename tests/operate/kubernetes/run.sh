@@ -14,21 +14,18 @@ use_tools helm kubernetes-helm=4
 newest=1.34 # It gives a pod the zone of its host, which the checks of zones need.
 use_tools compose docker-compose
 cmake/install-dependencies.sh --kubernetes
-for release in 0.4 0.5; do
-    bash tests/compat/build_released.sh $release "$work/$release"
-done
+release=0.12
+bash tests/compat/build_released.sh $release "$work/$release"
 
 rm -rf "$work/roots" "$work"/run*
 make --no-print-directory all
 build_image "$work"
 
 mkdir "$work/roots" "$work/run"
-for image in kv kv:0.4.0 kv:0.5.0; do
+for image in kv kv:$release.0; do
     ln -s "$(buildah mount "$(buildah from --pull-never kv)")" "$work/roots/$image"
 done
-for release in 0.4 0.5; do
-    cp "$work/$release"/bin/{kvd,kvctl,kvgate} "$work/roots/kv:$release.0/usr/bin/"
-done
+cp "$work/$release"/bin/{kvd,kvctl,kvgate} "$work/roots/kv:$release.0/usr/bin/"
 
 buildah inspect --type image kv | jq -e .Docker.config.Healthcheck.Test >/dev/null ||
     { echo "the image has lost its HEALTHCHECK" >&2; exit 1; }

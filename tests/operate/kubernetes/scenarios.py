@@ -289,31 +289,21 @@ def restore():
 
 
 @scenario
-def upgrade_from_0_4():
-    begin("old")
-    keygen()
-    install(image="kv:0.4.0")
-    sh("kvctl put first 1")
-    level = "kvctl status -o json | jq .level"
-    eventually(level + " | grep -x 15")
-    with no_failed_write():
-        deploy(image="kv", levelMax=15)
-        same(eventually(level), "15")
-        sh("kvctl upgrade --timeout 1m")
-    assert int(eventually(level)) > 15
-
-
-@scenario
-def upgrade_from_0_5():
-    """The chart of that version is upgraded in place, and that update already pauses between two pods."""
+def upgrade_from_the_previous_release():
+    """Its chart is upgraded in place, with a pause between two pods. The level is held until the operator raises it."""
     pause = 20
     begin("last")
     keygen()
-    install(chart="../0.5/released/cmake/packaging/helm", image="kv:0.5.0",
+    install(chart="../0.12/released/cmake/packaging/helm", image="kv:0.12.0",
             gateway={"replicas": 1, "plaintext": True}, backup={"schedule": "@daily"})
     sh("kvctl put first 1")
+    level = "kvctl status -o json | jq .level"
+    eventually(level + " | grep -x 44")
     with no_failed_write():
-        deploy(image="kv", minReadySeconds=pause, stopWaitSeconds="10m", podMonitor="false")
+        deploy(image="kv", levelMax=44, minReadySeconds=pause)
+        same(eventually(level), "44")
+        sh("kvctl upgrade --timeout 1m")
+    assert int(eventually(level)) > 44
     created = sh(f"kubectl get pods {NODES} -o json | jq -r '.items[].metadata.creationTimestamp'").split()
     times = sorted(datetime.datetime.fromisoformat(text).timestamp() for text in created)
     pauses = [later - earlier for earlier, later in itertools.pairwise(times)]
