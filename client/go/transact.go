@@ -53,11 +53,12 @@ type plan struct {
 	wantsSnapshot, snapshotDenied bool
 	snapshotAfter                 time.Time // None is tried before this.
 
-	unconfirmed int      // These attempts have failed their final check.
-	ahead       []string // The last of them has read these keys.
-	hasMetLock  bool
+	unconfirmed int      // These attempts have failed their check without meeting a lock.
+	ahead       []string // The last unconfirmed attempt has read these keys.
 	began       time.Time
 }
+
+func (p *plan) isLate() bool { return time.Since(p.began) >= p.client.timeout() }
 
 type write struct {
 	value    []byte // Nil is a deletion.
@@ -87,6 +88,7 @@ type Tx struct {
 	hasFallback bool   // A snapshot can still keep its reads from becoming outdated.
 
 	ignoresLocks  bool // Some reads have not been checked against locks.
+	hasMetLock    bool
 	isUnconfirmed bool
 }
 
@@ -110,8 +112,7 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		if done || err != nil && !hasCode(err, errRerun.Code) {
 			return err
 		}
-		// A function that only reads never conflicts.
-		if tx.isUnconfirmed || tx.hasFallback && tx.err != nil {
+		if !tx.isConflict() {
 			continue
 		}
 		p.turns.conflicts++
@@ -124,6 +125,14 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		p.cause = e
 		c.warn(began, e.Code, e.Text)
 	}
+}
+
+// Outdated reads are no conflict while a snapshot can still mend that.
+func (tx *Tx) isConflict() bool {
+	if tx.isUnconfirmed {
+		return tx.hasMetLock || tx.unconfirmed > 1
+	}
+	return !tx.hasFallback || tx.err == nil
 }
 
 func (tx *Tx) attempt(function func(*Tx) error) (bool, error) {
@@ -149,30 +158,35 @@ func (tx *Tx) attempt(function func(*Tx) error) (bool, error) {
 	return done, err
 }
 
-// A snapshot or a page may show half of a lock holder's work, which a commit would notice. So an
-// attempt without one checks its guards. If they fail, the next attempt reads all its keys with its
-// first request. A listing of busy keys would never pass, so it runs again only after a lock. Under
-// a lock, only keys outside of it are read in a snapshot, and no command has both.
+// A snapshot or a page may show half of a lock holder's work, which a commit would notice. So the
+// guards are checked right after the first listing, and at the end of an attempt without a commit.
+// The first failure only repeats the function, which then reads all its keys with one request
+// unless it lists. Later ones, and those after a lock, are conflicts, so that a turn stops the
+// writers. A reader of busy keys may get no turn, so in the end it is enough to meet no lock.
 func (tx *Tx) confirm() error {
-	if !tx.ignoresLocks || tx.scope.Lock != nil {
+	if !tx.ignoresLocks {
 		return nil
 	}
+	tx.ignoresLocks, tx.hasMetLock = false, false
 	answer, err := tx.ask(nil)
 	if errors.Is(err, ErrInvalid) { // The reads exceed the limits of a command.
 		return nil
 	} else if err != nil || answer.Held {
 		return err
-	} else if !tx.hasMetLock && (len(tx.scans) > 0 || tx.unconfirmed >= outdatedMax) {
-		return nil
 	}
-	tx.ahead = nil
-	for _, guard := range tx.guards {
-		if guard[0] == "version" {
+	if !tx.hasMetLock {
+		if tx.unconfirmed >= outdatedMax || tx.unconfirmed > 0 && tx.isLate() {
+			return nil
+		}
+		tx.unconfirmed++
+	}
+	if len(tx.scans) == 0 {
+		tx.ahead, tx.wantsSnapshot, tx.outdated = nil, false, 0
+		for _, guard := range tx.guards {
 			tx.ahead = append(tx.ahead, guard[1].(string))
 		}
 	}
-	tx.unconfirmed++
-	tx.wantsSnapshot, tx.outdated, tx.isUnconfirmed = false, 0, true
+	tx.isUnconfirmed = true
 	return errRerun
 }
 
@@ -403,7 +417,7 @@ func (tx *Tx) open(insists bool) error {
 	case err != nil:
 		return err
 	}
-	tx.snapshot, tx.wantsSnapshot, tx.ignoresLocks = p.Snapshot, true, true
+	tx.snapshot, tx.wantsSnapshot = p.Snapshot, true
 	// A check of the present would miss a key that exists only in the snapshot.
 	for _, guard := range tx.guards {
 		if holds, err := tx.holdsInSnapshot(guard); err != nil || !holds {
@@ -454,6 +468,7 @@ func (tx *Tx) read(wanted []string) (err error) {
 		read = tx.readSnapshot
 	}
 	entries, err := read(keys)
+	tx.ignoresLocks = tx.ignoresLocks || tx.snapshot != ""
 	for i, entry := range entries {
 		if entry == nil {
 			entry = &Entry{}
@@ -490,18 +505,15 @@ func (tx *Tx) readSnapshot(keys []string) (entries []*Entry, err error) {
 	return entries, nil
 }
 
-func lockHasEnded(e *Error) bool {
-	return e.Code == "LOCK_LOST" && !strings.Contains(e.Text, "is still held")
-}
-
 // check reads at a moment at which all earlier reads hold, which may be that of a new snapshot.
 func (tx *Tx) check(keys []string) ([]*Entry, error) {
 	tx.checks++
 	answer, err := tx.ask(keys)
 	var e *Error
-	if errors.As(err, &e) && e.Kind != ErrUnavailable && !metLock(e) && !tx.snapshotDenied {
-		// Only a snapshot can serve a read beyond the limits of a command or of the lock.
-		if err := tx.open(!lockHasEnded(e)); err != nil {
+	if errors.As(err, &e) && e.Kind != ErrUnavailable && !metLock(e) && e.Code != "LOCK_LOST" &&
+		!tx.snapshotDenied {
+		// Only a snapshot can serve a read beyond the limits of a command.
+		if err := tx.open(true); err != nil {
 			return nil, err
 		} else if tx.snapshot != "" {
 			return tx.readSnapshot(keys)
@@ -530,8 +542,7 @@ func (tx *Tx) ask(keys []string) (answer txnAnswer, err error) {
 	for ; ; pause(tx.ctx, lockPause) {
 		var e *Error
 		err = tx.send(r, &answer)
-		if !errors.As(err, &e) || !metLock(e) || e.Code == "ABORTED" ||
-			time.Since(tx.began) >= tx.client.timeout() {
+		if !errors.As(err, &e) || !metLock(e) || e.Code == "ABORTED" || tx.isLate() {
 			return answer, err
 		}
 		tx.hasMetLock, tx.cause = true, e
@@ -550,7 +561,7 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 			"tx.List cannot run under a lock, which covers no range; list the keys "+
 				"beforehand and read them with tx.MGet, or leave out the lock")
 	}
-	from, to := keys.Start, keys.End
+	from, to, isFirst := keys.Start, keys.End, len(tx.scans) == 0
 	tx.beforeRead(from, to, strconv.FormatBool(keys.Reverse))
 	replaced := 0
 	for _, w := range tx.writes {
@@ -587,6 +598,8 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 	// A single page in ascending order comes from a snapshot of its own.
 	if tx.snapshot == "" && (len(tx.guards) > 1 || len(tx.guards) == 1 && keys.Reverse) {
 		_, err = tx.check(nil)
+	} else if isFirst {
+		err = tx.confirm()
 	}
 	return entries, err
 }
