@@ -96,7 +96,8 @@ class Languages(Case):
         script = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
             const kv = new Client('{self.started["http"]}');""" + """
             const version = await kv.put('js', [49]);
-            await kv.put('js', '2');
+            await kv.put('js', '2', null);
+            await kv.get('js', null);
             await kv.put('js2', '', { ifVersion: undefined, ifAbsent: true });
             for (const slip of [
                 () => kv.put('js', '', { if_version: version }), () => kv.transact((tx) => tx).then((tx) => tx.put('js', '')),

@@ -58,6 +58,7 @@ export function takesNone(operation, options) {
 /** Give the options that the operation takes. `if_version` is another spelling of `ifVersion`.
  * @template {object} T @param {string} operation @param {T} options @returns {T} */
 export function checked(operation, options) {
+  if (options === null) return /** @type {T} */ ({});
   const known = OPERATIONS[operation];
   const takes = `{${known.join(', ')}}`;
   if (typeof options !== 'object' || Array.isArray(options) || 'release' in options) {
