@@ -22,7 +22,7 @@ export class Hold {
     this.token = token;
     /** Only the client reads this. */
     this.wasReleased = false;
-    /** @private */
+    /** Only the client sets this. */
     this.wasLost = false;
     /** @private */
     this.gateways = () => gateways; // A hold that is logged must not show the password.

@@ -31,7 +31,7 @@ class Hold:
         self._gateways, self._path, self._ttl, self._sent = gateways, path + token, ttl, sent
         self._ended, self._process = Signal(), os.getpid()
         self._released = self._was_lost = False
-        gateways.process.releases.add(self.release)
+        gateways.process.releases.add(self._shut_down)
 
     async def _confirm(self, call: Call) -> None:
         if self._left(RENEW_AFTER) <= 0:  # A grant that was waited for has an unknown age.
@@ -45,6 +45,11 @@ class Hold:
     def _abandon(self) -> None:
         """End one that no caller has got, and that may have just been granted or renewed."""
         self._sent = time.monotonic()
+        self.release()
+
+    def _shut_down(self) -> None:
+        """The holder may still be at work, so it must learn of this as of a loss."""
+        self._was_lost = self._was_lost or not self._released
         self.release()
 
     @property
@@ -74,7 +79,7 @@ class Hold:
                 block(self._send("DELETE", self._left(1), call))
             except Error as error:  # After a repeat, the first attempt may have ended it.
                 self._was_lost |= isinstance(error, Lost) and is_first and not call.cause
-            self._gateways.process.releases.discard(self.release)
+            self._gateways.process.releases.discard(self._shut_down)
 
     async def await_lost(self) -> None:
         """This is `wait_lost` for asyncio."""
@@ -120,7 +125,7 @@ class Hold:
                 if isinstance(error, (Lost, Denied)):  # Any other error may be a proxy's.
                     self._ended.set()
         if not self._released:
-            self._gateways.process.releases.discard(self.release)
+            self._gateways.process.releases.discard(self._shut_down)
             log.warning(
                 "kvclient: %s is lost, and so are the keys of a lease; take a new one: %s",
                 self._path.removeprefix("/v1/"),
