@@ -16,7 +16,8 @@ class Packages(Case):
     listeners = ("http",)
 
     def setUp(self):
-        self.clients = {language: self.enterContext(Stage(command, self.gate, "")).client() for language, command in drivers_of_checkout(self.work).items()}
+        self.stages = {language: self.enterContext(Stage(command, self.gate, "")) for language, command in drivers_of_checkout(self.work).items()}
+        self.clients = {language: stage.client() for language, stage in self.stages.items()}
 
 
 class Costs(Packages):
@@ -62,6 +63,9 @@ class Independence(Packages):
         keys = [key for key, partition in places if partition == "1"][:34]
         self.assertEqual(len(keys), 34)
         self.clients["python"].get(key=keys[0])  # The gateway connects while all nodes run.
+        hasty = self.another_gate("--timeout", "2s", listeners=self.listeners)  # A gateway names a lock only at its timeout.
+        waiters = {language: stage.client(hasty) for language, stage in self.stages.items()}
+        waiters["python"].get(key=keys[0])
         kvctl("cluster", "kill", failed)
         for language, client in self.clients.items():
             with self.subTest(language):
@@ -71,8 +75,8 @@ class Independence(Packages):
                 lock = client.lock(keys=keys[:1], ttl=600)
                 for _ in range(8):
                     self.assertIsNone(client.add(keys=keys[:1], amounts=[1], lock=lock, timeout=20))
-                client.spawn(lines=[{"op": "add", "keys": keys[:1], "amounts": [1], "timeout": 30}])
-                client.await_log("has been locked for")
+                waiters[language].spawn(lines=[{"op": "add", "keys": keys[:1], "amounts": [1], "timeout": 30}])
+                waiters[language].await_log("has been locked for")
                 client.release(lock=lock)
-                self.assertEqual([client.next("spawned"), client.get(key=keys[0])["value"]], [None, "9"])
+                self.assertEqual([waiters[language].next("spawned"), client.get(key=keys[0])["value"]], [None, "9"])
                 self.assertEqual(client.add(keys=keys[:1], amounts=[1], lock=lock, timeout=20)["code"], "LOCK_LOST")
