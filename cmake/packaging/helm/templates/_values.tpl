@@ -16,7 +16,8 @@ collects those that are merely unused in .Values._warnings.
 {{- $_ := set $values "balance" dict }}
 {{- end }}
 {{- $balance := $values.balance }}
-{{- include "kv.known" (list $ $values "" "image imagePullSecrets replicas partitions security clusterDomain storage storageClass keysSecret certManagerIssuer memory cpu onePerHost nodeSelector tolerations podAnnotations options levelMax procedures ipv6 podMonitor minReadySeconds stopWaitSeconds gateway balance backup restore global _warnings") }}
+{{- /* A parent chart sets `global`, and `enabled` as the condition of this one. */}}
+{{- include "kv.known" (list $ $values "" "image imagePullSecrets replicas partitions security clusterDomain storage storageClass keysSecret certManagerIssuer memory cpu onePerHost nodeSelector tolerations podAnnotations options levelMax procedures ipv6 podMonitor minReadySeconds stopWaitSeconds gateway balance backup restore global enabled _warnings") }}
 {{- include "kv.known" (list $ $gateway "gateway." "replicas tlsSecret plaintext options resources") }}
 {{- include "kv.known" (list $ $balance "balance." "every options") }}
 {{- include "kv.known" (list $ $backup "backup." "schedule keep storage storageClass accessMode keySecret uploader downloader") }}
@@ -26,7 +27,7 @@ collects those that are merely unused in .Values._warnings.
 {{- include "kv.number" (list $ $gateway "gateway.replicas" 0 10000 0) }}
 {{- include "kv.number" (list $ $backup "backup.keep" 1 4294967295 24) }}
 {{- if $values.levelMax }}
-{{- include "kv.number" (list $ $values "levelMax" 2 65535 "") }}
+{{- include "kv.number" (list $ $values "levelMax" 44 65535 "") }}
 {{- end }}
 {{- include "kv.number" (list $ $values "minReadySeconds" 0 86400 0) }}
 {{- include "kv.number" (list $ $values "stopWaitSeconds" 0 86400 0) }}
@@ -40,6 +41,10 @@ collects those that are merely unused in .Values._warnings.
 {{- if and $balance.every (not (regexMatch "^([1-9][0-9]*[smh])+$|^1d$" (toString $balance.every))) }}
 {{- include "kv.refuse" (list $ $balance "balance.every" "a time such as 10m" "") }}
 {{- end }}
+{{- if and $backup.schedule (not (regexMatch "^ *((CRON_)?TZ=[^ ]+ +)?(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every [^ ]+)|[0-9*?][^ ]*( +[^ ]+){4}) *$" (toString $backup.schedule))) }}
+{{- include "kv.refuse" (list $ $backup "backup.schedule" "the five fields of cron, or a word such as @daily" "") }}
+{{- end }}
+{{- include "kv.quantity" (list $ $values "cpu" "a number of cores, such as 2 or 500m") }}
 {{- include "kv.size" (list $ $values "memory") }}
 {{- include "kv.size" (list $ $values "storage") }}
 {{- include "kv.size" (list $ $backup "backup.storage") }}
@@ -141,8 +146,17 @@ default for a new one, so a missing value gets DEFAULT. */}}
 {{- end }}
 {{- end }}
 
+{{/* Takes (list $ MAP PATH WHAT), a quantity of Kubernetes. It may be empty. */}}
+{{- define "kv.quantity" -}}
+{{- $text := get (index . 1) (index . 2 | splitList "." | last) | toJson | trimAll "\"" }}
+{{- if not (regexMatch "^(null)?$|^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$" $text) }}
+{{- include "kv.refuse" (append . "") }}
+{{- end }}
+{{- end }}
+
 {{/* Takes (list $ MAP PATH). */}}
 {{- define "kv.size" -}}
+{{- include "kv.quantity" (append . "a size such as 512Mi or 2Gi") }}
 {{- $text := get (index . 1) (last . | splitList "." | last) | toJson | trimAll "\"" }}
 {{- if regexMatch "^([0-9]{1,7}|[0-9.]+m)$" $text }}
 {{- fail (printf "%s is %s, which Kubernetes reads as bytes or thousandths of a byte; add the unit Mi or Gi" (last .) $text) }}
