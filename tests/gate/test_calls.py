@@ -268,27 +268,6 @@ class Reshaped(CallCase):
         check("repeat", gate=self.another_gate("--cluster", restored))
 
 
-class HeldLevel(CallCase):
-    @classmethod
-    def setUpClass(cls) -> None:
-        os.environ["KV_LEVEL_MAX"] = "42"
-        cls.addClassCleanup(os.environ.pop, "KV_LEVEL_MAX")
-        super().setUpClass()
-
-    def test_a_slot_a_key_and_a_ttl_are_refused_until_the_upgrade(self) -> None:
-        self.assertEqual(self.call(1, "add", "n")[0], 400)
-        self.assertRegex(self.text, '^the parameter "once".*level 43')
-        self.assertEqual(self.call(0, "add", "n", Idempotency_Key="k")[0], 400)
-        self.assertIn("level 43", self.text)
-        self.assertEqual(self.call(0, "put", {"key": "k", "value": 1, "options": {"ttl_ms": 5}})[2], "DECLINED")
-        self.assertIn("level 43", self.text)
-        self.assertIn("level 43", kvctl("procedures", "use", "examples_ttl", check=False, stderr=subprocess.STDOUT))
-        kvctl("upgrade")
-        self.assertEqual(self.call(0, "add", "m", Idempotency_Key="k"), (200, "first", "1"))  # The gateway has not yet learned the level.
-        self.assertEqual(self.call(1, "add", "n"), (200, "first", "1"))
-        self.assertEqual(self.call(1, "add", "n"), (200, "repeat", "1"))
-
-
 class Many(CallCase):
     def test_a_tag_with_200000_receipts_moves_in_parts_and_the_refusal_says_why(self) -> None:
         def call_each(keys: range) -> None:

@@ -195,22 +195,6 @@ class Groups(GroupCase):
         self.assertEqual(fresh.xgroup_delconsumer("copy", "g", "ann"), 5000)
 
 
-class HeldLevel(GroupCase):
-    @classmethod
-    def setUpClass(cls):
-        os.environ["KV_LEVEL_MAX"] = "27"
-        cls.addClassCleanup(os.environ.pop, "KV_LEVEL_MAX")
-        super().setUpClass()
-
-    def test_groups_and_listings_in_scripts_wait_for_their_level(self):
-        create = ("xgroup", "create", "s", "g", "$", "mkstream")
-        self.assertRegex(self.wire(*create), b"feature level 28")
-        self.assertRegex(self.wire("eval", "redis.call('set', 's', 1) return redis.call('keys', 's*')", 0), b"feature level 28")
-        self.assertEqual(self.redis.exists("s"), 0)
-        kvctl("upgrade")
-        until(lambda: self.wire(*create) == b"+OK")
-
-
 class Failures(Case):
     """Workers at two gateways share a group, while leaders and gateways are killed."""
     cluster = ("--nodes", 3, "--partitions", 2)

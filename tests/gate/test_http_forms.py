@@ -7,7 +7,6 @@ import shutil
 import socket
 import subprocess
 import time
-from unittest import mock
 from urllib.parse import quote
 
 from rig import PATIENCE_S, Gate, client, kvctl, place, program, served_reads, until
@@ -287,19 +286,3 @@ class Minority(WebCase):
         until(lambda: mget(stale=True) == (fresh[0], None))
         self.assertEqual(kvctl("mget", *keys[1:], "--stale", "--timeout=30s").count("k"), 22)
         until(lambda: mget() == (None, None))
-
-
-class OlderLevel(WebCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.enterClassContext(mock.patch.dict(os.environ, KV_LEVEL_MAX="26"))
-        super().setUpClass()
-
-    def test_what_needs_the_level_is_refused_and_the_rest_works(self):
-        puts = [["put", f"k{i}", "1"] for i in range(6)]
-        for number, fields in enumerate(({"keep_ttl": True}, {"ttl": "90d"})):
-            self.assertIn("level 27", self.expect(403, "POST", "/v1/txn", {"ops": puts, **fields}, Idempotency_Key=str(number))["text"])
-        for _ in range(2):
-            self.assertEqual(self.expect(200, "POST", "/v1/txn", {"ops": puts + [["incr", "n"]]}, Idempotency_Key="n")["rows"][-1], ["n", "1"])
-        self.assertNotIn("step", self.expect(409, "POST", "/v1/txn", {"ops": [["put-if-absent", "k0", "1"]]}))
-        self.assertEqual(kvctl("txn", input="incr n\n"), "then\nn\t2")

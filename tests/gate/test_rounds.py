@@ -1,6 +1,5 @@
 """Rounds of thousands of keys, scripts on guessed keys, the memory of rounds, and an idle gateway."""
 import json
-import os
 import time
 import unittest
 import urllib.request
@@ -227,22 +226,3 @@ class Idle(Case):
         until(is_quiet_for_a_pass_of_the_sweeper)
         client(self.started["redis"]).rpush("list:99", "job")
         self.assertEqual(waiters[99].read(), [b"*", b"$list:99", b"$job"])
-
-
-class HeldLevel(Case):
-    cluster = ("--nodes", 1, "--partitions", 2)
-    listeners = ("redis",)
-
-    @classmethod
-    def setUpClass(cls):
-        os.environ["KV_LEVEL_MAX"] = "12"
-        cls.addClassCleanup(os.environ.pop, "KV_LEVEL_MAX")
-        super().setUpClass()
-
-    def test_the_limits_rise_with_the_level(self):
-        wire, script = Wire(self.gate.redis), "for i = 1, ARGV[1] do redis.call('setex', i, 99, 1) end return 1"
-        self.assertEqual(wire("eval", script, 0, 341), b":1")
-        for words in [("eval", script, 0, 342), ("del", *range(1025))]:
-            self.assertRegex(wire(*words), b"^-ERR too many keys at once: at most 1024 .* else 341$")
-        kvctl("upgrade")
-        until(lambda: wire("eval", script, 0, 342) == b":1")

@@ -39,7 +39,7 @@ class SlotCase(WebCase):
 class Slots(SlotCase):
     def test_copies_execute_once_through_any_gateway_and_late_ones_never(self) -> None:
         gates = [self.another_gate("--timeout=30s"), self.gate]
-        self.assertEqual(self.incr(1, "n", gate=gates[0]), (200, False, [["n", "1"]]))  # Its client has not heard the level.
+        self.assertEqual(self.incr(1, "n", gate=gates[0]), (200, False, [["n", "1"]]))
         self.incr(2, "another")  # The gateways have now searched for different names.
         self.assertEqual(self.incr(1, "n"), (200, True, [["n", "1"]]))
         for total, number in enumerate((9, 10, 16, 2**63 - 1), 2):
@@ -162,28 +162,7 @@ class Reshaped(SlotCase):
         check(True, gate=self.another_gate("--cluster", restored))
 
 
-class HeldLevel(SlotCase):
-    @classmethod
-    def setUpClass(cls) -> None:
-        os.environ["KV_LEVEL_MAX"] = "29"
-        cls.addClassCleanup(os.environ.pop, "KV_LEVEL_MAX")
-        super().setUpClass()
-
-    def test_a_slot_is_refused_until_the_upgrade(self) -> None:
-        self.assertRegex(self.expect(400, "PUT", f"/v1/keys/n?once={self.slot}.1", 5)["text"], '^the parameter "once".*level 30')
-        self.assertEqual(self.incr(1, "n", {"policy": "move"})[0], 400)
-        kvctl("upgrade")
-        until(lambda: self.incr(1, "n")[0] == 200)
-        self.assertEqual(self.incr(1, "n"), (200, True, [["n", "1"]]))
-
-
 class Bound(SlotCase):
-    @classmethod
-    def setUpClass(cls) -> None:
-        os.environ["KV_LEVEL_MAX"] = "32"
-        cls.addClassCleanup(os.environ.pop, "KV_LEVEL_MAX")
-        super().setUpClass()
-
     def check_repeats(self, seat: str) -> None:
         steps = [["incr", seat, 5]]
         for branches in {"ops": steps}, {"guards": [["exists", "never"]], "ops": [["get", seat]], "else": steps}:
@@ -201,12 +180,9 @@ class Bound(SlotCase):
             self.incr(number, "cost", {"ttl": "60d"})
         return round((ordered_commands() - before) / 100)
 
-    def test_a_receipt_outlives_the_ttl_or_lease_of_its_write_at_either_level(self) -> None:
-        self.check_repeats("before")
-        self.assertEqual(self.cost(), 2)
-        kvctl("upgrade")
+    def test_a_receipt_outlives_the_ttl_or_lease_of_its_write_and_costs_no_command(self) -> None:
+        self.check_repeats("seat")
         until(lambda: self.cost() == 1)
-        self.check_repeats("after")
 
 
 class Users(SlotCase):

@@ -1,10 +1,8 @@
 """Reads after a scan need no log entry, and a range within a tag needs only that tag's partition."""
 import json
-import os
 import subprocess
-import unittest.mock
 
-from rig import kvctl, program, until
+from rig import kvctl, program
 from web import WebCase
 
 
@@ -106,17 +104,3 @@ class Outage(Ranges):
         kvctl("cluster", "kill", status()["groups"][3]["members"][0]["node"])
         self.assertEqual(self.txn(clear)["rows"][0][1], "1")
         self.assertEqual(begin("scan {a}q/ {a}q0", "get {a}last", "incr {a}last").stdout, "{a}q/2\ttwo\n2\nOK\n")
-
-
-class HeldLevel(Ranges):
-    @classmethod
-    def setUpClass(cls):
-        cls.enterClassContext(unittest.mock.patch.dict(os.environ, KV_LEVEL_MAX="35"))
-        super().setUpClass()
-
-    def test_a_range_goes_to_all_partitions(self):
-        until(lambda: status()["level"] == 35)
-        self.fill("{a}")
-        body = {"guards": [self.guard("{a}")], "ops": [["incr", "{a}last", 1]]}
-        self.assert_groups([1, 2, 3], lambda: self.assertTrue(self.txn(body)["guards_held"]))
-        self.assertEqual(begin("count {a}q/ {a}q0", "incr {a}last", "get {a}last").stdout, "2\n15\nOK\n")

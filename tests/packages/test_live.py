@@ -1,4 +1,4 @@
-"""The live application finds no broken rule under faults, and finds those that release 0.8 broke."""
+"""The live application finds no broken rule under faults."""
 import concurrent.futures
 import json
 import os

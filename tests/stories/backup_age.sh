@@ -12,11 +12,8 @@ metric() { curl -fsS "$(status_of '.nodes[0].monitor')/metrics" | sed -n 's/^kv_
 has_metric() { [ -n "$(metric)" ]; }
 later() { LD_PRELOAD="$shim" ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" kvctl "$@"; }
 
-say "a cluster that never had a backup raises no alarm, nor does one whose level is held"
-KV_LEVEL_MAX=19 start --partitions 1
-expect 0 kvctl backup "$work/held" -q
-same "the messages" "" "$err"
-expect 0 kvctl upgrade
+say "a cluster that never had a backup raises no alarm"
+start --partitions 1
 expect 0 last_is null
 same "the metric" "" "$(metric)"
 

@@ -25,7 +25,7 @@ await 30 is_waiting
 expect_soon 9 "3 partitions" "${first[@]}" status
 expect 0 "${first[@]}" node list --timeout 30s
 expect 0 "${first[@]}" user list --timeout 30s
-# shellcheck disable=SC2046 # more keys than the lowest level allows
+# shellcheck disable=SC2046 # each number is a word
 expect 0 "${first[@]}" mput $(seq 3000) --timeout 30s
 
 say "while a new cluster waits for its last founder, it is unavailable and not too old"
@@ -52,13 +52,4 @@ done
 await 30 grep "has not started" "$work/resize"
 expect 0 kvctl cluster restart 3 --timeout 60s
 for pid in $resize "${waiters[@]}"; do expect 0 wait "$pid"; done
-
-say "a level that is really too low is still refused"
-empty 1 2 3
-KV_LEVEL_MAX=5 start
-for words in "node list" "user list"; do
-    # shellcheck disable=SC2086
-    expect 7 "${first[@]}" $words --timeout 10m
-    has "the advice" "but the cluster is at 5; upgrade all nodes" "$err"
-done
 done_

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Commands of 16,384 keys and 32 ranges, beside a held feature level, moves, locks and a restart.
+# Commands of 16,384 keys and 32 ranges, beside moves, locks and a restart.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 export KVD_OPTIONS=--unsafe-no-sync
@@ -8,20 +8,11 @@ puts() { seq "$1" | sed 's/.*/put k& &/' | ctl txn >/dev/null; }
 # Each spares the reserved keys, and so is two ranges.
 open_ranges() { seq "$1" | sed "s/.*/delete-range '' b&/" | ctl txn; }
 
-KV_LEVEL_MAX=12 start --nodes 1 --partitions 3
+start --nodes 1 --partitions 3
 node="$(status_of '.nodes[0].endpoint')"
 mapfile -t keys < <(seq -f 'k%g' 16385)
 
-say "below level 13 the limits are those of version 0.3"
-expect 0 puts 1024
-expect 8 puts 1025
-has "the limit" 1024 "$err"
-expect 8 ctl mget "${keys[@]:0:1025}"
-expect 0 open_ranges 8
-expect 8 open_ranges 9
-expect 0 ctl upgrade
-
-say "then a command has 16,384 keys, and 16 range deletes spare the reserved keys"
+say "a command has 16,384 keys, and 16 range deletes spare the reserved keys"
 expect 0 puts 16384
 expect 8 ctl mget "${keys[@]}"
 expect 0 ctl put a 1

@@ -10,7 +10,6 @@ is_held_back() { kvctl top --count 1 --interval 50ms -o json | jq -e '.tables.gr
 start --partitions 1 --zones a,b,c --delay 50ms
 expect 0 kvctl leader prefer 1
 for group in 0 1; do await 60 kvctl leader transfer "$group" --to 1; done
-await 60 status_is '.level >= 21'
 token="$(kvctl lock k --ttl 1h)"
 kvctl pipe --timeout 5m <<<'{"op":"put","key":"k","value":"waited"}' >/dev/null &
 await 30 is_held_back

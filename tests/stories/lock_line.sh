@@ -16,7 +16,6 @@ is_watched() { kvctl put "$1" "$2" && grep -q "$2" "$work/watch"; }
 lock_over_http() { curl --noproxy '*' -s -o /dev/null -w '%{http_code}' --json "$1" "$http/v1/locks"; }
 
 start --partitions 2
-await 60 status_is '.level >= 21'
 http="$(kvctl cluster status -o json | jq -r .gate.http)"
 for key in a b; do expect 0 kvctl create "$key" old --on 1; done
 expect 0 kvctl create c old --on 2

@@ -1,17 +1,14 @@
 #!/usr/bin/env bash
-# Lua programs wait for their feature level, reach a new node, and outlast a freeze and a salvage.
+# Lua programs reach a new node, and outlast a freeze and a salvage.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 answers() { expect 0 kvctl call '{a}' app.answer --timeout 60s; same "the answer" 42 "$out"; }
 load() { kvctl procedures load "$work/app.lua" --timeout 60s "$@"; }
 echo 'function answer() return 42 end' >"$work/app.lua"
 
-say "a cluster below the level refuses them"
-KV_LEVEL_MAX=40 start --nodes 1 --partitions 1
-expect 7 load; has "the reason" "Lua programs require feature level 41" "$err"
+start --nodes 1 --partitions 1
 expect 0 kvctl procedures list
-expect 0 kvctl upgrade
-await 60 load
+expect 0 load
 answers
 
 say "a table of the largest size reaches a new node, and a freeze does not stop a load"

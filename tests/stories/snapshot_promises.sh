@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Snapshots and transactions beside a held feature level, empty ranges, expiry and a stopped node.
+# Snapshots and transactions beside empty ranges, expiry and a stopped node.
 # shellcheck disable=SC2317 # await calls the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
@@ -10,34 +10,15 @@ lines() { printf '%s\n' "$@"; }
 keys() { ctl scan --prefix log | cut -f1 | xargs; }
 has_metric() { curl --noproxy '*' -s "$monitor/metrics" | grep -x "$1"; }
 
-KV_LEVEL_MAX=11 start --nodes 1 --partitions 3
+start --nodes 1 --partitions 3
 node="$(status_of '.nodes[0].endpoint')" monitor="$(status_of '.nodes[0].monitor')"
-http="$(kvctl cluster status -o json | jq -r .gate.http)"
 
-say "while the level is held, an error names the level"
-needs="requires feature level 12, but the cluster is at 11"
-begin_soon() { lines "$@" | kvctl begin --timeout 300ms; }
-txn_soon() { lines "$@" | kvctl txn --timeout 300ms; }
-curl --noproxy '*' -s -X DELETE "$http/v1/keys?prefix=log" >"$work/http" &
-deleter=$!
-expect_soon 5 "$needs" kvctl delete --prefix log --atomic --timeout 300ms
-same "advice that cannot help" "" "$(grep -e --timeout <<<"$err")"
-expect_soon 5 "$needs" txn_soon 'delete-range a b'
-expect_soon 5 "$needs" begin_soon 'scan a b' commit
-expect_soon 5 "$needs" begin_soon 'delete-range a b' commit
-json_soon() { kvctl pipe <<<'{"op":"txn","ops":[["delete-range","a","b"]],"timeout_ms":300}'; }
-expect_soon 1 "$needs" json_soon
-
-# Snapshots need no level, so these checks run while the HTTP request waits for its timeout.
 say "no snapshot has an expired key and its successor, and a read keeps all partitions' parts alive"
 story_snapshot_reader "$node" touch &
 toucher=$!
 expect 0 story_snapshot_reader "$node" expiry
 expect 0 story_snapshot_reader "$node" storm
 expect 0 wait $toucher
-wait $deleter
-[ -n "${KV_SECURE:-}" ] || has "the level over HTTP" "$needs" "$(cat "$work/http")"
-expect 0 ctl upgrade
 
 say "an empty range changes no other range of its transaction"
 expect 0 ctl mput log1 1 log4 4 log7 7

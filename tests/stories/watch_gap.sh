@@ -7,7 +7,6 @@ events() { jq -r 'if .event == "gap" then "gap" else .value // empty end' | xarg
 
 start --nodes 3 --replicas 1 --partitions 2
 http="$(sed -n 's/^http //p' "$work/out")"
-await 30 status_is '.level >= 9'
 first="$(leader_of 1)" second="$(leader_of 2)"
 expect 0 kvctl mput key 0 last 0
 expect 0 kvctl move key last --to 2

@@ -63,21 +63,4 @@ expect 0 kvctl node even --replicas 1 --timeout 60s
 await 60 grep "group [12]: removed the replica" "$KV_CLUSTER/node-1/log"
 expect 0 kvctl backup check - <&"$pipe"
 expect 0 wait "$pid"
-expect 0 kvctl cluster destroy
-
-say "below feature level 16, a write that waits for a lock is named until a later attempt succeeds"
-KV_LEVEL_MAX=15 start --nodes 1 --partitions 2
-expect 0 kvctl create held 1 --on 1
-expect 0 kvctl create other 1 --on 2
-token="$(kvctl lock held --ttl 10m)"
-has_waiter() {
-    kvctl pipe --timeout 500ms <<<'{"op":"mput","pairs":[["held","2"],["other","2"]]}'
-    ! kvctl get other --timeout 1s
-}
-await 30 has_waiter
-kvctl backup "$work/late" 2>"$work/late.err" &
-await 60 grep -F "waits for the key 'held', which is locked by $token" "$work/late.err"
-expect 0 kvctl unlock "$token"
-expect 0 wait $!
-expect 0 kvctl backup check "$work/late"
 done_

@@ -123,14 +123,4 @@ expect 0 kvctl partition retire 2 --timeout 120s
 expect 0 peak_is_below 1.1
 same "the retired partition" 0 "$(sizes '.[1]')"
 same "all keys" "$keys" "$(count_keys)"
-
-say "below the feature level, a plain command spreads by number and says so"
-expect 0 kvctl cluster destroy --yes
-KV_LEVEL_MAX=33 start --nodes 1 --partitions 2
-expect 0 kvctl procedures tags --yes
-expect 0 kvctl put '{t1}/1' v
-expect 0 kvctl partition add --yes --timeout 120s
-has "the warning" "by number, because they could not be weighed: weighing requires feature level 34" "$err"
-has "its result" "partition 3: serving, 1365 buckets" "$out"
-expect 7 kvctl partition even --by size
 done_

@@ -23,11 +23,10 @@ while [ -d "$work" ] && [ ! -e "$work/over" ]; do kvctl scan --prefix k --timeou
 scanner=$!
 
 say "two operators add a partition at once"
-kvctl partition add --yes --timeout 300s >"$work/said" 2>&1 &
+kvctl partition add --yes --timeout 300s >/dev/null 2>&1 &
 expect 0 kvctl partition add --yes --timeout 300s
 wait $!
 same "the other operator" 0 $?
-has "old programs are told of" "libkv 0.1" "$err$(cat "$work/said")"
 await 30 column_is buckets "[1366,1365,1365]"
 same "what was placed stays" $((3 - home)) "$(kvctl where -q k1)"
 for i in $(seq 12); do expect 0 cmp "$work/large" <(kvctl get --raw "large$i"); done

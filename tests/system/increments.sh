@@ -16,10 +16,4 @@ expect 2 kvctl begin <<<$'incr total 1.5\ncommit'
 expect 4 kvctl begin <<<$'incr total\nincr word\ncommit'
 has "the error" "incr of 'word' failed" "$err"
 same "the total" 7 "$(kvctl get total)"
-
-say "a cluster whose answers name no step"
-expect 0 kvctl cluster destroy -q
-KV_LEVEL_MAX=26 start --nodes 1 --partitions 2
-await 60 status_is '.level == 26'
-expect 0 env KV_ENDPOINTS="$(status_of '.nodes[0].endpoint')" increments '*at_any_level'
 done_

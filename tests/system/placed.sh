@@ -18,7 +18,6 @@ reads_only_home() {
 }
 
 start --nodes 1 --partitions 3
-await 60 status_is '.level >= 29'
 endpoints="$(status_of '[.nodes[].endpoint] | join(",")')"
 say "a placed key gives the same answers and changes as one at home"
 expect 0 placed "$endpoints" home

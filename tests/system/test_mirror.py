@@ -306,12 +306,6 @@ class Refusals(Case):
             self.assertEqual(process.wait(PATIENCE_S), 7)
         self.assertFalse(target.has("t/b/list"))
 
-    def test_a_source_at_an_older_level_leaves_the_target_writable(self) -> None:
-        source, target = Cluster(self, KV_LEVEL_MAX="33"), Cluster(self)
-        source("keep-history '' --for 1h")
-        self.exits(7, target, f"mirror {source}", "level 34")
-        target("put key 1")
-
     @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
     def test_only_admins_mirror_and_different_users_get_a_warning(self) -> None:
         source, target = self.pair(options="--secure")

@@ -8,11 +8,4 @@ await 60 status_is '.level == .nodes[0].level_max'
 expect 0 kvctl mput alice 0 bob 0
 same "the keys' partitions" $'alice\t1\nbob\t2' "$(kvctl where alice bob)"
 expect 0 env KV_ENDPOINTS="$(status_of '.nodes[0].endpoint')" turns
-
-say "a cluster without turns"
-expect 0 kvctl cluster destroy -q
-KV_LEVEL_MAX=41 start --nodes 1 --partitions 2
-await 60 status_is '.level == 41'
-expect 0 kvctl mput alice 0 bob 0
-expect 0 env KV_ENDPOINTS="$(status_of '.nodes[0].endpoint')" turns '*at_any_level'
 done_

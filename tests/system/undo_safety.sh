@@ -59,8 +59,7 @@ expect 0 kvctl undo --prefix app/ --since "$(last_change app/ann)" --yes --no-wh
 has "a key of another history" '"cut":1' "$out"
 
 say "writes that only share a command are no transaction"
-# undo_shared PREFIX KIND: take back the last key whose change has the time of another's. A new
-# client's first writes come before it knows the feature level.
+# undo_shared PREFIX KIND: take back the last key whose change has the time of another's.
 undo_shared() {
     local key
     key="$(kvctl history --prefix "$1" | awk -F '\t' -v kind="$2" '$2 == kind && seen[$1]++ { key = $3 } END { print key }')"
