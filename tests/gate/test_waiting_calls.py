@@ -6,6 +6,8 @@ import socket
 import subprocess
 from collections.abc import Callable
 
+import zmq
+
 from rig import PATIENCE_S, Wire, kvctl, ordered_commands, pack, program, until
 from web import WebCase
 
@@ -46,6 +48,8 @@ class Queue(WebCase):
 
 
 class Gone(Queue):
+    listeners = ("redis", "http", "zeromq")
+
     def test_a_stopped_or_killed_kvctl_leaves_the_job(self) -> None:
         for number in signal.SIGINT, signal.SIGTERM, signal.SIGKILL:
             taker = self.taker()
@@ -60,6 +64,13 @@ class Gone(Queue):
             connection.close()
             until(lambda: self.metric("kvgate_http_requests_in_flight") == 0)
             self.assert_next_taker_gets_the_job()
+
+    def test_a_closed_zeromq_socket_leaves_the_job(self) -> None:
+        peer = zmq.Context.instance().socket(zmq.DEALER)
+        peer.connect(self.gate.zeromq)
+        self.ordered(lambda: peer.send_json({"op": "call", **TAKE}))
+        self.ordered(peer.close)
+        self.assert_next_taker_gets_the_job()
 
     def test_a_closed_redis_connection_leaves_the_job_also_if_it_has_sent_further_calls(self) -> None:
         wire, other = Wire(self.gate.redis), Wire(self.gate.redis)

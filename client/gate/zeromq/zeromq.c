@@ -15,11 +15,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/queue.h>
+#include <sys/stat.h>
 #include <zmq.h>
 
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
 #include "client/gate/access/budget.h"
+#include "client/gate/access/caller.h"
 #include "client/gate/access/lane.h"
 #include "client/gate/access/shared.h"
 #include "client/gate/zeromq/zeromq_internal.h"
@@ -159,7 +161,34 @@ struct running {
     struct gate_share share;
     struct place *place;
     uint64_t began_us, patience_us;
+    struct request *request;
+    bool is_waiting_call; /* Such a request is in the server's list. */
+    ino_t connection;
+    LIST_ENTRY(running) in_list;
 };
+
+/* ROUTER does not report a peer that has gone, but libzmq closes its socket. The inode tells that
+ * socket from a later one with the same descriptor. */
+static ino_t connection_at(int fd)
+{
+    struct stat facts;
+    return fstat(fd, &facts) == 0 ? facts.st_ino : 0;
+}
+
+static void withdraw_deserted_calls(struct zeromq_server *server)
+{
+    struct running *running;
+    if (LIST_EMPTY(&server->waiting_calls) || kv_now_us() < server->look_at_us) {
+        return;
+    }
+    server->look_at_us = kv_now_us() + UINT64_C(1000) * GATE_LOOK_MS;
+    LIST_FOREACH(running, &server->waiting_calls, in_list)
+    {
+        if (running->connection == 0 || connection_at(running->to.fd) != running->connection) {
+            request_cancel(running->request);
+        }
+    }
+}
 
 static void on_done(void *context, kv_status status, bool in_doubt, json_t *json)
 {
@@ -170,6 +199,9 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *json
     const struct window_answer answered = {kv_now_us() - running->began_us, running->patience_us,
                                            sent.bytes};
     leave(running->place, sent.peer_has_gone, status >= KV_OK ? &answered : NULL);
+    if (running->is_waiting_call) {
+        LIST_REMOVE(running, in_list);
+    }
     lane->count--;
     lane->bytes -= gate_share_bytes(&running->share);
     gate_share_set(&running->share, 0);
@@ -302,11 +334,21 @@ static void submit(const struct envelope *from, struct kvctl_operation *operatio
 {
     kv_client *client = from->server->client;
     struct running *running = kv_alloc(sizeof *running);
-    *running = (struct running){*from, *share, place, kv_now_us(), gate_patience_us(client)};
+    *running = (struct running){.to = *from,
+                                .share = *share,
+                                .place = place,
+                                .began_us = kv_now_us(),
+                                .patience_us = gate_patience_us(client),
+                                .is_waiting_call = gate_is_waiting_call(&operation->op)};
+    if (running->is_waiting_call) {
+        running->connection = connection_at(from->fd);
+        LIST_INSERT_HEAD(&from->server->waiting_calls, running, in_list);
+    }
     place->lane->count++;
     place->lane->bytes += gate_share_bytes(share);
     share->ticket = (struct admission_ticket){0};
-    while (!request_submit(client, REQUEST_GATE_JSON, operation, on_done, running)) {
+    while (!request_submit(client, REQUEST_GATE_JSON, operation, on_done, running,
+                           &running->request)) {
         (void)kv_client_run(client, -1);
     }
 }
@@ -455,6 +497,7 @@ static bool receive(struct zeromq_server *server)
     }
     if (size >= 0 && fits) {
         from.arrived_us = kv_now_us();
+        from.fd = zmq_msg_get(&frame, ZMQ_SRCFD);
         on_request(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)),
                    /* place */ NULL);
     }
@@ -498,6 +541,7 @@ static void *run_thread(void *context)
                                  takes_requests(server) && receive(server);) {
             taken++;
         }
+        withdraw_deserted_calls(server);
         (void)kv_client_run(server->client, 0);
         serve_backlogs(server);
         start_parked(server);

@@ -24,6 +24,7 @@
 struct envelope {
     struct zeromq_server *server;
     uint64_t arrived_us;
+    int fd; /* the connection's descriptor, which libzmq owns and may have closed */
     uint32_t count;
     uint8_t sizes[ENVELOPE_FRAMES_MAX];
     uint8_t frames[ENVELOPE_FRAMES_MAX][ENVELOPE_FRAME_BYTES_MAX];
@@ -68,6 +69,8 @@ struct zeromq_server {
     struct lane lanes[GATE_LANES];
     struct gate_windows windows;
     struct backlog *backlogs;
+    LIST_HEAD(, running) waiting_calls;
+    uint64_t look_at_us; /* the next check of their connections */
     struct gate_share parked;
     bool opens_slowly;          /* the last watch was not opened at once */
     _Atomic uint64_t logged_us; /* state for gate_log_limit */

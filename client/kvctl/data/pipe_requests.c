@@ -149,7 +149,7 @@ bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation 
     }
     struct pipe_request *request = kv_alloc(sizeof *request);
     *request = (struct pipe_request){.requests = requests, .line = line};
-    if (!request_submit(requests->client, REQUEST_KVCTL_PIPE, operation, on_done, request)) {
+    if (!request_submit(requests->client, REQUEST_KVCTL_PIPE, operation, on_done, request, NULL)) {
         kv_free(request);
         return false;
     }
