@@ -82,9 +82,12 @@
 #define NOTE_MODULE_IMPORTS "module_imports."
 #define NOTE_MODULE_MISSING "module_missing."
 
-/* The value is the timestamp of a batch that is set aside: CLOCK GROUP. Older nodes leave out the
- * group, which is then their own. The name has the XXH3-64 of the batch's tag. */
+/* The value is the timestamp of a batch that is set aside: CLOCK GROUP. The name has the XXH3-64 of
+ * the batch's tag. */
 #define NOTE_ASIDE "aside.%016" PRIx64
+
+/* A partition still has rows of a history that was discarded. The value is its number. */
+#define NOTE_DISCARDING "history_discarding"
 
 /* A batch that needs a module which the node lacks has this note instead: CLOCK GROUP HASH. */
 #define NOTE_LACKING "lacking.%016" PRIx64

@@ -25,7 +25,6 @@ from local_kvctl import PATIENCE_S, at_terminal, must, run
 NUMBERS = itertools.count()
 RESERVED = b"\0kvgate\0"
 RECORD = RESERVED + b"cursor\0mirror"
-HANDOVER_S = 5  # A forgotten history still serves mirrors for this long.
 
 
 def setUpModule() -> None:
@@ -276,7 +275,6 @@ class Refusals(Case):
         target(f"mirror {source} --once")
         source("put missed 1")
         source("keep-history '' --forget")
-        time.sleep(HANDOVER_S)  # No mirror can probe for the end: one that came earlier would catch up.
         self.exits(8, target, f"mirror {source}", "--again")
         self.assertIsNone(json.loads(target("mirror -o json --lag 1h"))["result"][0]["covers_ms"])
         source("keep-history '' --off")

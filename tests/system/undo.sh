@@ -150,9 +150,11 @@ expect 8 kvctl get app/a --at "$oldest"
 expect 0 kvctl keep-history app/ --for 1s --yes
 await 60 history_is '.bytes == 0'
 expect 0 kvctl keep-history app/ --for 1d
-expect 0 kvctl put app/secret 1 --ttl 1ms
+expect 0 kvctl put app/secret erased-value --ttl 1ms
 await 30 eval 'kvctl history app/secret | grep -q expired'
 expect 0 kvctl keep-history app/ --forget
+expect 0 kvctl backup "$work/forgotten.kvb"
+expect 1 grep -c erased-value "$work/forgotten.kvb"
 same "the secret" "" "$(kvctl history -q app/secret)"
 expect 0 kvctl keep-history app/ --off
 expect 7 kvctl history app/a

@@ -7,11 +7,18 @@
 #include "client/kvctl/data/request.h"
 #include "client/lib/history/kv_past.h"
 #include "client/lib/admin/kv_directory.h"
+#include "client/lib/admin/kv_inspect.h"
+#include "multicast/base/note.h"
 
 #include <sys/param.h>
 #include <unistd.h>
 
 #define MIB (UINT64_C(1024) * 1024)
+
+/* A discarded history first serves mirrors for 5 s [history.md, H17], and then goes in steps. */
+#define DISCARD_US          60000000
+#define DISCARD_LOOK_MS     250
+#define DISCARD_QUIET_LOOKS 8
 
 struct listing {
     uint32_t count;
@@ -137,6 +144,35 @@ static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *c
     return KVCTL_EXIT_OK;
 }
 
+static bool is_discarding(kv_client *client)
+{
+    kv_cluster_status *status = NULL;
+    bool is = kv_cluster_status_patiently(client, /* all */ 0, DISCARD_LOOK_MS, &status) != KV_OK;
+    for (uint32_t i = 0; !is && i < kv_cluster_status_nodes(status); i++) {
+        is = kv_cluster_status_node_note(status, i, NOTE_DISCARDING)[0] != '\0';
+    }
+    kv_cluster_status_free(status);
+    return is;
+}
+
+/* Until its rows have gone, a backup would still have the values of a discarded history. */
+static enum kvctl_exit await_discarded(const struct kvctl_options *options, kv_client *client)
+{
+    const uint64_t until_us = kv_now_us() + DISCARD_US;
+    for (uint32_t looks = 1; is_discarding(client); looks++) {
+        if (kvctl_interrupted() || kv_now_us() >= until_us) {
+            return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
+                              "keep-history: the history is discarded, but the nodes are still "
+                              "deleting its rows; a backup that begins now may contain them");
+        }
+        if (looks == DISCARD_QUIET_LOOKS) {
+            kvctl_note(options, "keep-history: waiting until the nodes have deleted the rows");
+        }
+        kvctl_pause(DISCARD_LOOK_MS);
+    }
+    return KVCTL_EXIT_OK;
+}
+
 static enum kvctl_exit change(const struct kvctl_options *options, kv_client *client,
                               kv_slice prefix)
 {
@@ -163,8 +199,10 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
         kvctl_note(options, "keep-history: a standby keeps its own history, so repeat this there; "
                             "a mirror that is stopped or lags by over 5 s now needs --again");
     }
-    return status == KV_OK ? KVCTL_EXIT_OK
-                           : kvctl_fail_status(options, client, status, "keep-history");
+    if (status != KV_OK) {
+        return kvctl_fail_status(options, client, status, "keep-history");
+    }
+    return flags != 0 ? await_discarded(options, client) : KVCTL_EXIT_OK;
 }
 
 enum kvctl_exit kvctl_run_keep_history(const struct kvctl_command *command,

@@ -68,6 +68,9 @@ static void note_splits(const struct machine *oracle, struct kv_buffer *ret)
 static void note_history(const struct application *application, struct kv_buffer *ret)
 {
     const struct machine *partition = &application->partition;
+    if (partition->ops != NULL && kv_machine_has_stopped_history(partition)) {
+        node_note(ret, NOTE_DISCARDING "=%u", (unsigned)application->group.value);
+    }
     if (partition->ops == NULL || application->map == NULL ||
         application->map->wanted.histories.count == 0) {
         return;

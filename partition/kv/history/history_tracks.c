@@ -338,6 +338,16 @@ bool kv_machine_has_dropped_history(const struct machine *machine)
     return has_dropped;
 }
 
+bool kv_machine_has_stopped_history(const struct machine *machine)
+{
+    const struct kv_tracks *history = &((const struct kv_machine *)machine->state)->history;
+    bool has = false;
+    for (uint32_t slot = 0; slot < history->count; slot++) {
+        has = has || (!is_recording(&history->tracks[slot]) && history->tracks[slot].bytes > 0);
+    }
+    return has;
+}
+
 bool kv_machine_has_short_history(const struct machine *machine)
 {
     const struct kv_machine *kv = machine->state;
