@@ -253,7 +253,6 @@ static void open_member(uint16_t number)
                                .seed = number,
                                .bootstrap = budget.groups[1]};
     member->order = order_new(&settings, budget.now);
-    order_set_level(member->order, WIRE_VERSION);
     member->engine = engine_new(PARTITION, kv_machine_new(PARTITION, 1), 0);
     for (uint16_t to = 1; to <= MEMBERS; to++) {
         begin_frame(&member->to_members[to], member->node, (kv_node_id){to});

@@ -10,7 +10,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 
-/* One transaction writes this many rows, which every feature level allows. */
+/* One transaction writes this many rows. */
 #define BATCH_ROWS    1000
 
 #define FIRST_PAYMENT 1000

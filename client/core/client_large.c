@@ -18,8 +18,8 @@
 #define LOOK_US   2000
 
 /* A resend of a large command waits until a busy cluster should have executed its weight at this
- * rate. The wait has two limits. It ends well before a node assumes that the caller has gone
- * [locks.md, L12], and it takes at most a third of the timeout, which leaves room for two
+ * rate. The wait has two limits. It ends well before a node assumes that the caller has gone,
+ * and it takes at most a third of the timeout, which leaves room for two
  * resends. */
 #define EXECUTED_BYTES_PER_US 4
 #define PATIENCE_US_MAX       4000000

@@ -149,11 +149,6 @@ const char *format_hint(kv_status status)
     return "";
 }
 
-bool format_blames_level(const char *error)
-{
-    return strstr(error, "feature level") != NULL;
-}
-
 /* Only its text tells the cause of a refusal. Most texts have their own remedy. */
 static const char *hint_for_refusal(const char *error)
 {
@@ -182,5 +177,5 @@ const char *format_hint_after(kv_status status, const char *error)
                              strstr(error, "history") != NULL) ||
                             (status == KV_NO_SPACE && strstr(error, "for a checkpoint") != NULL) ||
                             (status == KV_LOCK_LOST && strstr(error, "still held") != NULL);
-    return has_advice || format_blames_level(error) ? "" : format_hint(status);
+    return has_advice ? "" : format_hint(status);
 }

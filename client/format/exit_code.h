@@ -48,7 +48,4 @@ const char *format_hint(kv_status status);
 /* The same after this text of kv_client_error; "" if the text has better advice of its own. */
 const char *format_hint_after(kv_status status, const char *error);
 
-/* Whether this text of kv_client_error says that the cluster's feature level is too low. */
-bool format_blames_level(const char *error);
-
 #endif

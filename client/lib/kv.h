@@ -189,7 +189,7 @@ typedef enum kv_op_code {
     KV_OP_SCAN_REVERSE, /* as SCAN, from the end; the next page has the last key as `to` */
     KV_OP_COUNT, /* the result number counts the keys from `from` to `to`; exact in a snapshot or transaction */
     /* Delete the keys from `from` to `to` at one moment; the result number counts them. KV_TOO_LARGE above 10,000 in one partition;
-     * KV_LOCKED if one of them is locked. It waits for feature level 12, as do the two ranges of a TXN. */
+     * KV_LOCKED if one of them is locked. */
     KV_OP_DELETE_RANGE
 } kv_op_code;
 
@@ -203,7 +203,6 @@ typedef enum kv_step_code {
     KV_STEP_CAS = 5,           /* expect, value; KV_MISMATCH and KV_NOT_FOUND end the transaction */
     KV_STEP_INCR = 6,          /* number; row: the sum as text */
     KV_STEP_APPEND = 7,        /* value */
-    /* These four, and KV_GUARD_VERSION, wait for feature level 5 (docs/reference/compatibility.md). */
     KV_STEP_STAT = 8,     /* row: for kv_result_version and kv_result_end; or that it is absent */
     KV_STEP_END = 9,      /* number: Unix ms from which on it is gone, 0: never; KV_NOT_FOUND */
     KV_STEP_LAST = 10,    /* the same, number: ms from now. Both replace a ttl or session */
@@ -484,7 +483,7 @@ uint64_t kv_client_round_trip_us(const kv_client *client);
 /* Store where the leader of a group, or of KV_ALL_GROUPS, should be (docs/operations/zones.md).
  * `places` lists zones and node ids, best first, with commas between those of equal rank: "a,b 7".
  * "" or "any" removes the preference. The leaders move afterwards. KV_INVALID: there is no such
- * group, zone or node. KV_REFUSED: this user is no admin, or the feature level is below 15. */
+ * group, zone or node. KV_REFUSED: this user is no admin. */
 #define KV_ALL_GROUPS UINT32_MAX
 kv_status kv_prefer_leaders(kv_client *client, uint32_t group, const char *places);
 
@@ -529,7 +528,7 @@ void kv_backup_drop(kv_client *client, uint64_t cut);
 
 /* ---- Watching ----
  * A watch gives every change of the keys with a prefix once, across failures and changes of leaders: those of each partition in the order
- * in which that partition's log has them. The changes of one key are in order also when it moves (which is no change), from feature level 9 on;
+ * in which that partition's log has them. The changes of one key are in order also when it moves (which is no change);
  * other changes of different partitions have no order. A kv_client has one watch at a time, and may do anything else beside it; close the watch first. */
 
 typedef struct kv_watch kv_watch;
@@ -634,7 +633,7 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
 uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key);
 
 /* How many guards and steps a transaction may have, and how many keys a command: 16384, or 1024
- * below feature level 13 and in a BFT service. Until the cluster has answered it is the former. */
+ * in a BFT service. Until the cluster has answered it is the former. */
 uint32_t kv_client_steps_max(const kv_client *client);
 
 /* Counters since open, as one JSON object; the text is valid until the next call. */

@@ -26,7 +26,7 @@ kv_status kv_tags_enable(kv_client *client);
 
 /* Choose the partition of all present and future keys of a tag such as "{acme}". The keys follow in
  * the background. Partition 0 forgets the choice. KV_EXISTS: another tag of the same bucket is
- * placed elsewhere. KV_REFUSED: tags are not enabled, or the feature level is below 29. */
+ * placed elsewhere. KV_REFUSED: tags are not enabled. */
 kv_status kv_move_tag(kv_client *client, kv_bytes tag, uint32_t partition);
 
 /* The result has the placed tags as its keys, and a place for each with the chosen partition. The

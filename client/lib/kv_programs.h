@@ -3,7 +3,7 @@
  * includes it; the rules for threads, ownership and errors are there. All functions block, and are
  * for admins. A callback's arguments last for its call, and it must not use the client.
  *
- * They all return KV_REFUSED for a cluster whose feature level is too low, or a BFT service. */
+ * They all return KV_REFUSED for a BFT service. */
 #ifndef KV_PROGRAMS_H
 #define KV_PROGRAMS_H
 

@@ -6,8 +6,8 @@
  *     TXN that only reads is sent as a GET or MGET, and its result is still that of the TXN. The
  *     client judges its guards, except the range guards of scripts. The gateway uses this for the
  *     read of every round, and for a commit that only confirms versions. Such a TXN is ordered
- *     after all if it has several keys that the partitions cannot vouch for, if the nodes are older
- *     than feature level 21, or if a key has expired by the caller's clock (R18).
+ *     after all if it has several keys that the partitions cannot vouch for, or if
+ *     a key has expired by the caller's clock (R18).
  *
  * Tests. tests/gate/test_rounds.py */
 #ifndef CLIENT_LIB_KV_READ_H
@@ -17,13 +17,13 @@
 #include "partition/command/op.h"
 #include "partition/command/receipt.h"
 
-/* The step RECORD of op.h. Below feature level 27 it is an APPEND, except after an ADVANCE. */
+/* The step RECORD of op.h. */
 #define KV_STEP_RECORD ((kv_step_code)WIRE_STEP_RECORD)
 
-/* The step ADVANCE of op.h. Below feature level 30 its TXN fails with KV_UNSUPPORTED. */
+/* The step ADVANCE of op.h. */
 #define KV_STEP_ADVANCE ((kv_step_code)WIRE_STEP_ADVANCE)
 
-/* The step RECORD_KEPT of op.h. Below feature level 33 its TXN fails with KV_UNSUPPORTED. */
+/* The step RECORD_KEPT of op.h. */
 #define KV_STEP_RECORD_KEPT ((kv_step_code)WIRE_STEP_RECORD_KEPT)
 
 /* kv_op has 32 bits for a ttl. The others go where no lease can be: beside this bit in the group of
@@ -89,10 +89,10 @@ static inline bool kv_is_plain_read(const kv_op *op)
  * several partitions are then not of one moment. A TXN that only reads and has range guards is
  * also tried without the log, but is never stale.
  *
- * The number of a TXN that a step has failed is that of WIRE_TXN_NAMES_STEP, from feature level 27.
- * From level 28, a TXN may instead be given the `number` WIRE_TXN_GUARDS_NAMES.
+ * The number of a TXN that a step has failed is that of WIRE_TXN_NAMES_STEP.
+ * A TXN may instead be given the `number` WIRE_TXN_GUARDS_NAMES.
  *
- * KV_OP_LOCKS skips `number` rows; KV_UNSUPPORTED below feature level 21. It may omit the locks
+ * KV_OP_LOCKS skips `number` rows. It may omit the locks
  * other than `token`. If it has `keys`, a range or steps, it may show only one holder and the first
  * waiters of each of their keys.
  *
@@ -102,8 +102,7 @@ kv_status kv_submit_read(kv_client *client, const kv_op *op, bool shared, kv_don
 
 /* As kv_submit, for a KV_OP_CALL without a wait limit that takes a receipt (receipt.h). The
  * result's number has the bits of that header. A refusal that the receipt keeps is KV_DECLINED as
- * always, and KV_MISMATCH is WIRE_RECEIPT_ANOTHER. Below WIRE_LEVEL_RECEIPTS the call ends as
- * KV_UNSUPPORTED without a result. */
+ * always, and KV_MISMATCH is WIRE_RECEIPT_ANOTHER. */
 kv_status kv_submit_once(kv_client *client, const kv_op *op, const struct wire_receipt *receipt,
                          kv_done done, void *context);
 

@@ -23,7 +23,7 @@ kv_status kv_submit_variant(kv_client *client, const kv_op *op, struct kv_varian
 kv_status kv_execute_variant(kv_client *client, const kv_op *op, struct kv_variant variant,
                              kv_result **ret);
 
-/* Narrow client->command, which is a LOCKS, as far as the cluster's feature level allows. It then
+/* Narrow client->command, which is a LOCKS. It then
  * borrows from `op`. Call this inside of kv_try. */
 void kv_narrow_locks(kv_client *client, const kv_op *op);
 

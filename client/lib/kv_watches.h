@@ -41,8 +41,7 @@ kv_change_details kv_watch_details(const kv_watch *watch);
 
 /* Have the changes from now on carry their previous values. A change that was recorded without one
  * is a gap. This blocks, for the client's timeout at most. KV_REFUSED: the watch's prefix is not
- * within one of 'kvctl watch keep-previous' or 'kvctl keep-history', or the cluster's feature level
- * is below 26. */
+ * within one of 'kvctl watch keep-previous' or 'kvctl keep-history'. */
 kv_status kv_watch_ask_previous(kv_watch *watch);
 
 /* ---- Ordered watches (docs/use/watches.md#ordered-watches) ----
@@ -54,7 +53,7 @@ typedef struct kv_ordered kv_ordered;
 /* The watch reads only a kept history, which lists each key of a deleted range. It gives one commit
  * without changes when it has passed all that came before the first kv_ordered_next. */
 #define KV_ORDERED_HISTORY 2u
-/* With KV_ORDERED_HISTORY, from feature level 34: kv_ordered_expiry tells when a value expires. */
+/* With KV_ORDERED_HISTORY: kv_ordered_expiry tells when a value expires. */
 #define KV_ORDERED_EXPIRIES 4u
 
 typedef enum kv_commit_kind {
@@ -79,8 +78,8 @@ typedef struct kv_commit {
 } kv_commit;
 
 /* Begin after a snapshot of this client with KV_SNAPSHOT_FOR_WATCH, after a token for this prefix,
- * or, if both are NULL, now. This blocks; each of its steps has the client's timeout. KV_REFUSED:
- * the cluster's feature level is below 26. Other failures are as for kv_watch_open. */
+ * or, if both are NULL, now. This blocks; each of its steps has the client's timeout. Failures are
+ * as for kv_watch_open. */
 kv_status kv_ordered_open(kv_client *client, kv_bytes prefix, kv_snapshot *snapshot,
                           const char *token, unsigned flags, kv_ordered **ret);
 
@@ -104,7 +103,7 @@ void kv_ordered_close(kv_ordered **ordered);
 
 /* ---- History (docs/use/history.md) ----
  * Times are Unix microseconds by the leaders' clocks, as versions are. These functions block.
- * KV_REFUSED: the keys are not within one kept prefix, or the feature level is below 32.
+ * KV_REFUSED: the keys are not within one kept prefix.
  * KV_SNAPSHOT_TOO_OLD: the history is incomplete, and kv_client_error names its oldest moment. */
 
 #define KV_HISTORY_FORGET 1u /* discard what has been kept, and begin again */

@@ -16,7 +16,7 @@
  * Errors. After any status but KV_OK, mirror_error says why, and only mirror_destroy may follow.
  *   KV_MISMATCH          the target is in the wrong state, or another mirror writes to it
  *   KV_SNAPSHOT_TOO_OLD  the source's history lacks changes that the copy needs
- *   KV_REFUSED           no admin, too low a feature level, or no history for a first copy
+ *   KV_REFUSED           no admin, or no history for a first copy
  *   KV_INVALID           source and target are the same cluster, or the prefix is reserved
  * The other statuses are those of the clients.
  *

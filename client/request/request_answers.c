@@ -19,6 +19,7 @@
 #define SHED_LOOK_MS   200
 #define SHED_ANSWER_MS 2000
 #define SHED_US        90000000
+#define SHED_SLOW_US   3000000
 
 struct dropping {
     kv_client *client;
@@ -135,8 +136,10 @@ static void hear_node(void *context, uint32_t node, kv_bytes answer)
 }
 
 /* An idle client's last result stays in its partition for a day, and so in backups. */
-static kv_status shed_results(kv_client *client)
+static kv_status shed_results(kv_client *client, void (*on_slow)(const void *context),
+                              const void *context)
 {
+    uint64_t slow_us = kv_now_us() + SHED_SLOW_US;
     const uint64_t until_us = kv_now_us() + SHED_US;
     const char *question = "{\"ask\":\"shed\",\"begin\":true}";
     kv_cluster_status *nodes = NULL;
@@ -149,6 +152,10 @@ static kv_status shed_results(kv_client *client)
             break;
         }
         question = shedding.nodes > 0 ? "{\"ask\":\"shed\"}" : question;
+        if (kv_now_us() >= slow_us) {
+            slow_us = UINT64_MAX;
+            on_slow(context);
+        }
         status = kv_now_us() < until_us ? KV_OK : KV_UNAVAILABLE;
         (void)kv_client_run(client, SHED_LOOK_MS);
     }
@@ -156,17 +163,18 @@ static kv_status shed_results(kv_client *client)
     return status;
 }
 
-kv_status request_drop_answers(kv_client *client, uint64_t *ret_count)
+kv_status request_drop_answers(kv_client *client, void (*on_slow)(const void *context),
+                               const void *context, uint64_t *ret_count)
 {
     struct dropping dropping = {.client = client};
     uint8_t room[KV_KEY_BYTES_MAX];
     drop_in(&dropping, format_hidden_range(/* all */ true), kv_read_client, strip_write);
-    const uint32_t level = kv_client_level(client);
-    if (dropping.status == KV_OK && level >= WIRE_LEVEL_LISTED_RECEIPTS) {
+    if (dropping.status == KV_OK && kv_client_level(client) >= WIRE_LEVEL_LISTED_RECEIPTS) {
         drop_in(&dropping, wire_receipts_under(/* prefix */ (kv_slice){0}, room),
                 kv_read_with_receipts, strip_call);
-        dropping.status = dropping.status == KV_OK ? shed_results(client) : dropping.status;
-    } else if (dropping.status == KV_OK && level >= WIRE_LEVEL_RECEIPTS) {
+        dropping.status =
+            dropping.status == KV_OK ? shed_results(client, on_slow, context) : dropping.status;
+    } else if (dropping.status == KV_OK) {
         dropping.status = KV_UNSUPPORTED;
     }
     *ret_count = dropping.count;

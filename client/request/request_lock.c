@@ -15,10 +15,8 @@
 /* All pages of an answer about locks must arrive within this time. */
 #define QUESTION_US 1000000
 
-/* Between two looks whether a released lock has gone. Nodes below feature level 21 cannot tell
- * that beyond their first page, so there it is given this long. */
-#define RELEASE_LOOK_MS   5
-#define RELEASE_UNSEEN_US 250000
+/* Between two looks whether a released lock has gone. */
+#define RELEASE_LOOK_MS 5
 
 /* Between two looks at a lock. */
 #define LOOK_MS     20
@@ -381,7 +379,7 @@ static kv_status write_behind_locks(struct request_caller *caller, kv_op *op, kv
          pause_ms = pause_ms < LOOK_MS_MAX ? 2 * pause_ms : pause_ms) {
         op->no_wait = holders < HOLDERS_MAX;
         const kv_status status = execute_once(caller, op, ret);
-        op->no_wait = false; /* below feature level 21, it still waits behind a waiting lock */
+        op->no_wait = false;
         if (request_may_be_locked(op, status, caller->reason.error)) {
             holders += is_another(request_find_holder(caller, op), &seen);
         }
@@ -506,14 +504,12 @@ kv_status request_unlock(struct request_caller *caller, kv_token token)
 
 void request_await_release(struct request_caller *caller, kv_token token, uint64_t until_us)
 {
-    const uint64_t unseen_us = kv_now_us() + RELEASE_UNSEEN_US;
     const kv_op op = {
         .code = KV_OP_LOCKS, .token = token, .deadline_us = until_us == UINT64_MAX ? 0 : until_us};
     for (bool held = true; held;) {
         kv_result *locks = NULL;
         (void)caller->execute(caller, &op, &locks);
-        held =
-            format_locks_have(locks, token) || (kv_result_more(locks) && kv_now_us() < unseen_us);
+        held = format_locks_have(locks, token);
         kv_result_free(locks);
         held = held && kv_now_us() < until_us && caller->pause(caller, RELEASE_LOOK_MS);
     }

@@ -40,7 +40,7 @@ struct request_reason {
     char held[REQUEST_LOCK_BYTES];     /* "'k' has been locked for 1.2 s (by 1732700000000.1)" */
     char reserved[REQUEST_LOCK_BYTES]; /* a clause to append, about a lock that still waits */
     kv_token holder;                   /* the token in `held` */
-    bool is_denied; /* KV_REFUSED comes from a node, and all nodes know of receipts */
+    bool is_denied;                    /* KV_REFUSED comes from a node  */
 };
 
 /* Return the text that follows the description of a held lock. */

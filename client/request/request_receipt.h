@@ -98,9 +98,8 @@ struct request_receipt {
     struct kv_buffer key;
     /* A slot's receipts of this number and of the next begin so; earlier ones sort before. */
     struct kv_buffer front, next_front;
-    kv_step_code recording; /* the step that ends the receipt's value; an APPEND adds no rows */
+    kv_step_code recording; /* the step that ends the receipt's value  */
     bool written;           /* by the request's own transaction */
-    bool is_out_of_reach;   /* The nodes have refused even to read it. */
 };
 
 enum request_repeat {
@@ -110,9 +109,7 @@ enum request_repeat {
     REQUEST_IS_ANOTHER   /* the key was used for another request */
 };
 
-/* A failure that may pass, such as KV_LOCKED, leaves no receipt. The action runs without one only
- * if the user may not even read it, as a user with prefixes at nodes before version 0.6, and never
- * in a slot. A slot gives KV_UNSUPPORTED below feature level 30. */
+/* A failure that may pass, such as KV_LOCKED, leaves no receipt. */
 enum request_repeat request_once(struct request_caller *caller, struct request_receipt *receipt,
                                  request_action action, void *context, struct request_outcome *ret);
 

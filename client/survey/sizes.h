@@ -8,7 +8,7 @@
 #include "client/survey/survey.h"
 
 /* Return the size of a group's replica at the node at this place in the status. It is all zero if
- * the node has none, is older than version 0.9, or does not tell this user. */
+ * the node has none, or does not tell this user. */
 struct balance_size survey_size(const kv_cluster_status *status, uint32_t place, uint32_t group);
 
 /* Set each group's size to that of its largest replica, with the lowest limit of any. The status

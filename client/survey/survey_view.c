@@ -161,16 +161,11 @@ static json_t *placement_row(const struct view *view, uint32_t group, const json
                      json_object_get(more, "leaving"));
 }
 
-/* The share is not known while a node lacks the counter: "spanning" came with version 0.9, and
- * "execs" with 0.10. */
 static json_t *share_of(const struct view *view, const char *counter)
 {
     double rate = 0;
     for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
         const json_t *now = view->now->answers[node];
-        if (now != NULL && json_object_get(now, counter) == NULL) {
-            return json_null();
-        }
         if (seconds_of(view, node) > 0) {
             const double before = survey_number(view->before->answers[node], counter);
             rate += (survey_number(now, counter) - before) / seconds_of(view, node);

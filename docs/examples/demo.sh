@@ -102,7 +102,7 @@ brief "$figures" kvbench run --workload a --records 2000 --seconds 15 --clients 
 load=$!
 run kvctl cluster add-node
 run kvctl node remove 1
-run kvctl partition add --yes 2>&1 | sed '/note: programs that use libkv 0\.1/d'
+run kvctl partition add --yes
 wait "$load"
 cat "$work/load"
 run kvctl node list

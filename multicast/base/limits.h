@@ -28,7 +28,7 @@
 /* Guards and steps of one TXN: as many as it may have keys, for the same reason. */
 #define KV_TXN_STEPS_MAX 16384
 
-/* Both limits below WIRE_LEVEL_LARGE. At every level it bounds procedure calls, BFT services, and
+/* This bounds procedure calls, BFT services, and
  * what a node or gateway batches by itself. It decides replicated outcomes, so it never changes. */
 #define KV_BATCH_KEYS_MAX 1024
 

@@ -81,7 +81,7 @@ static bool raft_has_reached(const struct raft *raft, kv_index index)
 void raft_note_leader_commit(struct raft *raft, const struct wire_append *append)
 {
     if (append->commit.value == 0) {
-        return; /* the bare heartbeats of version 0.3 and before do not tell it */
+        return; /* a leader that knows of no committed entry */
     }
     if (raft_has_reached(raft, append->commit)) {
         raft->recovering = false;

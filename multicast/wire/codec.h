@@ -36,11 +36,11 @@ struct wire_frame_writer {
     struct wire_stamp stamp; /* may be set until the frame is finished */
 };
 
-/* Start an empty frame of the first version, which every program reads. */
+/* Start an empty frame of WIRE_LEVEL_BASE, without a cluster id. */
 void wire_frame_begin(struct wire_frame_writer *writer, kv_cluster_id cluster, kv_node_id from,
                       kv_node_id to);
 
-/* Make a frame that was just begun one of this level. */
+/* Make a frame that was just begun one of this level. Below the base, that is WIRE_LEVEL_FIRST. */
 void wire_frame_set_level(struct wire_frame_writer *writer, struct wire_level level);
 
 /* Append one message. Sender and addressee are the frame's: those of the message are either the same or none, and

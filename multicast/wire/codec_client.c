@@ -107,20 +107,12 @@ void wire_read_welcome(struct wire_reader *reader, struct wire_welcome *ret)
 void wire_pack_welcome_tail(struct kv_buffer *packer, const struct wire_welcome *message)
 {
     wire_pack_bytes(packer, message->directory);
+    wire_pack_uint(packer, message->longest_us);
 }
 
 void wire_read_welcome_tail(struct wire_reader *reader, struct wire_welcome *ret)
 {
     ret->directory = wire_read_bytes(reader, WIRE_DIRECTORY_BYTES_MAX);
-}
-
-void wire_pack_welcome_distance(struct kv_buffer *packer, const struct wire_welcome *message)
-{
-    wire_pack_uint(packer, message->longest_us);
-}
-
-void wire_read_welcome_distance(struct wire_reader *reader, struct wire_welcome *ret)
-{
     ret->longest_us = wire_read_u32(reader);
 }
 
@@ -164,30 +156,14 @@ _Static_assert(WIRE_CONFIRMERS_MAX == sizeof(uint32_t) && KV_NODES_MAX <= UINT8_
 void wire_pack_request_tail(struct kv_buffer *packer, const struct wire_request *message)
 {
     wire_pack_uint(packer, kv_le_get_u32(message->confirmers.nodes));
+    wire_pack_uint(packer, message->after.value);
+    wire_pack_uint(packer, message->turn);
 }
 
 void wire_read_request_tail(struct wire_reader *reader, struct wire_request *ret)
 {
     kv_le_put_u32(ret->confirmers.nodes, wire_read_u32(reader));
-}
-
-void wire_pack_request_clock(struct kv_buffer *packer, const struct wire_request *message)
-{
-    wire_pack_uint(packer, message->after.value);
-}
-
-void wire_read_request_clock(struct wire_reader *reader, struct wire_request *ret)
-{
     ret->after.value = wire_read_u64(reader);
-}
-
-void wire_pack_request_turn(struct kv_buffer *packer, const struct wire_request *message)
-{
-    wire_pack_uint(packer, message->turn);
-}
-
-void wire_read_request_turn(struct wire_reader *reader, struct wire_request *ret)
-{
     ret->turn = wire_read_u64(reader);
 }
 
@@ -217,20 +193,12 @@ void wire_read_reply(struct wire_reader *reader, struct wire_reply *ret)
 void wire_pack_reply_tail(struct kv_buffer *packer, const struct wire_reply *message)
 {
     wire_pack_uint(packer, message->term.value);
+    wire_pack_uint(packer, message->ahead_us);
 }
 
 void wire_read_reply_tail(struct wire_reader *reader, struct wire_reply *ret)
 {
     ret->term.value = wire_read_u64(reader);
-}
-
-void wire_pack_reply_clock(struct kv_buffer *packer, const struct wire_reply *message)
-{
-    wire_pack_uint(packer, message->ahead_us);
-}
-
-void wire_read_reply_clock(struct wire_reader *reader, struct wire_reply *ret)
-{
     ret->ahead_us = wire_read_u64(reader);
 }
 

@@ -50,6 +50,7 @@ void wire_pack_ping_tail(struct kv_buffer *packer, const struct wire_ping *messa
     wire_pack_uint(packer, message->serves.bits);
     wire_pack_text(packer, kv_slice_of_text(message->zone));
     wire_pack_text(packer, kv_slice_of_text(message->machine));
+    wire_pack_uint(packer, message->wall_us);
 }
 
 /* `ret` is zero. */
@@ -67,15 +68,6 @@ void wire_read_ping_tail(struct wire_reader *reader, struct wire_ping *ret)
     ret->serves.bits = wire_read_u64(reader);
     read_label(reader, ret->zone);
     read_label(reader, ret->machine);
-}
-
-void wire_pack_ping_clock(struct kv_buffer *packer, const struct wire_ping *message)
-{
-    wire_pack_uint(packer, message->wall_us);
-}
-
-void wire_read_ping_clock(struct wire_reader *reader, struct wire_ping *ret)
-{
     ret->wall_us = wire_read_u64(reader);
 }
 

@@ -226,20 +226,12 @@ void wire_read_done_tail(struct wire_reader *reader, struct wire_done *ret)
 void wire_pack_forget_tail(struct kv_buffer *packer, const struct wire_forget *message)
 {
     wire_pack_uint(packer, message->settled.bits);
+    wire_pack_bytes(packer, message->more);
 }
 
 void wire_read_forget_tail(struct wire_reader *reader, struct wire_forget *ret)
 {
     ret->settled.bits = wire_read_u64(reader);
-}
-
-void wire_pack_forget_more(struct kv_buffer *packer, const struct wire_forget *message)
-{
-    wire_pack_bytes(packer, message->more);
-}
-
-void wire_read_forget_more(struct wire_reader *reader, struct wire_forget *ret)
-{
     ret->more = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
 }
 

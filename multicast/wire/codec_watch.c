@@ -36,22 +36,13 @@ void wire_pack_watch_request_tail(struct kv_buffer *packer,
                                   const struct wire_watch_request *message)
 {
     wire_pack_timestamp(packer, message->passed);
+    wire_pack_uint(packer, message->wants);
+    wire_pack_uint(packer, message->awaited);
 }
 
 void wire_read_watch_request_tail(struct wire_reader *reader, struct wire_watch_request *ret)
 {
     ret->passed = wire_read_timestamp(reader);
-}
-
-void wire_pack_watch_request_wants(struct kv_buffer *packer,
-                                   const struct wire_watch_request *message)
-{
-    wire_pack_uint(packer, message->wants);
-    wire_pack_uint(packer, message->awaited);
-}
-
-void wire_read_watch_request_wants(struct wire_reader *reader, struct wire_watch_request *ret)
-{
     ret->wants = (unsigned)wire_read_uint(reader, WIRE_WATCH_WHOLE | WIRE_WATCH_PREVIOUS |
                                                       WIRE_WATCH_RECORDED | WIRE_WATCH_EXPIRIES |
                                                       WIRE_WATCH_RECEIPTS);

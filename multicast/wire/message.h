@@ -217,8 +217,8 @@ struct wire_welcome {
     uint32_t value_bytes_max;
     uint32_t command_keys_max;
     uint32_t session_outstanding_max;
-    kv_slice directory;  /* the node's copy; from WIRE_LEVEL_ELASTIC on */
-    uint32_t longest_us; /* of the node's round trips to its peers; from WIRE_LEVEL_ZONES on */
+    kv_slice directory;  /* the node's copy  */
+    uint32_t longest_us; /* of the node's round trips to its peers  */
 };
 
 enum wire_refusal_reason {

@@ -20,14 +20,14 @@ enum wire_access {
      * bytes. */
     WIRE_ACCESS_TABLE = 2,
     WIRE_ACCESS_AUDIT = 3, /* admins' requests to this node: lines "MICROSECONDS USER WHAT" */
-    /* Between nodes, from feature level 9 on: whose is the lease with the token in `number`? The
+    /* Between nodes: whose is the lease with the token in `number`? The
      * reply has that in `version`, and the user's number as u32, or no bytes: there is no such
      * lease. */
     WIRE_ACCESS_LEASE = 4,
-    /* Between nodes, from WIRE_LEVEL_PROGRAMS on: the table of programs. A reply without bytes only
+    /* Between nodes: the table of programs. A reply without bytes only
      * tells the version. */
     WIRE_ACCESS_PROGRAMS = 5,
-    /* From an admin, from that level on: compile the only program of `table`, and store nothing.
+    /* From an admin: compile the only program of `table`, and store nothing.
      * The reply has `number` in `version`. Its bytes are u8 wire_check, and that value's text. */
     WIRE_ACCESS_CHECK = 6
 };

@@ -7,14 +7,14 @@
 #include "multicast/base/ids.h"
 
 /* The reply to a PREPARE may have a tag as its bytes: a marker would wait for a slow call of that
- * tag. With READY, the node has given up waiting for it. An older client then tries the marker. */
+ * tag. With READY, the node has given up waiting for it. */
 enum wire_backup_step {
     WIRE_BACKUP_PREPARE = 1, /* be ready to cut: begin no checkpoints for a moment */
     WIRE_BACKUP_READ = 2,    /* the piece of the group's image at `offset` */
     WIRE_BACKUP_DROP = 3     /* the image is not needed any more */
 };
 
-/* From WIRE_LEVEL_BACKUPS on, a READ can leave out blocks of its piece, or ask for their hashes
+/* A READ can leave out blocks of its piece, or ask for their hashes
  * (partition/backup/backup_blocks.h). */
 #define WIRE_BACKUP_BLOCK_BYTES  ((size_t)4096)
 #define WIRE_BACKUP_PIECE_BLOCKS 64

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* message_link: the messages by which nodes measure their links and bypass a broken one
- * (docs/internals/protocol/mesh.md). Both are sent from WIRE_LEVEL_ZONES on. */
+ * (docs/internals/protocol/mesh.md). */
 #ifndef MULTICAST_WIRE_MESSAGE_LINK_H
 #define MULTICAST_WIRE_MESSAGE_LINK_H
 
@@ -41,14 +41,11 @@ struct wire_ping {
     struct wire_node_set reached; /* peers that echo the sender's PINGs */
     struct wire_node_set bad;     /* peers whose link has lately failed or lost packets */
 
-    /* From WIRE_LEVEL_PARKING on. Before that, `serves` has all groups and the rest is zero. */
     enum wire_stop stop;
     kv_group_set serves; /* the groups in which the sender is a voter that is up to date */
     char zone[WIRE_MACHINE_BYTES_MAX + 1], machine[WIRE_MACHINE_BYTES_MAX + 1]; /* not checked */
 
-    /* The sender's own wall clock at sent_us. It is 0 from a release before 0.10, and below
-     * WIRE_LEVEL_FROZEN. */
-    uint64_t wall_us;
+    uint64_t wall_us; /* the sender's own wall clock at sent_us */
 };
 
 /* Room that a frame leaves for the RELAY around it. */

@@ -63,7 +63,7 @@ struct wire_forget {
     struct wire_speaker speaker;
     kv_message_id id;
     kv_group_set settled; /* [rule 41] groups whose DONE said so */
-    kv_slice more;        /* further messages, from WIRE_LEVEL_SCALE on; borrowed */
+    kv_slice more;        /* further messages; borrowed */
 };
 
 /* Adds a message to a list for `more`. */

@@ -35,7 +35,7 @@ struct wire_request {
     uint64_t floor;
     uint32_t
         budget_ms; /* the client has given up after this; the server may drop the request then */
-    struct wire_confirmers confirmers; /* only a READ has them, from WIRE_LEVEL_CONFIRMERS on */
+    struct wire_confirmers confirmers; /* only a READ has them  */
     kv_clock after; /* [watches.md, OW7] the highest clock that its client has been answered with */
     uint64_t turn;  /* [turns.md, TU6] the turn of its transaction; 0: none */
     kv_slice body;  /* a command: partition/command/command.h */

@@ -70,8 +70,7 @@ struct wire_restore {
     uint64_t clock_us; /* at which the restored cluster began */
 };
 
-/* Between nodes of which one has no cluster id yet (node/node_bootstrap.h). It is sent at every level,
- * in a frame of its own: versions before 0.3 drop that frame. */
+/* Between nodes of which one has no cluster id yet (node/node_bootstrap.h). */
 struct wire_origin {
     struct wire_restore restore;
     uint64_t layout; /* a digest of the sender's groups; 0: its cluster has changed since */

@@ -17,7 +17,7 @@
 /* Bytes of changes in an answer, beyond which no other change is put into it: a few frames' worth, so that others are not held up. */
 #define WIRE_WATCH_BYTES_MAX (256 * 1024)
 
-/* A request for so little is answered at once, also without a change. Nodes of 0.4 hold it. */
+/* A request for so little is answered at once, also without a change. */
 #define WIRE_WATCH_BYTES_PROBE 1
 
 /* Barriers in an answer, beside one for each partition from before it: about 30 KiB. */
@@ -29,16 +29,16 @@ static inline uint64_t wire_watch_index(uint64_t position)
     return position * WIRE_WATCH_PLACES;
 }
 
-/* From level 26 on, a request may ask for more (docs/internals/protocol/watches.md). */
+/* A request may ask for more (docs/internals/protocol/watches.md). */
 enum {
     /* [OW9] All changes of a command have an index, and a deleted range is a change. The indexes
      * of request and reply count WIRE_WATCH_WHOLE_PLACES for each position. There are no barriers. */
     WIRE_WATCH_WHOLE = 1,
     /* [OW12] Each change of a key has its previous value. */
     WIRE_WATCH_PREVIOUS = 2,
-    /* From level 32: only a kept history answers, and not the changes in memory [history.md, H4]. */
+    /* Only a kept history answers, and not the changes in memory [history.md, H4]. */
     WIRE_WATCH_RECORDED = 4,
-    /* From level 34, with RECORDED: a put tells when its value expires [history.md, H16]. */
+    /* With RECORDED: a put tells when its value expires [history.md, H16]. */
     WIRE_WATCH_EXPIRIES = 8,
     /* From level 45, with RECORDED, for admins: also the receipts of calls [mirror.md, MI15]. */
     WIRE_WATCH_RECEIPTS = 16
@@ -56,8 +56,7 @@ struct wire_watch_request {
     kv_slice prefix; /* only keys that begin so; at most KV_KEY_BYTES_MAX */
     uint64_t from;   /* index; 0: what is the next one, now */
     uint32_t bytes; /* of changes that the client wants at once; the node may give fewer, but one */
-    /* From level 9 on: barriers up to this timestamp are not wanted. Before: none is. */
-    kv_timestamp passed;
+    kv_timestamp passed; /* barriers up to this timestamp are not wanted */
     unsigned wants;
     uint64_t awaited; /* not 0: answer once this index is reached, also without a change */
 };
@@ -77,12 +76,11 @@ struct wire_watch_reply {
     uint64_t first;   /* what the member could give from; with LATER, 0 if it is cut off */
     uint64_t next;    /* where to go on */
     kv_slice changes; /* wire_changes_take; at most KV_BODY_BYTES_MAX */
-    /* From level 9 on: wire_barriers_take. Those before `next`, and the last ones before `from`. */
+    /* wire_barriers_take. Those before `next`, and the last ones before `from`. */
     kv_slice barriers;
 };
 
-/* EXPIRED: the ttl, expiry time or session of the key ran out. A request from before level 9 gets
- * DELETED for it. RANGE: the keys from `key` to before `value` are deleted; an empty bound is none.
+/* EXPIRED: the ttl, expiry time or session of the key ran out. RANGE: the keys from `key` to before `value` are deleted; an empty bound is none.
  * The pieces of one range share an index. */
 enum wire_change_kind {
     WIRE_CHANGE_PUT = 1,

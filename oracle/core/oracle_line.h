@@ -122,7 +122,7 @@ struct oracle_waiter {
 TAILQ_HEAD(oracle_waiter_list, oracle_waiter);
 
 struct oracle_line {
-    bool is_saved;                 /* from WIRE_LEVEL_LINE on */
+    bool is_saved;                 /* from REPLAY_LEVEL_LINE on */
     struct oracle_ids withdrawals; /* [locks.md, T10] those from that level on */
     struct oracle_waiter *by_id;
     struct oracle_waiter_list all;
@@ -192,7 +192,7 @@ void oracle_line_add_lease(struct oracle_line *line, struct oracle_lease *lease,
 void oracle_line_end_lease(struct oracle_line *line, struct oracle_lease *lease,
                            const struct wire_command *lock);
 
-/* Below WIRE_LEVEL_LINE, these add nothing to the digest and the saved bytes. */
+/* Below REPLAY_LEVEL_LINE, these add nothing to the digest and the saved bytes. */
 uint64_t oracle_line_digest(const struct oracle_line *line);
 void oracle_line_save(const struct oracle_machine *machine, struct kv_buffer *ret);
 bool oracle_line_load(struct oracle_machine *machine, struct kv_le_reader *reader);

@@ -12,6 +12,7 @@
 
 /* Zero and NULL: not given. Texts borrow from argv and the environment. */
 struct kvd_options {
+    uint16_t level_max; /* to which this node lets its cluster rise: $KV_LEVEL_MAX */
     const char *config_path, *directory, *listen, *join, *identity, *transport_name;
     const struct wire_directory *joins; /* the cluster map obtained through `join` */
     const char *check_directory;        /* kvd check */
@@ -37,8 +38,5 @@ struct kvd_options {
 /* Read $KVD_OPTIONS, then argv. Exits after --help, --version and --failpoints, and with
  * KVD_EXIT_USAGE after a mistake. Sets the format and level of the log. */
 void kvd_options_read(int argc, char **argv, struct kvd_options *ret);
-
-/* The feature level to which this node lets its cluster rise: $KV_LEVEL_MAX. Exits as above. */
-uint16_t kvd_options_level_max(void);
 
 #endif

@@ -44,7 +44,7 @@ void calls_probe_main(const char *path)
         _exit(EXIT_FAILURE);
     }
     (void)setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
-    const kv_procedure *procedure = calls_modules_load(path, &report.result.level, text);
+    const kv_procedure *procedure = calls_modules_load(path, &report.result.needs, text);
     for (; procedure != NULL && procedure->name != NULL; procedure++) {
         const size_t used = strlen(text->text);
         snprintf(text->text + used, sizeof text->text - used, "%s%s", used == 0 ? "" : " ",

@@ -28,8 +28,11 @@ struct calls_probe {
     uint32_t seconds, polls;
 };
 
+/* The functions that a file uses. A BFT service has only those for a call's own rows. */
+enum calls_needs { CALLS_UNUSABLE, CALLS_NEEDS_ROWS, CALLS_NEEDS_KEYS, CALLS_NEEDS_TTLS };
+
 struct calls_probe_result {
-    uint16_t level;         /* the feature level that the file needs; 0: it cannot be used */
+    enum calls_needs needs;
     struct file_error text; /* a list of the file's procedures, or why it cannot be used */
 };
 

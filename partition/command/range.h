@@ -11,7 +11,7 @@
 
 struct wire_reader;
 
-/* Ranges of one TXN, and half as many below WIRE_LEVEL_LARGE. A range delete that spares the
+/* Ranges of one TXN, and half as many in a BFT service. A range delete that spares the
  * gateway's reserved keys takes two. */
 #define WIRE_RANGES_MAX 32
 

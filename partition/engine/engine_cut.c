@@ -14,7 +14,7 @@
  *    votes under way between those states: what is still remembered of messages can be forgotten by whoever begins with them.
  * 5. Who waits for a lock does not hold up a cut, unless he is a change to several groups: locks themselves, which are no part of what
  *    begins anew, and commands of this group alone, which stand behind the gate from then on as if they had been delivered there.
- *    From feature level 16, the mark rejects the commands that wait for a held lock [locks.md, L10].
+ *    From feature level 16, the mark rejects the commands that wait for a held lock [lock-waits-old.md, L10].
  * 6. A running batch of calls is left out too, if it concerns no other group and this leader has
  *    ordered it [backups.md, C5]. It is saved as waiting for its turn (engine_save.c). For other
  *    slow batches, the leader makes way before the mark comes (engine_drain.h, DR5). */

@@ -6,6 +6,7 @@
 
 #include "multicast/base/assert.h"
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/old_logs.h"
 
 static bool is_for(const struct engine_forecast *forecast, const struct engine_run *run)
 {
@@ -27,7 +28,7 @@ static bool opens_free(struct engine *engine, const struct engine_event *event)
                                             .id = entry->id,
                                             .floor = entry->floor,
                                             .time_us = engine->clock.now_us,
-                                            .lined = engine->level.number >= WIRE_LEVEL_LINE};
+                                            .lined = engine->level.number >= REPLAY_LEVEL_LINE};
     struct engine_record *record;
     if (session == NULL || engine->gate.closed ||
         kv_group_set_has(entry->destinations, KV_GROUP_ORACLE) ||

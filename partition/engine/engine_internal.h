@@ -23,7 +23,7 @@
 #include "partition/engine/engine_lock.h"
 #include "partition/engine/waits/engine_obstacle.h"
 #include "partition/engine/engine_queue.h"
-#include "partition/engine/engine_release.h"
+#include "partition/engine/aging/engine_release.h"
 #include "partition/engine/engine_session.h"
 #include "partition/engine/waits/engine_stuck.h"
 #include "partition/engine/engine_timer.h"
@@ -101,7 +101,7 @@ struct engine_run {
     bool lined, in_order;        /* as in machine_context */
     bool inside_waits;           /* it has a token, and not its turn inside */
     bool releases, mere, keeps, brings, moves, lends;
-    bool yields; /* it moves keys, and is refused if a lock's holder overtakes it [locks.md, L8] */
+    bool yields; /* it moves keys, and a lock's holder may overtake it [lock-waits-old.md, L8] */
     bool stays;  /* scratch of engine_scan.c */
     bool stuck;  /* engine_stuck.h */
     struct engine_wait wait;

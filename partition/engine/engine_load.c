@@ -12,6 +12,7 @@
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/codec.h"
 #include "partition/engine/engine_saved.h"
+#include "partition/engine/old_logs.h"
 
 static void engine_free_all(struct engine *engine, struct engine_run_list *list)
 {
@@ -109,7 +110,7 @@ static bool engine_load_record(struct engine *engine, struct engine_session *ses
     reply.answer = engine_load_bytes(reader);
     const bool running = verdict == 0;
     const unsigned trims =
-        running && engine->level.number >= WIRE_LEVEL_BOUNDS ? ENGINE_SAVED_TRIMMED : 0;
+        running && engine->level.number >= REPLAY_LEVEL_BOUNDS ? ENGINE_SAVED_TRIMMED : 0;
     if (reader->failed || (running ? reply.answer.size > 0 : !engine_load_is_verdict(verdict)) ||
         (flags & ~(ENGINE_SAVED_COMPLETE | ENGINE_SAVED_PASSED | trims)) != 0 ||
         reply.answer.size > KV_BODY_BYTES_MAX || reply.id.sequence <= above ||

@@ -19,19 +19,19 @@
 #define ENGINE_SAVED_HAS_SESSION 1u
 #define ENGINE_SAVED_ANSWERS     2u
 #define ENGINE_SAVED_KNOWN       4u
-#define ENGINE_SAVED_YIELDS      8u  /* from WIRE_LEVEL_TRUST on */
+#define ENGINE_SAVED_YIELDS      8u  /* from REPLAY_LEVEL_TRUST on */
 #define ENGINE_SAVED_VETOED      16u /* these three only where there were offers */
 #define ENGINE_SAVED_RESOLVED    32u
 #define ENGINE_SAVED_PASSED      64u  /* also of a record: its serial is not its timestamp */
-#define ENGINE_SAVED_IMPATIENT   128u /* from WIRE_LEVEL_BACKUPS on */
+#define ENGINE_SAVED_IMPATIENT   128u /* from REPLAY_LEVEL_BACKUPS on */
 
-/* A flag in the byte of a run's state; from WIRE_LEVEL_LINE on. */
+/* A flag in the byte of a run's state; from REPLAY_LEVEL_LINE on. */
 #define ENGINE_SAVED_LINED 128u
 
 /* With this bit in its state, a run has its u64 position after its ordered time. */
 #define ENGINE_SAVED_RECORDED 64u
 
-/* The other flags of a record. From WIRE_LEVEL_BOUNDS on, one that runs has its bits `trimmed`. */
+/* The other flags of a record. From REPLAY_LEVEL_BOUNDS on, one that runs has its bits `trimmed`. */
 #define ENGINE_SAVED_COMPLETE 1u
 #define ENGINE_SAVED_TRIMMED  6u
 _Static_assert(ENGINE_SAVED_TRIMMED == (1u << ENGINE_ANSWER_MEDIUM | 1u << ENGINE_ANSWER_SMALL),

@@ -4,7 +4,7 @@
  * Replicas execute commands on different keys in different orders, but they deliver them in the
  * same order. So changes are shown in the order of delivery, and only up to the first waiting
  * command that could change a watched key, because its changes must come before all later ones. Any
- * other waiting command, such as a LOCK, holds no watch back. [locks.md, L9] */
+ * other waiting command, such as a LOCK, holds no watch back. [lock-waits-old.md, L9] */
 #include "partition/engine/engine_internal.h"
 #include "partition/engine/waits/engine_stuck.h"
 

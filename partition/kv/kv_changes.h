@@ -10,7 +10,7 @@
  * 3. Ring and table begin small and are doubled until they have these sizes, before anything is forgotten. A member whom nobody watches
  *    remembers all the same, because it may be the one to go on with when another has died.
  * 4. A lock's holder overtakes the commands that wait for the lock. The changes of one key still
- *    get that key's indexes in the order of execution, the same at every member [locks.md, L9].
+ *    get that key's indexes in the order of execution, the same at every member [lock-waits-old.md, L9].
  *    None of them has been shown before: a watch stops at a waiting write of its keys.
  * 5. A command has WIRE_WATCH_PLACES indexes. Its further changes are kept like the others, but a
  *    watcher of one of their keys gets a gap for the whole command, unless it wants them WHOLE.

@@ -27,6 +27,7 @@
 #include "partition/kv/writers/kv_frozen.h"
 #include "partition/placement/placement.h"
 #include "partition/placement/placement_prune.h"
+#include "partition/engine/old_logs.h"
 
 /* What an answer's encoding takes at most beside the keys and values of its rows: for all of it,
  * and for each row. */
@@ -91,7 +92,6 @@ struct kv_machine {
     kv_timestamp removed_at;
     kv_timestamp moved_at; /* [R9] likewise, for commands that change where keys are */
     bool removed_unknown;
-    bool always_wide; /* kv_machine_set_wide */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct kv_buffer report; /* of the HANDOVER that is open, for the oracle */
 
@@ -125,10 +125,10 @@ static inline uint64_t kv_wall_us(const struct kv_machine *machine)
     return machine->unix_us == NULL ? 0 : machine->unix_us(machine->unix_context);
 }
 
-/* Whether every node knows the forms of WIRE_LEVEL_WIDE. */
+/* Old logs have a payload in every vote. */
 static inline bool kv_is_wide(const struct kv_machine *machine)
 {
-    return machine->context.level >= WIRE_LEVEL_WIDE || machine->always_wide;
+    return machine->context.level >= REPLAY_LEVEL_WIDE;
 }
 
 /* [S8] Whether a vote on the open command may be a plain OK, which has no payload. */

@@ -511,12 +511,6 @@ void kv_machine_revoke_calls(const struct machine *machine, const struct wire_us
     calls_table_revoke(&((struct kv_machine *)machine->state)->calls.table, before, now);
 }
 
-void kv_machine_set_wide(const struct machine *machine)
-{
-    KV_ASSERT(machine->ops == &kv_machine_ops);
-    ((struct kv_machine *)machine->state)->always_wide = true;
-}
-
 uint32_t kv_machine_left_span(const struct machine *machine)
 {
     const struct kv_machine *kv = machine->state;

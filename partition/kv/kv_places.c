@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_places: which keys are here, which keys of this home are elsewhere, and where. [P1, P2] */
 #include "partition/kv/kv_internal.h"
+#include "partition/engine/old_logs.h"
 
 #include <string.h>
 
@@ -58,7 +59,7 @@ static void keep_listed(struct kv_machine *machine, kv_slice key)
 
 void kv_note_left(struct kv_machine *machine, kv_slice key, kv_group_id to)
 {
-    if (machine->context.level >= WIRE_LEVEL_ELASTIC) { /* it is saved */
+    if (machine->context.level >= REPLAY_LEVEL_ELASTIC) { /* it is saved */
         kv_left_note(&machine->left, key, to, machine->context.timestamp);
     }
 }

@@ -11,7 +11,7 @@
  *
  *   u8 form (5)  u16 group  u32 partitions  u64 rows  u64 digest  u64 stubs  u64 digest  and so on
  *
- * Once rows have left at WIRE_LEVEL_ELASTIC, or a bucket has come, the forms are 6 and 7, and behind `partitions` stand
+ * Once rows have left at REPLAY_LEVEL_ELASTIC, or a bucket has come, the forms are 6 and 7, and behind `partitions` stand
  *
  *   u32 buckets whose home has changed, each: u16 bucket  u8 home;  for each group: u64+u16 when a row left for it last
  *

@@ -13,7 +13,7 @@ set(version 0.12)
 set(released ${PROJECT_BINARY_DIR}/released-${version})
 kv_compute(compat build_${version} bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${version} ${released})
 set_tests_properties(compat.build_${version} PROPERTIES FIXTURES_SETUP released_${version})
-foreach(test backups rolling service upgrade_calls waiting)
+foreach(test backups rolling service too_old upgrade_calls waiting)
   kv_script(compat ${test}_${version} ${test}.sh ARGS ${version} TIMEOUT 600
     ENV KV_RELEASED=${released} KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
   set_tests_properties(compat.${test}_${version} PROPERTIES FIXTURES_REQUIRED released_${version})

@@ -33,6 +33,7 @@ static void make_frames(const char *directory, struct wire_random *source)
             struct wire_message message;
             wire_random_message(source, WIRE_RANDOM_KINDS[k], &message);
             wire_frame_begin(&writer, (kv_cluster_id){0}, message.from, message.to);
+            wire_frame_set_level(&writer, (struct wire_level){.number = WIRE_LEVEL_FIRST});
             enum status status = wire_frame_add(&writer, &message);
             KV_ASSERT(status == STATUS_OK);
         } while (writer.bytes.size > SEED_BYTES_MAX);

@@ -87,7 +87,6 @@ static void start(struct cluster *cluster, struct cluster_member *member)
     }
     order_set_skew(member->order, fastest_us - cluster->settings.skew_us[member->group.value]);
     if (offering != NULL) {
-        order_set_level(member->order, WIRE_LEVEL_OFFERS);
         order_set_offers(member->order, strchr(offering, '0' + member->group.value) != NULL);
     }
     member->sync_at = KV_INSTANT_NEVER;

@@ -85,17 +85,6 @@ CASE(one_group_may_offer_what_another_proposes)
     cluster_free(&cluster);
 }
 
-CASE(no_offer_is_logged_below_its_feature_level)
-{
-    struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
-    order_set_level(cluster_order(cluster, 11), WIRE_LEVEL_OFFERS - 1);
-    order_set_offers(cluster_order(cluster, 11), true);
-    cluster_submit(cluster, 'a', "12");
-    cluster_run(cluster, 10);
-    assert_int_equal(cluster_entries(cluster, 11, WIRE_ENTRY_PROPOSE, 'a'), 1);
-    cluster_free(&cluster);
-}
-
 CASE(a_change_of_level_is_never_offered)
 {
     struct cluster *cluster = cluster_of(2, "12");

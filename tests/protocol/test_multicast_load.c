@@ -66,21 +66,16 @@ CASE(a_group_that_the_client_did_not_reach_costs_one_retry_at_most)
     }
 }
 
-CASE(one_forget_serves_all_messages_of_a_turn_from_level_19)
+CASE(one_forget_serves_all_messages_of_a_turn)
 {
-    for (int level = WIRE_LEVEL_PARKING; level <= WIRE_LEVEL_SCALE; level++) {
-        struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
-        order_set_level(cluster_order(cluster, 11), (uint16_t)level);
-        order_set_level(cluster_order(cluster, 21), (uint16_t)level);
-        for (const char *name = "abc"; *name != '\0'; name++) {
-            cluster_submit(cluster, *name, "12");
-        }
-        cluster_run(cluster, 10);
-        assert_int_equal(cluster_sent(cluster, WIRE_MESSAGE_FORGET),
-                         level == WIRE_LEVEL_SCALE ? 4 : 12);
-        assert_int_equal(order_records(cluster_order(cluster, 12)), 0);
-        cluster_free(&cluster);
+    struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
+    for (const char *name = "abc"; *name != '\0'; name++) {
+        cluster_submit(cluster, *name, "12");
     }
+    cluster_run(cluster, 10);
+    assert_int_equal(cluster_sent(cluster, WIRE_MESSAGE_FORGET), 4);
+    assert_int_equal(order_records(cluster_order(cluster, 12)), 0);
+    cluster_free(&cluster);
 }
 
 CASE(a_proposal_keeps_its_acks_only_between_distant_nodes)

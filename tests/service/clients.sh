@@ -64,6 +64,13 @@ KV_CLIENT_KEY=vault.service/client.key expect 0 ask --cluster elsewhere/vault.kv
 sed 's/$/\r/' vault.kvs | iconv -t UTF-16 >windows.kvs
 expect 0 ask --endpoints windows.kvs get a
 
+say "without the key's file, the clients stay as they are"
+mv vault.service/client.key moved.key
+expect 0 kvctl service deploy vault.yaml --anyway --timeout 200s
+expect 1 test -e vault.service/client.key
+KV_CLIENT_KEY=moved.key expect 0 ask get a
+mv moved.key vault.service/client.key
+
 if [ -x "$KV_BIN/kvgate" ]; then
     say "a gateway warns, is ready, and says what the service lacks"
     kvgate --http 127.0.0.1:8080 >gate.log 2>&1 & # the network is this test's own

@@ -59,7 +59,6 @@ void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
         settings.raft.trace = &member->trace;
     }
     member->order = order_new(&settings, sim_node_now(sim, node));
-    order_set_level(member->order, WIRE_VERSION);
     member->machine = sim_machine_new(sim, group);
     member->engine = engine_new(group, member->machine, (uint32_t)sim->parameters.sessions_max);
     begin_at_top_level(member);

@@ -113,7 +113,6 @@ static struct order_submit trim(struct sim *sim, kv_group_id group,
     const struct wire_trim wish = {.body = request->body,
                                    .destinations = request->destinations,
                                    .group = group,
-                                   .level = WIRE_VERSION,
                                    .saves_least = least == 0 ? WIRE_TRIM_BYTES : least};
     struct order_submit submit = {.id = request->id,
                                   .destinations = request->destinations,
@@ -211,7 +210,7 @@ static void on_ordered(struct sim *sim, struct sim_node *node, struct sim_member
                                    .body = recorded.answer});
         return;
     case ENGINE_RUNNING:
-        engine_caller_waits(member->engine, request->id, request->budget_ms);
+        engine_caller_asks(member->engine, request->id, request->budget_ms);
         add_waiter(member, request->id, client);
         return;
     case ENGINE_ELSEWHERE:

@@ -146,14 +146,14 @@ CASE(an_increment_that_fails_at_the_commit_names_its_key)
     expect_failure(kv_tx_commit(tx), KV_OVERFLOW, "'big'");
 }
 
-CASE(the_only_increment_is_named_at_any_level)
+CASE(the_only_increment_is_named)
 {
     OK(PUT("a", "1"));
     OK(INCR("text", 1));
     expect_failure(kv_tx_commit(tx), KV_NOT_A_NUMBER, "'text'");
 }
 
-CASE(a_sound_increment_is_never_blamed_at_any_level)
+CASE(a_sound_increment_is_never_blamed)
 {
     OK(INCR("a", 1));
     OK(INCR("text", 1));

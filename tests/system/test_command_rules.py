@@ -67,7 +67,6 @@ NAMES_NO_KEY = {"call"}
 # Each step that cannot be undone, with its exit code for "no".
 QUESTIONS = {
     "cluster destroy": 1,
-    "partition add": 130,
     "move --tag {t} --to 1": 130,
     "keep-history h/ --off": 1,
     "keep-history h/ --for 1s": 1,

@@ -252,7 +252,7 @@ static kv_status spoil(kv_tx *tx, void *context)
     return kv_tx_execute(tx, &(kv_op){KV_OP_DELETE, .key = TEXT("calm")}, NULL);
 }
 
-CASE(a_conflict_names_its_cause_at_any_level)
+CASE(a_conflict_names_its_cause)
 {
     kv_op get = {KV_OP_GET, .key = TEXT("own")};
     kv_op scan = {KV_OP_SCAN, .from = TEXT("o"), .to = TEXT("p")};
@@ -267,7 +267,7 @@ CASE(a_conflict_names_its_cause_at_any_level)
     kv_tx_free(&tx);
 }
 
-CASE(a_conflict_is_retried_at_any_level)
+CASE(a_conflict_is_retried)
 {
     static writer *const writers[] = {transfer};
     const int64_t before = alice();

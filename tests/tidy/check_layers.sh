@@ -82,6 +82,13 @@ forbid client/format '\bkv_(client|submit|execute|cursor|reader|snapshot|tx|watc
 forbid 'client/gate/(http|zeromq)' '\b(kv_op|kv_step|kv_step_of|kv_submit\w*|kv_execute|KV_(OP|STEP|GUARD)_\w+)\b' \
     "builds an operation; that belongs in client/request"
 
+# Only the state machines know the feature levels below the base, and only by name.
+forbid 'bench|client|multicast|oracle/kvd|partition/(backup|bft|calls|command|placement|store)' 'REPLAY_LEVEL_|old_logs\.h' \
+    "depends on an old feature level; only the replay of stored entries may"
+forbid 'bench|client' '\bWIRE_LEVEL_FIRST\b' "has a branch for the first feature level"
+forbid 'bench|client|multicast|oracle|partition' '(_level\([^()]*\)|\blevel)\.number *[<>=!]=? *[1-9]|(client|status|node)_level\([^()]*\) *[<>=!]=? *[1-9]|context\.level *[<>=!]=? *[1-9]' \
+    "compares the feature level with a number; name it in multicast/wire/level.h"
+
 # only_in FILE PATTERN: one file has this rule for all of kvctl's commands.
 only_in() {
     local file

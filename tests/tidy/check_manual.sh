@@ -24,12 +24,16 @@ done
 
 # A numbered feature level, or any release. The text of a link may stand before the number.
 mentions="$(for page in ../README.md "${pages[@]}"; do
-    [ "$page" = reference/compatibility.md ] || tr '\n' ' ' <"$page" | sed 's/]([^)]*)//g' |
+    [[ "$page" = @(reference/compatibility|operations/upgrade).md ]] || tr '\n' ' ' <"$page" | sed 's/]([^)]*)//g' |
         grep -oiP '\blevels? +(is +)?(below +)?\d+|\b(versions?|releases?|libkv|kvctl`?|of|before|from|since|until|in) +0\.[1-9]\d?\b(?![.\d]*\d| *(s|ms|%|MiB)\b)' |
         sed "s,^,$page: ," || true
 done)"
-[ "$(grep -c . <<<"$mentions")" -le 10 ] ||
-    complain "more than ten mentions of levels and releases stand outside reference/compatibility.md:"$'\n'"$mentions"
+[ "$(grep -c . <<<"$mentions")" -le 5 ] ||
+    complain "more than five mentions of levels and releases stand outside compatibility.md and upgrade.md:"$'\n'"$mentions"
+
+while read -r page; do
+    complain "$page has a section on older levels; what replay needs belongs in internals/levels.md"
+done < <(grep -rlE --include='*.md' '^#+ Older (levels|versions)' .)
 
 declare -A anchors
 while IFS=':#' read -r page target heading; do

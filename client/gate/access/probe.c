@@ -23,20 +23,3 @@ kv_status gate_probe(const struct gate *gate, uint64_t timeout_us)
     gate_account_give(gate->own, &client);
     return gate->is_bft && status == KV_NOT_FOUND ? KV_OK : status;
 }
-
-/* For nodes that are slower than the others. */
-#define LEVEL_PATIENCE_MS 20
-
-uint32_t gate_level(const struct gate *gate)
-{
-    kv_client *client = NULL;
-    kv_cluster_status *status = NULL;
-    uint32_t level = 0;
-    if (gate_account_take(gate->own, &client) == KV_OK &&
-        kv_cluster_status_patiently(client, /* all */ 0, LEVEL_PATIENCE_MS, &status) == KV_OK) {
-        level = kv_cluster_status_level(status);
-        kv_cluster_status_free(status);
-    }
-    gate_account_give(gate->own, &client);
-    return level;
-}

@@ -6,7 +6,7 @@
 #include "client/kvctl/admin/elastic.h"
 #include "multicast/base/note.h"
 
-/* The numbers of the note "rebalance". Nodes of 0.10 and before do not tell the retries. */
+/* The numbers of the note "rebalance". */
 enum { TRIALS, MOVED, MOVED_AGAIN, COMMANDS, CROSSING, CROSSING_AFTER, PLANNED, RETRIES, NUMBERS };
 
 /* Trials that have ended when a plan can be told: that of nothing, one to look at commands, one to
@@ -20,10 +20,6 @@ static void read_numbers(const struct kvctl_elastic *elastic, uint64_t ret[NUMBE
 {
     for (uint32_t i = 0; i < KV_NODES_MAX; i++) {
         if (kvctl_elastic_note(elastic, i, NOTE_REBALANCE, ret, NUMBERS)) {
-            return;
-        }
-        if (kvctl_elastic_note(elastic, i, NOTE_REBALANCE, ret, RETRIES)) {
-            ret[RETRIES] = 0;
             return;
         }
     }

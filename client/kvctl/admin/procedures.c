@@ -284,7 +284,7 @@ enum kvctl_exit kvctl_procedures_drop(struct kvctl_elastic *elastic)
     if (!kvctl_programs_include(elastic, name)) {
         return change(elastic, edit_drop);
     }
-    /* An older kvctl does not look for this clash when it puts a file in use. */
+    /* A cluster of an earlier release may have stored this clash. */
     if (find_module(procedures, word) < procedures->module_count) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
                           "procedures drop: '%s' is both a Lua program and a file of C procedures; "

@@ -132,7 +132,7 @@ static enum kvctl_exit transfer(const struct kvctl_options *options, kv_client *
     const uint32_t before = leader_of(client, group, end_us);
     uint32_t leader = before;
     if (before != 0 && before == options->to) {
-        /* That suspends balancing. Nodes before version 0.3 do not balance, and do not agree. */
+        /* That suspends balancing. */
         (void)kv_transfer_leader(client, group, options->to, TRANSFER_STAY_MS);
     }
     for (uint64_t ask_us = 0; !has_moved(options, before, leader) && !kvctl_interrupted() &&

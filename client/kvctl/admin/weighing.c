@@ -28,8 +28,7 @@ static bool is_dry(const struct kvctl_elastic *elastic)
     return kvctl_given(elastic->options, KVCTL_OPTION_DRY_RUN);
 }
 
-/* Return whether the invocation has an option that earlier releases lack, and that needs
- * weights. */
+/* Return whether the invocation has an option that needs weights. */
 static bool insists(const struct kvctl_elastic *elastic)
 {
     const struct kvctl_options *options = elastic->options;

@@ -9,7 +9,6 @@
 #include "client/lib/admin/kv_users.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "client/request/request_answers.h"
-#include "multicast/wire/level.h"
 
 struct search {
     kv_bytes prefix;
@@ -35,20 +34,24 @@ static kv_status check_admin(kv_client *client, bool *ret)
     return status == KV_REFUSED ? KV_OK : status;
 }
 
+static void tell_of_wait(const void *options)
+{
+    kvctl_note(options, "delete: the keys are gone; waiting up to 90 s for the partitions to drop "
+                        "stored results, which a client with a waiting call can delay");
+}
+
 enum kvctl_exit kvctl_finish_erasure(const struct kvctl_options *options, kv_client *client,
                                      kv_bytes prefix)
 {
     struct search search = {.prefix = prefix};
     uint64_t count = 0;
-    kv_status status = kv_client_level(client) >= WIRE_LEVEL_FROZEN
-                           ? kv_freeze_list(client, find_freeze, &search)
-                           : KV_OK;
-    status = status == KV_REFUSED ? KV_OK : status; /* A BFT service has no freezes. */
+    kv_status status =
+        kv_client_is_bft(client) ? KV_OK : kv_freeze_list(client, find_freeze, &search);
     if (status == KV_OK && search.is_erased) {
         status = check_admin(client, &search.is_erased);
     }
     if (status == KV_OK && search.is_erased) {
-        status = request_drop_answers(client, &count);
+        status = request_drop_answers(client, tell_of_wait, options, &count);
     }
     if (status == KV_UNSUPPORTED) {
         return kvctl_fail(options, KVCTL_EXIT_AUTH,

@@ -63,8 +63,7 @@ static enum kvctl_exit compact_node(struct kvctl_inspect *inspect, uint32_t node
     }
     if (groups == NULL) {
         return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
-                          "compact: skipping node %u: it does not answer, or its kvd is older "
-                          "than 0.3; see 'kvctl status'",
+                          "compact: skipping node %u: it does not answer; see 'kvctl status'",
                           node);
     }
     json_array_append_new(rows, json_pack("{si sI sI}", "node", node, "before_bytes", before,

@@ -79,15 +79,14 @@ static const json_t *machine_field(const struct patient *patient, const char *na
 static void check_sync(struct doctor *doctor, const struct patient *patient)
 {
     struct latency sync = {0};
-    /* Nodes before version 0.4 have only the counts since their start. */
     const json_t *before = json_object_get(patient->report, "sync_before");
     latency_add_gain(&sync, json_object_get(patient->report, "sync"), before);
     const double median_ms = latency_quantile_ms(&sync, 0.5);
     const double p99_ms = latency_quantile_ms(&sync, 0.99);
     if (median_ms > SYNC_MEDIAN_MS_MAX || p99_ms > SYNC_P99_MS_MAX) {
         find(doctor, PROBLEM_SLOW_SYNC, "put its data directory on a dedicated SSD",
-             "node %u: syncs %s took %.1f ms (median), %.1f ms (p99)", patient->node.node,
-             before != NULL ? "of the last seconds" : "since its start", median_ms, p99_ms);
+             "node %u: syncs of the last seconds took %.1f ms (median), %.1f ms (p99)",
+             patient->node.node, median_ms, p99_ms);
     }
     if (json_is_true(machine_field(patient, "no_sync"))) {
         find(doctor, health_no_sync_kind(doctor->survey->status),
@@ -156,7 +155,7 @@ static void check_cores(struct doctor *doctor, const struct patient *patient)
     }
 }
 
-/* The last row is for nodes before version 0.7, which do not name their limit. */
+/* The last row is for a node that names no limit. */
 static const struct limit {
     const char *name, *text, *advice;
 } limits[] = {
@@ -350,21 +349,18 @@ static void list_resources(struct doctor *doctor)
         const struct patient patient = patient_at(doctor, i);
         const json_t *machine = json_object_get(patient.report, "machine");
         char limit[sizeof "18446744073709551615 MiB"] = "none";
-        if (json_object_get(machine, "cores") == NULL) { /* no answer, or older than version 0.5 */
+        if (json_object_get(machine, "cores") == NULL) { /* no answer */
             continue;
         }
         if (survey_number(machine, "memory_limit_bytes") > 0) {
             (void)snprintf(limit, sizeof limit, "%.0f MiB",
                            survey_number(machine, "memory_limit_bytes") / MIB);
         }
-        char rings[sizeof ", recent changes for watches -1.84467e+130 MiB a partition"] = "";
-        if (survey_number(machine, "watch_ring_bytes") > 0) { /* from version 0.12 on */
-            (void)snprintf(rings, sizeof rings, ", recent changes for watches %g MiB a partition",
-                           survey_number(machine, "watch_ring_bytes") / MIB);
-        }
-        json_t *text = json_sprintf("node %u: cores %.0f, memory limit %s, write buffer %.0f MiB%s",
+        json_t *text = json_sprintf("node %u: cores %.0f, memory limit %s, write buffer %.0f MiB, "
+                                    "recent changes for watches %g MiB a partition",
                                     patient.node.node, survey_number(machine, "cores"), limit,
-                                    survey_number(machine, "write_buffer_bytes") / MIB, rings);
+                                    survey_number(machine, "write_buffer_bytes") / MIB,
+                                    survey_number(machine, "watch_ring_bytes") / MIB);
         json_array_append_new(doctor->findings, json_pack("{ss ss so}", "verdict", "ok", "check",
                                                           "resources", "finding", text));
     }

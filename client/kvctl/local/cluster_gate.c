@@ -346,7 +346,7 @@ void kvctl_gate_print(const struct kvctl_local *local)
         }
         if (password_file(local) != NULL) {
             printf("log in with redis-cli --user " USER " --askpass, or curl -u " USER
-                   "; the password is in %s\n",
+                   "; unless it was changed, the password is in %s\n",
                    password_file(local));
         }
     } else if (pid != 0) {

@@ -281,7 +281,6 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
     snprintf(data, sizeof(data), "%s", kvctl_node_path(local, node, "data"));
     snprintf(number, sizeof(number), "%u", node);
     name_procedures(local);
-    /* An older kvctl also removes a file of this name when it destroys the cluster. */
     (void)setenv("KVD_MONITOR_PORT_FILE", kvctl_node_path(local, node, "addresses"), 1);
     char *words[] = {kvd, "--config", config, "--node", number, "--dir", data, NULL};
     const char *links = kvctl_node_path(local, node, KVCTL_LINKS_NAME);

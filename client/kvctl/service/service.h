@@ -218,7 +218,8 @@ bool service_stock(struct service *service, struct kv_buffer *script,
  * `makes`, create that key if there is none. */
 bool service_take_client_key(struct service *service, bool makes);
 
-/* Return true if the clients that the service file lists are in force. */
+/* Return true if the clients that the service file lists are in force. Without any, and without
+ * the key of the first deploy, the list stays as it is. */
 bool service_has_clients(const struct service *service);
 
 /* service_threshold.c: add replica i's share to a script; write NAME.pem. */

@@ -246,11 +246,9 @@ static bool order_checkpoint(struct service *service, uint64_t *ret_after)
     }
     *ret_after = view->index;
     if (view->policy.serial == 0 || view->suspended) {
-        return service_fail(
-            service, KVCTL_EXIT_CONDITION,
-            "%s has not confirmed its settings; run 'kvctl service deploy', or 'renew' if "
-            "its replicas are of version 0.2",
-            service->name);
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "%s has not confirmed its settings; run 'kvctl service deploy'",
+                            service->name);
     }
     return service_order_policy(service, view->policy);
 }

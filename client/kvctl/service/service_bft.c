@@ -146,10 +146,8 @@ static bool all_have_reported(const struct service *service, const struct servic
     bool all = true;
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_replica *replica = &service->view.replicas[i];
-        all =
-            all &&
-            ((replica->serves && (replica->standing.version == 0 || is_fresh(&service->view, i))) ||
-             service_probe_misses(probe, replica->address));
+        all = all && ((replica->serves && is_fresh(&service->view, i)) ||
+                      service_probe_misses(probe, replica->address));
     }
     return all;
 }
@@ -162,7 +160,7 @@ static void ask_replicas(struct service *service, struct service_probe *probe, u
     for (uint64_t glance_us = GLANCE_US;
          glance_us < REPORTS_US && !all_have_reported(service, probe); glance_us *= 2) {
         const uint64_t until_us = kv_now_us() + glance_us;
-        /* The QUERY goes first, so a REPORT without a STANDING is from release 0.2. */
+        /* The QUERY goes first, so that the STANDING is there when the REPORT ends the wait. */
         service_probe_send(probe, &(struct bft_message){.kind = BFT_QUERY, .nonce = ask.nonce});
         service_probe_send(probe, &ask);
         while (!all_have_reported(service, probe) && service_probe_hear(probe, until_us)) {
@@ -325,8 +323,8 @@ static bool found(struct service *service)
 
 /* A new replica's last statement. */
 struct learner {
-    uint32_t version; /* 0 for release 0.2 */
-    bool is_stuck;    /* the replica has a state, but needs another snapshot */
+    uint32_t version;
+    bool is_stuck; /* the replica has a state, but needs another snapshot */
 };
 
 static bool has_learnt(struct service *service, struct service_probe *probe, bft_public_key key,
@@ -386,15 +384,13 @@ static bool check_version(struct service *service, const struct service_replica 
                           uint32_t version)
 {
     const struct bft_policy *policy = &service->view.policy;
-    if ((version == 0 && policy->serial != 0) ||
-        (version == BFT_VERSION_SETTINGS && policy->issued_us == BFT_BEGINS_VERSION_3)) {
+    if (version <= BFT_VERSION_SETTINGS && policy->serial != 0 &&
+        (version == 0 || policy->issued_us == BFT_BEGINS_VERSION_3)) {
         /* Otherwise that replica would fetch snapshots for ever. */
         (void)service_do(service, next->place, "member %u\nstop\nrm kvd.sh kvcounter.sh", next->id);
-        return service_fail(
-            service, KVCTL_EXIT_CONDITION,
-            "the new replica is of version %s, which cannot read the data of %s any more; "
-            "use a newer kvd",
-            version == 0 ? "0.2" : "0.10 or older", service->name);
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "the new replica is too old to read the data of %s; use a newer kvd",
+                            service->name);
     }
     return true;
 }
@@ -433,7 +429,8 @@ static bool change(struct service *service, uint32_t slot, struct service_replic
 
 bool service_has_clients(const struct service *service)
 {
-    return BFT_SAME(service->clients, service->list.clients);
+    const bool names_none = service->client_count == 0 && !service->serves_anybody;
+    return names_none || BFT_SAME(service->clients, service->list.clients);
 }
 
 static bool is_list_young(const struct service *service)
@@ -455,9 +452,6 @@ static const struct service_replica *find_absent(const struct service *service)
 
 static bool keep_list(struct service *service)
 {
-    if (!service_take_client_key(service, /* makes */ service->list.client_count > 0)) {
-        return false;
-    }
     const bool changes = !service_has_clients(service) && find_absent(service) == NULL;
     if (changes || !is_list_young(service)) {
         struct bft_list list = changes ? next_list(service) : service->list;

@@ -155,27 +155,12 @@ static bool refresh_replica(struct service *service, uint32_t i)
     const bool is_bft = service->kind != SERVICE_CRASH;
     const struct keys_who who =
         who_of(node_of(service, i), is_bft ? &service->list.replicas[i] : NULL);
-    /* BFT replicas of release 0.2 read their certificate only at startup. */
-    const bool restarts = is_bft && replica.standing.version == 0;
     char enter[sizeof "running_member 4294967295"];
     if (replica.place == NULL || !is_due(copy_of(service, node_of(service, i)).text, who.uri)) {
         return true;
     }
-    if (restarts && replica.serves && service_serving(service) < service->view.count) {
-        return service_fail(service, KVCTL_EXIT_CONDITION,
-                            "%s needs a restart for its new certificate, which has to wait until "
-                            "all replicas serve",
-                            replica.name);
-    }
     snprintf(enter, sizeof enter, "running_member %u", replica.id);
-    if (!reissue(service, replica.place, node_of(service, i), &who, enter,
-                 restarts ? "stop\nstart" : "start")) {
-        return false;
-    }
-    if (restarts && replica.serves) {
-        return service_await(service, replica.id, service_deadline(service, SERVICE_START_MS));
-    }
-    return true;
+    return reissue(service, replica.place, node_of(service, i), &who, enter, "start");
 }
 
 /* A service of kind crash that does not answer cannot name its nodes, so each one that was ever

@@ -211,38 +211,21 @@ bool service_await_policy(struct service *service)
     return true;
 }
 
-/* Return true if a replica has reported without stating a version that understands settings. */
-static bool has_old_replica(const struct service_view *view)
-{
-    for (uint32_t i = 0; i < view->count; i++) {
-        if (view->replicas[i].answers &&
-            view->replicas[i].standing.version < BFT_VERSION_SETTINGS) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The first settings need the version of every replica, and one that answers late must not pass for
- * an old one. A single look proves nothing either, because the question for the version can be lost
- * while its connection opens. */
+/* The first settings need the version of every replica, and one may answer late. */
 static bool await_versions(struct service *service)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
     const struct service_view *view = &service->view;
-    bool was_old = false;
     while (service_await_policy(service)) {
         const struct service_replica *unknown = find_below(view, BFT_VERSION_SETTINGS);
-        const bool is_old = has_old_replica(view);
-        if (view->policy.serial > 0 || unknown == NULL || (is_old && was_old)) {
+        if (view->policy.serial > 0 || unknown == NULL) {
             return true;
         }
         if (!service_wait(service, until_us, unknown->name, "does not report its version")) {
-            kvctl_warn(service->options, "the features of version 0.3 are still off, because %s",
+            kvctl_warn(service->options, "TTLs, leases and procedures are still off, because %s",
                        service->error);
             return !kvctl_interrupted();
         }
-        was_old = is_old;
         (void)service->way->look(service);
     }
     return false;
@@ -301,7 +284,7 @@ bool service_configure(struct service *service)
             return service_fail(
                 service, KVCTL_EXIT_CONDITION,
                 "'procedures', 'mode', 'threads' and 'delay' were not applied, because %s is "
-                "down or of version 0.2; run 'kvctl service renew'",
+                "down; start it, and deploy again",
                 outdated->name);
         }
         return true;
@@ -356,8 +339,7 @@ static const char *lack_of(const struct service *service, const struct service_r
         return NULL;
     }
     if (strcmp(replica->standing.monitor, monitor_of(replica)) != 0) {
-        return "does not serve HTTP as 'monitor' says; see its kvd.log, or renew it if it is of "
-               "version 0.2";
+        return "does not serve HTTP as 'monitor' says; see its kvd.log";
     }
     if (replica->standing.hold == BFT_HOLD_LACKING) {
         return "cannot load a procedure file; see its kvd.log";

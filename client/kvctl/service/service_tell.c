@@ -67,8 +67,11 @@ static void tell_promise(const struct service *service, struct kv_buffer *text)
         service_say(text, "Only the clients listed under 'clients:' are served, or without that "
                           "list those with the key that the first 'deploy' makes.");
     } else {
-        service_say(text, "Anyone who can connect may write, including a Byzantine replica; "
-                          "restrict that with 'clients:'.");
+        service_say(
+            text,
+            "The clients stay as they are. If the service was deployed without a list or a key, "
+            "anyone who "
+            "can connect may write, including a Byzantine replica; restrict that with 'clients:'.");
     }
 }
 

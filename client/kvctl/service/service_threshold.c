@@ -213,7 +213,7 @@ bool service_sign_receipt(struct service *service, const char *word, const char 
             good = service_fail(
                 service, KVCTL_EXIT_UNAVAILABLE,
                 "too few replicas have signed with a share of the receipt key; 'kvctl service "
-                "deploy' deals the shares, once all replicas are of version 0.3");
+                "deploy' deals the shares");
         }
     }
     good = good && write_file(service, prefix, "txt", kv_buffer_slice(&signing.text)) &&

@@ -8,8 +8,7 @@
 #include "client/lib/kv.h"
 #include "multicast/wire/directory.h"
 
-/* The copy of some node, asked for now. KV_REFUSED: the cluster's feature level has none.
- * It waits for a node that knows that level. */
+/* The copy of some node, asked for now. It waits for a node that is not empty. */
 kv_status kv_directory_get(kv_client *client, struct wire_directory *ret);
 
 /* Set the copy that the client already has, without waiting. Return false if it has none. */

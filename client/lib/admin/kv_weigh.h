@@ -10,8 +10,8 @@
 /* Weigh partitions 1 to `partitions`, all at once, and block until `until_us` at most. The sums are
  * of no single moment, and a bucket that moves meanwhile may count twice or not at all.
  *
- * A failure sets kv_client_error, and leaves *ret undefined. KV_REFUSED: the user is no admin, or
- * the feature level is too low. KV_UNAVAILABLE: a partition does not answer, or time is up. */
+ * A failure sets kv_client_error, and leaves *ret undefined. KV_REFUSED: the user is no admin.
+ * KV_UNAVAILABLE: a partition does not answer, or time is up. */
 kv_status kv_weigh(kv_client *client, uint32_t partitions, uint64_t until_us,
                    struct wire_weights *ret);
 

@@ -192,6 +192,15 @@ enum status node_auth_decide(struct node *node, struct node_error *error)
     return STATUS_OK;
 }
 
+enum status node_auth_secure(struct node *node, struct node_error *error)
+{
+    if (node->settings.key_path != NULL && !apply(node, true /* new_key */)) {
+        snprintf(error->text, sizeof error->text, "%s", node->auth->trouble.text);
+        return STATUS_UNSAFE;
+    }
+    return STATUS_OK;
+}
+
 enum status node_auth_start(struct node *node, struct node_error *error)
 {
     struct node_auth *auth = node->auth;
@@ -202,8 +211,7 @@ enum status node_auth_start(struct node *node, struct node_error *error)
     auth->may_not_bootstrap = is_unsaid(&node->settings) && auth->wanted == NODE_SECURITY_NONE &&
                               is_new(node) && !net_server_is_local(node->net);
     auth->leave_at = KV_INSTANT_NEVER;
-    if (!apply(node, true /* new_key */)) {
-        snprintf(error->text, sizeof error->text, "%s", auth->trouble.text);
+    if (node_auth_secure(node, error) != STATUS_OK) {
         return STATUS_UNSAFE;
     }
     if (auth->keys != NULL && !keys_has_issuer(auth->keys)) {

@@ -14,6 +14,7 @@ void node_outbox_open(struct node_outbox *outbox, struct net_server *net, kv_clu
     outbox->net = net;
     outbox->cluster = cluster;
     outbox->self = self;
+    outbox->level.number = WIRE_LEVEL_BASE;
 }
 
 void node_outbox_close(struct node_outbox *outbox)

@@ -66,6 +66,7 @@ struct node_settings {
     /* The feature level may rise to this (node_level.h). 0 means that the application has no
      * levels. */
     uint16_t level_max;
+    bool has_old_data; /* The directory is below WIRE_LEVEL_BASE (node_changeover.c). */
     /* After stop_fd, the node serves for up to this long while a group needs it. */
     uint64_t stop_wait_us;
     const char *zone, *machine; /* valid labels that the node reports; NULL: not known */
@@ -119,8 +120,7 @@ struct node_settings {
  * the log, and what a busy disk takes between two ticks. */
 #define NODE_RESERVE_BYTES (UINT64_C(256) * 1024 * 1024)
 
-/* This is the default lease on a backup's snapshot. kvctl before 0.5 renews nothing while it reads
- * the groups before this one. */
+/* This is the default lease on a backup's snapshot. */
 #define NODE_BACKUP_LEASE_US (UINT64_C(300) * 1000 * 1000)
 
 #endif

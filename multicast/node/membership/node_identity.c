@@ -31,6 +31,7 @@ void node_identity_of(const struct node_config *config, kv_node_id self, struct 
                                   .node = self,
                                   .log_version = LOG_FORMAT_VERSION,
                                   .state_version = IDENTITY_STATE_VERSION,
+                                  .level.number = WIRE_LEVEL_BASE,
                                   .partitions = config->partitions};
     memcpy(ret->name, config->name, sizeof ret->name);
     memcpy(ret->groups, config->groups, config->group_count * sizeof ret->groups[0]);

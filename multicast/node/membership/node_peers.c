@@ -110,6 +110,7 @@ void node_peers_open(struct node *node)
     (void)node_peers_sync(node);
     node_level_learn(node, node->membership->level.written);
     node_level_follow_replicas(node);
+    node_level_announce(node); /* IDENTITY keeps older programs out before anything is logged */
     node_bootstrap_open(node);
 }
 

@@ -20,6 +20,9 @@ void node_serve_close_member(struct node_member *member);
 
 /* ---- Events ---- */
 
+/* Refuse a client whose highest version this node does not speak, and say who has to upgrade. */
+void node_refuse_version(struct node *node, const struct net_route *route, uint16_t version);
+
 /* Handle a client's message that node_guard_message has let pass. */
 void node_on_client(struct node *node, const struct net_route *route,
                     const struct wire_message *message);

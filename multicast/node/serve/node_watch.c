@@ -75,19 +75,14 @@ static void show_barriers(uint64_t offset, struct kv_buffer *barriers)
     *barriers = shown;
 }
 
-/* A client from before level 9 cannot read WIRE_CHANGE_EXPIRED. Its request has no `passed`. */
-static void show_changes(const struct node_watch *watch, uint64_t offset, struct kv_buffer *changes)
+static void show_changes(uint64_t offset, struct kv_buffer *changes)
 {
-    const bool hides_expiry = watch->passed.clock.value == UINT64_MAX;
-    if ((!hides_expiry && offset == 0) || changes->size == 0) {
+    if (offset == 0 || changes->size == 0) {
         return;
     }
     struct kv_buffer shown = {0};
     struct wire_change change;
     for (kv_slice rest = kv_buffer_slice(changes); wire_changes_take(&rest, &change);) {
-        if (hides_expiry && change.kind == WIRE_CHANGE_EXPIRED) {
-            change.kind = WIRE_CHANGE_DELETED;
-        }
         change.index += offset;
         wire_changes_append(&shown, &change);
     }
@@ -136,7 +131,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
     }
     node_guard_changes(node, &watch->route, &node->serve->watches.changes);
     show_barriers(offset, &node->serve->watches.barriers);
-    show_changes(watch, offset, &node->serve->watches.changes);
+    show_changes(offset, &node->serve->watches.changes);
     reply.state = found.gap || beyond                     ? WIRE_WATCH_GAP
                   : node->serve->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
                                                           : WIRE_WATCH_NONE;

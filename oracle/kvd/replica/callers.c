@@ -8,6 +8,9 @@
 #include "partition/calls/calls_callers.h"
 #include "partition/engine/waits/engine_withdraw.h"
 
+/* A client that waits resends its request every 2.5 s at most, to one replica after the other. */
+#define CALLER_SILENT_US 10000000
+
 /* The checks are this far apart for each call in the table. A few calls are thus checked before
  * every batch, and thousands take only a few percent of the node's thread. */
 #define CHECK_US_PER_CALL 2
@@ -27,7 +30,7 @@ static enum calls_caller caller_of(const void *context, kv_message_id id)
     const struct node_caller caller = node_port_caller(check->port, id);
     const uint64_t heard_us = MAX(caller.heard_at.us, check->leads_since.us);
     KV_ASSERT(check->port->leads);
-    if (check->port->now.us >= heard_us + ENGINE_CALLER_SILENT_US) {
+    if (check->port->now.us >= heard_us + CALLER_SILENT_US) {
         return CALLS_CALLER_GONE;
     }
     if (caller.heard_at.us < check->leads_since.us) {

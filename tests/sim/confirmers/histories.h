@@ -33,6 +33,5 @@ void a_read_takes_one_round_trip(void **state);
 void a_silent_confirmer_delays_one_read_by_a_few_round_trips(void **state);
 void a_distant_voter_is_no_confirmer(void **state);
 void a_leader_that_takes_its_round_is_left_to_it(void **state);
-void an_older_cluster_is_not_asked(void **state);
 
 #endif

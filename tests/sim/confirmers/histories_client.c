@@ -60,10 +60,9 @@ static bool is_done(void)
 }
 
 /* In surveys the leader takes two round trips. Node 3 takes this time, and node 2 a little more. */
-static void open_surveyed(uint16_t level, uint64_t voter_us)
+static void open_surveyed(uint64_t voter_us)
 {
     bench = bench_new(1, CLIENT_OUTSTANDING_MAX);
-    bench->version = level;
     bench_begin(bench, 1);
     for (uint32_t i = 0; i < SURVEYED_READS; i++) {
         const struct sendings sent = begin_read();
@@ -113,7 +112,7 @@ static bool end_with(bool result)
 
 bool the_confirmer_answers_an_earlier_question(void)
 {
-    open_surveyed(WIRE_VERSION, TRIP_US);
+    open_surveyed(TRIP_US);
     const struct sendings earlier = begin_one_trip_read(3);
     tell(&earlier.questions[0], TERM);
     answer(&earlier.read, TERM);
@@ -126,7 +125,7 @@ bool the_confirmer_answers_an_earlier_question(void)
 
 bool the_confirmer_has_a_later_term(void)
 {
-    open_surveyed(WIRE_VERSION, TRIP_US);
+    open_surveyed(TRIP_US);
     const struct sendings sent = begin_one_trip_read(3);
     tell(&sent.questions[0], TERM + 1);
     answer(&sent.read, TERM);
@@ -139,7 +138,7 @@ bool the_confirmer_has_a_later_term(void)
 
 bool the_confirmer_is_silent(void)
 {
-    open_surveyed(WIRE_VERSION, TRIP_US);
+    open_surveyed(TRIP_US);
     const struct sendings sent = begin_one_trip_read(3);
     answer(&sent.read, TERM);
     return end_with(is_done());
@@ -148,7 +147,7 @@ bool the_confirmer_is_silent(void)
 void a_read_takes_one_round_trip(void **state)
 {
     (void)state;
-    open_surveyed(WIRE_VERSION, TRIP_US);
+    open_surveyed(TRIP_US);
     const struct sendings sent = begin_one_trip_read(3);
     answer(&sent.read, TERM);
     tell(&sent.questions[0], TERM);
@@ -161,7 +160,7 @@ void a_read_takes_one_round_trip(void **state)
 void a_silent_confirmer_delays_one_read_by_a_few_round_trips(void **state)
 {
     (void)state;
-    open_surveyed(WIRE_VERSION, TRIP_US);
+    open_surveyed(TRIP_US);
     for (uint8_t confirmer = 3; confirmer >= 2; confirmer--) {
         const struct sendings sent = begin_one_trip_read(confirmer);
         answer(&sent.read, TERM);
@@ -175,7 +174,7 @@ void a_silent_confirmer_delays_one_read_by_a_few_round_trips(void **state)
 void a_distant_voter_is_no_confirmer(void **state)
 {
     (void)state;
-    open_surveyed(WIRE_VERSION, 10 * TRIP_US);
+    open_surveyed(10 * TRIP_US);
     expect_plain(begin_read());
     bench_destroy(&bench);
 }
@@ -183,7 +182,7 @@ void a_distant_voter_is_no_confirmer(void **state)
 void a_leader_that_takes_its_round_is_left_to_it(void **state)
 {
     (void)state;
-    open_surveyed(WIRE_VERSION, TRIP_US);
+    open_surveyed(TRIP_US);
     const struct sendings sent = begin_one_trip_read(3);
     answer(&sent.read, 0);
     assert_true(is_done());
@@ -192,13 +191,5 @@ void a_leader_that_takes_its_round_is_left_to_it(void **state)
     }
     bench_advance(bench, 1000 * 1000);
     assert_int_equal(begin_read().question_count, 2);
-    bench_destroy(&bench);
-}
-
-void an_older_cluster_is_not_asked(void **state)
-{
-    (void)state;
-    open_surveyed(WIRE_LEVEL_CONFIRMERS - 1, TRIP_US);
-    expect_plain(begin_read());
     bench_destroy(&bench);
 }

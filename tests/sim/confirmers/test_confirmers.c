@@ -46,7 +46,6 @@ int main(void)
         cmocka_unit_test(a_silent_confirmer_delays_one_read_by_a_few_round_trips),
         cmocka_unit_test(a_distant_voter_is_no_confirmer),
         cmocka_unit_test(a_leader_that_takes_its_round_is_left_to_it),
-        cmocka_unit_test(an_older_cluster_is_not_asked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

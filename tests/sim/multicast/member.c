@@ -46,7 +46,6 @@ void world_member_new(struct world *world, struct world_member *member)
     };
     member->trace.level = world->options.trace ? TRACE_DETAIL : TRACE_NONE;
     member->order = order_new(&settings, (kv_instant){world->now});
-    order_set_level(member->order, WIRE_VERSION);
     member->delivered = 0;
     member->cursor = (kv_timestamp){{0}, {0}};
     member->checked = member->durable = 0;

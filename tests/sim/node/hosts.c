@@ -347,9 +347,6 @@ static struct world_text draw_isolation(void)
                         (unsigned)os_spread(2, 250));
 }
 
-/* The top level of the previous release. */
-#define LEVEL_HELD WIRE_LEVEL_AGING
-
 static void start(struct host *host)
 {
     static struct world_text level;
@@ -367,7 +364,7 @@ static void start(struct host *host)
     host->lacked_memory = false;
     host->kvd =
         os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
-    level = world_format("KV_LEVEL_MAX=%u", (unsigned)LEVEL_HELD);
+    level = world_format("KV_LEVEL_MAX=%u", (unsigned)WIRE_LEVEL_BASE);
     host->kvd->environment[0] = host->level_held ? level.of : NULL;
     host->starts++;
     host->kvd->owner = host;

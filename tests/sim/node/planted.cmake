@@ -77,8 +77,8 @@ mutate(multicast/node/storage/node_transfer.c
   "memcmp(&head, wanted, sizeof head) != 0) {"
   "(memcmp(&head, wanted, sizeof head) != 0 && !PLANTED(RESUME_OTHER_SNAPSHOT))) {")
 mutate(client/survey/recovery.c
-  "const bool old = is_old(status, place);"
-  "const bool old = is_old(status, place); if (PLANTED(LAG_IGNORED)) { recovery.groups.bits = 0; }")
+  "add_report(&recovery, note);"
+  "if (!PLANTED(LAG_IGNORED)) { add_report(&recovery, note); }")
 
 mutate(multicast/node/membership/node_bootstrap.c
   ": node->membership->bootstrap.agreed && !node_auth_may_not_bootstrap(node)"
@@ -108,8 +108,8 @@ mutate(multicast/node/membership/node_peers.c
   "for (uint16_t id = 1; alone && !PLANTED(LONE_REPLICA_UNSEEN) &&")
 # The frames of PINGs show a node's progress, too.
 mutate(multicast/node/membership/node_pings.c
-  "if (node_level(node) >= WIRE_LEVEL_ZONES) {"
-  "if (node_level(node) >= WIRE_LEVEL_ZONES && !PLANTED(LONE_REPLICA_UNSEEN)) {")
+  "if (node_epoch(node).value != 0) {"
+  "if (node_epoch(node).value != 0 && !PLANTED(LONE_REPLICA_UNSEEN)) {")
 
 # node_sync.h, SY1 to SY3
 mutate(multicast/node/node_turn.c
@@ -495,7 +495,7 @@ mutate(client/core/client_session.c
   "if (!session->retired && client_has_room(session)) {"
   "if (!PLANTED(SESSION_NOT_REUSED) && !session->retired && client_has_room(session)) {")
 mutate(client/core/client_session.c
-  "client->level.number >= WIRE_LEVEL_KEPT_RECORDS"
+  "!client->is_bft"
   "(@OLD@ && !PLANTED(SESSION_HELD))")
 mutate(partition/kv/calls/kv_tags.c
   "return is_divided ?"

@@ -265,6 +265,6 @@ OS_WRAP(calls_probe_poll, bool, (struct calls_probe * probe, struct calls_probe_
         (probe, ret))
 {
     (void)probe;
-    *ret = (struct calls_probe_result){WIRE_LEVEL_FIRST, {PROCEDURES_COUNT}};
+    *ret = (struct calls_probe_result){CALLS_NEEDS_ROWS, {PROCEDURES_COUNT}};
     return true;
 }

@@ -162,7 +162,6 @@ struct calls_batch *fixture_batch(const char *procedure, const char *argument, u
     struct calls_batch *batch = kv_alloc_zero(1, sizeof *batch);
     batch->tag = kv_slice_of_text("{t}");
     batch->is_lua = true;
-    batch->level = WIRE_VERSION;
     batch->plan = (struct wire_plan){.mode = TURNS_ORDER,
                                      .width = 1,
                                      .count = count,
@@ -263,7 +262,7 @@ __attribute__((format(printf, 2, 3))) static void add_note(struct kv_buffer *not
 const char *fixture_notes(void)
 {
     kv_buffer_clear(&own.text);
-    calls_host_notes(fixture.host, UINT16_MAX, add_note, &own.text);
+    calls_host_notes(fixture.host, add_note, &own.text);
     kv_buffer_append(&own.text, "", 1);
     return (const char *)own.text.data;
 }

@@ -166,7 +166,7 @@ CASE(a_call_without_a_caller_is_withdrawn_before_it_runs_and_passes_on_its_signa
 }
 
 /* Older nodes would run the large batches serially. */
-CASE(calls_run_ahead_only_from_their_feature_level)
+CASE(calls_run_ahead_in_the_mode_auto)
 {
     static struct calls_closer closer;
     static const struct wire_directory directory = {.homes.tags = true};
@@ -178,12 +178,9 @@ CASE(calls_run_ahead_only_from_their_feature_level)
     calls_table_init(&table);
     struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
     calls_table_add(&table, tag, (kv_message_id){.sequence = 1}, (struct calls_call){0}, 0);
-    for (int level = WIRE_LEVEL_AHEAD - 1; level <= WIRE_LEVEL_AHEAD; level++) {
-        raise_level(engine, level);
-        lead.now = closer.sweep_at;
-        assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
-        assert_int_equal(plan.mode == TURNS_ORDER && plan.width > 1, level == WIRE_LEVEL_AHEAD);
-    }
+    lead.now = closer.sweep_at;
+    assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
+    assert_true(plan.mode == TURNS_ORDER && plan.width > 1);
     calls_table_clear(&table);
     engine_destroy(&engine);
 }

@@ -238,7 +238,7 @@ static void bench_fill_welcome(struct wire_message *message, const char *name, u
     }
     message->kind = WIRE_MESSAGE_WELCOME;
     message->as.welcome = (struct wire_welcome){
-        .version = WIRE_LEVEL_FIRST,
+        .version = WIRE_VERSION,
         .cluster_name = kv_slice_of_text(name),
         .map_version = 1,
         .partitions = partitions,
@@ -257,7 +257,6 @@ void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window)
 {
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
     bench_fill_welcome(&message, "bench", partitions, window);
-    message.as.welcome.version = bench->version != 0 ? bench->version : WIRE_LEVEL_FIRST;
     message.as.welcome.longest_us = bench->longest_us;
     bench_message(bench, 0, 1, &message);
 }

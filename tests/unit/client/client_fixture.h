@@ -87,7 +87,6 @@ struct bench {
     struct trace trace;
     kv_instant now;
     uint64_t next_session;
-    uint16_t version;    /* of bench_welcome; 0: the first */
     uint32_t longest_us; /* the same */
     bool has_tags;       /* in the map of bench_welcome_grown */
     bool rebalances;     /* in that map */

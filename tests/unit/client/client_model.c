@@ -84,7 +84,7 @@ static struct model_operation *operation_of_key(struct model *model, const char 
 
 static void note_executed(struct model *model, const struct bench_send *send)
 {
-    model->unlocks += send->op == WIRE_OP_UNLOCK;
+    model->unlocks += send->op == WIRE_OP_UNLOCK && send->number == 0; /* not a withdrawal */
     if (send->op != WIRE_OP_INCR && send->op != WIRE_OP_MPUT && send->op != WIRE_OP_LOCK) {
         return; /* it reads */
     }

@@ -337,7 +337,7 @@ static void a_command_on_several_partitions_ends_at_the_oracle_too(void **state)
     const char *const keys[] = {bench_keep_key(names[0], 1, PARTITIONS, 0),
                                 bench_keep_key(names[1], 2, PARTITIONS, 0), NULL};
     assert_int_equal(
-        bench_submit_command(bench, 1, bench_command(WIRE_OP_MGET, keys, ""), 20 * SECOND, false),
+        bench_submit_command(bench, 1, bench_command(WIRE_OP_MPUT, keys, ""), 20 * SECOND, false),
         STATUS_OK);
     for (uint32_t i = 0; i < CLIENT_NOES_MAX; i++) {
         const struct bench_send first = bench_expect_send(bench);
@@ -355,7 +355,6 @@ static void a_command_on_several_partitions_ends_at_the_oracle_too(void **state)
     assert_int_equal(exec.key_count, 2);
     bench_answer(bench, &exec, WIRE_VERDICT_OK);
     bench_assert_completed(bench, 1, CLIENT_ANSWERED);
-    assert_int_equal(bench_completion(bench, 1)->rows, 2);
     assert_int_equal(client_counters(bench->client).multi_partition, 1); /* one operation */
 }
 

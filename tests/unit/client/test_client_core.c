@@ -339,7 +339,7 @@ static void a_node_that_says_nothing_is_skipped_until_it_is_heard(void **state)
     bench_skip(bench);
     for (uintptr_t tag = 10; tag < 20; tag++) {
         assert_int_equal(bench_submit(bench, tag, WIRE_OP_GET, "k", SECOND), STATUS_OK);
-        const struct bench_send send = bench_expect_send(bench);
+        const struct bench_send send = bench_next_request(bench, 0);
         assert_int_not_equal(send.to.value, 1);
         bench_refuse(bench, &send, WIRE_OUTCOME_NOT_LEADER, 1); /* the others do not know it yet */
     }

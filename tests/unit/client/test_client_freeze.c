@@ -17,7 +17,7 @@
 static struct row {
     kv_status expected;
     const char *text;
-    kv_status map, level, partition; /* the answers to these questions */
+    kv_status map, partition; /* the answers to these questions */
     uint64_t rivals_until_us, born_us, obeys_us;
     bool is_sealed, lacks_memory, is_busy, is_spent_meanwhile;
 } row;
@@ -72,11 +72,6 @@ kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
     return row.map;
 }
 
-kv_status kv_await_level(kv_client *client, uint16_t level, const char *subject, uint64_t until_us)
-{
-    return row.level;
-}
-
 kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
 {
     if (now_us < row.rivals_until_us) {
@@ -126,7 +121,6 @@ CASE(each_outcome_says_whether_the_setting_stands)
         {KV_OK, "", .obeys_us = SOON_US},
         {KV_OK, "", .is_busy = true},
         {KV_REFUSED, "Byzantine", .is_sealed = true},
-        {KV_REFUSED, "", .level = KV_REFUSED},
         {KV_CLOSED, "", .lacks_memory = true},
         {KV_UNAVAILABLE, "", .map = KV_UNAVAILABLE},
         {KV_UNAVAILABLE, "nothing was changed", .rivals_until_us = NEVER_US},

@@ -9,7 +9,6 @@
 
 static void begin(struct bench *bench)
 {
-    bench->version = WIRE_LEVEL_WIDE;
     (void)bench_begin_session(bench, PARTITIONS);
 }
 
@@ -70,7 +69,7 @@ static void first_round(struct bench *bench, struct bench_send ret[PARTITIONS])
 {
     begin(bench);
     submit(bench, mget());
-    expect_round(bench, WIRE_MGET_STAMPED, ret);
+    expect_round(bench, WIRE_MGET_DATED, ret);
     answer(bench, &ret[0], 11, "one");
     bench_expect_nothing(bench);
     answer(bench, &ret[1], 22, "two");
@@ -150,7 +149,7 @@ CASE(a_partition_that_gives_no_stamp_has_the_read_ordered)
     struct bench_send sends[PARTITIONS];
     begin(bench);
     submit(bench, mget());
-    expect_round(bench, WIRE_MGET_STAMPED, sends);
+    expect_round(bench, WIRE_MGET_DATED, sends);
     bench_answer(bench, &sends[0], WIRE_VERDICT_DEFERRED);
     expect_ordered(bench);
 }
@@ -161,7 +160,7 @@ CASE(only_the_silent_partition_is_asked_again)
     struct bench_send sends[PARTITIONS];
     begin(bench);
     submit(bench, mget());
-    expect_round(bench, WIRE_MGET_STAMPED, sends);
+    expect_round(bench, WIRE_MGET_DATED, sends);
     answer(bench, &sends[0], 11, "one");
     assert_int_equal(bench_next_request(bench, SECOND).group.value, 2);
     assert_int_equal(bench_next_request(bench, SECOND).group.value, 2);
@@ -176,15 +175,6 @@ CASE(a_read_that_must_not_wait_for_locks_is_ordered)
     struct wire_command *command = mget();
     command->no_wait = true;
     submit(bench, command);
-    expect_ordered(bench);
-}
-
-CASE(below_level_10_the_read_is_ordered)
-{
-    struct bench *bench = *state;
-    bench->version = WIRE_LEVEL_TRUST;
-    (void)bench_begin_session(bench, PARTITIONS);
-    submit(bench, mget());
     expect_ordered(bench);
 }
 
@@ -213,7 +203,6 @@ CASE(only_what_had_finished_before_an_mget_began_saves_its_second_round)
 {
     struct bench *bench = *state;
     struct bench_send early[2][PARTITIONS], sends[PARTITIONS];
-    bench->version = WIRE_LEVEL_SCALE;
     (void)bench_begin_session(bench, PARTITIONS);
     begin_dated(bench, 1, early[0]);
     begin_dated(bench, 2, early[1]);
@@ -249,7 +238,6 @@ CASE(an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time)
 {
     struct bench *bench = *state;
     struct bench_send sends[PARTITIONS];
-    bench->version = WIRE_LEVEL_STAMPED_ENDS;
     (void)bench_begin_session(bench, PARTITIONS);
     const uint64_t end_ms = bench->now.us / 1000 + 2;
     for (uintptr_t tag = 2; tag > 0; tag--) {

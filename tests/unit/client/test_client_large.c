@@ -21,7 +21,6 @@ static char names[KEYS][NAME_BYTES + 1];
 static int open_bench(void **state)
 {
     struct bench *bench = bench_new(42, CLIENT_OUTSTANDING_MAX);
-    bench->version = WIRE_VERSION;
     (void)bench_begin_session(bench, PARTITIONS);
     bench_skip(bench);
     for (unsigned i = 0; i < KEYS; i++) {

@@ -98,13 +98,7 @@ static void a_write_that_waits_for_long_does_not_stop_others(void **state)
     (void)bench_expect_send(bench);
     write_many(bench, CLIENT_OUTSTANDING_MAX - 1);
     assert_int_equal(bench_submit(bench, 2, WIRE_OP_PUT, "k", FOR_LONG), STATUS_OK);
-    bench_expect_nothing(bench); /* an answer may be on the way */
-    struct bench_send send = bench_next_request(bench, CLIENT_PINNED_US);
-    while (send.op == WIRE_OP_PUT) { /* the resends of the one that waits */
-        send = bench_next_request(bench, CLIENT_PINNED_US);
-    }
-    assert_int_equal(send.op, WIRE_OP_SESSION_OPEN);
-    assert_true(send.at_us <= bench->now.us);
+    assert_int_equal(bench_expect_send(bench).op, WIRE_OP_SESSION_OPEN);
 }
 
 static void unlocks_and_renewals_have_room_when_everything_in_flight_waits(void **state)
@@ -128,6 +122,18 @@ static void unlocks_and_renewals_have_room_when_everything_in_flight_waits(void 
 
 /* ---- Too late ---- */
 
+/* The caller has given up its LOCK. Answer the withdrawal, and pass over the resends. */
+static void answer_withdrawal(struct bench *bench, const struct bench_send *lock)
+{
+    struct bench_send send = bench_expect_send(bench);
+    while (send.op != WIRE_OP_UNLOCK) {
+        send = bench_expect_send(bench);
+    }
+    assert_int_equal(send.number, lock->id.sequence);
+    bench_answer(bench, &send, WIRE_VERDICT_OK);
+    bench_skip(bench);
+}
+
 /* Nothing but greetings is sent for longer than anything is resent. */
 static void expect_quiet(struct bench *bench)
 {
@@ -145,13 +151,13 @@ static void a_lock_that_comes_when_nobody_waits_any_more_is_given_back(void **st
     const struct bench_send lock = bench_expect_send(bench);
     bench_advance(bench, SECOND);
     bench_assert_completed(bench, 1, CLIENT_IN_DOUBT);
-    bench_skip(bench);
+    answer_withdrawal(bench, &lock);
     grant(bench, &lock);
     const struct bench_send unlock = bench_expect_send(bench);
     assert_int_equal(unlock.op, WIRE_OP_UNLOCK);
     assert_int_equal(unlock.group.value, KV_GROUP_ORACLE.value);
     assert_int_equal(unlock.token.clock.value, bench->now.us); /* of the grant */
-    assert_int_equal(unlock.floor, 2);
+    assert_int_equal(unlock.floor, 3);
     bench_answer(bench, &unlock, WIRE_VERDICT_OK);
     grant(bench, &lock); /* a second copy of the answer */
     expect_quiet(bench);
@@ -166,7 +172,7 @@ static void what_was_not_granted_is_not_given_back(void **state)
     const struct bench_send lock = bench_expect_send(bench);
     bench_advance(bench, SECOND);
     bench_assert_completed(bench, 1, CLIENT_IN_DOUBT);
-    bench_skip(bench);
+    answer_withdrawal(bench, &lock);
     bench_answer(bench, &lock, WIRE_VERDICT_LOCKED);
     expect_quiet(bench);
 }
@@ -177,6 +183,8 @@ static void a_lock_is_waited_for_until_it_can_be_given_back(void **state)
     (void)bench_begin_session(bench, 1);
     assert_int_equal(submit_lock(bench, 1, false, SECOND), STATUS_OK);
     const struct bench_send lock = bench_expect_send(bench);
+    bench_advance(bench, SECOND);
+    answer_withdrawal(bench, &lock);
     bench_advance(bench, 60 * (uint64_t)SECOND + CLIENT_ABANDONED_US);
     bench_skip(bench);
     const struct bench_send again = bench_next_request(bench, 2 * CLIENT_TIMEOUT_US_MAX);

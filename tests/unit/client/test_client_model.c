@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SEEDS       60
+#define SEEDS       80
 #define OUTSTANDING 32
 
 /* What an operation does, by its number. */
@@ -63,6 +63,7 @@ static void submit(struct model *model, uint32_t number)
     }
     struct wire_command *command = bench_command(operation->op, keys, value);
     command->number = operation->op == WIRE_OP_INCR ? number : 0;
+    command->no_wait = operation->op == WIRE_OP_MGET && number % 4 != 0; /* so it is ordered */
     command->ttl_ms = operation->op == WIRE_OP_LOCK ? number : 0;
     struct client_submit wanted = {.command = command};
     wanted.policy = (enum client_policy)kv_prng_below(&model->prng, 4);

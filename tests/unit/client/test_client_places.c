@@ -584,7 +584,6 @@ static int open_placed(void **state)
 {
     struct bench *bench = bench_new(42, CLIENT_OUTSTANDING_MAX);
     bench->has_placed = true;
-    bench->version = WIRE_LEVEL_WIDE;
     (void)bench_begin_session(bench, PARTITIONS);
     *state = bench;
     return 0;

@@ -472,7 +472,8 @@ static void a_read_that_has_waited_twice_is_ordered_at_its_partition(void **stat
 static void an_ordered_read_whose_answer_was_dropped_starts_again(void **state)
 {
     struct bench *bench = *state;
-    const struct bench_send first = submit(bench, 1, WIRE_OP_MGET, KEYS_ON(1, 2), 0, 0);
+    const struct bench_send first =
+        submit(bench, 1, WIRE_OP_MGET, KEYS_ON(1, 2), CLIENT_POLICY_BORROW, 0);
     bench_refuse(bench, &first, WIRE_OUTCOME_REFUSED, 0);
     assert_int_equal(bench_expect_send(bench).op, WIRE_OP_SESSION_CLOSE);
     const kv_session_id session = bench_open_session(bench);

@@ -35,7 +35,6 @@ static struct bench_send reject(struct bench *bench, struct bench_send send)
 static struct bench *begin(void)
 {
     struct bench *bench = bench_new(1, CLIENT_OUTSTANDING_MAX);
-    bench->version = WIRE_LEVEL_RANGE_HOMES;
     bench->has_tags = true;
     (void)bench_begin_session(bench, PARTITIONS);
     bench_welcome_grown(bench, PARTITIONS);

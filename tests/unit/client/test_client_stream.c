@@ -488,8 +488,8 @@ CASE(a_copy_that_is_read_again_at_each_gap_ends_up_right)
     assert_true(gaps > 1000);
 }
 
-/* The size of the barriers that arrive in a frame of this level; -1: the frame is refused. */
-static long barriers_received(uint16_t level, const struct wire_barrier *barrier)
+/* The size of the barriers that arrive in a frame; -1: the frame is refused. */
+static long barriers_received(const struct wire_barrier *barrier)
 {
     static struct wire_message message;
     struct wire_frame_writer writer = {.count = 0};
@@ -500,7 +500,6 @@ static long barriers_received(uint16_t level, const struct wire_barrier *barrier
         .kind = WIRE_MESSAGE_WATCH_REPLY,
         .as.watch_reply = {.state = WIRE_WATCH_NONE, .barriers = kv_buffer_slice(&barriers)}};
     wire_frame_begin(&writer, (kv_cluster_id){1}, (kv_node_id){1}, KV_NODE_NONE);
-    wire_frame_set_level(&writer, (struct wire_level){level, {1}});
     assert_int_equal(wire_frame_add(&writer, &message), STATUS_OK);
     assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
     const bool read = wire_frame_next(&reader, &message) == STATUS_OK;
@@ -510,14 +509,13 @@ static long barriers_received(uint16_t level, const struct wire_barrier *barrier
     return read ? (long)message.as.watch_reply.barriers.size : -1;
 }
 
-CASE(barriers_are_sent_from_level_9_on_and_name_partitions_only)
+CASE(barriers_name_partitions_only)
 {
     struct wire_barrier barrier = {1, {{1}, {1}}, kv_group_set_of((kv_group_id){2})};
     (void)state;
-    assert_int_equal(barriers_received(WIRE_LEVEL_CALLS, &barrier), 0);
-    assert_true(barriers_received(WIRE_LEVEL_TRUST, &barrier) > 0);
+    assert_true(barriers_received(&barrier) > 0);
     barrier.partners = kv_group_set_of(KV_GROUP_ORACLE);
-    assert_int_equal(barriers_received(WIRE_LEVEL_TRUST, &barrier), -1);
+    assert_int_equal(barriers_received(&barrier), -1);
 }
 
 CASES_MAIN(NULL, NULL)

@@ -21,7 +21,6 @@ static void check_row(enum wire_op op, const struct wire_op_row *row)
 {
     const bool writes = (row->use & WIRE_USE_WRITE) != 0;
     assert_true(row->keys_min <= row->keys_max);
-    assert_in_range(row->level, WIRE_LEVEL_FIRST, WIRE_VERSION);
     assert_int_equal(row->step != 0, wire_op_is_access(op) && op != WIRE_OP_TXN);
     assert_int_equal(row->full_disk == WIRE_FULL_DISK_STEPS, op == WIRE_OP_TXN);
     assert_true(row->use != 0 || !wire_op_is_on_keys(op) || op == WIRE_OP_TXN);
@@ -41,20 +40,6 @@ CASE(the_columns_of_each_row_agree)
             check_row((enum wire_op)number, row);
         }
     }
-}
-
-CASE(a_command_needs_the_highest_level_of_its_parts)
-{
-    begin_txn(WIRE_STEP_APPEND);
-    assert_int_equal(wire_command_level(&command), WIRE_LEVEL_FIRST);
-    begin_txn(WIRE_STEP_REPLACE);
-    assert_int_equal(wire_command_level(&command), WIRE_LEVEL_ENDS);
-    command.home_count = 1;
-    assert_int_equal(wire_command_level(&command), WIRE_LEVEL_ELASTIC);
-    wire_command_begin(&command, WIRE_OP_USER);
-    assert_int_equal(wire_command_level(&command), WIRE_LEVEL_USERS);
-    wire_command_begin(&command, WIRE_OP_TAGS);
-    assert_int_equal(wire_command_level(&command), WIRE_LEVEL_CALLS);
 }
 
 CASE(a_full_disk_takes_deletes_but_no_writes)

@@ -29,13 +29,12 @@ static void begin_mput(size_t size)
 }
 
 /* At partition 1. Of the slices of `logged`, only the sizes stay valid. */
-static bool trims(kv_group_set destinations, uint16_t level)
+static bool trims(kv_group_set destinations)
 {
     struct kv_buffer body = {0};
     struct kv_buffer trimmed = {0};
     wire_command_encode(&asked, &body);
-    const struct wire_trim trim = {
-        kv_buffer_slice(&body), destinations, {1}, level, WIRE_TRIM_BYTES};
+    const struct wire_trim trim = {kv_buffer_slice(&body), destinations, {1}, WIRE_TRIM_BYTES};
     const bool done = wire_command_trim(&trim, &logged, &trimmed);
     if (done) {
         assert_int_equal(wire_command_decode(kv_buffer_slice(&trimmed), &logged), STATUS_OK);
@@ -45,15 +44,14 @@ static bool trims(kv_group_set destinations, uint16_t level)
     return done;
 }
 
-CASE(a_trimmed_command_is_hollow_in_other_groups_and_needs_the_level)
+CASE(a_trimmed_command_is_hollow_in_other_groups)
 {
     begin_mput(WIRE_TRIM_BYTES);
-    assert_true(trims(both, WIRE_LEVEL_TRIM));
+    assert_true(trims(both));
     assert_int_equal(logged.values[0].size, WIRE_TRIM_BYTES);
     assert_int_equal(logged.values[1].size, 0);
     assert_false(wire_command_is_hollow(&logged, (kv_group_id){1}));
     assert_true(wire_command_is_hollow(&logged, (kv_group_id){2}));
-    assert_int_equal(wire_command_level(&logged), WIRE_LEVEL_TRIM);
     assert_true(wire_command_fits(&logged, both, false, 2));
     assert_false(wire_command_fits(&logged, (kv_group_set){7}, /* execution */ true, 2));
 }
@@ -69,7 +67,7 @@ CASE(a_transaction_keeps_the_operands_of_its_own_keys_and_its_homes)
         asked.steps[i] = (struct wire_step){
             .kind = WIRE_STEP_CAS, .key = 1 - i, .value = value, .expected = value};
     }
-    assert_true(trims(both, WIRE_LEVEL_TRIM));
+    assert_true(trims(both));
     assert_int_equal(logged.steps[0].value.size + logged.steps[0].expected.size, 0);
     assert_int_equal(logged.steps[1].value.size + logged.steps[1].expected.size, 2 * sizeof bytes);
     assert_int_equal(logged.home_count, 2);
@@ -78,16 +76,15 @@ CASE(a_transaction_keeps_the_operands_of_its_own_keys_and_its_homes)
 CASE(other_requests_stay_whole)
 {
     begin_mput(WIRE_TRIM_BYTES - 1);
-    assert_false(trims(both, WIRE_LEVEL_TRIM));
+    assert_false(trims(both));
     begin_mput(WIRE_TRIM_BYTES);
-    assert_false(trims(both, WIRE_LEVEL_TRIM - 1));
-    assert_false(trims((kv_group_set){7}, WIRE_LEVEL_TRIM));
+    assert_false(trims((kv_group_set){7}));
     asked.trimmed_for.value = 2; /* or a hollow command would get empty values */
-    assert_false(trims(both, WIRE_LEVEL_TRIM));
+    assert_false(trims(both));
     begin_mput(WIRE_TRIM_BYTES);
     asked.policy = WIRE_POLICY_BORROW;
     asked.target.value = 1;
-    assert_false(trims(both, WIRE_LEVEL_TRIM));
+    assert_false(trims(both));
 }
 
 CASES_MAIN(NULL, NULL)

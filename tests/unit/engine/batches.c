@@ -42,7 +42,7 @@ int setup(void **state)
     slow_tag = kv_slice_of_text("{t}");
     const kv_group_id home = wire_home_of(slow_tag, TOGETHER_PARTITIONS);
     const unsigned away = home.value % TOGETHER_PARTITIONS + 1;
-    order_level(together, WIRE_LEVEL_BORROWING);
+    order_level(together, COMMAND_LEVEL);
     /* TAGS needs a map that has changed once. */
     move_bucket(together, slow_tag, away, (uint8_t)home.value);
     together->directory = oracle_machine_directory(&together_leader(together, 0)->machine);

@@ -3,6 +3,7 @@
 #ifndef KV_TESTS_ENGINE_COMMANDS_H
 #define KV_TESTS_ENGINE_COMMANDS_H
 
+#include "partition/engine/old_logs.h"
 #include "tests/unit/engine/together.h"
 
 #define COMMAND_TTL_MS  1000
@@ -60,6 +61,9 @@ void move_bucket(struct together *together, kv_slice key, unsigned from, uint8_t
 
 /* Raise the feature level of all groups. */
 void order_level(struct together *together, uint16_t number);
+
+/* The highest level at which the groups keep a client that the oracle has never registered. */
+#define COMMAND_LEVEL (REPLAY_LEVEL_AGING - 1)
 
 /* Let happen what happens within a time, timers included. */
 void run_for(struct together *together, uint64_t us);

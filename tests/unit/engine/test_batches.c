@@ -262,11 +262,8 @@ static int64_t in_seconds(int64_t seconds)
 }
 
 /* [BC3] */
-CASE(a_lent_key_is_absent_after_its_date_once_all_replicas_know_that_rule)
+CASE(a_lent_key_is_absent_after_its_date)
 {
-    assert_true(sees_lent_key(in_seconds(1)));
-    order_level(together, WIRE_LEVEL_LENT_DATES);
-    run_for(together, SLOW_US);
     assert_false(sees_lent_key(in_seconds(1)));
     assert_true(sees_lent_key(in_seconds(60)));
     assert_true(sees_lent_key(/* no date */ 0));

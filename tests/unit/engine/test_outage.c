@@ -9,6 +9,7 @@
 
 #include "multicast/wire/level.h"
 #include "partition/engine/waits/engine_stuck.h"
+#include "partition/engine/old_logs.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US  UINT64_C(100000)
@@ -139,7 +140,7 @@ static kv_timestamp make_session(struct together *together, uint16_t level)
 static void a_session_ends_in_each_partition_as_soon_as_that_answers(void **state)
 {
     struct together *together = *state;
-    const kv_timestamp session = make_session(together, WIRE_LEVEL_WAITS);
+    const kv_timestamp session = make_session(together, REPLAY_LEVEL_WAITS);
     set_down(together, 1U << 2 | 1U << 3);
     run_for(together, 2 * SECOND_US);
     assert_string_equal(value_at(together, KEY_A, 1), "");
@@ -159,7 +160,7 @@ static void a_session_ends_in_each_partition_as_soon_as_that_answers(void **stat
 static void a_renewal_that_is_ordered_before_a_partial_end_wins(void **state)
 {
     struct together *together = *state;
-    const kv_timestamp session = make_session(together, WIRE_LEVEL_WAITS);
+    const kv_timestamp session = make_session(together, REPLAY_LEVEL_WAITS);
     struct kv_buffer body = {0};
     set_down(together, 1U << 2);
     order_about(together, command_id(5, 1), WIRE_OP_KEEPALIVE, session);
@@ -177,7 +178,7 @@ static void a_renewal_that_is_ordered_before_a_partial_end_wins(void **state)
 static void below_its_level_a_session_waits_for_all_partitions(void **state)
 {
     struct together *together = *state;
-    (void)make_session(together, WIRE_LEVEL_WAITS - 1);
+    (void)make_session(together, REPLAY_LEVEL_WAITS - 1);
     set_down(together, 1U << 2);
     run_for(together, 3 * SECOND_US);
     assert_string_equal(value_at(together, KEY_A, 1), "bound");

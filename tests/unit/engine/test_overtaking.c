@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads and watches while commands wait for a lock and later ones overtake them.
- * [docs/internals/protocol/placement.md, R2, R3; docs/internals/protocol/locks.md, L8, L9] */
+ * [docs/internals/protocol/placement.md, R2, R3; docs/internals/protocol/lock-waits-old.md, L8,
+ * L9] */
 #include <stdio.h>
 #include <string.h>
 
 #include "partition/command/footprint.h"
+#include "partition/engine/old_logs.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
@@ -118,7 +120,7 @@ CASE_WITH(a_move_that_waits_does_not_hold_back_the_arrival_of_other_rows, comman
 {
     struct together *together = *state;
     const kv_slice locked = together_key(1, 0);
-    order_level(together, WIRE_LEVEL_TRUST);
+    order_level(together, REPLAY_LEVEL_TRUST);
     order_put(together, next(together), locked, 1, "a...");
     order_put(together, next(together), together_key(1, 1), 1, "b...");
     (void)order_lock(together, next(together), locked, 1);
@@ -227,7 +229,7 @@ CASE_WITH(a_snapshot_waits_for_a_write_under_a_lock_that_lacks_a_vote, command_s
 CASE_WITH(a_scan_waits_for_a_bucket_that_may_have_arrived, command_setup, command_teardown)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_TRUST);
+    order_level(together, REPLAY_LEVEL_TRUST);
     run_for(together, SHORT_US);
     wire_command_begin_passage(&together->command, WIRE_OP_HANDOVER,
                                (struct wire_passage){1, group_of(2), group_of(1)});
@@ -344,9 +346,9 @@ CASE_WITH(a_move_that_the_holder_overtakes_is_sent_again_from_level_9_on, comman
           command_teardown)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_CALLS);
+    order_level(together, REPLAY_LEVEL_TRUST - 1);
     assert_int_equal(move_after_holder(together, together_key(1, 0), true), WIRE_VERDICT_OK);
-    order_level(together, WIRE_LEVEL_TRUST);
+    order_level(together, REPLAY_LEVEL_TRUST);
     assert_int_equal(move_after_holder(together, together_key(1, 1), false), WIRE_VERDICT_OK);
     assert_int_equal(move_after_holder(together, together_key(1, 2), true), WIRE_VERDICT_DEFERRED);
     assert_string_equal(value_at(together, together_key(1, 2), 1), "holder");
@@ -418,7 +420,7 @@ CASE(replicas_agree_and_a_watch_ends_on_the_value_whatever_happens)
         (void)command_setup(&cluster);
         struct together *together = cluster;
         kv_prng_init(&prng, seed);
-        order_level(together, WIRE_LEVEL_TRUST);
+        order_level(together, REPLAY_LEVEL_TRUST);
         order_put(together, next(together), together_key(1, 0), 1, "first");
         for (unsigned i = 0; i < RANDOM_STEPS; i++) {
             if (kv_prng_chance(&prng, 1, 12)) {

@@ -15,7 +15,7 @@ static int setup_program(void **state)
     struct wire_programs table = {0};
     const struct wire_program bank = {kv_slice_of_text("bank"), kv_slice_of_text("source")};
     (void)setup(state);
-    order_level(together, WIRE_LEVEL_PROGRAMS);
+    order_level(together, WIRE_LEVEL_BASE);
     run_for(together, SLOW_US);
     assert_int_equal(wire_programs_change(&table, bank), STATUS_OK);
     kv_machine_set_programs(&leader->machine, &table);

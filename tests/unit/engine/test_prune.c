@@ -79,7 +79,7 @@ static enum wire_verdict run(struct together *together)
 /* No leader sends a PRUNE until it knows the cluster map. */
 static void enable_tags(struct together *together, enum wire_form form)
 {
-    order_level(together, WIRE_LEVEL_PRUNE);
+    order_level(together, COMMAND_LEVEL);
     /* TAGS needs a map that has changed once. */
     move_bucket(together, tag, former % TOGETHER_PARTITIONS + 1, (uint8_t)home);
     command_begin(together, WIRE_OP_TAGS)->form = form;

@@ -51,7 +51,7 @@ static int setup(void **state)
     sequence = TOGETHER_GROUPS; /* move_bucket takes the first ones. */
     home = wire_home_of(TAG, TOGETHER_PARTITIONS).value;
     other = home % TOGETHER_PARTITIONS + 1;
-    order_level(together, WIRE_LEVEL_RANGE_HOMES);
+    order_level(together, COMMAND_LEVEL);
     move_bucket(together, TAG, other, (uint8_t)home); /* TAGS needs a map that has changed once. */
     (void)command_begin(together, WIRE_OP_TAGS);
     assert_int_equal(run(), WIRE_VERDICT_OK);
@@ -304,16 +304,6 @@ CASE(a_range_with_a_home_is_ordered_like_a_key_of_its_tag)
     assert_int_equal(classify_last(&of_range), ORDER_BLOCKS);
     kv_buffer_close(&of_key);
     kv_buffer_close(&of_range);
-}
-
-CASE(only_the_new_forms_need_the_new_level)
-{
-    assert_int_equal(wire_command_level(begin_range(WIRE_OP_TXN, WIRE_RANGE_GUARD, 0)),
-                     WIRE_LEVEL_RANGES);
-    assert_int_equal(wire_command_level(begin_range(WIRE_OP_TXN, WIRE_RANGE_GUARD, home)),
-                     WIRE_LEVEL_RANGE_HOMES);
-    assert_int_equal(wire_command_level(begin_range(WIRE_OP_MGET, WIRE_RANGE_GUARD, 0)),
-                     WIRE_LEVEL_RANGE_HOMES);
 }
 
 /* Encoding asserts the rules of a command, and a read asserts those of its answer. */

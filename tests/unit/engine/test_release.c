@@ -3,6 +3,7 @@
  * group; no message runs twice because of that. [docs/internals/execution.md, X13, X14] */
 #include <string.h>
 
+#include "partition/engine/old_logs.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
@@ -77,7 +78,7 @@ static enum engine_admission admission_of(struct together *together, kv_message_
 CASE(a_closed_client_leaves_no_values_and_its_messages_never_run_again)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_TRUST);
+    order_level(together, WIRE_LEVEL_BASE);
     put_bytes(together, id_of(1, 1), together_key(1, 0), MIB);
     read_and_count(together, id_of(2, 1), together_key(1, 0));
     run_for(together, SHORT_US);
@@ -97,7 +98,7 @@ CASE(a_closed_client_leaves_no_values_and_its_messages_never_run_again)
 CASE(a_closed_client_that_left_many_small_records_is_released_too)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_TRUST);
+    order_level(together, WIRE_LEVEL_BASE);
     for (uint64_t sequence = 1; sequence <= 20; sequence++) {
         put_bytes(together, id_of(1, sequence), together_key(1, 0), 1);
     }
@@ -107,17 +108,17 @@ CASE(a_closed_client_that_left_many_small_records_is_released_too)
     assert_int_equal(admission_of(together, id_of(1, 1)), ENGINE_SESSION_UNKNOWN);
 }
 
-CASE(nothing_is_released_below_level_9)
+CASE(nothing_is_released_below_the_base)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_CALLS);
+    order_level(together, WIRE_LEVEL_BASE - 1);
     put_bytes(together, id_of(1, 1), together_key(1, 0), MIB);
     for (uint64_t client = 2; client < 40; client++) {
         read_and_count(together, id_of(client, 1), together_key(1, 0));
     }
     close_client(together, 2);
     assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_RECORDED);
-    order_level(together, WIRE_LEVEL_TRUST); /* This trims what an older version has left. */
+    order_level(together, WIRE_LEVEL_BASE); /* This trims what an older version has left. */
     run_for(together, SHORT_US);
     assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_REFUSED);
 }
@@ -126,7 +127,7 @@ CASE(nothing_is_released_below_level_9)
 CASE(killed_clients_share_one_budget_and_the_youngest_keep_their_answers)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_TRUST);
+    order_level(together, WIRE_LEVEL_BASE);
     put_bytes(together, id_of(1, 1), together_key(1, 0), MIB);
     put_bytes(together, id_of(1, 2), together_key(1, 1), MIB);
     order_borrow_two(together, id_of(2, 1), together_key(2, 0), 2, together_key(1, 1), 1);
@@ -184,7 +185,7 @@ static void kill_clients(struct together *together, uint64_t first, uint64_t las
 CASE(what_an_older_level_kept_is_trimmed_and_never_runs_again)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_BOUNDS - 1);
+    order_level(together, REPLAY_LEVEL_BOUNDS - 1);
     put_bytes(together, id_of(1, 1), together_key(1, 0), MEDIUM_BYTES);
     put_bytes(together, id_of(1, 2), together_key(1, 1), SMALL_BYTES);
     put_bytes(together, id_of(1, 3), together_key(1, 2), MIB);
@@ -194,7 +195,7 @@ CASE(what_an_older_level_kept_is_trimmed_and_never_runs_again)
     run_for(together, SHORT_US);
     assert_int_equal(admission_of(together, id_of(2, 1)), ENGINE_RECORDED);
 
-    order_level(together, WIRE_LEVEL_BOUNDS);
+    order_level(together, WIRE_LEVEL_BASE);
     run_for(together, SHORT_US);
     assert_true(saved_bytes(together) < (size_t)KV_GROUP_RECORD_BYTES_MAX / 2);
     together_restart(together, together_leader(together, 1));
@@ -213,7 +214,7 @@ CASE(replicas_agree_on_a_trim_that_one_of_them_meets_unfinished)
 {
     struct together *together = *state;
     struct together_member *leader = together_leader(together, 1);
-    order_level(together, WIRE_LEVEL_BOUNDS);
+    order_level(together, WIRE_LEVEL_BASE);
     put_bytes(together, id_of(1, 1), together_key(1, 0), MEDIUM_BYTES);
     put_bytes(together, id_of(1, 2), together_key(1, 1), MEDIUM_BYTES);
     order_borrow_two(together, id_of(2, 1), together_key(2, 0), 2, together_key(1, 1), 1);
@@ -240,7 +241,7 @@ CASE(the_oracle_trims_its_answers_too)
     struct together_member *leader = together_leader(together, 0);
     struct engine_reply reply;
     const uint64_t clients = 10;
-    order_level(together, WIRE_LEVEL_BOUNDS);
+    order_level(together, WIRE_LEVEL_BASE);
     for (uint64_t client = 1; client <= clients; client++) {
         for (uint64_t sequence = 1; sequence <= PIPELINE; sequence++) {
             struct wire_command *command = command_begin(together, WIRE_OP_WHERE);

@@ -8,6 +8,7 @@
 #include "partition/kv/kv_machine.h"
 #include "partition/kv/kv_parts.h"
 #include "partition/placement/placement_splits.h"
+#include "partition/engine/old_logs.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
@@ -95,7 +96,7 @@ static void want(struct together *together, uint8_t home, enum wire_splits split
 /* [SP4] Afterwards the first key has its home at Q, and the last two at P. Returns the lock. */
 static kv_timestamp begin_and_halt(struct together *together)
 {
-    order_level(together, WIRE_LEVEL_SPLITS);
+    order_level(together, REPLAY_LEVEL_SPLITS);
     want(together, Q, WIRE_SPLITS_ON);
     for (const uint64_t began = together->now.us; split_of(together) == NULL;) {
         assert_true(together->now.us - began < 2 * SECOND_US);
@@ -152,7 +153,7 @@ CASE_WITH(the_oracle_names_the_true_home_when_it_runs_a_command, setup, teardown
 CASE_WITH(a_large_bucket_is_named_and_stays_until_splits_are_allowed, setup, teardown)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_SPLITS);
+    order_level(together, REPLAY_LEVEL_SPLITS);
     want(together, Q, WIRE_SPLITS_UNSET);
     run_for(together, 2 * SECOND_US);
     const struct engine *leader = together_leader(together, P)->engine;
@@ -169,10 +170,10 @@ CASE_WITH(a_large_bucket_is_named_and_stays_until_splits_are_allowed, setup, tea
 CASE_WITH(the_setting_needs_its_level_and_outlasts_a_map_without_it, setup, teardown)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_SPLITS - 1);
+    order_level(together, REPLAY_LEVEL_SPLITS - 1);
     want(together, P, WIRE_SPLITS_ON);
     assert_int_equal(map_of(together)->wanted.version, 0);
-    order_level(together, WIRE_LEVEL_SPLITS);
+    order_level(together, REPLAY_LEVEL_SPLITS);
     want(together, P, WIRE_SPLITS_ON);
     want(together, P, WIRE_SPLITS_UNSET);
     assert_int_equal(map_of(together)->wanted.version, 2);
@@ -284,9 +285,9 @@ CASE_WITH(a_key_that_is_placed_at_a_third_partition_expires_during_a_split, setu
 }
 
 /* [elastic.md, W6] Returns how long the bucket takes while this group's leader is strained. */
-static uint64_t migration_us(struct together *together, uint16_t level, unsigned strained)
+static uint64_t migration_us(struct together *together, unsigned strained)
 {
-    order_level(together, level);
+    order_level(together, WIRE_LEVEL_BASE);
     engine_set_strained(together_leader(together, strained)->engine, true);
     const uint64_t began = together->now.us;
     want(together, Q, WIRE_SPLITS_ON);
@@ -299,17 +300,12 @@ static uint64_t migration_us(struct together *together, uint16_t level, unsigned
 
 CASE_WITH(a_migration_yields_to_a_strained_source_and_still_ends, setup, teardown)
 {
-    assert_true(migration_us(*state, WIRE_LEVEL_SPLITS, P) >= KEYS / 2 * SECOND_US);
+    assert_true(migration_us(*state, P) >= KEYS / 2 * SECOND_US);
 }
 
 CASE_WITH(a_migration_yields_to_a_strained_target_and_still_ends, setup, teardown)
 {
-    assert_true(migration_us(*state, WIRE_LEVEL_BOUNDS, Q) >= KEYS / 2 * SECOND_US);
-}
-
-CASE_WITH(a_target_asks_for_no_rest_below_its_level, setup, teardown)
-{
-    assert_true(migration_us(*state, WIRE_LEVEL_BOUNDS - 1, Q) < 2 * SECOND_US);
+    assert_true(migration_us(*state, Q) >= KEYS / 2 * SECOND_US);
 }
 
 CASES_MAIN(NULL, NULL)

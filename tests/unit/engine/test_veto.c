@@ -2,6 +2,7 @@
 /* Tests of how a cluster's engines handle vetoed and passed messages. [isolation.md, I8 to I11,
  * I16] */
 #include "partition/command/footprint.h"
+#include "partition/engine/old_logs.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
@@ -90,7 +91,7 @@ CASE(each_birth_shuts_out_the_clients_before_it)
     struct together *together = *state;
     struct engine_reply reply;
     kv_message_id client = command_id(1, 1);
-    order_level(together, WIRE_LEVEL_OFFERS);
+    order_level(together, REPLAY_LEVEL_OFFERS);
     for (int birth = 0; birth < 2; birth++) {
         client.session.registered = (kv_timestamp){{together->clock += 10}, {0}};
         const kv_message_id id = {{{{together->clock}, {3}}}, 1, KV_ATTEMPT_OWN};

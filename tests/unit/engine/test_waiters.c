@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands that stop waiting for locks, because of a backup's marker, a snapshot, or a caller that
- * has gone (L10 to L12). */
+/* Commands in old logs that stop waiting for locks, because of a backup's marker or a RELEASE (L10
+ * to L12). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +9,9 @@
 
 #include "multicast/wire/level.h"
 #include "oracle/core/oracle_machine.h"
-#include "partition/engine/waits/engine_withdraw.h"
+#include "multicast/base/little_endian.h"
+#include "multicast/wire/release.h"
+#include "partition/engine/old_logs.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US UINT64_C(100000)
@@ -37,7 +39,7 @@ static kv_timestamp make_waiter(struct together *together, uint16_t level)
 static void a_marker_defers_a_write_and_a_lock_keeps_its_place(void **state)
 {
     struct together *together = *state;
-    const kv_timestamp token = make_waiter(together, WIRE_LEVEL_BACKUPS);
+    const kv_timestamp token = make_waiter(together, REPLAY_LEVEL_BACKUPS);
     (void)order_lock(together, command_id(3, 1), KEY_A, 1);
     order_mark(together, command_id(4, 1));
     run_for(together, SHORT_US);
@@ -56,7 +58,7 @@ static void a_marker_defers_a_write_and_a_lock_keeps_its_place(void **state)
 static void a_marker_in_an_older_log_defers_nothing(void **state)
 {
     struct together *together = *state;
-    (void)make_waiter(together, WIRE_LEVEL_BACKUPS - 1);
+    (void)make_waiter(together, REPLAY_LEVEL_BACKUPS - 1);
     order_mark(together, command_id(3, 1));
     together_settle(together);
     assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_OK);
@@ -72,14 +74,29 @@ static uint32_t read_view(struct together *together, int64_t bits)
     return together_read(together, group_of(2));
 }
 
-static void a_snapshot_defers_a_write_that_waits_in_another_partition(void **state)
+/* The kinds of RELEASE that only the leaders of earlier releases have ordered. */
+enum { RELEASE_WAITERS = 3, RELEASE_WITHDRAW = 4 };
+
+static void order_release(struct together *together, unsigned at, uint8_t kind, kv_timestamp named)
+{
+    struct kv_buffer body = {0};
+    kv_le_write_u8(&body, kind);
+    kv_le_write_timestamp(&body, named);
+    together_order_body(
+        together,
+        (kv_message_id){.sequence = WIRE_RELEASE_BIT | together->clock, .attempt = KV_ATTEMPT_OWN},
+        kv_group_set_of(group_of(at)), 0, kv_buffer_slice(&body));
+    kv_buffer_close(&body);
+}
+
+static void a_release_defers_a_write_that_holds_up_a_snapshot(void **state)
 {
     struct together *together = *state;
-    (void)make_waiter(together, WIRE_LEVEL_BACKUPS);
-    (void)read_view(together, WIRE_VIEW_FOR_WATCH); /* which waits, by SN10 */
+    (void)make_waiter(together, REPLAY_LEVEL_BACKUPS);
+    const uint32_t read = read_view(together, 0);
     run_for(together, 2 * SHORT_US);
     assert_int_equal(verdict_of(together, command_id(2, 1)), 0);
-    const uint32_t read = read_view(together, 0);
+    order_release(together, 1, RELEASE_WAITERS, (kv_timestamp){0});
     run_for(together, 2 * SHORT_US);
     assert_int_equal(read_verdict(together, read), WIRE_VERDICT_OK);
     assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_DEFERRED);
@@ -91,7 +108,7 @@ static void a_snapshot_skips_a_write_behind_a_waiting_lock_after_a_marker_too(vo
 {
     struct together *together = *state;
     const kv_slice other = together_key(2, 1);
-    order_level(together, WIRE_LEVEL_BACKUPS);
+    order_level(together, REPLAY_LEVEL_BACKUPS);
     (void)order_lock(together, command_id(1, 1), KEY_B, 2);
     (void)order_lock_two(together, command_id(2, 1), KEY_B, 2, other, 2);
     order_put(together, command_id(3, 1), other, 2, "waits");
@@ -114,33 +131,18 @@ static enum wire_verdict withdraw_lock(struct together *together, uint16_t level
 {
     order_level(together, level);
     (void)order_lock(together, command_id(1, 1), KEY_A, 1);
-    (void)order_lock_two(together, command_id(2, 1), KEY_A, 1, KEY_B, 2);
+    const kv_timestamp waiter = order_lock_two(together, command_id(2, 1), KEY_A, 1, KEY_B, 2);
     order_put(together, command_id(3, 1), KEY_B, 2, "free");
     order_withdrawal(together, command_id(4, 1), 2);
+    order_release(together, 1, RELEASE_WITHDRAW, waiter);
     run_for(together, 3 * SHORT_US);
     return verdict_of(together, command_id(2, 1));
 }
 
 static void a_withdrawn_lock_frees_its_other_keys(void **state)
 {
-    assert_int_equal(withdraw_lock(*state, WIRE_LEVEL_WAITS), WIRE_VERDICT_DEFERRED);
+    assert_int_equal(withdraw_lock(*state, REPLAY_LEVEL_WAITS), WIRE_VERDICT_DEFERRED);
     assert_int_equal(verdict_of(*state, command_id(3, 1)), WIRE_VERDICT_OK);
-}
-
-/* A LOCK takes longer to order than its withdrawal, which needs only the oracle. */
-static void a_withdrawal_counts_although_it_comes_before_its_lock(void **state)
-{
-    struct together *together = *state;
-    order_level(together, WIRE_LEVEL_WAITS);
-    (void)order_lock(together, command_id(1, 1), KEY_A, 1);
-    order_withdrawal(together, command_id(4, 1), 2);
-    (void)order_lock_two(together, command_id(2, 1), KEY_A, 1, KEY_B, 2);
-    order_put(together, command_id(6, 1), KEY_B, 2, "free");
-    order_put(together, command_id(7, 1), KEY_A, 1, "locked");
-    run_for(together, 3 * SHORT_US);
-    assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_DEFERRED);
-    assert_int_equal(verdict_of(together, command_id(6, 1)), WIRE_VERDICT_OK);
-    assert_int_equal(verdict_of(together, command_id(7, 1)), 0);
 }
 
 static void a_lock_that_is_granted_after_its_withdrawal_ends_at_once(void **state)
@@ -155,37 +157,7 @@ static void a_lock_that_is_granted_after_its_withdrawal_ends_at_once(void **stat
 
 static void below_its_level_a_withdrawn_lock_keeps_its_place(void **state)
 {
-    assert_int_equal(withdraw_lock(*state, WIRE_LEVEL_WAITS - 1), 0);
-}
-
-static void a_write_stops_waiting_at_the_first_deadline_of_its_resends(void **state)
-{
-    struct together *together = *state;
-    (void)make_waiter(together, WIRE_LEVEL_WAITS);
-    engine_caller_waits(together_leader(together, 1)->engine, command_id(2, 1), 300);
-    run_for(together, 3 * SHORT_US);
-    assert_int_equal(verdict_of(together, command_id(2, 1)), 0);
-    engine_caller_waits(together_leader(together, 1)->engine, command_id(2, 1), 10000);
-    run_for(together, 3 * SHORT_US);
-    assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_DEFERRED);
-}
-
-static void a_lock_keeps_its_place_for_as_long_as_its_client_resends(void **state)
-{
-    struct together *together = *state;
-    order_level(together, WIRE_LEVEL_WAITS);
-    lock_begin(together, KEY_A, 1)->ttl_ms = 60000;
-    order(together, command_id(1, 1));
-    const kv_timestamp token = last(together);
-    (void)order_lock_two(together, command_id(2, 1), KEY_A, 1, KEY_B, 2);
-    for (int i = 0; i < 4; i++) {
-        run_for(together, ENGINE_CALLER_SILENT_US / 2);
-        engine_caller_waits(together_leader(together, 0)->engine, command_id(2, 1), UINT32_MAX);
-    }
-    assert_int_equal(verdict_of(together, command_id(2, 1)), 0);
-    run_for(together, ENGINE_CALLER_SILENT_US + 3 * SHORT_US);
-    assert_int_equal(verdict_of(together, command_id(2, 1)), WIRE_VERDICT_DEFERRED);
-    order_about(together, command_id(3, 1), WIRE_OP_UNLOCK, token);
+    assert_int_equal(withdraw_lock(*state, REPLAY_LEVEL_WAITS - 1), 0);
 }
 
 /* ---- At random ---- */
@@ -197,7 +169,7 @@ struct draw {
     struct kv_prng prng;
     struct together *together;
     uint64_t sequence;
-    kv_timestamp tokens[COMMANDS];
+    kv_timestamp tokens[COMMANDS], ordered[COMMANDS];
     uint32_t locked, unlocked;
     bool withdraws; /* instead of markers */
 };
@@ -252,6 +224,7 @@ static void step(struct draw *draw)
     const uint64_t choice = kv_prng_below(&draw->prng, 100);
     if (choice < 3) {
         order_any(draw);
+        draw->ordered[draw->sequence - 1] = last(together);
     } else if (choice < 60) {
         (void)together_apply(together, member);
     } else if (choice < 64) {
@@ -263,9 +236,10 @@ static void step(struct draw *draw)
     } else {
         together->now.us += 1000;
         engine_cut_end(member->engine, true);
-        if (draw->withdraws) {
-            engine_caller_left(member->engine,
-                               command_id(draw->sequence - kv_prng_below(&draw->prng, 4), 1));
+        if (draw->withdraws && draw->sequence > 0 && kv_prng_chance(&draw->prng, 1, 4)) {
+            const uint64_t age =
+                kv_prng_below(&draw->prng, draw->sequence < 4 ? draw->sequence : 4);
+            order_release(together, 1, RELEASE_WITHDRAW, draw->ordered[draw->sequence - 1 - age]);
         }
         together_tick(together, member);
     }
@@ -280,7 +254,7 @@ static void replicas_agree_whenever_votes_arrive_and_wherever_they_restart(void 
         struct draw draw = {.together = together_new(), .withdraws = seed > RUNS};
         draw.together->plain = true;
         kv_prng_init(&draw.prng, seed);
-        order_level(draw.together, draw.withdraws ? WIRE_LEVEL_WAITS : WIRE_LEVEL_BACKUPS);
+        order_level(draw.together, draw.withdraws ? REPLAY_LEVEL_WAITS : REPLAY_LEVEL_BACKUPS);
         while (draw.sequence < COMMANDS) {
             step(&draw);
         }
@@ -328,14 +302,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_marker_defers_a_write_and_a_lock_keeps_its_place),
         TEST(a_marker_in_an_older_log_defers_nothing),
-        TEST(a_snapshot_defers_a_write_that_waits_in_another_partition),
+        TEST(a_release_defers_a_write_that_holds_up_a_snapshot),
         TEST(a_snapshot_skips_a_write_behind_a_waiting_lock_after_a_marker_too),
         TEST(a_withdrawn_lock_frees_its_other_keys),
-        TEST(a_withdrawal_counts_although_it_comes_before_its_lock),
         TEST(a_lock_that_is_granted_after_its_withdrawal_ends_at_once),
         TEST(below_its_level_a_withdrawn_lock_keeps_its_place),
-        TEST(a_write_stops_waiting_at_the_first_deadline_of_its_resends),
-        TEST(a_lock_keeps_its_place_for_as_long_as_its_client_resends),
         TEST(the_dispatch_of_a_shared_lock_waits_for_its_first_try),
         cmocka_unit_test(replicas_agree_whenever_votes_arrive_and_wherever_they_restart),
     };

@@ -12,6 +12,7 @@
 #include "multicast/wire/level.h"
 #include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
+#include "partition/engine/old_logs.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US 100000
@@ -51,9 +52,9 @@ static size_t bytes_of_vote(struct together *together, uint64_t sequence)
 static void a_plain_vote_has_no_payload_from_level_10(void **state)
 {
     struct together *together = *state;
-    order_level(together, WIRE_LEVEL_TRUST);
+    order_level(together, REPLAY_LEVEL_TRUST);
     assert_true(bytes_of_vote(together, 1) > 0);
-    order_level(together, WIRE_LEVEL_WIDE);
+    order_level(together, REPLAY_LEVEL_WIDE);
     assert_int_equal(bytes_of_vote(together, 2), 0);
 }
 
@@ -98,7 +99,7 @@ static void all_groups_count_the_rows_of_a_plain_vote_towards_the_limit(void **s
     struct together *together = *state;
     const size_t row_bytes = 16;
     uint64_t sequence = 0;
-    order_level(together, WIRE_LEVEL_WIDE);
+    order_level(together, REPLAY_LEVEL_WIDE);
     put_bytes(together, ++sequence, together_key(1, 0), KV_VALUE_BYTES_MAX);
     put_bytes(together, ++sequence, together_key(1, 1), KV_VALUE_BYTES_MAX);
     for (size_t over = 0; over <= 1; over++) {
@@ -142,7 +143,7 @@ static void the_stamp_of_a_key_changes_with_that_key_alone(void **state)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0), other = together_key(1, 1);
-    order_level(together, WIRE_LEVEL_WIDE);
+    order_level(together, REPLAY_LEVEL_WIDE);
     order_put(together, command_id(1, 0), key, 1, "v");
     const int64_t stamp = stamp_of(together, key);
     order_put(together, command_id(2, 0), other, 1, "v");
@@ -157,7 +158,7 @@ static void the_stamp_of_an_absent_key_changes_if_it_has_come_and_gone(void **st
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
     uint64_t sequence = 0;
-    order_level(together, WIRE_LEVEL_WIDE);
+    order_level(together, REPLAY_LEVEL_WIDE);
     const int64_t never = stamp_of(together, key);
     for (unsigned at = 1; at <= 2; at++) { /* at home, and elsewhere */
         const int64_t stamp = stamp_of(together, key);
@@ -182,7 +183,7 @@ static void the_stamp_of_an_absent_key_changes_if_its_bucket_has_been_away(void 
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
-    order_level(together, WIRE_LEVEL_WIDE);
+    order_level(together, REPLAY_LEVEL_WIDE);
     const int64_t stamp = stamp_of(together, key);
     move_bucket(together, key, 1, 2);
     assert_int_equal(read_verdict(together, read_one(together, key, 2)), WIRE_VERDICT_NOT_FOUND);
@@ -196,7 +197,7 @@ static void an_absent_key_has_no_stamp_if_a_removal_has_overtaken_the_read(void 
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0), other = together_key(1, 1);
-    order_level(together, WIRE_LEVEL_WIDE);
+    order_level(together, REPLAY_LEVEL_WIDE);
     order_put(together, command_id(1, 0), other, 1, "v");
     const kv_timestamp token = order_lock(together, command_id(2, 0), key, 1);
     run_for(together, SHORT_US);
@@ -213,7 +214,7 @@ static void a_key_with_an_expiry_time_has_no_stamp(void **state)
 {
     struct together *together = *state;
     const kv_slice key = together_key(1, 0);
-    order_level(together, WIRE_LEVEL_WIDE);
+    order_level(together, REPLAY_LEVEL_WIDE);
     order_put(together, command_id(1, 0), key, 1, "v");
     for (uint64_t lasts = 0; lasts <= 1; lasts++) {
         const int64_t before = stamp_of(together, key);

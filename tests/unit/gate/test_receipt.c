@@ -117,7 +117,7 @@ CASE(no_refusal_is_given_whose_withdrawal_nobody_sees_through)
     assert_int_equal(run(&rig), KV_IN_DOUBT);
 }
 
-CASE(a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read)
+CASE(a_write_never_goes_without_its_receipt)
 {
     static const kv_status first[] = {KV_OK, KV_REFUSED, KV_TOO_LARGE, KV_INVALID};
     (void)state;
@@ -127,8 +127,8 @@ CASE(a_write_goes_without_its_receipt_only_if_that_cannot_even_be_read)
         unreadable.read = KV_REFUSED;
         assert_int_equal(run(&thaws), KV_REFUSED);
         assert_int_equal(thaws.writes_alone, 0);
-        assert_int_equal(run(&unreadable), KV_OK);
-        assert_int_equal(unreadable.writes_alone, 1);
+        assert_int_equal(run(&unreadable), KV_REFUSED);
+        assert_int_equal(unreadable.writes_alone, 0);
     }
 }
 

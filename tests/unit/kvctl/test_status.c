@@ -289,19 +289,6 @@ static void a_node_that_does_not_sync_is_advice_only_on_loopback(void **state)
     assert_int_equal(run("status").code, 9);
 }
 
-/* Only for nodes before 0.4 is a recovery inferred from the length of the log. */
-static void versions_are_compared_by_their_numbers(void **state)
-{
-    (void)state;
-    for (uint32_t node = 1; node <= 2; node++) {
-        member(node, 1)->checkpoint = member(node, 1)->last = member(3, 1)->last + 1;
-    }
-    fake.note = (struct fake_note){2, "version", "0.3.0"};
-    assert_int_equal(run("status").code, 11);
-    fake.note.text = "0.10.0";
-    assert_int_equal(run("status").code, 0);
-}
-
 static void a_member_that_waits_for_votes_is_not_compared(void **state)
 {
     (void)state;
@@ -314,7 +301,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_node_that_does_not_sync_is_advice_only_on_loopback, set_up),
-        cmocka_unit_test_setup(versions_are_compared_by_their_numbers, set_up),
         cmocka_unit_test_setup(a_healthy_cluster_ends_with_0_and_shows_every_member, set_up),
         cmocka_unit_test_setup(one_silent_follower_of_three_is_the_last_that_may_be, set_up),
         cmocka_unit_test_setup(a_group_without_a_leader_ends_with_9, set_up),

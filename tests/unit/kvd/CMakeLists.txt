@@ -1,7 +1,7 @@
 kv_test(unit kvd_check test_check.c LIBS kvd_offline)
 kv_test(unit kvd_state_image test_state_image.c LIBS kvd_replica)
 kv_test(unit kvd_application test_application.c LIBS kv_support kvd_replica)
-kv_test(unit kvd_state test_state.c LIBS kvd_replica)
+kv_test(unit kvd_state test_state.c LIBS kvd_replica -Wl,--wrap=store_lmdb_write_pad,--wrap=store_lmdb_write_check)
 kv_test(unit kvd_admission test_admission.c LIBS kvd_replica -Wl,--wrap=node_port_resume)
 kv_test(unit kvd_fetcher test_fetcher.c ../kv/script.c LIBS kv_support kvd_replica)
 kv_test(unit kvd_monitor_heavy test_monitor_heavy.c LIBS kv_monitor)

@@ -83,12 +83,12 @@ static void changes_of_a_damaged_store_are_not_told(void **state)
     memory_base_destroy(&base);
 }
 
-/* A node that has just started does not know its level yet, and must not call a command malformed for that. */
-static void a_command_above_the_level_is_to_be_sent_again(void **state)
+static void a_state_below_the_base_has_a_command_sent_again(void **state)
 {
     static struct node_config config;
     static struct wire_command command;
-    struct application_context context = {.config = &config, .self = {1}, .state_bytes = 1 << 20};
+    struct application_context context = {
+        .config = &config, .self = {1}, .level_min = WIRE_LEVEL_BASE, .state_bytes = 1 << 20};
     struct kv_buffer body = {0};
     struct node_answer answer;
     (void)state;
@@ -114,7 +114,8 @@ static void a_restored_oracle_refuses_a_change_of_a_guessed_cluster_map(void **s
     static struct wire_command command;
     static struct wire_directory next;
     static struct wire_answer said;
-    struct application_context context = {.config = &config, .self = {1}, .state_bytes = 1 << 20};
+    struct application_context context = {
+        .config = &config, .self = {1}, .level_min = WIRE_LEVEL_BASE, .state_bytes = 1 << 20};
     (void)state;
     node_config_single(&config, "tcp://127.0.0.1:*", 1);
     const struct node_application application = application_new(KV_GROUP_ORACLE, &context);
@@ -147,7 +148,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(changes_of_a_damaged_store_are_not_told),
-        cmocka_unit_test(a_command_above_the_level_is_to_be_sent_again),
+        cmocka_unit_test(a_state_below_the_base_has_a_command_sent_again),
         cmocka_unit_test(a_restored_oracle_refuses_a_change_of_a_guessed_cluster_map),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

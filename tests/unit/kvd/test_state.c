@@ -21,9 +21,32 @@
 #include "partition/kv/kv_machine.h"
 #include "tests/support/cases.h"
 
-#define SEEDS      80
-#define ROUNDS     4
-#define LEVEL_HELD (WIRE_LEVEL_PADDED - 1)
+#define SEEDS  80
+#define ROUNDS 4
+
+/* A node writes only today's format. These tests also make the files of earlier releases. */
+static enum writer { WRITES_PLAIN, WRITES_PADDED, WRITES_TODAY } writer;
+
+// NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names.
+void __real_store_lmdb_write_pad(struct store_lmdb_write *write);
+void __real_store_lmdb_write_check(struct store_lmdb_write *write);
+void __wrap_store_lmdb_write_pad(struct store_lmdb_write *write);
+void __wrap_store_lmdb_write_check(struct store_lmdb_write *write);
+
+void __wrap_store_lmdb_write_pad(struct store_lmdb_write *write)
+{
+    if (writer != WRITES_PLAIN) {
+        __real_store_lmdb_write_pad(write);
+    }
+}
+
+void __wrap_store_lmdb_write_check(struct store_lmdb_write *write)
+{
+    if (writer == WRITES_TODAY) {
+        __real_store_lmdb_write_check(write);
+    }
+}
+// NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
 
 static long page_bytes; /* that LMDB is told; 0: the system's */
 
@@ -53,7 +76,6 @@ int fsync(int fd)
 
 struct replica {
     char parent[64], directory[80], file[96];
-    uint16_t level;
     struct engine *engine;
     struct state *state;
     struct store *rows;
@@ -75,7 +97,6 @@ static enum status try_open(struct replica *replica)
     const enum status status =
         state_open(replica->state, replica->directory, &mark, &(struct node_error){{0}});
     kv_buffer_close(&mark);
-    state_permit(replica->state, replica->level, UINT64_MAX);
     return status;
 }
 
@@ -85,9 +106,10 @@ static void close_state(struct replica *replica)
     state_close(&replica->state);
 }
 
-static void begin(struct replica *replica, uint16_t level)
+static void begin(struct replica *replica, enum writer first)
 {
-    *replica = (struct replica){.parent = "/tmp/kv-test-state-XXXXXX", .level = level};
+    writer = first;
+    *replica = (struct replica){.parent = "/tmp/kv-test-state-XXXXXX"};
     assert_non_null(mkdtemp(replica->parent));
     (void)snprintf(replica->directory, sizeof replica->directory, "%s/1", replica->parent);
     (void)snprintf(replica->file, sizeof replica->file, "%s/data.mdb", replica->directory);
@@ -243,16 +265,16 @@ static void change(struct replica *replica, struct kv_prng *prng, const struct s
     }
 }
 
-/* The first checkpoint has one level, and the others another. Returns the number of copies. */
-static uint32_t run(uint64_t seed, uint16_t first_level, uint16_t level)
+/* `first` writes the first checkpoint. Returns the number of copies. */
+static uint32_t run(uint64_t seed, enum writer first)
 {
     struct replica replica;
     struct kv_prng prng;
     kv_prng_init(&prng, seed);
     const struct shape shape = draw_shape(&prng, seed % 2 == 1);
-    begin(&replica, first_level);
+    begin(&replica, first);
     assert_int_equal(checkpoint(&replica), STATUS_OK);
-    state_permit(replica.state, level, UINT64_MAX);
+    writer = WRITES_TODAY;
     for (uint32_t round = 0; round < ROUNDS; round++) {
         change(&replica, &prng, &shape, round);
         assert_int_equal(checkpoint(&replica), STATUS_OK);
@@ -260,8 +282,7 @@ static uint32_t run(uint64_t seed, uint16_t first_level, uint16_t level)
     check_rows(&replica);
     reopen(&replica);
     check_rows(&replica);
-    const bool converted = level >= WIRE_LEVEL_PADDED && replica.copies > 0;
-    assert_int_equal(is_padded(&replica), first_level >= WIRE_LEVEL_PADDED || converted);
+    assert_int_equal(is_padded(&replica), first != WRITES_PLAIN || replica.copies > 0);
     end(&replica);
     return replica.copies;
 }
@@ -274,11 +295,10 @@ CASE(any_rows_are_written_and_a_padded_file_needs_no_copy)
         uint32_t refusing = 0;
         page_bytes = sizes[i];
         for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-            assert_int_equal(run(seed, WIRE_LEVEL_PADDED, WIRE_LEVEL_PADDED), 0);
-            if (run(seed, LEVEL_HELD, LEVEL_HELD) > 0) {
-                refusing++;
-                assert_int_equal(run(seed, LEVEL_HELD, WIRE_LEVEL_PADDED), 1);
-            }
+            assert_int_equal(run(seed, WRITES_TODAY), 0);
+            const uint32_t copies = run(seed, WRITES_PLAIN);
+            assert_in_range(copies, 0, 1);
+            refusing += copies;
         }
         print_message("pages of %ld bytes: LMDB refused %u of %d runs\n", page_bytes, refusing,
                       SEEDS);
@@ -289,10 +309,10 @@ CASE(any_rows_are_written_and_a_padded_file_needs_no_copy)
 /* ---- One write that LMDB refuses ---- */
 
 /* A file of format 1, and changes that it cannot take. Returns the file's digest. */
-static uint64_t begin_refusal(struct replica *replica, uint16_t level)
+static uint64_t begin_refusal(struct replica *replica)
 {
     page_bytes = 4096;
-    begin(replica, LEVEL_HELD);
+    begin(replica, WRITES_PLAIN);
     assert_int_equal(checkpoint(replica), STATUS_OK);
     for (uint64_t i = 0; i < 17; i++) {
         put(replica, 10 * i, 230, 1500);
@@ -306,8 +326,7 @@ static uint64_t begin_refusal(struct replica *replica, uint16_t level)
         put(replica, 51 + i, 240, 1500);
     }
     remove_near(replica, HALF + 23);
-    replica->level = level;
-    state_permit(replica->state, level, UINT64_MAX);
+    writer = WRITES_TODAY;
     return digest;
 }
 
@@ -315,11 +334,11 @@ CASE(a_copy_waits_for_room)
 {
     struct replica replica;
     (void)state;
-    (void)begin_refusal(&replica, LEVEL_HELD);
-    state_permit(replica.state, LEVEL_HELD, /* less than its values */ 41 * UINT64_C(1500));
+    (void)begin_refusal(&replica);
+    state_limit_copies(replica.state, /* less than its values */ 41 * UINT64_C(1500));
     assert_int_equal(checkpoint(&replica), STATUS_TOO_LARGE);
     check_rows(&replica);
-    state_permit(replica.state, LEVEL_HELD, 1 << 20);
+    state_limit_copies(replica.state, 1 << 20);
     assert_int_equal(checkpoint(&replica), STATUS_OK);
     assert_int_equal(replica.copies, 1);
     reopen(&replica);
@@ -327,21 +346,20 @@ CASE(a_copy_waits_for_room)
     end(&replica);
 }
 
-CASE(a_compaction_converts_only_from_the_level_on)
+CASE(a_compaction_converts_a_file_of_format_1)
 {
     struct replica replica;
     (void)state;
-    (void)begin_refusal(&replica, LEVEL_HELD);
+    begin(&replica, WRITES_PLAIN);
+    put(&replica, 1, 2, 10);
     assert_int_equal(checkpoint(&replica), STATUS_OK);
-    const uint16_t levels[] = {LEVEL_HELD, WIRE_LEVEL_PADDED, /* not known yet */ 0};
-    for (size_t i = 0; i < sizeof levels / sizeof levels[0]; i++) {
-        replica.level = levels[i];
-        reopen(&replica);
-        assert_int_equal(state_pack(replica.state), STATUS_OK);
-        state_use_packed(replica.state);
-        check_rows(&replica);
-        assert_int_equal(is_padded(&replica), i > 0);
-    }
+    writer = WRITES_TODAY;
+    reopen(&replica);
+    assert_false(is_padded(&replica));
+    assert_int_equal(state_pack(replica.state), STATUS_OK);
+    state_use_packed(replica.state);
+    check_rows(&replica);
+    assert_true(is_padded(&replica));
     end(&replica);
 }
 
@@ -350,7 +368,7 @@ CASE(the_copy_finds_damage)
     struct replica replica;
     struct kv_buffer bytes = {0};
     (void)state;
-    (void)begin_refusal(&replica, WIRE_LEVEL_PADDED);
+    (void)begin_refusal(&replica);
     assert_int_equal(file_load(NULL, replica.file, 1 << 20, &bytes, NULL), STATUS_OK);
     const uint64_t hash =
         kv_map_row_hash(kv_slice_of("\x80\x01", 2), kv_slice_of((uint8_t[1500]){0}, 1500),
@@ -388,11 +406,11 @@ static int write_in_child(struct replica *replica, const char *points)
 }
 
 /* Returns whether the failpoint was reached. */
-static bool interrupt(const char *points, uint16_t level)
+static bool interrupt(const char *points)
 {
     struct replica replica;
     int ended = 0;
-    const uint64_t before = begin_refusal(&replica, level);
+    const uint64_t before = begin_refusal(&replica);
     (void)fflush(NULL);
     const pid_t child = fork();
     if (child == 0) {
@@ -434,7 +452,7 @@ CASE(a_copy_that_fails_or_is_killed_at_any_point_loses_nothing)
             uint32_t passing = 0;
             do {
                 (void)snprintf(points, sizeof points, "%s=%s@%u", names[n], actions[a], ++passing);
-            } while (interrupt(points, (uint16_t)(LEVEL_HELD + (n + a + passing) % 2)));
+            } while (interrupt(points));
             reached += passing - 1;
         }
     }
@@ -447,7 +465,7 @@ CASE(a_committed_layer_is_not_written_again)
     struct replica replica;
     char error[FAILPOINT_ERROR_BYTES];
     (void)state;
-    begin(&replica, LEVEL_HELD);
+    begin(&replica, WRITES_TODAY);
     put(&replica, 1, 2, 10);
     put(&replica, 2, 2, 10);
     assert_int_equal(checkpoint(&replica), STATUS_OK);
@@ -471,14 +489,14 @@ static kv_slice key_of(uint8_t number)
     return kv_slice_of(keys[number], 2);
 }
 
-/* Key 1 is written before the level, and keys 2 and 3 from it on. */
+/* Key 1 is written in format 2, and keys 2 and 3 in format 4. */
 static void begin_with_both_records(struct replica *replica)
 {
     page_bytes = 0;
-    begin(replica, WIRE_LEVEL_CHECKED - 1);
+    begin(replica, WRITES_PADDED);
     put(replica, 1, 2, LARGE_BYTES);
     assert_int_equal(checkpoint(replica), STATUS_OK);
-    state_permit(replica->state, WIRE_LEVEL_CHECKED, UINT64_MAX);
+    writer = WRITES_TODAY;
     put(replica, 2, 2, LARGE_BYTES);
     put(replica, 3, 2, LARGE_BYTES);
     assert_int_equal(checkpoint(replica), STATUS_OK);
@@ -497,7 +515,7 @@ CASE(old_records_stay_readable_and_a_compaction_converts_them)
     struct replica replica;
     (void)state;
     begin_with_both_records(&replica);
-    reopen(&replica); /* the file says that the level has been reached */
+    reopen(&replica);
     check_rows(&replica);
     assert_false(is_unread(&replica, 1));
     assert_true(is_unread(&replica, 2));

@@ -306,7 +306,6 @@ CASE(splits_are_advised_for_large_buckets_until_they_are_allowed)
     (void)state;
     map = *rig.node->map;
     rig.node->map = &map;
-    rig.node->level.number = WIRE_LEVEL_SPLITS;
     state_bytes = 16 * MIB * KV_BUCKETS / PARTITIONS;
     assert_false(advises_splits());
     state_bytes *= 2;

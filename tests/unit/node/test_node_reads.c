@@ -105,7 +105,7 @@ CASE(a_former_leader_tells_of_no_write_while_another_may_lead)
     (void)state;
     struct node_member *member = open_leader(&rig);
     struct node *node = rig.node;
-    node->level.number = WIRE_LEVEL_ZONES;
+    node->level.epoch.value = 1;
     assert_true(tells(node, member));
     depose(node, member);
     node->now.us += 2 * NODE_DEFER_US;

@@ -97,27 +97,11 @@ CASE(two_peers_outvote_the_own_clock_as_soon_as_they_are_heard)
     assert_true(node_wall_time(rig.node).value >= wall_us - NODE_MEDIAN_TOLERANCE_US);
 }
 
-/* [clocks.md, CK7] */
-CASE(first_clocks_are_forgotten_only_at_a_level_without_pings)
-{
-    const uint64_t wall_us = node_clock_physical().value + HOUR_US;
-    for (uint16_t peer = 2; peer <= 3; peer++) {
-        node_pings_on_first_clock(
-            rig.node, &(struct wire_message){.from = {peer}, .as.ping.sent_us = wall_us});
-    }
-    rig.node->level.number = WIRE_LEVEL_ZONES;
-    node_pings_maybe_forget_first_clocks(rig.node);
-    assert_true(node_wall_time(rig.node).value > wall_us - HOUR_US / 2);
-    rig.node->level.number = WIRE_LEVEL_ZONES - 1;
-    node_pings_maybe_forget_first_clocks(rig.node);
-    assert_true(node_wall_time(rig.node).value < wall_us - HOUR_US / 2);
-}
-
 /* [clocks.md, CK1] */
 CASE(a_peer_is_told_the_clock_even_before_the_first_round_of_pings)
 {
     struct node_membership *membership = rig.node->membership;
-    rig.node->level.number = WIRE_LEVEL_ZONES;
+    rig.node->level.epoch.value = 1;
     membership->links.last = 2;
     membership->links.of[2] = (struct node_link){.endpoint = "never dialled"};
     membership->pings.mesh.pings = false;

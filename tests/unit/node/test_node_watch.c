@@ -155,9 +155,9 @@ static void hear(struct rig *rig, uint32_t client)
             rig->answer = rig->message.as.watch_reply;
             rig->changes = (uint32_t)rig->answer.changes.size;
             assert_int_equal(rig->answer.number, rig->numbers[client][slot]);
-            struct wire_change change; /* these questions are from before level 9 */
+            struct wire_change change;
             while (wire_changes_take(&rig->answer.changes, &change)) {
-                assert_int_equal(change.kind, WIRE_CHANGE_DELETED);
+                assert_int_equal(change.kind, WIRE_CHANGE_EXPIRED);
             }
             rig->answered++;
             rig->later += rig->answer.state == WIRE_WATCH_LATER && rig->answer.first != 0 ? 1 : 0;

@@ -11,6 +11,7 @@
 #include "multicast/base/prng.h"
 #include "partition/command/footprint.h"
 #include "oracle/core/oracle_internal.h"
+#include "partition/engine/old_logs.h"
 #include "tests/support/fixture.h"
 #include "tests/support/memory_checkpoint.h"
 
@@ -144,7 +145,7 @@ static void a_map_is_judged_by_the_level_at_its_delivery_behind_a_gate_too(void 
     const struct machine machine = oracle_machine_new(PARTITIONS, SESSIONS_MAX);
     struct engine *leader = engine_new(KV_GROUP_ORACLE, machine, 0);
     struct kv_buffer level = {0};
-    wire_level_encode((struct wire_level){.number = WIRE_LEVEL_SPLITS, .epoch = {1}}, &level);
+    wire_level_encode((struct wire_level){.number = REPLAY_LEVEL_SPLITS, .epoch = {1}}, &level);
     deliver_to_both(fixture, leader, WIRE_OP_MARK, fixture_id(1, 1, 0));
     deliver_map_to_both(fixture, leader, 2);
     deliver_body_to_both(fixture, leader, kv_buffer_slice(&level), wire_level_id((kv_clock){1}),

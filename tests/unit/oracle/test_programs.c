@@ -33,7 +33,6 @@ static enum wire_verdict store(const char *name, const char *source)
     command.keys[command.key_count++] = kv_slice_of_text(name);
     command.values[command.value_count++] = kv_slice_of_text(source);
     wire_command_encode(&command, &body);
-    assert_int_equal(wire_command_level(&command), WIRE_LEVEL_PROGRAMS);
     assert_true(oracle.ops->open(oracle.state, &context, kv_buffer_slice(&body), &footprint));
     assert_int_equal(footprint.count, 0);
     wire_answer_begin(&answer, WIRE_VERDICT_OK);

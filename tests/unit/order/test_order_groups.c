@@ -721,7 +721,6 @@ static void submit_bulky(struct fixture *f, kv_group_set destinations)
         .id = id_of(1), .destinations = destinations, .body = {body, sizeof body}};
     groups[2] = (struct wire_config){3, {{OTHER_NODE, true}, {{13}, true}, {{14}, true}}};
     f->order->settings.company_us = ORDER_COMPANY_US;
-    order_set_level(f->order, WIRE_VERSION);
     lead(f);
     hear(f, say(WIRE_MESSAGE_FIX, 9)); /* it names the leader */
     assert_int_equal(step(f, (struct order_event){.kind = ORDER_EVENT_SUBMIT, .submit = bulky}),

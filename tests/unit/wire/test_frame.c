@@ -25,6 +25,7 @@ static struct wire_message timeout_now(uint64_t term)
 static kv_slice small_frame(struct wire_frame_writer *writer, uint32_t count)
 {
     wire_frame_begin(writer, CLUSTER, (kv_node_id){7}, (kv_node_id){9});
+    wire_frame_set_level(writer, (struct wire_level){.number = WIRE_LEVEL_FIRST});
     for (uint32_t i = 0; i < count; i++) {
         struct wire_message message = timeout_now(i);
         assert_int_equal(wire_frame_add(writer, &message), STATUS_OK);
@@ -239,6 +240,7 @@ static void a_full_frame_is_left_as_it_was_and_the_message_fits_the_next_one(voi
     struct wire_frame_reader reader = {0};
     for (size_t beyond = 0; beyond < 3; beyond++) {
         wire_frame_begin(&writer, CLUSTER, (kv_node_id){0}, (kv_node_id){0});
+        wire_frame_set_level(&writer, (struct wire_level){.number = WIRE_LEVEL_FIRST});
         struct wire_message first =
             filling_request(random.pool, WIRE_FRAME_HEADER_BYTES, KV_BODY_BYTES_MAX);
         assert_int_equal(wire_frame_add(&writer, &first), STATUS_OK);
@@ -262,6 +264,7 @@ static void a_full_frame_is_left_as_it_was_and_the_message_fits_the_next_one(voi
         assert_int_equal(wire_frame_next(&reader, &message), STATUS_END);
 
         wire_frame_begin(&writer, CLUSTER, (kv_node_id){0}, (kv_node_id){0});
+        wire_frame_set_level(&writer, (struct wire_level){.number = WIRE_LEVEL_FIRST});
         assert_int_equal(wire_frame_add(&writer, &second), STATUS_OK);
     }
     wire_frame_reader_close(&reader);
@@ -306,6 +309,7 @@ static void the_largest_append_fits_an_empty_frame(void **state)
     struct wire_frame_reader reader = {0};
     struct wire_message received;
     wire_frame_begin(&writer, CLUSTER, (kv_node_id){0}, (kv_node_id){0});
+    wire_frame_set_level(&writer, (struct wire_level){.number = WIRE_LEVEL_FIRST});
     assert_int_equal(wire_frame_add(&writer, &sent), STATUS_OK);
     assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
     assert_int_equal(wire_frame_next(&reader, &received), STATUS_OK);
@@ -351,11 +355,12 @@ static void the_id_of_a_cluster_is_fixed_for_ever(void **state)
                 wire_cluster_id(kv_slice_of_text("demo2")).value);
 }
 
-static void from_level_3_on_fields_behind_the_known_ones_are_skipped(void **state)
+static void fields_behind_the_known_ones_are_skipped(void **state)
 {
     (void)state;
     static const uint8_t longer[] = {0x95, 7, 5, 42, 0x92, 0xc0, 0xa1, 'x', 0xff};
-    for (uint16_t level = WIRE_VERSION_MIN; level <= WIRE_VERSION; level++) {
+    for (uint16_t level = WIRE_LEVEL_FIRST; level <= WIRE_VERSION;
+         level = level == WIRE_LEVEL_FIRST ? WIRE_VERSION_MIN : level + 1) {
         struct wire_frame_writer writer = {0};
         struct wire_frame_reader reader = {0};
         struct wire_message message;
@@ -364,7 +369,7 @@ static void from_level_3_on_fields_behind_the_known_ones_are_skipped(void **stat
         kv_buffer_append(&writer.bytes, longer, sizeof longer);
         writer.count = 1;
         assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
-        const bool skips = level >= WIRE_LEVEL_EPOCH;
+        const bool skips = level != WIRE_LEVEL_FIRST;
         assert_int_equal(reader.epoch.value, skips ? 77 : 0);
         assert_int_equal(wire_frame_next(&reader, &message), skips ? STATUS_OK : STATUS_CORRUPT);
         assert_true(!skips || (message.as.timeout_now.term.value == 42 &&
@@ -389,7 +394,7 @@ int main(void)
         cmocka_unit_test(the_largest_append_fits_an_empty_frame),
         cmocka_unit_test(a_frame_above_the_limit_is_refused_unread),
         cmocka_unit_test(the_id_of_a_cluster_is_fixed_for_ever),
-        cmocka_unit_test(from_level_3_on_fields_behind_the_known_ones_are_skipped),
+        cmocka_unit_test(fields_behind_the_known_ones_are_skipped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

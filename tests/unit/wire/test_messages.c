@@ -48,6 +48,7 @@ static int tear_down(void **state)
 static kv_slice frame_of(struct wire_frame_writer *writer, const struct wire_message *message)
 {
     wire_frame_begin(writer, (kv_cluster_id){1}, message->from, message->to);
+    wire_frame_set_level(writer, (struct wire_level){.number = WIRE_LEVEL_FIRST});
     assert_int_equal(wire_frame_add(writer, message), STATUS_OK);
     return wire_frame_finish(writer);
 }
@@ -83,6 +84,7 @@ static void kinds_of_one_frame_do_not_disturb_each_other(void **state)
     struct wire_random source; /* one for each message, because a later one replaces lists */
     for (uint64_t seed = 0; seed < 20; seed++) {
         wire_frame_begin(&fixture->writer, (kv_cluster_id){1}, (kv_node_id){1}, (kv_node_id){2});
+        wire_frame_set_level(&fixture->writer, (struct wire_level){.number = WIRE_LEVEL_FIRST});
         for (size_t k = 0; k < 2 * WIRE_RANDOM_KIND_COUNT; k++) {
             struct wire_message message;
             wire_random_init(&source, 100 * seed + k);

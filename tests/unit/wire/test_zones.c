@@ -93,14 +93,13 @@ CASE(a_shared_zone_weighs_more_than_any_shared_machines)
     assert_int_equal(wire_crowding((struct wire_site){"", ""}, (struct wire_site){"", ""}), 0);
 }
 
-CASE(what_an_earlier_program_cannot_read_survives_its_change)
+CASE(what_a_logged_map_of_an_earlier_release_lacks_survives_it)
 {
     begin();
     prefer(1, "b");
     (void)recode();
-    assert_int_equal(wire_wanted_level(&other.wanted), WIRE_LEVEL_ZONES);
-    wire_wanted_limit(&other.wanted, WIRE_LEVEL_ZONES - 1);
-    assert_int_equal(wire_wanted_level(&other.wanted), WIRE_LEVEL_FIRST);
+    memset(&other.wanted.preferences, 0, sizeof other.wanted.preferences);
+    other.wanted.nodes[3].zone[0] = '\0';
     wire_wanted_inherit(&other.wanted, &map.wanted);
     assert_string_equal(other.wanted.nodes[3].zone, "c");
     assert_string_equal(other.wanted.preferences.of[1], "b");
@@ -166,10 +165,6 @@ CASE(the_largest_map_fits_its_limit)
                                      WIRE_FREEZE_ALL));
     }
     assert_in_range(recode(), 1, WIRE_DIRECTORY_BYTES_MAX - 1024 /* for its file's frame */);
-
-    /* Earlier clients have a lower limit. */
-    wire_wanted_limit(wanted, WIRE_LEVEL_FROZEN - 1);
-    assert_in_range(recode(), 1, 120 * 1024 - 1024);
 }
 
 CASE(a_placed_tag_stays_until_its_partition_retires)
@@ -182,7 +177,7 @@ CASE(a_placed_tag_stays_until_its_partition_retires)
     assert_false(other.wanted.kept.present);
 
     /* An earlier program adds a partition, and has to learn that its map was amended. */
-    wire_wanted_limit(&other.wanted, WIRE_LEVEL_PLACED - 1);
+    other.wanted.placed = (struct wire_placed_tags){0};
     other.wanted.group_count++;
     wire_wanted_even(&other.wanted);
     assert_int_equal(other.wanted.homes.of[0], 3);
@@ -208,15 +203,16 @@ CASE(a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it)
     static struct wire_message received;
     sent.kind = WIRE_MESSAGE_WELCOME;
     sent.as.welcome = (struct wire_welcome){.partitions = 1, .longest_us = 140000};
-    for (int level = WIRE_LEVEL_ZONES - 1; level <= WIRE_LEVEL_ZONES; level++) {
+    for (int i = 0; i < 2; i++) {
+        const uint16_t level = i == 0 ? WIRE_LEVEL_FIRST : WIRE_LEVEL_BASE;
         struct wire_frame_writer writer = {0};
         struct wire_frame_reader reader = {0};
         wire_frame_begin(&writer, (kv_cluster_id){1}, (kv_node_id){1}, KV_NODE_NONE);
-        wire_frame_set_level(&writer, (struct wire_level){.number = (uint16_t)level});
+        wire_frame_set_level(&writer, (struct wire_level){.number = level});
         assert_int_equal(wire_frame_add(&writer, &sent), STATUS_OK);
         assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
         assert_int_equal(wire_frame_next(&reader, &received), STATUS_OK);
-        assert_int_equal(received.as.welcome.longest_us, level == WIRE_LEVEL_ZONES ? 140000 : 0);
+        assert_int_equal(received.as.welcome.longest_us, level == WIRE_LEVEL_BASE ? 140000 : 0);
         wire_frame_reader_close(&reader);
         wire_frame_writer_close(&writer);
     }

@@ -147,8 +147,7 @@ void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_cl
     } else if (kv_status_in_doubt(status)) {
         /* The operation was a read, or a write that no client can see. */
         redis_error(reply, "TRYAGAIN not executed: %s",
-                    status == KV_IN_DOUBT ? "no answer before the deadline"
-                                          : "the cluster's answer was not valid");
+                    status == KV_IN_DOUBT ? "no answer before the deadline" : why);
     } else if (status == KV_REFUSED && (client == NULL || kv_client_is_turned_away(client))) {
         redis_error(reply, GATE_NO_AUTH);
     } else if (status == KV_REFUSED) {

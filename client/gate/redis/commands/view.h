@@ -47,7 +47,7 @@ struct redis_view {
     uint32_t *slots; /* once there are many entries, a hash table of their numbers from 1 on */
     uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
     int64_t now_ms;               /* Unix time */
-    bool has_groups;              /* the cluster's feature level allows new consumer groups */
+    bool has_groups;              /* false for a BFT service */
     bool is_blind;   /* the keys could not be read, and only seem absent [gate.md, R28] */
     bool lacks_ttls; /* a command has needed an unknown TTL, so the replies do not count */
     struct kv_prng chance;

@@ -273,8 +273,8 @@ static void run_randomkey(struct redis_call *call)
     walk_close(&walk);
 }
 
-/* Let the nodes count the rest of a walk. They refuse that to a user with prefixes, and cannot do
- * it below feature level 12; the walk goes on then. */
+/* Let the nodes count the rest of a walk. They refuse that to a user with prefixes, and so does
+ * a BFT service; the walk goes on then. */
 static int64_t count_rest(struct walk *walk)
 {
     const kv_op op = {.code = KV_OP_COUNT, .from = walk->cursor.op.from, .to = walk->cursor.op.to};

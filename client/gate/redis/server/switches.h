@@ -21,8 +21,7 @@
  *       other, and only on one host. All must have the same gate_access_hash.
  *     - Most deployments have no Sentinel clients. So such a gateway probes, and closes connections
  *       in an outage, only once it or another one has been asked.
- *     - For a master's name other than `kv`, only the entries with the hash of that name count, and
- *       those of 0.11, which have no hash.
+ *     - For a master's name other than `kv`, only the entries with the hash of that name count.
  *
  * Tests. tests/unit/gate/test_switches.c, tests/gate/test_sentinel.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_SWITCHES_H

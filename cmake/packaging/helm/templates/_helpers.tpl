@@ -26,11 +26,6 @@ bytes, so a longer name leaves its end to the DNS search path.
 {{- end }}
 {{- end }}
 
-{{/* Not empty if the image's tag says 0.4. That version cannot resize, restore or delay a stop. */}}
-{{- define "kv.old" -}}
-{{ regexFind ":0\\.4(\\.[0-9]+)?$" (toString .Values.image) }}
-{{- end }}
-
 {{/* The labels of pods. Takes (list $ PROGRAM). They are also the selectors, which cannot change. */}}
 {{- define "kv.labels" -}}
 {app.kubernetes.io/name: {{ last . }}, app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}}

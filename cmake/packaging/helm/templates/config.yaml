@@ -9,9 +9,6 @@
 {{- if and .Values.restore (not (regexMatch "^[^/]+/.+" .Values.restore)) }}
 {{- fail "restore must name a volume claim and a file on it, such as kv-backups/files/NAME.kvb" }}
 {{- end }}
-{{- if and (include "kv.old" .) (or (gt $replicas 3) .Values.restore .Values.backup.downloader .Values.certManagerIssuer) }}
-{{- fail "version 0.4 cannot resize, restore or read cert-manager's files; use a newer image" }}
-{{- end }}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,31}$" .Release.Name) }}
 {{- fail "the release name is part of host names, so it needs a letter and then at most 31 letters, digits or dashes" }}
 {{- end }}

@@ -61,12 +61,10 @@ spec:
             {{- if eq .Values.security "keys" }}
             - --identity=$(KV_IDENTITY)
             {{- end }}
-            {{- if not (include "kv.old" .) }}
             - --or-join
             - --zone=$(ZONE)
             {{- with int .Values.stopWaitSeconds }}
             - --stop-wait={{ . }}s
-            {{- end }}
             {{- end }}
             {{- if $restores }}
             - {{ print "--restore=/backups/" $backup._1 | quote }}

@@ -16,7 +16,7 @@ template:
 
 {{- include "kv.readValues" . }}
 {{- $replicas := int .Values.replicas }}
-{{- if and (ge $replicas 3) (not (include "kv.old" .)) }}
+{{- if ge $replicas 3 }}
 # Nodes give up their replicas before their pods are deleted.
 apiVersion: batch/v1
 kind: Job

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_release: frees recorded answers that nobody will ask for, or that take too much room.
- * [docs/internals/execution.md, X13, X14] It also frees the keys of lock waiters that hold up a
- * scan in another partition, or whose callers have gone. [docs/internals/protocol/locks.md, L11,
- * L12]
+ * [docs/internals/execution.md, X13, X14] In old logs it also frees the keys of lock waiters.
+ * [docs/internals/protocol/lock-waits-old.md, L11, L12]
  *
- * Records are replicated state, so a leader frees nothing by itself. From feature level 9 on it
+ * Records are replicated state, so a leader frees nothing by itself. It
  * orders a RELEASE: a message of its group to itself, which the engine executes at its delivery.
  * A RELEASE may be lost or come twice. It never makes a message run again: a record keeps its
  * sequence number when it loses its answer, and an ended session refuses everything.
@@ -12,18 +11,15 @@
  *     u8 kind  u64+u16 timestamp, or several for a withdrawal
  *
  * Pure; for the files of the engine. */
-#ifndef PARTITION_ENGINE_ENGINE_RELEASE_H
-#define PARTITION_ENGINE_ENGINE_RELEASE_H
+#ifndef PARTITION_ENGINE_AGING_ENGINE_RELEASE_H
+#define PARTITION_ENGINE_AGING_ENGINE_RELEASE_H
 
 #include "partition/engine/aging/engine_aging.h"
 
 struct engine_releases {
-    struct kv_buffer close, trim, waiters,
-        withdrawn;          /* bodies; the effects of a step borrow them */
-    uint64_t count;         /* ordered by this member */
-    kv_instant quiet_until; /* a trim is under way */
-    kv_instant ask_at;      /* not before then are other partitions asked about waiters again */
-    kv_instant look_at;     /* for callers that have gone (engine_withdraw.h); or NEVER */
+    struct kv_buffer close, trim; /* bodies; the effects of a step borrow them */
+    uint64_t count;               /* ordered by this member */
+    kv_instant quiet_until;       /* a trim is under way */
     struct engine_aging aging;
 };
 
@@ -35,15 +31,6 @@ void engine_release_tell(struct engine *engine, kv_group_set groups, kv_slice bo
 /* At the oracle: a client has closed this session. The leader tells the partitions. */
 void engine_release_announce(struct engine *engine, const struct wire_directory *directory,
                              kv_session_id session);
-
-/* [L11] A scan has waited for too long. The leader asks the partitions whose votes are missing to
- * reject their lock waiters. */
-void engine_release_ask_waiters(struct engine *engine);
-
-/* [L12] Withdraw the commands with these timestamps, in this partition or, at the oracle, in
- * `groups`. A leader may call it once in a step. */
-void engine_release_withdraw(struct engine *engine, kv_group_set groups,
-                             const kv_timestamp *timestamps, uint32_t count);
 
 /* At a partition: one of these has arrived. The leader orders it, if there is something to free. */
 void engine_release_hear(struct engine *engine, kv_slice body);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_release: orders and executes RELEASE commands, which free recorded results and stop waits
- * for locks. engine_release.h explains them [execution.md, X13, X14; locks.md, L11, L12]. */
-#include "partition/engine/engine_release.h"
+ * for locks. engine_release.h explains them [execution.md, X13, X14; lock-waits-old.md, L11,
+ * L12]. */
+#include "partition/engine/aging/engine_release.h"
 
 #include "multicast/base/little_endian.h"
 #include "partition/engine/engine_internal.h"
@@ -27,7 +28,7 @@ enum release_kind {
     RELEASE_TRIM = 2,        /* messages up to the timestamp lose their large answers */
     RELEASE_WAITERS = 3,     /* commands stop waiting for locks; the timestamp is zero */
     RELEASE_WITHDRAW = 4,    /* the named commands stop waiting, even LOCKs */
-    RELEASE_TRIM_MEDIUM = 5, /* these two trim the other sizes, from WIRE_LEVEL_BOUNDS on */
+    RELEASE_TRIM_MEDIUM = 5, /* these two trim the other sizes  */
     RELEASE_TRIM_SMALL = 6
 };
 _Static_assert(RELEASE_TRIM_SMALL < WIRE_RELEASE_SESSIONS, "engine_aging has the higher kinds");
@@ -59,9 +60,10 @@ static uint8_t decode(kv_slice body, kv_timestamp *ret)
     return reader.failed || reader.rest.size > 0 ? 0 : kind;
 }
 
+/* The loader refuses trimmed records in a state of a low level. */
 static bool may_order(const struct engine *engine)
 {
-    return engine->leads && engine->level.number >= WIRE_LEVEL_TRUST;
+    return engine->leads && engine->level.number >= WIRE_LEVEL_BASE;
 }
 
 void engine_release_order(struct engine *engine, kv_slice body)
@@ -101,46 +103,6 @@ void engine_release_announce(struct engine *engine, const struct wire_directory 
     }
 }
 
-void engine_release_ask_waiters(struct engine *engine)
-{
-    struct engine_releases *releases = &engine->releases;
-    const struct engine_run *run;
-    kv_group_set groups = {0};
-    if (!engine->leads || engine->level.number < WIRE_LEVEL_BACKUPS ||
-        !kv_instant_reached(releases->ask_at, engine->now)) {
-        return;
-    }
-    releases->ask_at = kv_instant_add(engine->now, ENGINE_RETRY_US);
-    TAILQ_FOREACH(run, &engine->waiting, link)
-    {
-        if (run->open == ENGINE_OPEN_TURNED) {
-            groups.bits |= engine_run_unheard(engine, run).bits;
-        }
-    }
-    engine_release_tell(engine, groups,
-                        encode(RELEASE_WAITERS, (kv_timestamp){0}, &releases->waiters));
-}
-
-void engine_release_withdraw(struct engine *engine, kv_group_set groups,
-                             const kv_timestamp *timestamps, uint32_t count)
-{
-    struct kv_buffer *body = &engine->releases.withdrawn;
-    (void)encode(RELEASE_WITHDRAW, timestamps[0], body);
-    for (uint32_t i = 1; i < count; i++) {
-        kv_le_write_timestamp(body, timestamps[i]);
-    }
-    if (kv_group_set_has(groups, engine->group)) {
-        engine_release_order(engine, kv_buffer_slice(body));
-    } else {
-        engine_release_tell(engine, groups, kv_buffer_slice(body));
-    }
-}
-
-static bool is_withdrawal(kv_slice body)
-{
-    return body.size > 0 && body.data[0] == RELEASE_WITHDRAW;
-}
-
 /* Return whether ending this session frees enough to justify a log entry. It does if a record is
  * still running or holds rows, or if there are many records. An overloaded client may abandon a
  * session with a full window of records every second. */
@@ -165,18 +127,13 @@ static bool would_free(struct engine *engine, kv_slice body)
 {
     kv_session_id id;
     const uint8_t kind = decode(body, &id.registered);
-    if (kind == RELEASE_WAITERS) {
-        return engine_lock_has_waiters(engine);
-    }
     const struct engine_session *session = engine_session_find(&engine->sessions, id);
     return kind == RELEASE_CLOSE && session != NULL && is_worth_closing(engine, session);
 }
 
 void engine_release_hear(struct engine *engine, kv_slice body)
 {
-    if (is_withdrawal(body)) {
-        engine_withdraw_hear(engine, kv_slice_of(body.data + 1, body.size - 1));
-    } else if (body.size > 0 && body.data[0] == ENGINE_AGING_LIST) {
+    if (body.size > 0 && body.data[0] == ENGINE_AGING_LIST) {
         engine_aging_hear(engine, body);
     } else if (may_order(engine) && would_free(engine, body)) {
         engine_release_order(engine, body);
@@ -197,21 +154,10 @@ static const struct trim *largest_excess(const struct engine *engine)
     return chosen;
 }
 
-/* Below WIRE_LEVEL_BOUNDS only large results can be trimmed, so return NULL if those are within the
- * budget. */
-static const struct trim *choose_trim(const struct engine *engine)
-{
-    if (engine->level.number < WIRE_LEVEL_BOUNDS) {
-        const uint64_t bytes = engine->sessions.bytes_of[ENGINE_ANSWER_LARGE];
-        return bytes > KV_GROUP_RECORD_BYTES_MAX ? &trims[ENGINE_ANSWER_LARGE] : NULL;
-    }
-    return largest_excess(engine);
-}
-
 void engine_release_trim(struct engine *engine)
 {
     const struct engine_session *session = NULL;
-    const struct trim *trim = may_order(engine) ? choose_trim(engine) : NULL;
+    const struct trim *trim = may_order(engine) ? largest_excess(engine) : NULL;
     int64_t kept = 0;
     if (trim == NULL || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
         return;
@@ -266,7 +212,7 @@ void engine_release_deliver(struct engine *engine, kv_slice body)
         engine_release_close_now(engine, (kv_session_id){named});
     } else if (kind == RELEASE_WAITERS) {
         engine_lock_defer_waiters(engine);
-    } else if (is_withdrawal(body)) {
+    } else if (body.size > 0 && body.data[0] == RELEASE_WITHDRAW) {
         engine_withdraw_deliver(engine, kv_slice_of(body.data + 1, body.size - 1));
     }
     for (const struct trim *trim = trims; trim < trims + ENGINE_ANSWER_SIZES; trim++) {
