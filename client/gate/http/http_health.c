@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/gate/access/probe.h"
 #include "client/gate/access/tls.h"
 #include "client/gate/http/http_internal.h"
 
@@ -34,8 +35,13 @@ void http_on_readyz(struct http_request *request)
     }
     const kv_status status = http->probed;
     pthread_mutex_unlock(&http->probing);
+    const char *mismatch = gate_mismatch_text(http->gate);
     if (status == KV_OK) {
         send_text(request, MHD_HTTP_OK, "ok\n");
+    } else if (mismatch != NULL) {
+        char text[GATE_MISMATCH_BYTES + sizeof "not ready: \n"];
+        (void)snprintf(text, sizeof text, "not ready: %s\n", mismatch);
+        send_text(request, MHD_HTTP_SERVICE_UNAVAILABLE, text);
     } else if (status == KV_REFUSED) {
         send_text(request, MHD_HTTP_SERVICE_UNAVAILABLE,
                   "not ready: the cluster refuses the gateway's certificate, or it has none\n");

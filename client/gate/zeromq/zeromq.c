@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 #include <zmq.h>
 
+#include "client/gate/access/probe.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
 #include "client/gate/access/budget.h"
@@ -353,14 +354,17 @@ static void submit(const struct envelope *from, struct kvctl_operation *operatio
     }
 }
 
-static json_t *turned_away_json(const struct kvctl_operation *operation, kv_status status)
+static json_t *turned_away_json(const struct envelope *from,
+                                const struct kvctl_operation *operation, kv_status status)
 {
+    const char *mismatch = gate_mismatch_text(from->server->gate);
     return json_pack("{sO? ss sn ss ss}", "id", operation->id, "status", "failed", "result",
                      "error", kv_status_name(status), "text",
                      status == KV_REFUSED
                          ? "the cluster wants a login, which ZeroMQ clients cannot give; run the "
                            "gateway with --anonymous USER, for a user that exists"
-                         : "the cluster has not answered this gateway yet");
+                     : mismatch != NULL ? mismatch
+                                        : "the cluster has not answered this gateway yet");
 }
 
 /* Only a request that has been parked has a place, which this takes. */
@@ -386,7 +390,7 @@ static void on_request(const struct envelope *from, kv_slice line, struct place 
         zeromq_on_other(from, &operation);
         leave(place, /* peer_has_gone */ false, /* answered */ NULL);
     } else if (admitted != KV_OK) {
-        const struct sent sent = zeromq_answer(from, turned_away_json(&operation, admitted));
+        const struct sent sent = zeromq_answer(from, turned_away_json(from, &operation, admitted));
         leave(place, sent.peer_has_gone, /* answered */ NULL);
     } else if (place != NULL) {
         submit(from, &operation, &share, place);
