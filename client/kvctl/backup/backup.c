@@ -56,6 +56,9 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
     do {
         got = kv_cluster_status_patiently(backup->client, /* all */ 0, STATUS_MS, &status);
     } while (got == KV_UNAVAILABLE && kv_now_us() < until_us && !kvctl_interrupted());
+    if (got == KV_REFUSED) {
+        return kvctl_fail_status(backup->options, backup->client, got, "backup");
+    }
     if (got != KV_OK) {
         (void)backup_explain(backup, got, "the cluster does not answer");
         return fail(backup, KVCTL_EXIT_UNAVAILABLE);

@@ -600,6 +600,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
         return kvctl_fail_status(options, client, got, cluster->command->name);
     }
     const bool answered = got == KV_OK;
+    const char *refusal = taken ? other.text : got == KV_REFUSED ? kv_client_error(client) : NULL;
     if (answered) {
         health_of(status, &cluster->file, &health);
         health_judge_certificate(&health, "this user", kv_client_key_ends(client));
@@ -610,7 +611,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
             json_object_set_new(json, "cluster", json_string(cluster->file.name));
             json_object_set_new(json, "healthy", json_false());
             json_object_set_new(json, "problems",
-                                json_pack("[s]", taken ? other.text : "no node answered"));
+                                json_pack("[s]", refusal != NULL ? refusal : "no node answered"));
         }
         json_object_set_new(json, "processes", kvctl_cluster_nodes_json(cluster));
         json_object_set_new(json, "gate", kvctl_gate_json(&cluster->local));
@@ -622,8 +623,8 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
             kvctl_health_print(status, &health, kvctl_advise_dir(cluster->options->directory).text,
                                stdout);
             kvctl_print_monitors(status);
-        } else if (taken) {
-            printf("! %s\n", other.text);
+        } else if (refusal != NULL) {
+            printf("! %s\n", refusal);
         } else {
             printf("! no node answered; 'kvctl cluster start%s' starts those that are down\n",
                    kvctl_advise_dir(cluster->local.directory).text);

@@ -27,6 +27,7 @@ struct kvctl_cluster {
     /* If set, the nodes begin with nothing, and this loads the backup once they serve. */
     enum kvctl_exit (*load)(struct kvctl_cluster *cluster);
     const void *load_context;
+    char refusal[512];        /* the text for KVCTL_WAIT_REFUSED */
     bool write_groups;        /* with its groups */
     pid_t pids[KV_NODES_MAX]; /* started by this command, by place in file.nodes; 0: not */
     char *hidden_identity;    /* $KV_IDENTITY, unset for this command; owned, may be NULL */
@@ -40,6 +41,7 @@ enum kvctl_wait {
     KVCTL_WAIT_TIMEOUT,
     KVCTL_WAIT_ENDED, /* a node that was started here has ended */
     KVCTL_WAIT_INTERRUPTED,
+    KVCTL_WAIT_REFUSED, /* the versions of kvctl and the nodes are too far apart */
 };
 
 /* Wait until every group has a leader and a quorum (node 0), or until one node serves: all its

@@ -242,7 +242,12 @@ static bool is_ready(struct kvctl_cluster *cluster, kv_client *client, uint32_t 
 {
     kv_cluster_status *status = NULL;
     bool ready = false;
-    if (kv_cluster_status_patiently(client, /* all */ 0, ASK_TIMEOUT_MS, &status) != KV_OK) {
+    const kv_status got = kv_cluster_status_patiently(client, /* all */ 0, ASK_TIMEOUT_MS, &status);
+    /* Other refusals may pass, as that of a restored cluster without its admin. */
+    if (got == KV_REFUSED && strstr(kv_client_error(client), "is too old for") != NULL) {
+        snprintf(cluster->refusal, sizeof cluster->refusal, "%s", kv_client_error(client));
+    }
+    if (got != KV_OK) {
         return false;
     }
     if (node != 0) {
@@ -321,6 +326,10 @@ enum kvctl_wait kvctl_cluster_wait(struct kvctl_cluster *cluster, uint32_t node,
             wait = KVCTL_WAIT_READY;
             break;
         }
+        if (cluster->refusal[0] != '\0') {
+            wait = KVCTL_WAIT_REFUSED;
+            break;
+        }
         if (cluster->backup != NULL && kv_client_is_turned_away(client) &&
             add_admin(cluster, &target)) {
             kv_client_close(&client);
@@ -358,6 +367,8 @@ enum kvctl_exit kvctl_cluster_fail_wait(const struct kvctl_cluster *cluster, enu
             cluster->options, KVCTL_EXIT_INTERRUPTED,
             "%s: interrupted; the nodes keep running; stop them with 'kvctl cluster stop%s'", name,
             kvctl_advise_dir(cluster->local.directory).text);
+    case KVCTL_WAIT_REFUSED:
+        return kvctl_fail(cluster->options, KVCTL_EXIT_AUTH, "%s: %s", name, cluster->refusal);
     case KVCTL_WAIT_READY:
         return KVCTL_EXIT_OK;
     }

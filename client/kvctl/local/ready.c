@@ -159,6 +159,9 @@ static enum kvctl_exit ask_nodes(struct kvctl_cluster *cluster)
     if (wait == KVCTL_WAIT_INTERRUPTED) {
         return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "ready: interrupted");
     }
+    if (wait == KVCTL_WAIT_REFUSED) {
+        return kvctl_cluster_fail_wait(cluster, wait, /* place */ 0);
+    }
     return wait == KVCTL_WAIT_READY
                ? print_ready(options)
                : kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
