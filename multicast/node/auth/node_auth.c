@@ -114,9 +114,9 @@ static bool apply(struct node *node, bool new_key)
     keys_drop(&auth->keys);
     auth->keys = keys;
     auth->trouble.text[0] = '\0';
-    node_report(node, "%s",
-                auth->security == auth->wanted ? "reloaded the identity file"
-                                               : texts[auth->wanted]);
+    if (auth->security != auth->wanted) {
+        node_report(node, "%s", texts[auth->wanted]);
+    }
     auth->security = auth->wanted;
     return true;
 }
@@ -274,7 +274,11 @@ static void follow(struct node *node, enum node_security wanted, bool changed)
     const struct keys_error before = auth->trouble;
     auth->wanted = wanted;
     auth->retry_at = kv_instant_add(node->now, RETRY_US);
+    const bool keeps_mode = auth->security == wanted;
     if (apply(node, changed || before.text[0] != '\0')) {
+        if (keeps_mode) {
+            node_report(node, "reloaded the identity file");
+        }
         return;
     }
     const struct keys_error trouble = auth->trouble;

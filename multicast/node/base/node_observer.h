@@ -93,6 +93,8 @@ struct node_begun {
 /* This is the first field of the observer's own struct. All callbacks are required. */
 struct node_observer {
     void (*log)(struct node_observer *self, enum node_severity severity, const char *lines);
+    /* The start waits for other nodes, as the text says; "": it waits no more. */
+    void (*waits)(struct node_observer *self, const char *text);
     /* The node calls this after each turn: at least ten times a second, unless it hangs. */
     void (*turn)(struct node_observer *self, struct node *node, kv_instant now);
     /* The body may be malformed. */

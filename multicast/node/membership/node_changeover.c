@@ -5,12 +5,16 @@
  * This version cannot serve beside such a node, and the old program cannot open a directory that
  * this one has changed. A node that is upgraded by mistake must therefore stay as it was.
  *
- * CO1 Such a node changes no file until a majority of the cluster's nodes, itself included, has
- *     sent frames of the base or above. The old nodes then cannot serve without the new ones
- *     anyway.
+ * CO1 Such a node changes no file until a majority of the nodes that vote in some group, itself
+ *     included, has sent frames of the base or above. The old nodes then cannot serve without the
+ *     new ones anyway.
  * CO2 Until then it sends only HELLO, and no cluster id. A node of 0.12 takes its level from any
  *     frame with that id, so it would otherwise rise behind its operator's back.
  * CO3 Any frame below the base ends the start. An older node that runs soon sends one.
+ * CO4 An empty node fails before it takes anything from a cluster below the base, whose level it
+ *     would raise. Version 0.12 sends frames of WIRE_LEVEL_FIRST also while it bootstraps or is
+ *     empty, so such a frame counts only if it shows that the sender has data.
+ * CO5 A restored node without a cluster id fails beside an older one, whose restore may differ.
  *
  * Threads. The node's own.
  *
@@ -26,10 +30,60 @@
 /* The log names an older peer at most this often. */
 #define COMPLAINT_US 60000000
 
-#define OLD_PEER     "node %u runs an older kvd, at feature level %u, but this one needs level %d"
+/* A peer that has sent so many frames without answering ORIGIN cannot read this version's. */
+#define UNANSWERED_MAX 100
+
+#define OLD_PEER       "node %u runs an older kvd, at feature level %u, but this one needs level %d"
 #define REMEDY                                                                                     \
-    "if that is version 0.12, start the old kvd again, and first raise the level with 'kvctl "     \
-    "upgrade'; otherwise make a backup, stop all nodes, and start the new kvd on all of them"
+    "if other nodes run the new kvd already, stop that node, and start the new kvd there; "        \
+    "if the cluster runs version 0.12, start the old kvd again, and first raise the level with "   \
+    "'kvctl upgrade'; otherwise make a backup, stop all nodes, and start the new kvd on all of "   \
+    "them"
+
+struct roll_call {
+    uint32_t voters, answers;
+    bool is_missing[KV_NODES_MAX + 1];
+};
+
+static struct roll_call begin_roll_call(const struct node *node)
+{
+    struct roll_call call = {0};
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        const kv_node_id id = node->config->nodes[i].node;
+        if (node_peers_votes_somewhere(node, id)) {
+            call.voters++;
+            call.answers += kv_node_equal(id, node->self);
+            call.is_missing[id.value] = !kv_node_equal(id, node->self);
+        }
+    }
+    return call;
+}
+
+static bool has_majority(const struct roll_call *call)
+{
+    return call->voters == 0 || 2 * call->answers > call->voters;
+}
+
+static void report_missing(struct node *node, const struct roll_call *call)
+{
+    char list[KV_NODES_MAX * sizeof ", 192"] = "";
+    char text[NODE_ERROR_BYTES];
+    size_t used = 0;
+    for (unsigned id = 1; id <= KV_NODES_MAX; id++) {
+        if (call->is_missing[id]) {
+            used +=
+                (size_t)snprintf(list + used, sizeof list - used, "%s%u", used > 0 ? ", " : "", id);
+        }
+    }
+    snprintf(text, sizeof text,
+             "the data directory does not show feature level %d; changing nothing until %u of the "
+             "%u nodes with replicas run this version; start or reconnect node %.300s",
+             WIRE_LEVEL_BASE, call->voters / 2 + 1, call->voters, list);
+    node_report(node, "%s", text);
+    if (node->settings.observer != NULL) {
+        node->settings.observer->waits(node->settings.observer, text);
+    }
+}
 
 static void greet_peers(struct node *node, struct wire_frame_writer *frame)
 {
@@ -56,9 +110,10 @@ static bool is_from_peer(const struct node *node, const struct net_route *route,
 static enum status await_majority(struct node *node, struct wire_frame_writer *writer,
                                   struct wire_frame_reader *frame, struct node_error *error)
 {
-    bool has_answered[KV_NODES_MAX + 1] = {false};
+    struct roll_call call = begin_roll_call(node);
     kv_instant greet_at = {0};
-    for (uint32_t count = 1; 2 * count <= node->config->node_count;) {
+    report_missing(node, &call);
+    while (!has_majority(&call)) {
         struct net_route route;
         kv_slice bytes;
         if (kv_instant_reached(greet_at, node_clock())) {
@@ -77,9 +132,17 @@ static enum status await_majority(struct node *node, struct wire_frame_writer *w
                          (unsigned)frame->from.value, (unsigned)frame->version, WIRE_LEVEL_BASE);
                 return STATUS_VERSION;
             }
-            count += !has_answered[frame->from.value];
-            has_answered[frame->from.value] = true;
+            if (call.is_missing[frame->from.value]) {
+                call.is_missing[frame->from.value] = false;
+                call.answers++;
+                if (!has_majority(&call)) {
+                    report_missing(node, &call);
+                }
+            }
         }
+    }
+    if (node->settings.observer != NULL) {
+        node->settings.observer->waits(node->settings.observer, "");
     }
     return STATUS_OK;
 }
@@ -87,7 +150,8 @@ static enum status await_majority(struct node *node, struct wire_frame_writer *w
 enum status node_changeover_await(struct node *node, struct node_error *error)
 {
     KV_ASSERT(node->log == NULL); /* [CO1] */
-    if (!node->settings.has_old_data || node->config->node_count == 1) {
+    const struct roll_call call = begin_roll_call(node);
+    if (!node->settings.has_old_data || has_majority(&call)) {
         return STATUS_OK;
     }
     enum status status = node_auth_decide(node, error);
@@ -96,11 +160,6 @@ enum status node_changeover_await(struct node *node, struct node_error *error)
     if (status != STATUS_OK) {
         return status;
     }
-    node_report(
-        node,
-        "the data are below feature level %d; changing nothing until %u of the %u nodes run "
-        "this version",
-        WIRE_LEVEL_BASE, node->config->node_count / 2 + 1, node->config->node_count);
     struct wire_frame_writer writer = {0};
     struct wire_frame_reader reader = {0};
     net_server_watch(node->net, node->settings.stop_fd);
@@ -114,15 +173,62 @@ enum status node_changeover_await(struct node *node, struct node_error *error)
     return status;
 }
 
+static bool is_newly_restored(const struct node *node)
+{
+    return node_bootstrap_awaits_id_after_restore(node) && !node->membership->bootstrap.borrowed;
+}
+
 void node_changeover_on_old_peer(struct node *node, const struct wire_frame_reader *frame)
 {
     kv_instant *quiet_until = &node->membership->level.quiet_until;
     if (node_bootstrap_is_open(node)) {
         node_fail(node, STATUS_VERSION, OLD_PEER "; " REMEDY, (unsigned)frame->from.value,
                   (unsigned)frame->version, WIRE_LEVEL_BASE);
+    } else if (is_newly_restored(node)) { /* [CO5] */
+        node_fail(node, STATUS_VERSION,
+                  "node %u runs an older kvd, which restores a backup differently; stop it, and "
+                  "restore and start all nodes with the new kvd",
+                  (unsigned)frame->from.value);
     } else if (kv_instant_reached(*quiet_until, node->now)) {
         *quiet_until = kv_instant_add(node->now, COMPLAINT_US);
         node_complain(node, NODE_WARN, OLD_PEER "; stop that node, and start the new kvd there",
                       (unsigned)frame->from.value, (unsigned)frame->version, WIRE_LEVEL_BASE);
     }
+}
+
+static bool shows_data(const struct wire_message *message)
+{
+    /* A node that was added to a cluster says `exists` while it is empty, but names no layout. */
+    return message->kind == WIRE_MESSAGE_APPEND || message->kind == WIRE_MESSAGE_SNAPSHOT_CHUNK ||
+           (message->kind == WIRE_MESSAGE_ORIGIN && message->as.origin.exists &&
+            message->as.origin.layout != 0);
+}
+
+bool node_changeover_takes_message(struct node *node, const struct wire_frame_reader *frame,
+                                   const struct wire_message *message)
+{
+    if (node->settings.level_max == 0 || node_epoch(node).value != 0 ||
+        node_config_find(node->config, frame->from) == NULL) {
+        return true;
+    }
+    uint32_t *unanswered = &node->membership->bootstrap.of[frame->from.value].unanswered;
+    const bool is_old = frame->version < WIRE_LEVEL_BASE;
+    const bool is_origin = message->kind == WIRE_MESSAGE_ORIGIN;
+    const bool shows_restore = is_origin && message->as.origin.restore.backup != 0;
+    if (is_old && ((node_bootstrap_is_open(node) && shows_data(message)) || /* [CO4] */
+                   (is_newly_restored(node) && shows_restore))) {
+        node_changeover_on_old_peer(node, frame);
+        return false;
+    }
+    if (!is_old || (is_origin && !message->as.origin.asks)) {
+        *unanswered = 0;
+    } else if (*unanswered < UNANSWERED_MAX && ++*unanswered == UNANSWERED_MAX) {
+        node_complain(node, NODE_WARN, NODE_CHANGEOVER_DEAF_PEER, (unsigned)frame->from.value);
+    }
+    return true;
+}
+
+bool node_changeover_is_deaf(const struct node *node, kv_node_id peer)
+{
+    return node->membership->bootstrap.of[peer.value].unanswered == UNANSWERED_MAX;
 }

@@ -175,8 +175,7 @@ static void maybe_greet(struct node *node, kv_node_id to)
     }
 }
 
-/* A node that has been added may never have been started. */
-static bool votes_somewhere(const struct node *node, kv_node_id peer)
+bool node_peers_votes_somewhere(const struct node *node, kv_node_id peer)
 {
     for (uint32_t g = 0; g < node->config->group_count; g++) {
         const struct wire_config_member *member = wire_config_find(&node->config->groups[g], peer);
@@ -208,7 +207,7 @@ static void ask_around(struct node *node)
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const kv_node_id peer = node->config->nodes[i].node;
         if (!kv_node_equal(peer, node->self) && peers->of[peer.value].tag.value == 0) {
-            all = all && !votes_somewhere(node, peer);
+            all = all && !node_peers_votes_somewhere(node, peer);
             maybe_greet(node, peer);
         }
     }

@@ -50,4 +50,7 @@ void node_peers_on_level(struct node *node);
 /* Write the peer record and sync it. Return false if that fails. */
 bool node_peers_sync(struct node *node);
 
+/* Only such a peer is waited for, because one that has been added may never have been started. */
+bool node_peers_votes_somewhere(const struct node *node, kv_node_id peer);
+
 #endif
