@@ -158,4 +158,17 @@ expect 1 grep -c erased-value "$work/forgotten.kvb"
 same "the secret" "" "$(kvctl history -q app/secret)"
 expect 0 kvctl keep-history app/ --off
 expect 7 kvctl history app/a
+
+say "--forget does not succeed while a partition cannot confirm it"
+expect 0 kvctl cluster destroy -q
+start --replicas 1 --partitions 1
+expect 0 kvctl keep-history app/ --for 1h --timeout 60s
+expect 0 kvctl put app/secret erased-value --timeout 60s
+kvctl keep-history app/ --forget --timeout 5s 2>"$work/forget.log" &
+await 60 grep "a standby keeps" "$work/forget.log"
+expect 0 kvctl cluster pause 2
+wait $!
+same "its exit code" 6 $?
+has "the reason" "not every partition has confirmed" "$(cat "$work/forget.log")"
+expect 0 kvctl cluster resume 2
 done_

@@ -10,13 +10,15 @@
 #include "client/lib/admin/kv_inspect.h"
 #include "multicast/base/note.h"
 
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #define MIB (UINT64_C(1024) * 1024)
 
 /* A discarded history first serves mirrors for 5 s [history.md, H17], and then goes in steps. */
-#define DISCARD_US          60000000
+#define DISCARD_LINGER_MS   5000
+#define DISCARD_MS          60000
 #define DISCARD_LOOK_MS     250
 #define DISCARD_QUIET_LOOKS 8
 
@@ -144,33 +146,69 @@ static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *c
     return KVCTL_EXIT_OK;
 }
 
-static bool is_discarding(kv_client *client)
+/* The later ones take precedence. */
+enum discard { DISCARD_DONE, DISCARD_UNTOLD, DISCARD_GOES_ON };
+
+/* A backup is read from the leaders, so each of them must answer. */
+static enum discard look_at_discard(kv_client *client)
 {
     kv_cluster_status *status = NULL;
-    bool is = kv_cluster_status_patiently(client, /* all */ 0, DISCARD_LOOK_MS, &status) != KV_OK;
-    for (uint32_t i = 0; !is && i < kv_cluster_status_nodes(status); i++) {
-        is = kv_cluster_status_node_note(status, i, NOTE_DISCARDING)[0] != '\0';
+    if (kv_cluster_status_patiently(client, /* all */ 0, DISCARD_LOOK_MS, &status) != KV_OK) {
+        return DISCARD_GOES_ON;
+    }
+    enum discard discard = DISCARD_DONE;
+    bool has_leader[KV_GROUPS_MAX] = {false};
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.group < KV_GROUPS_MAX && strcmp(member.role, "leader") == 0) {
+            has_leader[member.group] = true;
+        }
+    }
+    for (uint32_t group = 1; group <= kv_cluster_status_partitions(status); group++) {
+        discard = group < KV_GROUPS_MAX && has_leader[group] ? discard : DISCARD_GOES_ON;
+    }
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const char *version = kv_cluster_status_node_note(status, i, NOTE_VERSION);
+        if (kv_cluster_status_node_note(status, i, NOTE_DISCARDING)[0] != '\0') {
+            discard = DISCARD_GOES_ON;
+        } else if (strncmp(version, "0.12.", strlen("0.12.")) == 0) { /* It lacks that note. */
+            discard = MAX(discard, DISCARD_UNTOLD);
+        }
     }
     kv_cluster_status_free(status);
-    return is;
+    return discard;
 }
 
 /* Until its rows have gone, a backup would still have the values of a discarded history. */
-static enum kvctl_exit await_discarded(const struct kvctl_options *options, kv_client *client)
+static enum kvctl_exit await_discarded(const struct kvctl_options *options, kv_client *client,
+                                       uint64_t linger_ms)
 {
-    const uint64_t until_us = kv_now_us() + DISCARD_US;
-    for (uint32_t looks = 1; is_discarding(client); looks++) {
+    /* A node that cannot tell gets a second for its steps. */
+    const uint64_t untold_until_us = kv_now_us() + (linger_ms + 1000) * 1000;
+    const uint64_t until_us =
+        kv_now_us() + (linger_ms + kvctl_timeout_ms(options, DISCARD_MS)) * 1000;
+    for (uint32_t looks = 1;; looks++) {
+        const enum discard discard = look_at_discard(client);
+        if (discard == DISCARD_DONE) {
+            return KVCTL_EXIT_OK;
+        }
+        if (discard == DISCARD_UNTOLD && kv_now_us() >= untold_until_us) {
+            kvctl_warn(options, "keep-history: nodes of version 0.12 cannot confirm that they have "
+                                "deleted the rows; a large history may take longer");
+            return KVCTL_EXIT_OK;
+        }
         if (kvctl_interrupted() || kv_now_us() >= until_us) {
-            return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
-                              "keep-history: the history is discarded, but the nodes are still "
-                              "deleting its rows; a backup that begins now may contain them");
+            return kvctl_fail(options,
+                              kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_IN_DOUBT,
+                              "keep-history: the history is discarded, but not every partition has "
+                              "confirmed that its rows are deleted; a backup that begins now may "
+                              "contain them; see 'kvctl status', or raise --timeout");
         }
         if (looks == DISCARD_QUIET_LOOKS) {
             kvctl_note(options, "keep-history: waiting until the nodes have deleted the rows");
         }
         kvctl_pause(DISCARD_LOOK_MS);
     }
-    return KVCTL_EXIT_OK;
 }
 
 static enum kvctl_exit change(const struct kvctl_options *options, kv_client *client,
@@ -202,7 +240,8 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
     if (status != KV_OK) {
         return kvctl_fail_status(options, client, status, "keep-history");
     }
-    return flags != 0 ? await_discarded(options, client) : KVCTL_EXIT_OK;
+    const uint64_t linger_ms = flags == KV_HISTORY_FORGET ? DISCARD_LINGER_MS : 0;
+    return flags != 0 ? await_discarded(options, client, linger_ms) : KVCTL_EXIT_OK;
 }
 
 enum kvctl_exit kvctl_run_keep_history(const struct kvctl_command *command,

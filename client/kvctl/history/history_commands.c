@@ -18,7 +18,9 @@ static const struct kvctl_command commands[] = {
                KVCTL_WITH(OFF), KVCTL_WITH(FORGET), KVCTL_WITH(YES)),
      0, kvctl_run_keep_history, "keep the changes under a prefix",
      "From now on the partitions record each change under PREFIX, for 'history', 'undo', --at and "
-     "'watch --since'. Deleted values stay readable for that time; --forget discards them at once. "
+     "'watch --since'. Deleted values stay readable for that time; --forget discards them, and "
+     "ends "
+     "when the nodes have deleted them, after at least 5 s. "
      "A typed command asks before it discards anything, and a script needs --yes to lower a limit. "
      "Without PREFIX, lists the prefixes with their sizes and their oldest moments.\n"
      "\n"
