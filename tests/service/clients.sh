@@ -116,6 +116,14 @@ deploy
 unset KV_CLIENT_KEY
 await 120 kvctl --cluster elsewhere/vault.kvs --timeout 5s get a
 
+say "removing that word is refused if there is no generated key to serve instead"
+mv vault.service/client.key moved.key
+sed -i '/^clients:/d' vault.yaml
+expect 4 service deploy --timeout 200s
+has "the reason" "anybody is still served" "$err"
+echo "clients: anybody" >>vault.yaml
+mv moved.key vault.service/client.key
+
 say "an answered write survives the rollback of a counter file by one step"
 state="$(home_of b)/counter/state"
 halt c kvd

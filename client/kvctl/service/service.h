@@ -105,6 +105,7 @@ struct service {
     uint32_t delay_ms, mode, threads; /* as in struct bft_policy */
     uint32_t client_count, place_count;
     bool serves_anybody; /* the file says `clients: anybody` */
+    bool serves_own_key; /* the file names no clients, and `clients` has the generated key */
     bft_public_key clients[BFT_CLIENTS_MAX];
     struct service_place places[SERVICE_PLACES_MAX]; /* those of the founders first */
     char endpoints[SERVICE_ADDRESSES_MAX * BFT_ADDRESS_BYTES];

@@ -15,10 +15,12 @@
 #define GLANCE_US  20000
 
 /* Entries that a replica may be behind and still serve: some seconds of a busy service. */
-#define LAG_MAX   1024
+#define LAG_MAX           1024
 
-#define DAY_S     86400
-#define LIST_DAYS 30
+#define CLIENTS_MARK_FILE "clients-named"
+
+#define DAY_S             86400
+#define LIST_DAYS         30
 
 static void sign(const struct service *service, struct bft_list *list)
 {
@@ -285,7 +287,34 @@ bool service_take_client_key(struct service *service, bool makes)
                    path.text);
     }
     service->clients[service->client_count++] = secret.key;
+    service->serves_own_key = true;
     return true;
+}
+
+static bool names_no_clients(const struct service *service)
+{
+    return service->client_count == 0 && !service->serves_anybody;
+}
+
+/* Remember whether the clients in force came from the service file. The membership list does not
+ * tell a removed `clients` from a generated key that has been moved away. */
+static bool keep_source_of_clients(struct service *service)
+{
+    const struct file_path mark = service_path(service, CLIENTS_MARK_FILE);
+    const bool is_marked = access(mark.text, F_OK) == 0;
+    if (names_no_clients(service)) {
+        return !is_marked ||
+               service_fail(service, KVCTL_EXIT_CONDITION,
+                            "the file no longer has 'clients:', but %s; write the public keys to "
+                            "serve, from 'kvctl service keygen', or 'clients: anybody'",
+                            service->list.client_count == 0 ? "anybody is still served"
+                                                            : "the earlier ones are still served");
+    }
+    if (service->serves_own_key) {
+        (void)unlink(mark.text); /* A mark that stays only makes a later command ask. */
+        return true;
+    }
+    return is_marked || service_write(service, CLIENTS_MARK_FILE, kv_slice_of_text("\n"));
 }
 
 /* With the same replicas, and the clients of the file. Only `clients: anybody` ends a list. */
@@ -313,7 +342,7 @@ static bool found(struct service *service)
     if (good) {
         sign(service, &service->list);
     }
-    good = good && save_list(service);
+    good = good && save_list(service) && keep_source_of_clients(service);
     for (uint32_t i = 0; good && i < service->count; i++) {
         const struct service_replica replica = service_replica_at(&service->places[i], 0, 1);
         good = start(service, &replica, i, &service->list.replicas[i]);
@@ -385,7 +414,7 @@ static bool check_version(struct service *service, const struct service_replica 
 {
     const struct bft_policy *policy = &service->view.policy;
     if (version <= BFT_VERSION_SETTINGS && policy->serial != 0 &&
-        (version == 0 || policy->issued_us == BFT_BEGINS_VERSION_3)) {
+        policy->issued_us == BFT_BEGINS_VERSION_3) {
         /* Otherwise that replica would fetch snapshots for ever. */
         (void)service_do(service, next->place, "member %u\nstop\nrm kvd.sh kvcounter.sh", next->id);
         return service_fail(service, KVCTL_EXIT_CONDITION,
@@ -429,8 +458,7 @@ static bool change(struct service *service, uint32_t slot, struct service_replic
 
 bool service_has_clients(const struct service *service)
 {
-    const bool names_none = service->client_count == 0 && !service->serves_anybody;
-    return names_none || BFT_SAME(service->clients, service->list.clients);
+    return names_no_clients(service) || BFT_SAME(service->clients, service->list.clients);
 }
 
 static bool is_list_young(const struct service *service)
@@ -477,7 +505,7 @@ static bool keep_list(struct service *service)
                             "a replica has not taken the membership list "
                             "with its new expiry; run the command again");
     }
-    return true;
+    return keep_source_of_clients(service);
 }
 
 /* Each part is tried, whatever has become of those before it. */
