@@ -54,7 +54,6 @@ static const struct wire_config *replicas_of(const struct skipping *skipping)
     return &skipping->elastic->directory.members[skipping->home.value].config;
 }
 
-/* Only a borrowing call can have another group's timestamp, so older nodes name no group. */
 static struct held held_at(const struct skipping *skipping, kv_node_id node)
 {
     const struct kvctl_elastic *elastic = skipping->elastic;
@@ -63,17 +62,16 @@ static struct held held_at(const struct skipping *skipping, kv_node_id node)
     char lacking[NOTE_NAME_BYTES];
     char aside[NOTE_NAME_BYTES];
     uint64_t numbers[3] = {0};
-    bool has_group = false;
     snprintf(lacking, sizeof lacking, NOTE_LACKING, hash);
     snprintf(aside, sizeof aside, NOTE_ASIDE, hash);
     for (uint32_t i = 0; i < count; i++) {
-        if (kv_cluster_status_node(elastic->status, i).node == node.value) {
-            has_group = kvctl_elastic_note(elastic, i, lacking, numbers, 3) ||
-                        kvctl_elastic_note(elastic, i, aside, numbers, 2);
+        if (kv_cluster_status_node(elastic->status, i).node == node.value &&
+            !kvctl_elastic_note(elastic, i, lacking, numbers, 3)) {
+            (void)kvctl_elastic_note(elastic, i, aside, numbers, 2);
         }
     }
     const kv_group_id group = {(uint16_t)(numbers[1] % KV_GROUPS_MAX)};
-    return (struct held){{{numbers[0]}, has_group ? group : skipping->home}, numbers[2]};
+    return (struct held){{{numbers[0]}, group}, numbers[2]};
 }
 
 static void compare_replicas(struct skipping *skipping)

@@ -17,7 +17,7 @@ const char *kvctl_group_text(uint32_t group);
 json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *health);
 
 /* Return the threads of the procedures of the node at place `i`, those that are at work, and the
- * batches that have run ahead. All are 0 for older nodes. */
+ * batches that have run ahead. */
 struct kvctl_call_threads {
     json_int_t threads, busy, ahead;
 };

@@ -65,7 +65,7 @@ void kvctl_table_add_field(struct kvctl_table *table, const char *field, const j
 
 void kvctl_print_records(json_t *rows)
 {
-    json_t *widest = NULL; /* The rows of an older node may lack fields. */
+    json_t *widest = NULL; /* A row may lack fields. */
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         widest = json_object_size(row) > json_object_size(widest) ? row : widest;

@@ -2,9 +2,8 @@
 /* pubsub: PUBSUB, over all gateways. [gate.md]
  *
  * A list is MessagePack: for each name its kind, the name, and its subscribers. The kind is a
- * boolean that says whether it is a pattern, or SERVER_BY_SHARD. A gateway of 0.6 reads all lists
- * as one, and stops at that number. So sharded channels have a second list, whose key sorts after
- * all first ones.
+ * boolean that says whether it is a pattern, or SERVER_BY_SHARD. Sharded channels have a second
+ * list, whose key sorts after all first ones.
  *
  * R37 A gateway with subscribers lists their subscriptions, up to LISTED_BYTES_MAX, under `~U id`.
  *     That key expires after LIST_LAST_MS unless it is renewed, so it goes soon after the gateway
