@@ -171,7 +171,8 @@ static enum discard look_at_discard(kv_client *client)
         const char *version = kv_cluster_status_node_note(status, i, NOTE_VERSION);
         if (kv_cluster_status_node_note(status, i, NOTE_DISCARDING)[0] != '\0') {
             discard = DISCARD_GOES_ON;
-        } else if (strncmp(version, "0.12.", strlen("0.12.")) == 0) { /* It lacks that note. */
+        } else if (strncmp(version, "0.12.", strlen("0.12.")) ==
+                   0) { /* a release without that note */
             discard = MAX(discard, DISCARD_UNTOLD);
         }
     }

@@ -213,14 +213,14 @@ bool node_changeover_takes_message(struct node *node, const struct wire_frame_re
     }
     uint32_t *unanswered = &node->membership->bootstrap.of[frame->from.value].unanswered;
     const bool is_old = frame->version < WIRE_LEVEL_BASE;
-    const bool is_origin = message->kind == WIRE_MESSAGE_ORIGIN;
-    const bool shows_restore = is_origin && message->as.origin.restore.backup != 0;
+    const bool is_check = message->kind == WIRE_MESSAGE_ORIGIN;
+    const bool shows_restore = is_check && message->as.origin.restore.backup != 0;
     if (is_old && ((node_bootstrap_is_open(node) && shows_data(message)) || /* [CO4] */
                    (is_newly_restored(node) && shows_restore))) {
         node_changeover_on_old_peer(node, frame);
         return false;
     }
-    if (!is_old || (is_origin && !message->as.origin.asks)) {
+    if (!is_old || (is_check && !message->as.origin.asks)) {
         *unanswered = 0;
     } else if (*unanswered < UNANSWERED_MAX && ++*unanswered == UNANSWERED_MAX) {
         node_complain(node, NODE_WARN, NODE_CHANGEOVER_DEAF_PEER, (unsigned)frame->from.value);
