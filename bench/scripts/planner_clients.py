@@ -84,7 +84,7 @@ def run_kvctl(_: dict[str, str]) -> None:
         return lambda: len([kvctl(*command(), folder=folder)]), 150
 
     def piped(request: Callable[[], object]) -> Load:
-        return lambda: kvctl("pipe", lines="".join(
+        return lambda: kvctl("pipe", "--no-ordered", lines="".join(
             json.dumps(request()) + "\n" for _ in range(300))).count("\n")
 
     def write() -> object:

@@ -290,8 +290,8 @@ typedef struct kv_op {
 typedef void (*kv_done)(void *context, kv_status status, kv_result *result);
 
 /* Start an operation. KV_OK: done (may be NULL) will be called exactly once, at the deadline at the latest, with NULL for the result unless
- * there is an answer. KV_BUSY, KV_INVALID, KV_TOO_LARGE, KV_CLOSED: done will never be called. Operations in flight at the same time may
- * take effect in any order; wait for one before starting another that must come after it, or use kv_client_keep_order. */
+ * there is an answer. KV_BUSY, KV_INVALID, KV_TOO_LARGE, KV_CLOSED: done will never be called. Operations in flight at the same time keep
+ * their order on each key (kv_client_keep_order). Those on different keys may take effect in any order. */
 kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *context);
 
 /* Run the client's work until something completes, for up to timeout_ms (0: without waiting; negative: without end, but not if nothing is

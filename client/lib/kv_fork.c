@@ -108,6 +108,7 @@ static bool await_parent(const kv_client *client)
 static void leave_session(kv_client *client)
 {
     kv_bundles_leave_to_parent(client);
+    kv_sequence_leave_to_parent(client->sequence);
     client_leave_to_parent(client->core, kv_random());
     kv_sealed_leave_to_parent(client);
     memset(client->dirty, 0, sizeof client->dirty);

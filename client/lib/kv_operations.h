@@ -16,7 +16,8 @@ extern "C" {
 
 /* While this is on, an operation is sent only when the earlier ones of its keys have ended. If one
  * of those ends in doubt, it fails with KV_UNAVAILABLE. The write in doubt may still take effect
- * after operations that are submitted later. It is off by default. See docs/reference/libkv.md. */
+ * after operations that are submitted later. It is on by default; turn it off if the client serves
+ * unrelated callers. See docs/reference/libkv-async.md. */
 kv_status kv_client_keep_order(kv_client *client, bool on);
 
 /* Cancel the operations that were submitted with this callback and context. The callback comes

@@ -6,11 +6,22 @@
 
 #include "client/lib/kv.h"
 
-/* As kv_submit, but the operation does not wait for a stuck key. `done` gets KV_BUSY as soon as it
- * is certain that nothing was executed, so the caller can submit the parts separately. The planner
- * ignores a TXN whose keys are `unrelated`, because each part has only one. */
-kv_status kv_submit_shared(kv_client *client, const kv_op *op, bool unrelated, kv_done done,
-                           void *context);
+struct kv_sharing {
+    /* The operation does not wait for a stuck key. Its callback gets KV_BUSY as soon as it is
+     * certain that nothing was executed, so the caller can submit the parts separately. */
+    bool avoids_stuck;
+    bool is_unrelated; /* Each part of the TXN has one key, so the planner ignores it. */
+    /* For each of the TXN's `steps`, whether a part begins with it; or NULL. Watches and histories
+     * then get the value that each part has left [watches.md, OW15]. No step may delete a range. */
+    const bool *firsts;
+};
+
+/* As kv_submit. */
+kv_status kv_submit_shared(kv_client *client, const kv_op *op, struct kv_sharing sharing,
+                           kv_done done, void *context);
+
+/* Return whether `firsts` has an effect in this cluster. */
+bool kv_keeps_each_value(const kv_client *client);
 
 /* Return why a node has refused an operation for lack of space after `since_us` of kv_now_us, or
  * NULL if none has. The caller can then keep operations that need space apart from the others. */

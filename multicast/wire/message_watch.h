@@ -46,6 +46,13 @@ enum {
 
 #define WIRE_WATCH_WHOLE_PLACES 65536
 
+/* [watches.md, OW15] Return the version of a value that a later step of its command has replaced.
+ * A key's version only grows, so no guard with this one can ever hold. */
+static inline kv_timestamp wire_version_replaced(kv_timestamp command)
+{
+    return (kv_timestamp){{command.clock.value - 1}, {KV_GROUPS_MAX - 1}};
+}
+
 static inline uint64_t wire_watch_places(unsigned wants)
 {
     return (wants & WIRE_WATCH_WHOLE) != 0 ? WIRE_WATCH_WHOLE_PLACES : WIRE_WATCH_PLACES;

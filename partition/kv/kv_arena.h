@@ -40,6 +40,14 @@ static inline uint8_t *kv_arena_take(struct kv_arena *arena, size_t size)
     return taken;
 }
 
+/* Take room for a struct. */
+static inline void *kv_arena_take_aligned(struct kv_arena *arena, size_t size)
+{
+    const size_t align = _Alignof(uint64_t);
+    uint8_t *room = kv_arena_take(arena, size + align - 1);
+    return room + (align - (uintptr_t)room % align) % align;
+}
+
 static inline kv_slice kv_arena_copy(struct kv_arena *arena, kv_slice bytes)
 {
     uint8_t *copy = kv_arena_take(arena, bytes.size);

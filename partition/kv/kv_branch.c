@@ -80,6 +80,19 @@ static bool branch_ends(const struct kv_machine *machine, const struct wire_step
     return too_large;
 }
 
+/* [watches.md, OW15] Keep the key's state, which is about to be replaced. Returns its bytes. */
+static uint32_t keep_replaced(struct kv_machine *machine, struct kv_pending *pending)
+{
+    struct kv_replaced *kept = kv_arena_take_aligned(&machine->arena, sizeof *kept);
+    *kept = (struct kv_replaced){.state = pending->state};
+    kept->state.value =
+        kept->state.present ? kv_arena_copy(&machine->arena, kept->state.value) : (kv_slice){0};
+    kept->state.version = wire_version_replaced(machine->context.timestamp);
+    *(pending->replaced == NULL ? &pending->replaced : &pending->last_replaced->next) = kept;
+    pending->last_replaced = kept;
+    return (uint32_t)kept->state.value.size;
+}
+
 void kv_branch_run(struct kv_machine *machine, enum wire_branch branch, const bool *mine,
                    bool bounded, struct placement_result *rows, struct placement_branch *ret)
 {
@@ -105,6 +118,10 @@ void kv_branch_run(struct kv_machine *machine, enum wire_branch branch, const bo
         };
         ret->bytes +=
             (uint32_t)(outcome.row_present ? outcome.row.size : 0) + KV_ANSWER_ROW_OVERHEAD_MAX;
+        pending->is_sealed = pending->changed && (pending->is_sealed || step.is_separate);
+        if (outcome.changed && pending->is_sealed) {
+            ret->bytes += keep_replaced(machine, pending); /* which limits them too */
+        }
         if (branch_ends(machine, &step, &outcome.verdict, bounded, ret->bytes, taken)) {
             rows[s].present = rows[s].present && outcome.verdict != WIRE_VERDICT_TOO_LARGE;
             ret->verdict = outcome.verdict;
@@ -112,6 +129,8 @@ void kv_branch_run(struct kv_machine *machine, enum wire_branch branch, const bo
             return;
         }
         if (outcome.changed) {
+            pending->replaced = pending->changed ? pending->replaced : NULL;
+            pending->is_sealed = false;
             pending->changed = true;
             pending->state = outcome.after;
             pending->state.version = machine->context.timestamp;
@@ -167,6 +186,15 @@ size_t kv_machine_value_bytes(const struct machine *machine, kv_slice key)
     return store_stat(kv->rows, key, &row) ? row.value.size : 0;
 }
 
+static void apply_state(struct kv_machine *machine, kv_slice key, const struct kv_state *state)
+{
+    if (state->present) {
+        kv_put_row(machine, key, state->value, state->version, &state->bond);
+    } else {
+        (void)kv_remove_row(machine, key);
+    }
+}
+
 void kv_branch_apply(struct kv_machine *machine, uint32_t i)
 {
     const struct kv_pending *pending = &machine->pending[i];
@@ -174,10 +202,10 @@ void kv_branch_apply(struct kv_machine *machine, uint32_t i)
     if (!pending->known || !pending->changed) {
         return;
     }
-    if (pending->state.present) {
-        kv_put_row(machine, key, pending->state.value, pending->state.version,
-                   &pending->state.bond);
-    } else {
-        (void)kv_remove_row(machine, key);
+    for (const struct kv_replaced *each = pending->replaced; each != NULL; each = each->next) {
+        machine->changes.is_replaced = true;
+        apply_state(machine, key, &each->state);
+        machine->changes.is_replaced = false;
     }
+    apply_state(machine, key, &pending->state);
 }

@@ -26,6 +26,7 @@ struct change_record {
     bool inside : 1;       /* a struct change_link stands in front of its key */
     bool has_previous : 1; /* a struct change_previous and its value follow the value */
     bool in_order : 1;
+    bool is_replaced : 1;
     uint64_t shown; /* where the record begins whose change is given under this one's index */
 };
 
@@ -364,6 +365,7 @@ static inline void add(struct kv_changes *changes, uint64_t position, kv_timesta
                                      .inside = changes->inside,
                                      .has_previous = previous != NULL,
                                      .in_order = changes->in_order,
+                                     .is_replaced = changes->is_replaced,
                                      .shown = changes->written};
     uint8_t *at = key_of(record);
     if (key.size > 0) {
@@ -445,6 +447,9 @@ static struct wire_change change_of(const struct kv_changes *changes,
         .value = kv_slice_of(at + record->key_size, record->value_size),
         .in_order = indexed->in_order && (wants & WIRE_WATCH_WHOLE) != 0,
     };
+    if (record->is_replaced && (wants & WIRE_WATCH_WHOLE) == 0) {
+        change.version = wire_version_replaced(change.version);
+    }
     if (record->has_previous && (wants & WIRE_WATCH_PREVIOUS) != 0) {
         change.previous = read_previous(at + record->key_size + record->value_size);
     }

@@ -62,8 +62,9 @@ struct kv_changes {
     uint64_t floor;   /* positions below it may have lost changes */
     uint64_t newest;  /* greatest position that changed anything */
     uint64_t lowest;  /* least one; 0: there is none yet */
-    bool inside;  /* set by the caller: the command whose changes are added runs inside a lock */
-    bool expires; /* set by the caller: a key that is removed has expired */
+    bool inside; /* set by the caller: the command whose changes are added runs inside a lock */
+    bool is_replaced; /* set by the caller: a later step changes the key again [watches.md, OW15] */
+    bool expires;     /* set by the caller: a key that is removed has expired */
     /* The caller sets this if the command may have waited for a lock, as it could before level 21.
      * Its timestamp then is not its place in a serial order [watches.md, OW1]. */
     bool may_have_waited;

@@ -15,8 +15,10 @@ trap 'touch "$work/stop"; jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 # caller VERSION PROCEDURE: its tag has the procedure's name. 'slow' computes for 2 ms.
 caller() {
     local line="{\"op\":\"call\",\"tag\":\"{$2}\",\"procedure\":\"$2\",\"argument\":\"2\"}"
+    local unordered=()
+    [ "$1" = old ] || unordered=(--no-ordered)
     until [ -e "$work/stop" ]; do
-        "${bins[$1]}/kvctl" pipe --timeout 120s < <(yes "$line" | head -n 20)
+        "${bins[$1]}/kvctl" pipe "${unordered[@]}" --timeout 120s < <(yes "$line" | head -n 20)
     done >"$work/$2.$1"
 }
 answered() { wc -l <"$work/$1"; }

@@ -87,7 +87,7 @@ transfer() {
     awk -v seed=$RANDOM 'BEGIN { srand(seed); for (i = 0; i < 300; i++) {
         from = int(rand() * 10); to = int(rand() * 10); order = from " " to " " 1 + int(rand() * 30)
         printf "{\"id\":\"%s\",\"op\":\"call\",\"tag\":\"{bank}\",\"procedure\":\"transfer\",\"argument\":\"%s\",\"keys\":[\"%d\",\"%d\"]}\n", order, order, from, to } }' |
-        kvctl pipe --timeout 120s >>answers 2>/dev/null
+        kvctl pipe --no-ordered --timeout 120s >>answers 2>/dev/null
 }
 is_parallel() { transfer; figure_is 2 parallel_batches_total -gt "$1" && figure_is 2 batch_threads_max = 4; }
 transfer

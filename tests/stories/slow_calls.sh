@@ -22,12 +22,12 @@ monitor="$(status_of '.nodes[0].monitor')"
 
 say "a pipeline that is merely deep is served"
 slow_calls 100 10
-expect 0 kvctl pipe --timeout 60s <"$work/calls"
+expect 0 kvctl pipe --no-ordered --timeout 60s <"$work/calls"
 same "its answers" "100 ok" "$(jq -r .status <<<"$out" | sort | uniq -c | xargs)"
 
 say "a backlog of minutes delays no other call or write, even on its tag"
 slow_calls 1000 300
-kvctl pipe --timeout 600s <"$work/calls" >"$work/answers" 2>&1 &
+kvctl pipe --no-ordered --timeout 600s <"$work/calls" >"$work/answers" 2>&1 &
 flood=$!
 await 30 has_metric 'kv_queue_limit{resource="procedures"} 1'
 expect 0 kvctl put '{a}key' value --timeout 15s

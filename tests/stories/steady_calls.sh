@@ -7,7 +7,7 @@ trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 
 call_line() { echo "{\"op\":\"call\",\"tag\":\"$1\",\"procedure\":\"idle\",\"argument\":\"$2\"}"; }
 # flood TAG MS
-flood() { kvctl pipe --timeout 600s < <(yes "$(call_line "$@")") >/dev/null 2>&1 & }
+flood() { kvctl pipe --no-ordered --timeout 600s < <(yes "$(call_line "$@")") >/dev/null 2>&1 & }
 stop_floods() { jobs -p | xargs -r kill -KILL; wait 2>/dev/null; }
 count_of() { kvctl get "$1count" --timeout 60s; }
 has_reached() { [ "$(count_of "$1")" -ge "$2" ]; }
@@ -25,7 +25,7 @@ other="$(kvctl where '{b}' '{c}' '{d}' '{e}' '{f}' | awk -v group="$group" '$2 !
 say "a backlog of cheap calls, whose outcomes are not logged, is shown as lag"
 node="$(leader_of "$group")"
 expect 0 kvctl cluster kill "$node"
-expect 0 kvctl pipe --timeout 60s < <(yes "$(call_line '{a}' 0)" | head -n 20000)
+expect 0 kvctl pipe --no-ordered --timeout 60s < <(yes "$(call_line '{a}' 0)" | head -n 20000)
 restart_slow "$node"
 await 60 status_is ".groups[$group].members | length == 3 and (map(.applied) | min == max)"
 expect 11 kvctl status --timeout 30s

@@ -183,7 +183,7 @@ for place in a:1 near:1 far:2; do expect 0 kvctl move --tag "{${place%:*}}" --to
 callers=()
 for row in 1 2; do
     line='"op":"call","tag":"{a}","procedure":"slow","argument":"100","timeout_ms":600000'
-    kvctl pipe >>"$work/called" < <(yes "{$line,\"borrow\":[\"{near}$row\",\"{far}$row\"]}") &
+    kvctl pipe --no-ordered >>"$work/called" < <(yes "{$line,\"borrow\":[\"{near}$row\",\"{far}$row\"]}") &
     callers+=($!)
 done
 await 60 test -s "$work/called"

@@ -105,7 +105,7 @@ done
 say "calls that take seconds and overlap starve no scan, snapshot or move"
 for caller in a:1500 e:2300; do
     line="\"op\":\"call\",\"tag\":\"{${caller%:*}}\",\"procedure\":\"idle\",\"argument\":\"${caller#*:}\""
-    kvctl pipe >>"$work/called" \
+    kvctl pipe --no-ordered >>"$work/called" \
         < <(yes "{$line,\"timeout_ms\":600000,\"borrow\":[\"{b}$caller\",\"{c}$caller\"]}") &
 done
 await 60 test -s "$work/called"

@@ -303,7 +303,6 @@ static void a_cancelled_request_for_a_lock_holds_nothing(void **state)
     (void)state;
     struct outcome request = {0};
     const kv_token held = lock(other);
-    OK(kv_client_keep_order(client, true));
     OK(kv_submit_lock(client, &key, 1, &(kv_lock_options){.ttl_ms = 600000}, note, &request));
     FAILS(kv_lock(client, &key, 1, &(kv_lock_options){.no_wait = true}, &(kv_token){0}), KV_LOCKED,
           "is locked");
@@ -396,7 +395,6 @@ static void operations_keep_their_order_beside_a_lock(void **state)
     static struct outcome all[PIPED], removal, listing;
     char room[sizeof "key-A"];
     kv_op range = {KV_OP_DELETE_RANGE, .from = key, .to = kv_prefix_end(key, room)};
-    OK(kv_client_keep_order(client, true));
     for (int i = 0; i < PIPED; i++) {
         raise_key((kv_token){0}, &all[i]);
     }
@@ -421,7 +419,6 @@ static void a_range_waits_for_an_earlier_write_to_any_key_in_it(void **state)
     (void)state;
     const kv_bytes keys[] = {TEXT("middle"), TEXT("least"), TEXT("most")};
     const kv_op put = {KV_OP_MPUT, .keys = keys, .values = keys, .count = 3};
-    OK(kv_client_keep_order(client, true));
     for (size_t i = 0; i < put.count; i++) {
         struct outcome write = {0}, listing = {0};
         char room[sizeof "middle"];
@@ -451,7 +448,6 @@ static void a_chain_that_makes_progress_does_not_time_out(void **state)
     struct outcome all[sizeof names - 2] = {0};
     kv_client_close(&client);
     OK(kv_client_open(endpoints, &options, &client));
-    OK(kv_client_keep_order(client, true));
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         const kv_bytes pair[] = {{&names[i], 1}, {&names[i + 1], 1}};
         OK(kv_submit(client, &(kv_op){KV_OP_MGET, .keys = pair, .count = 2}, dawdle, &all[i]));
@@ -466,7 +462,6 @@ static void a_transaction_reads_what_was_submitted_before_it(void **state)
     (void)state;
     struct outcome all[9] = {0};
     kv_result *result = NULL;
-    OK(kv_client_keep_order(client, true));
     for (int i = 0; i < 9; i++) {
         raise_key((kv_token){0}, &all[i]);
     }
@@ -481,7 +476,6 @@ static void a_holder_never_waits_for_what_waits_for_its_lock(void **state)
 {
     (void)state;
     struct outcome plain = {0}, unlock = {0}, fenced[3] = {0};
-    OK(kv_client_keep_order(client, true));
     const kv_token token = lock(client);
     raise_key((kv_token){0}, &plain);
     for (int i = 0; i < 3; i++) {
@@ -504,7 +498,6 @@ static void dawdle_on_success(void *context, kv_status status, kv_result *result
 static void write_slowly_and_unlock(uint32_t ttl_ms, struct outcome all[SLOW_WRITES + 1])
 {
     kv_op raise = {KV_OP_INCR, .key = key, .number = 1};
-    OK(kv_client_keep_order(client, true));
     OK(kv_lock(client, &key, 1, &(kv_lock_options){.ttl_ms = ttl_ms}, &raise.token));
     for (int i = 0; i < SLOW_WRITES; i++) {
         OK(kv_submit(client, &raise, dawdle_on_success, &all[i]));
@@ -544,7 +537,6 @@ static void nothing_that_waits_for_a_write_in_doubt_is_sent(void **state)
     struct outcome all[3] = {0};
     int64_t value = 0;
     const kv_token held = lock(other);
-    OK(kv_client_keep_order(client, true));
     for (int i = 0; i < 3; i++) {
         raise_key((kv_token){0}, &all[i]);
     }
@@ -556,6 +548,33 @@ static void nothing_that_waits_for_a_write_in_doubt_is_sent(void **state)
     OK(kv_unlock(other, held));
     OK(kv_incr(client, key, 0, &value));
     assert_in_range(value, 0, 1);
+}
+
+static void without_the_order_nothing_waits_for_an_earlier_write(void **state)
+{
+    (void)state;
+    struct outcome waiting = {0};
+    const kv_token held = lock(other);
+    OK(kv_client_keep_order(client, false));
+    raise_key((kv_token){0}, &waiting);
+    assert_int_equal(kv_execute(client, &(kv_op){KV_OP_INCR, .key = key, .no_wait = true}, NULL),
+                     KV_LOCKED);
+    OK(kv_unlock(other, held));
+    OK(await(&waiting));
+}
+
+/* The call is never sent, so it needs no procedure. */
+static void a_call_waits_for_an_earlier_write_to_its_tag(void **state)
+{
+    (void)state;
+    const kv_op put = {KV_OP_PUT, .key = TEXT("{tag}row")};
+    struct outcome write = {0}, call = {0};
+    OK(kv_execute(client, &put, NULL));
+    OK(kv_submit(client, &put, note, &write));
+    OK(kv_submit(client, &(kv_op){KV_OP_CALL, .key = TEXT("{tag}"), .expect = TEXT("p")}, note,
+                 &call));
+    OK(kv_cancel(client, note, &write));
+    FAILS(await(&call), KV_UNAVAILABLE, "earlier write");
 }
 
 static void the_end_of_a_prefix_carries(void **state)
@@ -590,6 +609,8 @@ int main(int count, char **words)
         TEST(a_lock_is_renewed_while_its_unlock_waits_even_if_that_is_cancelled),
         TEST(closing_sends_an_unlock_that_waits),
         TEST(nothing_that_waits_for_a_write_in_doubt_is_sent),
+        TEST(without_the_order_nothing_waits_for_an_earlier_write),
+        TEST(a_call_waits_for_an_earlier_write_to_its_tag),
         TEST(the_end_of_a_prefix_carries),
     };
     endpoints = words[count - 1];

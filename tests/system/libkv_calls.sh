@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# libkv names the cause of each failure, fits an event loop, and keeps an order if it is asked to.
+# libkv names the cause of each failure, fits an event loop, and keeps each key's order.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
 top="$(dirname "$0")/../.."
@@ -23,8 +23,12 @@ for i in {1..100}; do
     printf '{"op":"put","key":"k","value":"%s"}\n{"op":"get","key":"k","id":1}\n' "$i"
 done >"$work/lines"
 values() { jq -r 'select(.id == 1) | .result'; }
-same "kvctl" "$(seq 100)" "$(kvctl pipe --ordered --timeout 60s <"$work/lines" | values)"
-same "HTTP" "$(seq 100)" "$(curl -sS --noproxy '*' --json "@$work/lines" "$http/v1/pipe?ordered=true" | values)"
+same "kvctl" "$(seq 100)" "$(kvctl pipe --timeout 60s <"$work/lines" | values)"
+same "HTTP" "$(seq 100)" "$(curl -sS --noproxy '*' --json "@$work/lines" "$http/v1/pipe" | values)"
+same "kvctl --ordered" "$(seq 100)" "$(kvctl pipe --ordered --timeout 60s <"$work/lines" | values)"
+differs() { [ "$(values)" != "$(seq 100)" ]; }
+expect 0 differs < <(kvctl pipe --no-ordered --timeout 60s <"$work/lines")
+expect 0 differs < <(curl -sS --noproxy '*' --json "@$work/lines" "$http/v1/pipe?ordered=false")
 
 say "a node that the groups can spare does not hide a wait for a lock"
 expect 0 kvctl cluster destroy

@@ -16,7 +16,7 @@ orders() {
         printf "{\"id\":\"%s\",\"op\":\"call\",\"tag\":\"{bank}\",\"procedure\":\"transfer\",\"argument\":\"%s\"%s}\n", order, order,
             seed % 2 ? ",\"keys\":[\"" from "\",\"" to "\"]" : "" } }'
 }
-while [ ! -e "$work/enough" ]; do KV_SEED=$((KV_SEED + 1)); orders $KV_SEED | kvctl pipe --timeout 300s; done >"$work/answers" &
+while [ ! -e "$work/enough" ]; do KV_SEED=$((KV_SEED + 1)); orders $KV_SEED | kvctl pipe --no-ordered --timeout 300s; done >"$work/answers" &
 while [ ! -e "$work/enough" ]; do
     kvctl mget "${accounts[@]}" --timeout 300s | awk '{ sum += $2 } END { print sum }'
 done >"$work/audits" &

@@ -67,7 +67,7 @@ expect 0 call '{a}' count; same "it runs twice, and counts once" 1 "$out"
 expect 1 call '{a}' remember; has "the log" "'remember' first, gave a different result" "$(cat "$work/dev.log")"
 for _ in $(seq 20); do call '{a}' idle 0 -q >/dev/null; done
 # These calls seem cheap, and so share batches that outlast the limit.
-expect 0 kvctl pipe --strict --timeout 60s < <(yes '{"op":"call","tag":"{a}","procedure":"idle","argument":"300"}' | head -n 40)
+expect 0 kvctl pipe --no-ordered --strict --timeout 60s < <(yes '{"op":"call","tag":"{a}","procedure":"idle","argument":"300"}' | head -n 40)
 kvctl call '{a}' endless --timeout 60s 2>/dev/null &
 expect 70 wait $dev; has "the log" "'endless' first, exceeded its time limit" "$(cat "$work/dev.log")"
 
@@ -76,8 +76,8 @@ kvd --dev --listen "$listen" --dir "$work/dev-2" --procedures "$work/late" --pro
 dev=$!
 await 60 kvctl procedures use unruly
 calls_of() { yes "{\"op\":\"call\",\"tag\":\"{a}\",\"procedure\":\"nest\",\"argument\":\"$1\"}" | head -n "$2"; }
-expect 0 kvctl pipe --strict --timeout 60s < <(calls_of count 100)
-kvctl pipe --timeout 60s < <(calls_of count 30; calls_of endless 1) >/dev/null 2>&1 &
+expect 0 kvctl pipe --no-ordered --strict --timeout 60s < <(calls_of count 100)
+kvctl pipe --no-ordered --timeout 60s < <(calls_of count 30; calls_of endless 1) >/dev/null 2>&1 &
 await 30 grep "exceeded its time limit" "$work/dev.log"
 expect 70 wait $dev
 unset KV_ENDPOINTS

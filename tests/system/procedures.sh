@@ -4,7 +4,7 @@
 call() { kvctl call --timeout 60s "$@"; }
 # calls TAG PROCEDURE: one for each line, all at once; prints how they have ended.
 calls() {
-    jq -Rc --arg tag "$1" --arg name "$2" '{op: "call", tag: $tag, procedure: $name, argument: .}' | kvctl pipe --timeout 60s |
+    jq -Rc --arg tag "$1" --arg name "$2" '{op: "call", tag: $tag, procedure: $name, argument: .}' | kvctl pipe --no-ordered --timeout 60s |
         jq -r '.error // .status' | sort | uniq -c | xargs
 }
 ran() { status_of "[.nodes[].calls.$1] | max"; }

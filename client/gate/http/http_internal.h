@@ -57,7 +57,7 @@ struct http_request {
     uint64_t arrived_us;   /* when its body was complete */
     bool head;             /* the method is HEAD */
     bool chunked;          /* the request's HTTP version streams in chunks */
-    bool keeps_order;      /* the request is a pipe with the parameter "ordered" */
+    bool keeps_order;      /* the request is a pipe without "ordered=false" */
     bool answered;
     bool is_repeat;     /* the outcome comes from an earlier request with this Idempotency-Key */
     bool has_receipt;   /* the outcome is that of a call's receipt, and so holds for every copy */

@@ -54,6 +54,7 @@
     X(ALL, "all", 0, NULL, SWITCH, "also show the gateway's reserved keys")                        \
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
     X(ORDERED, "ordered", 0, NULL, SWITCH, "print whole transactions, in a serial order")          \
+    X(NO_ORDERED, "no-ordered", 0, NULL, SWITCH, "let the operations of a key run in any order")   \
     X(PREVIOUS, "previous", 0, NULL, SWITCH, "also print what each key was before its change")     \
     X(OFF, "off", 0, NULL, SWITCH, "stop keeping the prefix's history or previous values")         \
     X(ALLOW_DELETES, "allow-deletes", 0, NULL, SWITCH, "still take the writes that remove data")   \

@@ -311,7 +311,8 @@ static const struct kvctl_command commands[] = {
                   "also store rows that would lose a field such as ttl or db, or may be misread"},
                  KVCTL_TIMEOUT_TEXT("5s, or 60s for a Redis"))},
     {"pipe", "", 0, 0,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT), KVCTL_WITH(NO_STRICT), KVCTL_WITH(ORDERED)),
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT), KVCTL_WITH(NO_STRICT), KVCTL_WITH(ORDERED),
+               KVCTL_WITH(NO_ORDERED)),
      0, kvctl_run_pipe, "run JSON operations from stdin concurrently, one per line",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "
      "they complete. Up to 1024 operations are in flight, so do not send an operation that needs "
@@ -354,11 +355,12 @@ static const struct kvctl_command commands[] = {
      "numbers; the exit code is then 1. EXISTS, MISMATCH and NOT_FOUND are answers, "
      "not failures.\n",
      .keys = KVCTL_KEYS_WRITTEN, .writes_by_line = true,
-     KVCTL_TEXTS({KVCTL_OPTION_STRICT, NULL,
-                  "refuse unknown fields, and exit with 1 if a line fails (default)"},
-                 {KVCTL_OPTION_NO_STRICT, NULL,
-                  "list unknown fields as \"ignored\", and exit with 0 if a line fails"},
-                 {KVCTL_OPTION_ORDERED, NULL, "keep the order of the operations of each key"})},
+     KVCTL_TEXTS(
+         {KVCTL_OPTION_STRICT, NULL,
+          "refuse unknown fields, and exit with 1 if a line fails (default)"},
+         {KVCTL_OPTION_NO_STRICT, NULL,
+          "list unknown fields as \"ignored\", and exit with 0 if a line fails"},
+         {KVCTL_OPTION_ORDERED, NULL, "keep the order of the operations of each key (default)"})},
     {"ttl", "KEY", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), KV_OP_TTL,
      kvctl_run_ttl, "show the time until a key expires",
      "Prints a duration in the format of --ttl, 'none' if the key does not expire, or "

@@ -213,5 +213,6 @@ bool service_connect(struct service *service, kv_client **ret)
                             "%s: %s; 'kvctl service deploy' writes it again", client_file.text,
                             kv_status_text(status));
     }
+    (void)kv_client_keep_order(*ret, false); /* A load stands for unrelated callers. */
     return true;
 }

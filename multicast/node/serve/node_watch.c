@@ -151,7 +151,7 @@ static bool may_wait(const struct node *node, const struct node_watch *watch,
            reply->barriers.size == 0 && !kv_instant_reached(watch->until, node->now);
 }
 
-/* A request that has found no place gets what there is to say at once, or else LATER. */
+/* A request that has found no place, or a node that stops, gets what there is to say at once, or else LATER. */
 static void answer_unplaced(struct node *node, struct node_watch *watch)
 {
     bool more;
@@ -170,7 +170,9 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
                            const struct wire_watch_request *request)
 {
     struct node_watch unplaced = {0};
-    struct node_watch *place = place_for(&node->serve->watches, route, group);
+    struct node_watch *place = node->stop_by.us != KV_INSTANT_NEVER.us
+                                   ? NULL
+                                   : place_for(&node->serve->watches, route, group);
     struct node_watch *watch = place != NULL ? place : &unplaced;
     watch->route = *route;
     watch->group = group;
@@ -210,6 +212,10 @@ void node_watch_turn(struct node *node)
         if (maybe_yield(node, watch)) {
             i++;
             continue;
+        }
+        if (node->stop_by.us != KV_INSTANT_NEVER.us) {
+            /* Replicas that have restarted know nothing earlier, so tell how far it has come. */
+            watch->until = node->now;
         }
         bool more;
         const struct wire_watch_reply reply = look(node, watch, &more);

@@ -176,13 +176,14 @@ OS_WRAP(kv_submit, kv_status, (kv_client * client, const kv_op *op, kv_done done
 
 /* Sometimes as if it met a stuck key, so that batches are split in every phase. */
 OS_WRAP(kv_submit_shared, kv_status,
-        (kv_client * client, const kv_op *op, bool unrelated, kv_done done, void *context),
-        (client, op, unrelated, done, context))
+        (kv_client * client, const kv_op *op, struct kv_sharing sharing, kv_done done,
+         void *context),
+        (client, op, sharing, done, context))
 {
-    if (gateways.rages && os_one_in(16)) {
+    if (sharing.avoids_stuck && gateways.rages && os_one_in(16)) {
         return KV_BUSY;
     }
-    return steer(op, context) ? __real_kv_submit_shared(client, op, unrelated, done, context)
+    return steer(op, context) ? __real_kv_submit_shared(client, op, sharing, done, context)
                               : KV_LOCKED;
 }
 

@@ -21,7 +21,6 @@
 {"bft_prune_ahead", 13}, /* 3 of 4 */
 {"bft_request_not_repeated", 4}, /* 4 of 4 */
 {"bootstrap_again", 14}, /* 4 of 4 */
-{"bundle_overtaken", 2}, /* 4 of 4 */
 {"bundle_split_in_doubt", 1}, /* 4 of 4 */
 {"bundle_teaches_nothing", 1}, /* 4 of 4 */
 {"checkpoint_ahead", 1}, /* 3 of 4 */
@@ -75,7 +74,6 @@
 {"lw5_gone_caller_stays", 21}, /* 4 of 4 */
 {"member_behind_stuck", 1}, /* 4 of 4 */
 {"member_fails_untold", 1}, /* 4 of 4 */
-{"member_joins_ahead", 1}, /* 4 of 4 */
 {"member_step_ignored", 3}, /* 4 of 4 */
 {"mixed_restores", 35}, /* 4 of 4 */
 {"moves_not_copied", 5}, /* 1 of 4 */

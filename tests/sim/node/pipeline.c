@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pipeline: a client with kv_client_keep_order raises and reads a few counters among the faults,
+/* pipeline: a client raises and reads a few counters among the faults, also in runs,
  * and cancels some operations. Another client locks and moves those keys. The first client also
- * deletes a range between a put and a get of a key in it. [client.md, KO1 to KO4] */
+ * deletes a range between a put and a get of a key in it. [client.md, KO1 to KO4, RU1 to RU3] */
 #include <inttypes.h>
 #include <string.h>
 
@@ -17,6 +17,7 @@ static const kv_bytes keys[KEYS] = {{"piped0", 6}, {"piped1", 6}, {"piped2", 6}}
 struct piped {
     uint32_t first, count; /* The operation has these keys. */
     bool raises;
+    bool is_plain; /* It is an INCR or a GET. */
     kv_status status;
     int64_t seen[KEYS];
 };
@@ -25,24 +26,32 @@ static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct piped *piped = context;
     piped->status = status;
+    if (piped->is_plain && piped->raises) {
+        piped->seen[piped->first] = kv_result_number(result);
+        return;
+    }
     for (uint32_t i = 0; i < piped->count && status == KV_OK; i++) {
         piped->seen[piped->first + i] =
             kv_result_present(result, i) ? ordered_number(kv_result_value(result, i)) : 0;
     }
 }
 
-static void submit(kv_client *client, struct piped *piped)
+static void submit(kv_client *client, struct piped *piped, bool is_plain)
 {
     kv_step steps[KEYS];
     piped->first = (uint32_t)os_between(0, KEYS - 1);
-    piped->count = (uint32_t)os_between(1, KEYS - piped->first);
+    piped->is_plain = is_plain;
+    piped->count = is_plain ? 1 : (uint32_t)os_between(1, KEYS - piped->first);
     piped->raises = !os_one_in(3);
     for (uint32_t i = 0; i < piped->count; i++) {
         steps[i] = kv_step_number(KV_STEP_INCR, keys[piped->first + i], 1);
     }
     const kv_op raise = {KV_OP_TXN, .steps = steps, .step_count = piped->count};
     const kv_op read = {KV_OP_MGET, .keys = keys + piped->first, .count = piped->count};
-    piped->status = kv_submit(client, piped->raises ? &raise : &read, on_done, piped);
+    const kv_op plain = {piped->raises ? KV_OP_INCR : KV_OP_GET, .key = keys[piped->first],
+                         .number = piped->raises};
+    const kv_op *wide = piped->raises ? &raise : &read;
+    piped->status = kv_submit(client, is_plain ? &plain : wide, on_done, piped);
 }
 
 /* A write in doubt may land at any later time, so a counter may also rise by more. */
@@ -104,12 +113,12 @@ void pipeline_run(uint64_t until)
 {
     kv_client *client = clients_open(TIMEOUT_MS);
     kv_client *other = clients_open(TIMEOUT_MS);
-    (void)kv_client_keep_order(client, true);
     while (os.now < until) {
         struct piped all[OPERATIONS] = {0};
+        const uint64_t wide_one_in = os_between(1, OPERATIONS);
         disturb(other);
         for (uint32_t i = 0; i < OPERATIONS; i++) {
-            submit(client, &all[i]);
+            submit(client, &all[i], !os_one_in(wide_one_in));
         }
         while (kv_client_outstanding(client) > 0) {
             if (os_one_in(OPERATIONS)) {

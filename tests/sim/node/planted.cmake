@@ -485,9 +485,6 @@ mutate(client/core/client_learn.c
 mutate(client/core/client_confirmers.c
   "*awaited = 0;"
   "@OLD@ if (PLANTED(ONE_CONFIRMER_AWAITED)) { confirming->awaited = (struct wire_confirmers){0}; }")
-mutate(client/lib/operations/kv_order.c
-  "marked.submit.is_kept_back = ahead.serial != 0;"
-  "marked.submit.is_kept_back = ahead.serial != 0 && !PLANTED(BUNDLE_OVERTAKEN);")
 mutate(multicast/admission/queue.c
   "return is_older ?"
   "return is_older && !PLANTED(SESSION_OVERTAKEN) ?")
@@ -508,12 +505,9 @@ mutate(partition/placement/placement_tally.c
 mutate(partition/kv/kv_bundled.c
   "tally->branches[b] = met;"
   "if (!PLANTED(MEMBER_STEP_IGNORED)) { tally->branches[b] = met; }")
-mutate(client/lib/operations/kv_order.c
-  "const bool joins = ret_free != NULL && call->may_join && !has_follower(order, kept);"
-  "static uint64_t once;
-   const bool is_ahead = PLANTED(MEMBER_JOINS_AHEAD) && once != order->serial;
-   once = order->serial;
-   const bool joins = ret_free != NULL && call->may_join && (PLANTED(MEMBER_JOINS_AHEAD) ? is_ahead : !has_follower(order, kept));")
+mutate(client/lib/operations/kv_run.c
+  "sum++;"
+  "sum += !PLANTED(RU2_SUM_SHARED);")
 mutate(partition/engine/waits/engine_stuck.c
   "return !TAILQ_EMPTY(&engine->waiting) &&"
   "return !PLANTED(MEMBER_BEHIND_STUCK) && !TAILQ_EMPTY(&engine->waiting) &&")
@@ -537,8 +531,8 @@ mutate(partition/kv/history/history_rows.c
   "if (!PLANTED(H6_BELOW_FLOOR) && index < track->floor) {")
 
 mutate(client/lib/operations/kv_sequence.c
-  "return own->awaited > 0;"
-  "return own->awaited > 0 && !PLANTED(KO1_NOT_KEPT);")
+  "own->awaited += claim->waits;"
+  "claim->waits &= !PLANTED(KO1_NOT_KEPT); @OLD@")
 mutate(client/lib/operations/kv_sequence.c
   "|| command->ranges.count > 0"
   "|| (command->ranges.count > 0 && !PLANTED(KO1_RANGE_ESCAPES))")

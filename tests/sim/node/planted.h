@@ -47,6 +47,7 @@
     X(AD3_PROPOSED_CALL_WAITS, "ad3_proposed_call_waits", 300)                                     \
     X(LW1_ORDERED_WAITS, "lw1_ordered_waits", 100)                                                 \
     X(KO1_NOT_KEPT, "ko1_not_kept", 100)                                                           \
+    X(RU2_SUM_SHARED, "ru2_sum_shared", 100)                                                       \
     X(KO1_RANGE_ESCAPES, "ko1_range_escapes", 100)                                                 \
     X(LW2_WAITER_NOT_KEPT, "lw2_waiter_not_kept", 100)                                             \
     X(LW3_LOCK_OVERTAKES, "lw3_lock_overtakes", 100)                                               \
@@ -210,9 +211,7 @@
     X(BUNDLE_SPLIT_IN_DOUBT, "bundle_split_in_doubt", 4)                                           \
     X(MEMBER_FAILS_UNTOLD, "member_fails_untold", 4)                                               \
     X(MEMBER_STEP_IGNORED, "member_step_ignored", 20)                                              \
-    X(MEMBER_JOINS_AHEAD, "member_joins_ahead", 4)                                                 \
     X(MEMBER_BEHIND_STUCK, "member_behind_stuck", 4)                                               \
-    X(BUNDLE_OVERTAKEN, "bundle_overtaken", 4)                                                     \
     X(SESSION_OVERTAKEN, "session_overtaken", 4)                                                   \
     X(SESSION_NOT_REUSED, "session_not_reused", 4)                                                 \
     X(SESSION_HELD, "session_held", 4)                                                             \

@@ -14,7 +14,7 @@
  * - bundles: A bundle is ordered and sent again, and the leader refuses the copy because a key
  *   has become busy. A watch sees each put once (bundle_split_in_doubt).
  * - order: Bundles are refused for a locked and a moved key. Later writes of the other keys keep
- *   their order (bundle_overtaken).
+ *   their order (ko1_not_kept).
  * - members: MPUTs and transfers meet a locked, moved or stuck key, or a step fails. The answers
  *   are the same with and without bundles, and only that key's commands wait (member_*).
  * - locks: A holder deletes a placed key and creates it again. Other writers wait for the lock.

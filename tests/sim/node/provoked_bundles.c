@@ -103,8 +103,8 @@ static kv_client *open_client(bool bundles)
     return client;
 }
 
-/* The entry after the last operation gets the final values. Return whether order is promised. */
-static bool run(kv_client *other, enum obstacle obstacle, bool bundles,
+/* The entry after the last operation gets the final values. */
+static void run(kv_client *other, enum obstacle obstacle, bool bundles,
                 struct operation operations[OPERATIONS + 1])
 {
     const kv_bytes hindered[HINDERED] = {keys[KEYS - 4], keys[KEYS - 2]};
@@ -115,8 +115,6 @@ static bool run(kv_client *other, enum obstacle obstacle, bool bundles,
         [OBSTACLE_MOVE] = {KV_OP_MOVE, .keys = hindered, .count = HINDERED,
                            .partition = bundles ? 2 : 1}};
     kv_client *client = open_client(bundles);
-    const uint64_t redirects = provoked_redirects_of(client);
-    const uint32_t overflows = overload_overflows();
     kv_result *result = NULL;
     provoked_expect_ok(other, kv_execute(other, &hindrances[obstacle], &result));
     for (uint32_t i = 0; i < OPERATIONS; i++) {
@@ -131,10 +129,7 @@ static bool run(kv_client *other, enum obstacle obstacle, bool bundles,
     provoked_expect_ok(other, kv_mget(other, keys, KEYS, &result));
     on_done(&operations[OPERATIONS], KV_OK, result);
     kv_result_free(result);
-    const bool has_order =
-        provoked_redirects_of(client) == redirects && overload_overflows() == overflows;
     kv_client_close(&client);
-    return has_order;
 }
 
 /* Pairs 2 and 4 are written several times. */
@@ -148,10 +143,8 @@ static void compare(kv_client *other, enum obstacle obstacle)
         single[i].least[1] = (int64_t)os_between(1, 100);
         bundled[i] = single[i];
     }
-    if (!run(other, obstacle, /* bundles */ false, single) ||
-        !run(other, obstacle, /* bundles */ true, bundled)) {
-        return;
-    }
+    run(other, obstacle, /* bundles */ false, single);
+    run(other, obstacle, /* bundles */ true, bundled);
     for (uint32_t i = 0; i <= OPERATIONS; i++) {
         if (strcmp(single[i].answer.of, bundled[i].answer.of) != 0) {
             os_fail("bundles", "operation %u gives '%s', but with bundles '%s'", i,
@@ -212,6 +205,8 @@ static void pass_stuck_key(kv_client *other)
     static struct operation operations[PAIRS];
     const uint64_t far = outage_machines_of((kv_group_id){2});
     kv_client *client = open_client(/* bundles */ true);
+    (void)kv_client_keep_order(client, false); /* Both stand for unrelated callers. */
+    (void)kv_client_keep_order(other, false);
     for (uint32_t tries = 1; !meet_stuck_key(client, other, far, operations); tries++) {
         if (tries == TRIES_MAX) {
             os_fail("bundles", "no command was delivered and late when its partition failed");
@@ -221,7 +216,7 @@ static void pass_stuck_key(kv_client *other)
         await_all_but(other, 0, "a reason");
     }
     await_all_but(client, 1, "a stuck key");
-    os_sleep(OS_SECOND); /* [BU4] Now the bundle for both partitions gets no answer. */
+    os_sleep(OS_SECOND); /* Now the bundle for both partitions gets no answer. */
     for (uint32_t pair = 1; pair < PAIRS; pair += 2) {
         operations[pair] = (struct operation){.pair = pair};
         submit(client, &operations[pair]);
@@ -232,6 +227,7 @@ static void pass_stuck_key(kv_client *other)
     outage_cut_routes(far, /* cut */ false);
     await_all_but(client, 0, "a reason");
     await_all_but(other, 0, "a reason");
+    (void)kv_client_keep_order(other, true);
     kv_client_close(&client);
 }
 

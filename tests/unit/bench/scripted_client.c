@@ -144,6 +144,12 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     return KV_OK;
 }
 
+kv_status kv_client_keep_order(kv_client *client, bool on)
+{
+    (void)client;
+    return on ? KV_INVALID : KV_OK;
+}
+
 void kv_client_close(kv_client **client)
 {
     KV_ASSERT(*client == NULL || (*client)->count == 0);

@@ -163,8 +163,12 @@ void gate_bundle_begin(struct gate_batch *batch)
     uint32_t count = 0;
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
+        const uint32_t first = count;
         for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
             count += gate_direct_steps(call, queue->steps + count);
+        }
+        for (uint32_t i = first; i < count; i++) {
+            queue->firsts[i] = i == first;
         }
     }
     kv_op op = {.code = KV_OP_TXN,
@@ -185,5 +189,6 @@ void gate_bundle_begin(struct gate_batch *batch)
                      .number = KV_MGET_CHECKS_ENDS,
                      .deadline_us = is_shared_read(batch) ? kv_now_us() + patience_us : 0};
     }
-    gate_batch_submit(batch, GATE_PHASE_BUNDLE, &op, on_done);
+    (batch->writes ? gate_batch_submit_parts : gate_batch_submit)(batch, GATE_PHASE_BUNDLE, &op,
+                                                                  on_done);
 }

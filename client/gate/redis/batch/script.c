@@ -110,6 +110,7 @@ void gate_script_go_on(struct gate_batch *batch)
     struct redis_call *call = batch->script.asked;
     batch->script.adds = batch->script.adds || redis_call_adds(call);
     gate_task_trace(batch->task, call);
+    gate_trail_note(batch, call);
     if (!redis_call_run(call, &batch->view)) {
         gate_round_conclude(batch);
         return;
