@@ -14,10 +14,19 @@
  * 5. Views are of one moment, so none is read again. A reverse page is the same in the other order. A count asks each
  *    partition until it has counted its whole range [snapshots.md, SN9].
  * 6. A range within one tag is read from one partition, whose answer says whether that was enough
- *    [tags.md, TG3]. */
+ *    [tags.md, TG3].
+ * 7. The dates of the parts tell whether a page is of one moment. If it must be and is not, it is
+ *    read again, and at last from views of its own [placement.md, R13]. */
 #include "client/core/client_internal.h"
 
 #include <string.h>
+#include <sys/param.h>
+
+#include "client/core/views/client_views.h"
+#include "partition/command/dates.h"
+
+/* Reads of a page before it needs views. A new client's first read only learns the dates. */
+#define CLIENT_SCAN_READS_MAX 3
 
 /* Refills that estimate what is missing. Any later one asks for the whole page, and is the last. */
 #define CLIENT_SCAN_ESTIMATES_MAX 2
@@ -31,7 +40,8 @@ struct client_scan_share {
     uint32_t limit;
     uint32_t rows;
     bool more;
-    kv_slice first, last; /* keys, if there is more; they point into the answer */
+    kv_slice first, last;  /* keys, if there is more; they point into the answer */
+    kv_timestamp finished; /* as it was known before the page was asked for */
 };
 
 struct client_scan {
@@ -53,6 +63,16 @@ struct client_scan {
     struct kv_buffer answers[KV_GROUPS_MAX];
     kv_timestamp arrived[KV_GROUPS_MAX], needed[KV_GROUPS_MAX];
     struct client_scan_share shares[KV_GROUPS_MAX];
+
+    /* Rule 7. */
+    uint32_t reads; /* of the whole page, so far */
+    struct client_scan_dates {
+        bool are_missing, has_changed;
+        uint64_t first_end_ms, latest_ms; /* of the rows, or 0; and of the partitions' clocks */
+    } dates;
+    struct client_views *views; /* NULL: it needs none */
+    bool adds_versions;         /* because views are read only with those */
+    uint64_t store_count;       /* the last `key_count` before, because views give none */
 };
 
 static bool client_scan_is(const struct client_scan *scan, int64_t bit)
@@ -92,6 +112,11 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
     part->read_only = true;
     part->stale_ok = operation->stale_ok;
     part->deadline = operation->deadline;
+    if (scan->views != NULL && operation->deadline.us > client->now.us) {
+        /* Only one node has the view. If that fails, half of the time is left for another. */
+        part->deadline.us -= (operation->deadline.us - client->now.us) / 2;
+        client_wake_at(client, part->deadline);
+    }
     if (operation->aimed || from.size > 0 || scan->shares[i].limit < scan->limit) {
         struct wire_command *command = client_decode(client, kv_buffer_slice(&operation->command));
         struct client_view view = {0};
@@ -103,6 +128,7 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
         command->view = (struct wire_view){.id = view.id};
         command->keys[0] = from.size > 0 ? from : command->keys[0];
         command->limit = scan->shares[i].limit;
+        command->number = scan->form;
         wire_command_encode(command, &part->command);
     } else {
         kv_buffer_append(&part->command, operation->command.data, operation->command.size);
@@ -130,14 +156,59 @@ static void client_scan_begin(struct client *client, struct client_operation *op
                                : client_scan_likely_rows(scan->limit, holders);
     for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
         scan->shares[i].limit = share;
+        scan->shares[i].finished = i < count ? client->groups[1 + i].finished : (kv_timestamp){0};
     }
+    scan->refills = 0;
+    scan->dates = (struct client_scan_dates){0};
     for (uint32_t i = scan->first; i < scan->part_count; i++) {
         client_scan_ask(client, operation, i, (kv_slice){0});
     }
 }
 
+static void client_scan_rest(struct client *client, struct client_operation *operation,
+                             uint64_t rest_us)
+{
+    operation->wake = kv_instant_add(client->now, rest_us);
+    if (kv_instant_reached(operation->deadline, operation->wake)) {
+        client_fail(client, operation, CLIENT_UNAVAILABLE,
+                    "the range kept changing, and its writers could not be paused for long enough; "
+                    "try again, or use a smaller range");
+        return;
+    }
+    client_set_state(operation, CLIENT_OPERATION_PAUSED);
+    client_wake_at(client, operation->wake);
+}
+
+/* Rule 7: begin the next read of the page, or the next round of its views. No part is out. */
+static void client_scan_go_on(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    struct client_views *views = scan->views;
+    const uint32_t count = views != NULL ? views->rounds.count : scan->part_count;
+    if (client->parts + count > CLIENT_PARTS_MAX) {
+        client_scan_rest(client, operation, CLIENT_PAUSE_US);
+        return;
+    }
+    client_set_state(operation, CLIENT_OPERATION_GATHERING);
+    if (views != NULL && views->phase == CLIENT_VIEWS_RESTING) {
+        client_views_begin_round(client, operation, views);
+        return;
+    }
+    if (views != NULL) {
+        operation->aimed = true;
+        kv_buffer_clear(&operation->body);
+        kv_buffer_append(&operation->body, views->of + 1, count * sizeof *views->of);
+        memset(scan->needed, 0, sizeof scan->needed);
+    }
+    client_scan_begin(client, operation, (kv_group_id){0}, count);
+}
+
 void client_scan_start(struct client *client, struct client_operation *operation)
 {
+    if (operation->scan != NULL) {
+        client_scan_go_on(client, operation);
+        return;
+    }
     const struct wire_command *command =
         client_decode(client, kv_buffer_slice(&operation->command));
     uint32_t count = client->partitions;
@@ -187,8 +258,10 @@ void client_scan_drop(struct client *client, struct client_operation *operation)
         if (scan->parts[i] != NULL) {
             client_release(client, scan->parts[i]);
             scan->parts[i] = NULL;
+            scan->left--;
         }
     }
+    client_views_drop(client, scan != NULL ? scan->views : NULL);
 }
 
 void client_scan_free(struct client_operation *operation)
@@ -200,6 +273,7 @@ void client_scan_free(struct client_operation *operation)
     for (uint32_t i = scan->first; i < scan->part_count; i++) {
         kv_buffer_close(&scan->answers[i]);
     }
+    kv_free(scan->views);
     kv_free(scan->rows);
     kv_free(scan);
     operation->scan = NULL;
@@ -361,10 +435,13 @@ static void client_scan_finish(struct client *client, struct client_operation *o
             (struct wire_row){.value = kv_slice_of(scan->digest_bytes, WIRE_DIGEST_BYTES)};
     }
     scan->row_count = client_scan_certain_rows(scan);
+    for (uint32_t i = 0; scan->adds_versions && i < scan->row_count; i++) {
+        scan->rows[i].stat = NULL;
+    }
     wire_answer_begin(client->answer, WIRE_VERDICT_OK);
     wire_answer_reserve(client->answer, scan->row_count);
     client->answer->more = scan->more;
-    client->answer->number = (int64_t)scan->key_count;
+    client->answer->number = (int64_t)(scan->views != NULL ? scan->store_count : scan->key_count);
     client->answer->row_count = scan->row_count;
     memcpy(client->answer->rows, scan->rows, scan->row_count * sizeof *scan->rows);
     const bool alone = scan->part_count == scan->first + 1;
@@ -411,16 +488,122 @@ static bool client_scan_ask_again(struct client *client, struct client_operation
     return true;
 }
 
+/* [placement.md, R12] A node of release 0.12 tells no dates, nor does a BFT service. */
+static void client_scan_take_dates(struct client *client, struct client_scan *scan, uint32_t part,
+                                   kv_timestamp now)
+{
+    const struct wire_place *told = client->answer->places;
+    struct client_scan_dates *dates = &scan->dates;
+    if (client->answer->place_count < WIRE_PAGE_DATES || told->group.value != 0) {
+        dates->are_missing = true;
+        return;
+    }
+    const uint64_t end_ms = told[WIRE_DATE_FIRST_END].version.clock.value;
+    if (end_ms != 0 && (dates->first_end_ms == 0 || end_ms < dates->first_end_ms)) {
+        dates->first_end_ms = end_ms;
+    }
+    dates->latest_ms = MAX(dates->latest_ms, now.clock.value / 1000);
+    dates->has_changed |=
+        kv_timestamp_compare(told[WIRE_DATE_CHANGED].version, scan->shares[part].finished) > 0;
+    kv_timestamp *finished = &client->groups[1 + part].finished;
+    if (kv_timestamp_compare(told[WIRE_DATE_FINISHED].version, *finished) > 0) {
+        *finished = told[WIRE_DATE_FINISHED].version;
+    }
+}
+
+/* Rule 7. Returns true if the merged page will not do, and is read again. */
+static bool client_scan_maybe_repeat(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    const struct client_scan_dates *dates = &scan->dates;
+    const bool has_expired = dates->first_end_ms != 0 && dates->first_end_ms <= dates->latest_ms;
+    if (!operation->is_one_moment || scan->part_count == scan->first + 1 || dates->are_missing ||
+        !(dates->has_changed || has_expired)) {
+        return false;
+    }
+    scan->reads++;
+    if (scan->reads == CLIENT_SCAN_READS_MAX) {
+        scan->views = client_views_new(client, scan->part_count);
+        scan->store_count = scan->key_count;
+        scan->adds_versions = !client_scan_is(scan, WIRE_SCAN_VERSIONS);
+        scan->form |= WIRE_SCAN_VERSIONS;
+    }
+    client_scan_go_on(client, operation);
+    return true;
+}
+
+/* Go on if the views wait for no answer. */
+static void client_scan_follow_views(struct client *client, struct client_operation *operation)
+{
+    const struct client_views *views = operation->scan->views;
+    if (views->phase == CLIENT_VIEWS_CLOSED) {
+        client_scan_finish(client, operation, /* reply */ NULL);
+    } else if (views->phase == CLIENT_VIEWS_RESTING && views->gap_us > 0) {
+        client_scan_rest(client, operation, views->gap_us);
+    } else if (views->left == 0) {
+        client_scan_go_on(client, operation);
+    }
+}
+
+/* The caller has asked for no snapshot, so one that is lost is replaced. */
+static void client_scan_reopen(struct client *client, struct client_operation *operation)
+{
+    client_scan_drop(client, operation);
+    operation->scan->views->phase = CLIENT_VIEWS_RESTING;
+    client_scan_rest(client, operation, CLIENT_PAUSE_US);
+}
+
+bool client_scan_forgives(struct client *client, struct client_operation *part)
+{
+    struct client_operation *operation = part->parent;
+    struct client_views *views = operation->scan->views;
+    if (views == NULL || part->cancelled != NULL || part->inherited ||
+        !client_views_can_spare(views, part)) {
+        return false;
+    }
+    if (part->op == WIRE_OP_SCAN) {
+        client_scan_reopen(client, operation);
+    } else {
+        client_views_on_part(client, views, part, /* is_answered */ false);
+        client_scan_follow_views(client, operation);
+    }
+    return true;
+}
+
+/* All parts have been answered. */
+static void client_scan_on_page(struct client *client, struct client_operation *operation,
+                                const struct wire_reply *reply)
+{
+    struct client_scan *scan = operation->scan;
+    if (!client_scan_is(scan, WIRE_SCAN_COUNT)) {
+        client_scan_merge_all(client, scan);
+    }
+    if (client_scan_maybe_repeat(client, operation) || client_scan_refill(client, operation)) {
+        return;
+    }
+    if (scan->views == NULL) {
+        client_scan_finish(client, operation, reply);
+        return;
+    }
+    client_views_close(client, operation, scan->views);
+    client_scan_follow_views(client, operation);
+}
+
 void client_scan_on_part(struct client *client, struct client_operation *part,
                          const struct wire_reply *reply)
 {
     struct client_operation *operation = part->parent;
     struct client_scan *scan = operation->scan;
+    if (part->op == WIRE_OP_VIEW) {
+        client_views_on_part(client, scan->views, part, /* is_answered */ true);
+        client_scan_follow_views(client, operation);
+        return;
+    }
     struct kv_buffer *copy = &scan->answers[part->part];
     kv_buffer_clear(copy);
     kv_buffer_append(copy, reply->body.data, reply->body.size);
     if (client->answer->verdict == WIRE_VERDICT_TOO_OLD) {
-        client_fail(client, operation, CLIENT_ANSWERED, "");
+        client_fail(client, part, CLIENT_ANSWERED, "");
         return;
     }
     if (!client_is_page_sound(scan, scan->shares[part->part].limit, client->answer)) {
@@ -430,6 +613,9 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
     scan->arrived[part->part] = reply->timestamp;
     if (!operation->aimed && scan->tries == 0) {
         client_scan_note(scan, part->part, client->answer);
+    }
+    if (!operation->aimed) {
+        client_scan_take_dates(client, scan, part->part, reply->timestamp);
     }
     operation->sendings += part->sendings;
     scan->parts[part->part] = NULL;
@@ -445,13 +631,7 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
             client_scan_ask(client, operation, part->part, client->answer->rows[0].key);
         }
     }
-    if (scan->left > 0 || !client_scan_ask_again(client, operation) || scan->left > 0) {
-        return;
-    }
-    if (!client_scan_is(scan, WIRE_SCAN_COUNT)) {
-        client_scan_merge_all(client, scan);
-    }
-    if (!client_scan_refill(client, operation)) {
-        client_scan_finish(client, operation, reply);
+    if (scan->left == 0 && client_scan_ask_again(client, operation) && scan->left == 0) {
+        client_scan_on_page(client, operation, reply);
     }
 }

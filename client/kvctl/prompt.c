@@ -16,6 +16,7 @@
 #include "client/kvctl/local/process.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/target.h"
+#include "client/lib/kv_pages.h"
 #include "client/lib/service_client_file.h"
 
 #define HISTORY_LINES_MAX 1000
@@ -142,8 +143,10 @@ static void offer_commands(struct prompt *prompt)
 static void offer_keys(struct prompt *prompt)
 {
     static struct kvctl_options silent; /* too large for the stack, or for the program file */
-    kv_op op = {
-        .code = KV_OP_KEYS, .from = {prompt->typed, strlen(prompt->typed)}, .limit = OFFERS_MAX};
+    kv_op op = {.code = KV_OP_KEYS,
+                .number = KV_SCAN_LOOSE,
+                .from = {prompt->typed, strlen(prompt->typed)},
+                .limit = OFFERS_MAX};
     struct kv_buffer text = {0};
     kv_client *client = NULL;
     kv_result *page = NULL;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_cursor: a range, page by page. It uses only the public functions of a client. */
 #include "client/lib/kv_cursor.h"
+#include "client/lib/kv_pages.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -43,7 +44,7 @@ void kv_cursor_init(kv_cursor *cursor, kv_reader *read, void *source, const kv_o
 void kv_cursor_init_prefix(kv_cursor *cursor, kv_reader *read, void *source, kv_op_code code,
                            kv_bytes prefix)
 {
-    kv_cursor_init(cursor, read, source, &(kv_op){.code = code});
+    kv_cursor_init(cursor, read, source, &(kv_op){.code = code, .number = KV_SCAN_LOOSE});
     cursor->more = prefix.size <= KV_KEY_BYTES_MAX;
     if (cursor->more) {
         cursor->op.from = copy_to(cursor->from, prefix);

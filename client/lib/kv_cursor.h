@@ -28,7 +28,8 @@ struct kv_cursor {
     uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX]; /* room for the bounds of `op` */
 };
 
-/* The bounds of `op` are borrowed for the life of the cursor. A prefix is copied. */
+/* The bounds of `op` are borrowed for the life of the cursor. A prefix is copied, and its
+ * pages are KV_SCAN_LOOSE (kv_pages.h). */
 void kv_cursor_init(kv_cursor *cursor, kv_reader *read, void *source, const kv_op *op);
 void kv_cursor_init_prefix(kv_cursor *cursor, kv_reader *read, void *source, kv_op_code code,
                            kv_bytes prefix);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_snapshot: opens a snapshot by asking all partitions until nothing has changed between two
  * rounds, and reads its views. [docs/internals/protocol/snapshots.md, SN6 to SN10] */
+#include "client/core/views/client_rounds.h"
 #include "client/lib/history/kv_past.h"
 #include "client/lib/kv_internal.h"
 #include "multicast/base/little_endian.h"
@@ -9,25 +10,6 @@
 #include <sodium.h>
 #include <string.h>
 #include <sys/param.h>
-
-/* Rounds before writers are paused, and before rounds are spaced out. */
-#define ROUNDS_UNPAUSED 2
-#define ROUNDS_EAGER    12
-#define ROUND_GAP_US    2000
-
-/* Rounds after which keys that keep expiring no longer keep a snapshot from opening (SN6). */
-#define ROUNDS_STRICT 4
-
-/* [calls.md, DR3] A round that takes longer may have waited for procedure calls, whose leader then
- * holds further ones back. */
-#define DRAINED_US 20000
-
-/* The snapshot waits this long for an optional answer, if the node is near. */
-#define BRIEF_US 100000
-
-/* A pause may last this many round trips, or this long (kv_pause.h). */
-#define PAUSE_ROUND_TRIPS 10
-#define PAUSE_US          250000
 
 /* After this time a read asks every view, so that none of them is dropped as idle. Nodes keep
  * a view for a minute and five seconds. */
@@ -53,9 +35,8 @@ struct kv_snapshot {
     uint64_t forks;        /* This was kv_forks in the process that opened or attached it. */
     uint64_t touched_us;   /* when every view was last asked */
     uint32_t first, count; /* The partitions from `first` up to `count` have its views. */
-    struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next three */
+    struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next two */
     uint64_t positions[KV_GROUPS_MAX];
-    bool keeps_date[KV_GROUPS_MAX]; /* while it is opened */
     struct reply {
         bool pending;
         kv_status status;
@@ -67,10 +48,9 @@ struct kv_snapshot {
 
 /* ---- Requests to several groups at once ---- */
 
-/* The request may have to connect, and its node may have to ask its followers. */
 static uint64_t soon_us(const kv_snapshot *snapshot, uint64_t near_us)
 {
-    return kv_now_us() + near_us + 4 * kv_client_round_trip_us(snapshot->client);
+    return client_rounds_soon_us(kv_now_us(), near_us, kv_client_round_trip_us(snapshot->client));
 }
 
 static void on_reply(void *context, kv_status status, kv_result *result)
@@ -150,7 +130,7 @@ static void tell_all(kv_snapshot *snapshot, int64_t bits)
     const uint32_t first = bits == WIRE_VIEW_CLOSE ? 1 : 0; /* the oracle has no view to close */
     for (uint32_t g = first; g <= snapshot->count; g++) {
         if (snapshot->views[g].node.value != 0) {
-            ask_view(snapshot, g, bits, soon_us(snapshot, BRIEF_US));
+            ask_view(snapshot, g, bits, soon_us(snapshot, CLIENT_ROUNDS_BRIEF_US));
         }
     }
     (void)await_replies(snapshot);
@@ -160,81 +140,40 @@ static void tell_all(kv_snapshot *snapshot, int64_t bits)
 
 /* ---- Opening ---- */
 
-struct round {
-    bool stable;      /* every partition has confirmed the view of an earlier round */
-    uint64_t wait_us; /* before a pause is possible */
-    bool granted;     /* some leader has not said so */
-};
-
-static struct round judge_round(kv_snapshot *snapshot)
+/* Give the round the replies of the groups from `first` on. */
+static void take_replies(kv_snapshot *snapshot, struct client_rounds *rounds, uint32_t first)
 {
-    struct round round = {.stable = true};
-    const uint32_t asked = snapshot->count;
-    for (uint32_t g = 0; g <= asked; g++) {
+    for (uint32_t g = first; g <= snapshot->count; g++) {
         const kv_result *result = snapshot->replies[g].result;
-        struct client_view *view = &snapshot->views[g];
         if (snapshot->replies[g].status != KV_OK || result == NULL) {
+            client_rounds_take(rounds, g, /* answer */ NULL);
             continue;
         }
         const bool has_view = result->count == 1 && result->rows[0].value.size == sizeof(uint64_t);
-        const uint64_t number = (uint64_t)result->number;
-        round.stable = round.stable && (g == 0 || (has_view && number == view->id));
         if (has_view) {
             memcpy(&snapshot->positions[g], result->rows[0].value.data, sizeof(uint64_t));
             snapshot->positions[g] = be64toh(snapshot->positions[g]);
-            view->id = number;
-        } else if (number > round.wait_us) {
-            round.wait_us = number;
         }
-        round.granted = round.granted || has_view || number == 0;
-        view->node = result->node;
-        if (result->hint > snapshot->count) { /* SN7 */
-            snapshot->count = result->hint;
-            client_ask_map(snapshot->client->core, 0);
-        }
+        client_rounds_take(rounds, g,
+                           &(struct client_view_answer){.node = result->node,
+                                                        .has_view = has_view,
+                                                        .more = result->more,
+                                                        .number = (uint64_t)result->number,
+                                                        .hint = result->hint});
     }
-    round.stable = round.stable && snapshot->count == asked;
-    return round;
-}
-
-/* [SN6] A view that was renewed while no rows changed anywhere may keep its date from now on. This
- * must see the replies before judge_round, which takes their ids. */
-static void note_dates(kv_snapshot *snapshot)
-{
-    bool rows_changed = false;
-    for (uint32_t g = 1; g <= snapshot->count; g++) {
-        const kv_result *result = snapshot->replies[g].result;
-        if (result != NULL && result->more) {
-            snapshot->keeps_date[g] = true;
-        } else if (result == NULL || (uint64_t)result->number != snapshot->views[g].id) {
-            rows_changed = true;
-        }
+    if (rounds->count > snapshot->count) {
+        snapshot->count = rounds->count;
+        client_ask_map(snapshot->client->core, 0);
     }
-    if (rows_changed) {
-        memset(snapshot->keeps_date, 0, sizeof snapshot->keeps_date);
-    }
+    forget_replies(snapshot);
 }
 
 /* [SN8] Over long links, the rest that leaders take after another opener's pause can outlast the
  * default timeout. A timeout that the program has chosen holds. */
 static uint64_t extended_us(const kv_client *client, uint64_t until_us)
 {
-    const uint64_t pause_us = PAUSE_ROUND_TRIPS * kv_client_round_trip_us(client);
+    const uint64_t pause_us = CLIENT_ROUNDS_PAUSE_ROUND_TRIPS * kv_client_round_trip_us(client);
     return client->timeout_is_default ? until_us + WIRE_VIEW_PAUSE_COST * pause_us : until_us;
-}
-
-/* [SN8] Return the time to wait after a round. Leaders that have paused in vain need their rest
- * too, or they and the others would refuse in turns for ever. */
-static uint64_t gap_after(const kv_snapshot *snapshot, uint32_t number, struct round round,
-                          uint64_t began_us)
-{
-    if (round.wait_us == 0) {
-        return number > ROUNDS_EAGER ? ROUND_GAP_US : 0;
-    }
-    const uint64_t round_trip_us = kv_client_round_trip_us(snapshot->client);
-    const uint64_t longest_us = MAX(PAUSE_US, PAUSE_ROUND_TRIPS * round_trip_us);
-    const uint64_t wasted_us = round.granted ? MIN(kv_now_us() - began_us, longest_us) : 0;
-    return MAX(round.wait_us, WIRE_VIEW_PAUSE_COST * wasted_us);
 }
 
 static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
@@ -243,44 +182,34 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
     const int64_t bits = (snapshot->flags & KV_SNAPSHOT_FOR_WATCH) != 0 ? WIRE_VIEW_FOR_WATCH : 0;
     const int64_t past_bits =
         snapshot->past.at_us != 0 ? WIRE_VIEW_UNDATED | WIRE_VIEW_KEEP_DATE : 0;
-    bool asks_oracle = true; /* The oracle only holds back moves, and may be down. */
-    uint32_t unpaused = ROUNDS_UNPAUSED;
-    bool has_drained = false;
-    for (uint32_t number = 1;; number++) {
-        const bool pauses = may_pause && number > unpaused;
+    struct client_rounds rounds = {
+        .views = snapshot->views, .count = snapshot->count, .may_pause = may_pause};
+    for (;;) {
         const uint64_t began_us = kv_now_us();
-        const uint64_t quick_us = soon_us(snapshot, DRAINED_US);
+        const uint32_t first = client_rounds_begin(&rounds, began_us);
         const uint64_t until_us = extended_us(snapshot->client, deadline_us);
         const uint64_t answer_us =
             MIN(until_us,
                 kv_instant_add((kv_instant){began_us}, snapshot->client->timeout_ms * 1000).us);
-        for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) {
-            const int64_t date_bit = snapshot->keeps_date[g] ? WIRE_VIEW_KEEP_DATE : 0;
-            ask_view(snapshot, g, bits | past_bits | date_bit | (pauses ? WIRE_VIEW_PAUSE : 0),
-                     g == 0 ? MIN(answer_us, soon_us(snapshot, BRIEF_US)) : answer_us);
+        for (uint32_t g = first; g <= snapshot->count; g++) {
+            ask_view(snapshot, g, bits | past_bits | client_rounds_flags(&rounds, g),
+                     g == 0 ? MIN(answer_us, soon_us(snapshot, CLIENT_ROUNDS_BRIEF_US))
+                            : answer_us);
         }
         kv_status status = await_replies(snapshot);
-        has_drained = has_drained || (!pauses && kv_now_us() >= quick_us);
-        if (number > ROUNDS_STRICT) {
-            note_dates(snapshot);
-        }
-        const struct round round = judge_round(snapshot);
-        asks_oracle = asks_oracle && snapshot->replies[0].status == KV_OK;
-        forget_replies(snapshot);
-        const uint64_t gap_us = gap_after(snapshot, number, round, began_us);
-        if (status == KV_OK && !round.stable && kv_now_us() + gap_us >= until_us) {
+        take_replies(snapshot, &rounds, first);
+        const uint64_t gap_us =
+            client_rounds_end(&rounds, kv_now_us(), kv_client_round_trip_us(snapshot->client));
+        if (status == KV_OK && !rounds.is_stable && kv_now_us() + gap_us >= until_us) {
             status = KV_UNAVAILABLE;
             kv_set_error(snapshot->client,
                          "the range kept changing, and its writers %s; try again, or use a "
                          "smaller range",
                          may_pause ? "could not be paused for long enough" : "were not paused");
         }
-        const bool over = status != KV_OK || round.stable;
-        if ((pauses || has_drained) && (over || round.wait_us > 0)) {
+        const bool over = status != KV_OK || rounds.is_stable;
+        if (client_rounds_hold_writers(&rounds) && (over || rounds.wait_us > 0)) {
             tell_all(snapshot, WIRE_VIEW_RESUME);
-        }
-        if (has_drained && round.wait_us > 0) {
-            unpaused = number + 1; /* The pauses would end before the calls have drained again. */
         }
         if (over) {
             return status;

@@ -15,6 +15,7 @@
 
 #include "client/collections/names.h"
 #include "client/lib/kv_cursor.h"
+#include "client/lib/kv_pages.h"
 #include "client/mirror/mirror_internal.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
@@ -215,7 +216,9 @@ static uint64_t estimate_keys(const struct mirror *mirror)
 {
     kv_result *result = NULL;
     if (mirror->options.prefix.size == 0) {
-        (void)kv_execute(mirror->options.source, &(kv_op){.code = KV_OP_KEYS, .limit = 1}, &result);
+        (void)kv_execute(mirror->options.source,
+                         &(kv_op){.code = KV_OP_KEYS, .number = KV_SCAN_LOOSE, .limit = 1},
+                         &result);
     }
     const uint64_t keys = (uint64_t)kv_result_number(result);
     kv_result_free(result);

@@ -6,6 +6,7 @@
 #include "client/lib/admin/kv_directory.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_cursor.h"
+#include "client/lib/kv_pages.h"
 #include "client/mirror/mirror_internal.h"
 #include "multicast/base/assert.h"
 
@@ -151,6 +152,7 @@ static void skip_others(kv_cursor *cursor, kv_slice prefix, kv_slice last)
 bool mirror_check_narrow(struct mirror *mirror)
 {
     const kv_op op = {.code = KV_OP_KEYS,
+                      .number = KV_SCAN_LOOSE,
                       .from = mirror_bytes(REDIS_OWN_KEY("D")),
                       .to = mirror_bytes(REDIS_OWN_KEY("H"))};
     kv_cursor cursor;

@@ -8,6 +8,7 @@
 #include "client/format/reserved.h"
 #include "client/lib/kv_cursor.h"
 #include "client/lib/admin/kv_inspect.h"
+#include "client/lib/kv_pages.h"
 #include "multicast/wire/level.h"
 #include "partition/command/receipt.h"
 
@@ -105,6 +106,7 @@ static void drop_in(struct dropping *dropping, struct wire_range range, kv_reade
     kv_cursor cursor;
     kv_cursor_init(&cursor, read, dropping->client,
                    &(kv_op){.code = KV_OP_SCAN_REVERSE,
+                            .number = KV_SCAN_LOOSE,
                             .from = format_bytes(range.from),
                             .to = format_bytes(range.to)});
     while (dropping->status == KV_OK && kv_cursor_next(&cursor, &page)) {

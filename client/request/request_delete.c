@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "client/lib/kv_freeze.h"
+#include "client/lib/kv_pages.h"
 #include "client/request/request_range.h"
 
 _Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
@@ -85,6 +86,7 @@ kv_status request_delete_pages(struct request_caller *caller, struct request_del
 {
     struct walk walk = {caller, deletion};
     const kv_op scan = {.code = KV_OP_SCAN,
+                        .number = KV_SCAN_LOOSE,
                         .from = format_bytes(deletion->range.from),
                         .to = format_bytes(deletion->range.to)};
     struct request_range reader = {.reserved = format_skips_reserved(scan.from)

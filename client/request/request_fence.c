@@ -7,6 +7,7 @@
 
 #include "client/format/exit_code.h"
 #include "client/format/reserved.h"
+#include "client/lib/kv_pages.h"
 #include "client/lib/kv_read.h"
 #include "multicast/base/assert.h"
 
@@ -193,8 +194,10 @@ static kv_status read_ttl(struct request_caller *caller, kv_bytes key, kv_result
 {
     struct kv_buffer end = {0};
     (void)format_key_after(key, &end);
-    const kv_op scan = {
-        .code = KV_OP_SCAN_REVERSE, .from = key, .to = kv_bytes_of(end.data, end.size)};
+    const kv_op scan = {.code = KV_OP_SCAN_REVERSE,
+                        .number = KV_SCAN_LOOSE,
+                        .from = key,
+                        .to = kv_bytes_of(end.data, end.size)};
     const kv_status status = request_execute(caller, &scan, ret);
     kv_buffer_close(&end);
     return status == KV_OK && kv_result_count(*ret) == 0 ? KV_NOT_FOUND : status;

@@ -153,9 +153,11 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
         return reaches_uses(user, command->values[0]) ? NULL
                                                       : "a key is outside the user's prefixes";
     }
-    const bool ranged =
-        command->op == WIRE_OP_VIEW || command->op == WIRE_OP_PAST || wire_command_is_page(command);
-    bool reaches = !ranged || wire_user_reaches_range(user, wire_command_range(command));
+    const bool ranged = command->op == WIRE_OP_VIEW || command->op == WIRE_OP_PAST;
+    /* The changes of a range are not filtered. Any other read of one is narrowed. */
+    const bool tells_changes =
+        command->op == WIRE_OP_PAST || (ranged && (command->number & WIRE_VIEW_FOR_WATCH) != 0);
+    bool reaches = !tells_changes || wire_user_reaches_range(user, wire_command_range(command));
     for (uint32_t i = 0; i < command->ranges.count; i++) {
         reaches = reaches && wire_user_reaches_range(user, command->ranges.of[i].range);
     }
@@ -199,7 +201,12 @@ static bool is_narrow(const struct wire_command *command, const struct wire_user
 
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user)
 {
-    if (user->prefix_count == 0 || !wire_op_lists_keys(command->op)) {
+    const bool is_view = command->op == WIRE_OP_VIEW;
+    if (user->prefix_count == 0 || !(is_view || wire_op_lists_keys(command->op))) {
+        return false;
+    }
+    if ((is_view || wire_command_is_page(command)) &&
+        wire_user_reaches_range(user, wire_command_range(command))) {
         return false;
     }
     if (is_narrow(command, user)) {
@@ -214,8 +221,9 @@ bool wire_command_narrow(struct wire_command *command, const struct wire_user *u
 
 void wire_command_enter_database(struct wire_command *command, struct wire_database_prefixes *room)
 {
-    if (command->key_count == 0 || wire_gate_front(command->keys[0]) != GATE_DATABASE_BYTES) {
-        return;
+    if (command->op == WIRE_OP_VIEW || command->key_count == 0 ||
+        wire_gate_front(command->keys[0]) != GATE_DATABASE_BYTES) {
+        return; /* The scope of a view has the keys of all databases. */
     }
     for (uint32_t i = 0; i < command->value_count; i++) {
         const kv_slice prefix = command->values[i];

@@ -25,7 +25,7 @@ bool wire_command_needs_gateway(const struct wire_command *command, const struct
 
 /* The values of a read with WIRE_TRAIT_LISTS are prefixes: with any, it shows only keys that begin
  * so, and counts none. Give such a read the prefixes of the user, from whom it then borrows.
- * False: the user may see everything. */
+ * A VIEW gets them too (scope.h). False: the user may see everything that it asks for. */
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user);
 
 /* [turns.md, TU12] Let calls pass a TURN that uses a tag which its user may not call. Return

@@ -401,7 +401,7 @@ enum kv_due_found kv_bond_next_hidden(const struct kv_bonds *bonds, uint64_t now
 }
 
 bool kv_bond_may_end_between(const struct kv_bonds *bonds, struct wire_range range,
-                             uint64_t after_ms, uint64_t until_ms)
+                             const struct wire_scope *scope, uint64_t after_ms, uint64_t until_ms)
 {
     struct kv_bond_place place = name_of_kind(KIND_END);
     struct kv_due due;
@@ -411,7 +411,7 @@ bool kv_bond_may_end_between(const struct kv_bonds *bonds, struct wire_range ran
         if (kv_bond_next_hidden(bonds, until_ms, &place, &due, &next_ms) != KV_DUE_FOUND) {
             return false;
         }
-        if (wire_range_has(range, due.key)) {
+        if (wire_range_has(range, due.key) && wire_scope_has(scope, due.key)) {
             return true;
         }
     }

@@ -17,6 +17,7 @@
 
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
+#include "partition/command/scope.h"
 #include "partition/command/range.h"
 #include "partition/store/store_walk.h"
 
@@ -116,7 +117,7 @@ enum kv_due_found kv_bond_next_hidden(const struct kv_bonds *bonds, uint64_t now
 /* Whether a key of the range may expire by date after `after_ms` and no later than `until_ms`. A
  * search that takes too long answers true. */
 bool kv_bond_may_end_between(const struct kv_bonds *bonds, struct wire_range range,
-                             uint64_t after_ms, uint64_t until_ms);
+                             const struct wire_scope *scope, uint64_t after_ms, uint64_t until_ms);
 
 /* Whether the key may go, by this bond, at this time. */
 bool kv_bond_is_over(const struct kv_bonds *bonds, const struct kv_bond *bond, uint64_t now_us);

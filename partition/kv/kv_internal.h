@@ -17,6 +17,7 @@
 #include "partition/kv/kv_bonds.h"
 #include "partition/kv/calls/kv_calls.h"
 #include "partition/kv/kv_changes.h"
+#include "partition/kv/kv_dates.h"
 #include "partition/kv/kv_elastic.h"
 #include "partition/kv/kv_expire.h"
 #include "partition/kv/kv_lives.h"
@@ -100,6 +101,8 @@ struct kv_machine {
     kv_timestamp removed_at;
     kv_timestamp moved_at; /* [R9] likewise, for commands that change where keys are */
     bool removed_unknown;
+    struct kv_removals removals; /* [R12] unknown together with those */
+    struct kv_dates dates;       /* of the page that is being read */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct kv_buffer report; /* of the HANDOVER that is open, for the oracle */
 
@@ -203,7 +206,7 @@ void kv_execute_keys(struct kv_machine *machine);
 /* ---- kv_read.c: answers arrive with verdict OK and everything else zero ---- */
 
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret);
-void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret);
+void kv_read_scan(struct kv_machine *machine, struct wire_answer *ret);
 
 /* ---- kv_pages.c ---- */
 

@@ -23,7 +23,9 @@ static bool opens_read(struct kv_machine *machine, struct machine_footprint *ret
             .from = command->keys[0],
             .to = command->keys[1],
             .keeps = opens,
-            .repeats = command->op == WIRE_OP_VIEW && (command->number & WIRE_VIEW_ALONE) == 0,
+            /* A drain knows no scope, and would go on holding the calls of other users. */
+            .repeats = command->op == WIRE_OP_VIEW && (command->number & WIRE_VIEW_ALONE) == 0 &&
+                       command->value_count == 0,
             .strict = is_past || (opens && (command->number & WIRE_VIEW_FOR_WATCH) != 0)};
         return true;
     }
@@ -177,9 +179,11 @@ static void note_move(struct kv_machine *machine)
     const enum wire_op op = machine->command.op;
     const bool moves =
         machine->command.target.value != 0 || op == WIRE_OP_HANDOVER || op == WIRE_OP_TAGS;
-    if ((moves || op == WIRE_OP_REVOKE) &&
-        kv_timestamp_compare(machine->context.timestamp, machine->moved_at) > 0) {
-        machine->moved_at = machine->context.timestamp;
+    if (moves || op == WIRE_OP_REVOKE) {
+        kv_dates_raise(&machine->moved_at, machine->context.timestamp);
+    }
+    if (moves) { /* [R12] A scan waits for no lock. */
+        kv_dates_raise(&machine->removals.before, machine->context.timestamp);
     }
 }
 

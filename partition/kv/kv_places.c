@@ -256,9 +256,14 @@ void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_tim
 
 void kv_note_removal(struct kv_machine *machine)
 {
-    if (kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0) {
-        machine->removed_at = machine->context.timestamp;
-    }
+    kv_dates_raise(&machine->removed_at, machine->context.timestamp);
+    kv_dates_raise(&machine->removals.before, machine->context.timestamp);
+}
+
+static void note_removal_of(struct kv_machine *machine, kv_slice key)
+{
+    kv_dates_raise(&machine->removed_at, machine->context.timestamp);
+    kv_removals_add(&machine->removals, key, machine->context.timestamp);
 }
 
 bool kv_drop_row(struct kv_machine *machine, kv_slice key)
@@ -267,7 +272,7 @@ bool kv_drop_row(struct kv_machine *machine, kv_slice key)
         return false;
     }
     kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
-    kv_note_removal(machine);
+    note_removal_of(machine, key);
     return true;
 }
 
@@ -311,6 +316,6 @@ void kv_put_stub(struct kv_machine *machine, kv_slice key, kv_group_id group)
 void kv_drop_stub(struct kv_machine *machine, kv_slice key)
 {
     if (!placement_is_outdated(&machine->homes, key) && store_remove(machine->stubs, key)) {
-        kv_note_removal(machine);
+        note_removal_of(machine, key);
     }
 }

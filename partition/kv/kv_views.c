@@ -44,6 +44,16 @@ static uint32_t index_of(const struct kv_views *views, const struct kv_view *vie
     return at;
 }
 
+static bool has_key(const struct kv_view *view, kv_slice key)
+{
+    return wire_range_has(view->range, key) && wire_scope_has(view->scope, key);
+}
+
+static bool has_all_keys_of(const struct kv_view *view, const struct kv_view *other)
+{
+    return view->scope == NULL && wire_range_is_within(other->range, view->range);
+}
+
 /* ---- Dropping ---- */
 
 /* The older views that may read rows of this one, newest first. Returns their number. */
@@ -56,7 +66,7 @@ static uint32_t find_heirs(const struct kv_views *views, const struct kv_view *v
         if (wire_range_meets(view->range, older->range)) {
             ret[count++] = older;
         }
-        if (wire_range_is_within(view->range, older->range)) {
+        if (has_all_keys_of(older, view)) {
             break;
         }
     }
@@ -85,7 +95,7 @@ static void pass_rows_on(const struct kv_views *views, struct kv_view *view, uin
     struct kv_map_row row;
     struct kv_map_row older;
     const uint32_t count = find_heirs(views, view, heirs);
-    if (count == 1 && wire_range_is_within(view->range, heirs[0]->range) &&
+    if (count == 1 && has_all_keys_of(heirs[0], view) &&
         kv_map_entries(heirs[0]->kept[store]) < kv_map_entries(view->kept[store])) {
         pass_map_on(view, heirs[0], store); /* copying the smaller map is faster */
         return;
@@ -93,8 +103,8 @@ static void pass_rows_on(const struct kv_views *views, struct kv_view *view, uin
     kv_map_seek(view->kept[store], (kv_slice){0}, &cursor);
     while (count > 0 && kv_map_next(&cursor, &row)) {
         uint32_t i = 0;
-        KV_ASSERT(wire_range_has(view->range, row.key)); /* VW1 */
-        while (i < count && !wire_range_has(heirs[i]->range, row.key)) {
+        KV_ASSERT(has_key(view, row.key)); /* VW1 */
+        while (i < count && !has_key(heirs[i], row.key)) {
             i++;
         }
         if (i < count && !kv_map_get(heirs[i]->kept[store], row.key, &older)) {
@@ -114,6 +124,7 @@ static void drop(struct kv_views *views, struct kv_view *view)
         views->of[i] = views->of[i + 1];
     }
     views->count--;
+    kv_free(view->scope);
     kv_free(view);
     views->bytes = 0;
     for (uint32_t i = 0; i < views->count; i++) {
@@ -188,7 +199,7 @@ static void keep(struct kv_views *views, uint32_t store, struct kv_map_row *row,
         struct kv_view *view = views->of[i - 1];
         struct kv_map *kept = view->kept[store];
         struct kv_map_row had;
-        if (!wire_range_has(view->range, row->key)) {
+        if (!has_key(view, row->key)) {
             continue;
         }
         if (kv_map_get(kept, row->key, &had)) {
@@ -289,6 +300,7 @@ uint64_t kv_views_open(struct kv_views *views, const struct wire_command *comman
     view = kv_alloc(sizeof *view + range.from.size + range.to.size);
     *view = (struct kv_view){.id = views->last_id,
                              .user = command->view.user,
+                             .scope = wire_scope_new(command),
                              .moment = moment,
                              .kept = {kv_map_new(), kv_map_new()},
                              .used = ++views->uses};

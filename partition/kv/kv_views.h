@@ -6,14 +6,14 @@
  * No id is used twice.
  *
  * Views share their old rows.
- * VW1 An old row is kept once, by the newest view whose range has its key.
+ * VW1 An old row is kept once, by the newest view that has its key.
  * VW2 A view's maps, then those of all newer views, and then the stores give the rows and bonds of
- *     its range at the moment at which it was made.
+ *     its keys at the moment at which it was made.
  * So a view that is dropped passes its rows on to the older views that read them. */
 #ifndef PARTITION_KV_KV_VIEWS_H
 #define PARTITION_KV_KV_VIEWS_H
 
-#include "partition/command/command.h"
+#include "partition/command/scope.h"
 #include "partition/engine/machine.h"
 #include "partition/store/store_walk.h"
 
@@ -30,6 +30,7 @@ struct kv_view {
     uint64_t id;
     uint32_t user;
     struct wire_range range;      /* borrows from `bounds` */
+    struct wire_scope *scope;     /* the keys of the range that it has */
     struct machine_moment moment; /* by which expiry is judged */
     struct kv_map *kept[KV_VIEW_STORES];
     uint64_t bytes; /* that it would keep if it were alone; 0: no row of the range has changed */

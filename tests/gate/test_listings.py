@@ -1,10 +1,14 @@
 """A short listing is an ordinary request, and kvbench measures the HTTP listener."""
+import itertools
 import json
+import os
 import socket
 import subprocess
+import sys
+import threading
 
-from rig import client, kvctl, program, until
-from web import WebCase
+from rig import client, kvctl, ordered_commands, program, served_reads, until
+from web import WebCase, add_user
 
 MIB = 2**20
 
@@ -38,6 +42,94 @@ class Listings(WebCase):
         for connection in waiting:
             self.assertEqual(json.load(connection.getresponse())["result"], [["held/k", "1"]])
         self.assertEqual(self.metric("kvgate_clients_opened_total", gate), opened + 1, "pages must not delay the client of the GET")
+
+
+class OneMoment(WebCase):
+    cluster = ("--nodes", 1, "--partitions", 3, "--secure")
+    listeners = ("http",)
+    ACCOUNTS = [f"{prefix}/{i}" for prefix in "ac" for i in range(5)]
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        add_user("ann", "writer", "--prefix=a/", "--prefix=c/x", "--prefix=c/")
+        add_user("bob", "writer")
+        for name in "ann", "bob":
+            kvctl("keygen", "user", name)
+        kvctl("mput", *(word for key in [*cls.ACCOUNTS, "b/hidden", "d/hidden"] for word in (key, 0)))
+
+    def kvctl_as(self, user, *words, **options):
+        return kvctl(*words, "--timeout=30s", "--identity", f"{os.environ['KV_CLUSTER']}/keys/user-{user}.pem", **options)
+
+    def listing(self, query, user="bob"):
+        return self.expect(200, "GET", "/v1/keys?" + query, user=user)
+
+    def keep_writing(self, line_of, depth):
+        pipe = subprocess.Popen([program("kvctl"), "pipe", "--timeout=30s"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        stop = threading.Event()
+
+        def write():
+            for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+                print(json.dumps(line_of(number)), file=pipe.stdin, flush=True)
+                if number >= depth - 1:
+                    pipe.stdout.readline()
+            pipe.communicate()
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        self.addCleanup(lambda: (stop.set(), writer.join(), self.assertEqual(pipe.returncode, 0)))
+
+    def test_accounts_beside_transfers_have_their_sum(self):
+        self.keep_writing(lambda n: {"op": "txn", "ops": [["incr", self.ACCOUNTS[n % 10], n], ["incr", self.ACCOUNTS[(3 * n + 5) % 10], -n]]}, 4)
+        for user, keys in ("ann", self.ACCOUNTS), ("bob", sorted([*self.ACCOUNTS, "b/hidden", "d/hidden"])):
+            lines = self.kvctl_as(user, "pipe", input='{"op": "scan", "from": "a", "to": "e"}\n' * 20).splitlines()
+            pages = [json.loads(line)["result"] for line in lines]
+            for _ in range(8):
+                pages.append([line.split() for line in self.kvctl_as(user, "scan", "a", "e").splitlines()])
+                pages += [self.listing("from=a&to=e&" + more, user)["result"] for more in ("", "limit=20", "versions=true")]
+                pages.append(self.listing("from=a&to=e&reverse=true", user)["result"][::-1])
+            for rows in pages:
+                self.assertEqual(([key for key, _ in rows], sum(int(value) for _, value in rows)), (keys, 0))
+
+    def test_a_long_listing_has_all_rows_of_one_moment(self):
+        keys = [f"a/long/{i:04}" for i in range(3500)]
+        for first in range(0, len(keys), 500):
+            kvctl("mput", *(word for key in keys[first:first + 500] for word in (key, 0)))
+        self.addCleanup(kvctl, "delete", "--prefix=a/long/")
+        self.keep_writing(lambda n: {"op": "txn", "ops": [["incr", keys[0], 1], ["incr", keys[-1], -1]]}, 2)
+        for user in "ann", "bob":
+            printed = [line.split() for line in self.kvctl_as(user, "scan", "-q", "a/l", "b").splitlines()]
+            for rows in printed, self.listing("from=a/l&to=b&limit=4000", user)["result"]:
+                self.assertEqual(([key for key, _ in rows], sum(int(value) for _, value in rows)), (keys, 0))
+        self.assertEqual(kvctl("scan", "--no-snapshot", "--keys-only", "--prefix=a/long/").split(), keys)
+        short, long = (json.loads(kvctl("scan", "--prefix=a/long/", "-o", "json", "--limit", limit)) for limit in (5, 1500))
+        self.assertEqual((set(long), len(long["result"]), long["more"]), (set(short), 1500, True))
+
+    def test_a_snapshot_shows_a_user_only_its_keys(self):
+        at = self.kvctl_as("ann", "snapshot", "open")
+        self.assertEqual(self.kvctl_as("ann", "scan", "--keys-only", "--at", at).split(), self.ACCOUNTS)
+        self.assertEqual(self.kvctl_as("ann", "scan", "--keys-only", "--reverse", "--at", at).split(), self.ACCOUNTS[::-1])
+        self.assertEqual([self.kvctl_as("ann", "scan", "--count-only", *bounds) for bounds in ((), ("b", "c"))], ["10", "0"])
+        self.assertEqual(self.kvctl_as("ann", "get", "b/hidden", "--at", at, check=False), "")
+        self.assertEqual(self.kvctl_as("ann", "export", check=False), "", "it would lack the user's other databases")
+
+    def test_a_page_costs_one_read_of_each_partition(self):
+        sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../../client/python"))
+        import kvclient
+
+        def cost(read):
+            read()
+            before = served_reads(), ordered_commands()
+            for _ in range(40):
+                read()
+            return (served_reads() - before[0]) / 40 / 3, ordered_commands() - before[1]
+
+        with kvclient.Client(self.gate.http, user="bob", password="secret") as kv:
+            reads, commands = cost(lambda: self.assertEqual(len(list(kv.items("a/"))), 5))
+        self.assertLessEqual(reads, 1.3)
+        self.assertLess(commands, 40)
+        self.keep_writing(lambda n: {"op": "txn", "ops": [["put", f"z/{n}", "1"], ["delete", f"z/{n - 1}"]]}, 1)
+        self.assertLessEqual(cost(lambda: self.listing("prefix=a/&limit=20"))[0], 1.3)
 
 
 class ManyPartitions(WebCase):

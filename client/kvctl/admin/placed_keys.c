@@ -9,6 +9,7 @@
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/data/request.h"
+#include "client/lib/kv_pages.h"
 #include "client/request/request_range.h"
 #include "partition/command/call.h"
 
@@ -81,8 +82,8 @@ static enum kvctl_exit walk(struct job *job, job_step *take)
     kv_result *page = NULL;
     enum kvctl_exit code = KVCTL_EXIT_OK;
     request_range_begin(&reader,
-                        &(kv_op){KV_OP_SCAN, .from = request->op.from, .to = request->op.to,
-                                 .partition = request->op.partition});
+                        &(kv_op){KV_OP_SCAN, .number = KV_SCAN_LOOSE, .from = request->op.from,
+                                 .to = request->op.to, .partition = request->op.partition});
     while (code == KVCTL_EXIT_OK && !job->is_cut_short && !ferror(stdout) &&
            request_range_next(&reader, execute, job, &page)) {
         request->op.keys = request->keys;

@@ -7,6 +7,7 @@
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/admin/weighing.h"
 #include "client/kvctl/data/request.h"
+#include "client/lib/kv_pages.h"
 #include "partition/command/call.h"
 #include "partition/kv/kv_parts.h"
 
@@ -68,7 +69,8 @@ static void warn_of_split(const struct kvctl_elastic *elastic)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
     const struct wire_range range = wire_range_of_prefix(tag_of(elastic), room);
-    kv_op op = {KV_OP_SCAN, .from = kv_bytes_of(range.from.data, range.from.size),
+    kv_op op = {KV_OP_SCAN, .number = KV_SCAN_LOOSE,
+                .from = kv_bytes_of(range.from.data, range.from.size),
                 .to = kv_bytes_of(range.to.data, range.to.size)};
     kv_result *page = NULL;
     kv_result *count = NULL;

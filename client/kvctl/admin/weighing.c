@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "client/lib/admin/kv_weigh.h"
+#include "client/lib/kv_pages.h"
 #include "multicast/base/assert.h"
 
 /* The load is watched for this long by default, and not at all if less time is left than that. */
@@ -67,6 +68,7 @@ static uint64_t deadline_us(const struct kvctl_elastic *elastic)
 static bool lacks_tags(const struct kvctl_elastic *elastic, uint64_t until_us)
 {
     const kv_op op = {.code = KV_OP_KEYS,
+                      .number = KV_SCAN_LOOSE,
                       .from = kv_bytes_of("{", 1),
                       .to = kv_bytes_of("|", 1),
                       .limit = 1,

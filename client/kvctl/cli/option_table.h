@@ -44,7 +44,10 @@
       "maximum number of rows; default: 1000")                                                     \
     X(PREFIX, "prefix", 0, "TEXT", OWN(prefix), "only keys that begin with TEXT")                  \
     X(AFTER, "after", 0, "KEY", TEXT(after), "only keys after KEY, to continue a scan")            \
-    X(SNAPSHOT, "snapshot", 0, NULL, SWITCH, "read all rows as they are at one moment")            \
+    X(SNAPSHOT, "snapshot", 0, NULL, SWITCH,                                                       \
+      "use a snapshot even for one page, and keep it if rows are left")                            \
+    X(NO_SNAPSHOT, "no-snapshot", 0, NULL, SWITCH,                                                 \
+      "never pause writers; rows may be of different moments")                                     \
     X(AT, "at", 0, "SNAPSHOT|TIME", TEXT(at), "read from this snapshot, or as of this time")       \
     X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
     X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \

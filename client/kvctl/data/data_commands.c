@@ -161,26 +161,27 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_WRITTEN, .has_table = true},
     {"scan", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
-               KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER), KVCTL_WITH(SNAPSHOT), KVCTL_WITH(AT),
-               KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY), KVCTL_WITH(KEYS_ONLY), KVCTL_WITH(ALL)),
+               KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER), KVCTL_WITH(SNAPSHOT), KVCTL_WITH(NO_SNAPSHOT),
+               KVCTL_WITH(AT), KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY), KVCTL_WITH(KEYS_ONLY),
+               KVCTL_WITH(ALL)),
      KV_OP_SCAN, kvctl_run_scan, "list keys and values in key order",
-     "Scans the keys from FROM (inclusive) to TO (exclusive). Each partition's part of a "
-     "page (up to 1000 rows) is linearizable, but the scan as a whole is not a snapshot. "
-     "Prints one line per key: key, tab, value; with --keys-only, just the key. If there are "
-     "more rows than --limit, stderr shows how to continue.\n"
-     "With --snapshot or --at, all rows are of one moment, and there is no default limit. "
-     "--count-only always counts a snapshot. With -o json these also print the digest and the "
-     "versions, for the guards of 'kvctl txn'.\n"
+     "Scans the keys from FROM (inclusive) to TO (exclusive), and prints all rows as they are at "
+     "one moment: key, tab, value; with --keys-only, just the key. If there are more rows than "
+     "--limit, stderr shows how to continue.\n"
+     "A long or busy range is read from a snapshot, which may pause its writers briefly. "
+     "--no-snapshot and --stale never do, but may show part of a transaction.\n"
+     "With -o json, --snapshot, --at and --count-only also print the digest and the versions, for "
+     "the guards of 'kvctl txn'.\n"
      "Without FROM or --all, the gateway's reserved keys are left out: the pages of Redis "
      "collections, and databases 1 to 15.\n"
      "\n"
      "  kvctl scan\n"
      "  kvctl scan user:1 user:2 --limit 10\n"
      "  kvctl scan --prefix user: -o table\n"
-     "  kvctl scan --snapshot --prefix acct:\n"
      "  kvctl scan --prefix user: --keys-only\n"
      "  kvctl scan --prefix log: --reverse --limit 10\n",
-     .keys = KVCTL_KEYS_LISTED, .has_table = true},
+     .keys = KVCTL_KEYS_LISTED, .has_table = true,
+     KVCTL_TEXTS({KVCTL_OPTION_LIMIT, NULL, "maximum number of rows; default: all"})},
     {"ls", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
                KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),

@@ -7,6 +7,7 @@
 #include "client/collections/names.h"
 #include "client/format/reserved.h"
 #include "client/kvctl/cli/target.h"
+#include "client/lib/kv_pages.h"
 
 struct search {
     bool is_pending;
@@ -27,6 +28,7 @@ static void submit(kv_client *client, uint32_t database, kv_slice prefix, struct
     const struct wire_range range =
         wire_range_of_prefix(redis_stored_key(database, prefix, &room), end);
     const kv_op op = {.code = KV_OP_KEYS,
+                      .number = KV_SCAN_LOOSE,
                       .from = format_bytes(range.from),
                       .to = format_bytes(range.to),
                       .limit = 1};

@@ -10,6 +10,7 @@
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
+#include "client/lib/kv_pages.h"
 #include "client/request/request_delete.h"
 #include "client/request/request_range.h"
 #include "client/format/shown.h"
@@ -22,6 +23,9 @@ struct range {
     struct kvctl_request *request;
     kv_client *client;
     kv_snapshot *snapshot; /* NULL: each page is of its own moment */
+    bool hides_snapshot;   /* nobody has asked for it, so the output does not depend on it */
+    kv_result *first;      /* the first page, if it has been read ahead */
+    uint64_t first_us;     /* when that began */
     struct kv_buffer last; /* the key up to which it has come; empty: none */
     bool more;
     bool skips_reserved;
@@ -35,6 +39,11 @@ typedef enum kvctl_exit (*take_page)(struct range *range, const kv_result *page)
 static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
     struct range *range = context;
+    if (range->first != NULL) {
+        *ret = range->first;
+        range->first = NULL;
+        return KV_OK;
+    }
     return range->snapshot == NULL ? kvctl_execute(range->client, op, ret)
            : kvctl_interrupted()   ? KV_CLOSED
                                    : kv_snapshot_execute(range->snapshot, op, ret);
@@ -51,19 +60,29 @@ static struct request_range reader_of(const struct range *range, uint64_t limit)
                                   .encoding = options->encoding};
 }
 
-/* Give the pages of up to `limit` rows to `take`. A failure has been reported. */
-static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
+static void begin_reading(const struct range *range, struct request_range *reader)
 {
+    const struct kvctl_options *options = range->request->options;
     const kv_op *asked = &range->request->op;
-    const bool reverse = kvctl_given(range->request->options, KVCTL_OPTION_REVERSE);
-    struct request_range reader = reader_of(range, limit);
+    const bool reverse = kvctl_given(options, KVCTL_OPTION_REVERSE);
+    *reader = reader_of(range, options->limit == 0 ? UINT64_MAX : options->limit);
+    request_range_begin(
+        reader,
+        &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
+                 .from = asked->from,
+                 .to = asked->to,
+                 .number = kvctl_given(options, KVCTL_OPTION_NO_SNAPSHOT) ? KV_SCAN_LOOSE : 0,
+                 .stale_ok = asked->stale_ok});
+}
+
+/* Give the pages to `take`. A failure has been reported. */
+static enum kvctl_exit walk(struct range *range, take_page take)
+{
+    struct request_range reader;
     kv_result *page = NULL;
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    request_range_begin(&reader, &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
-                                          .from = asked->from,
-                                          .to = asked->to,
-                                          .stale_ok = asked->stale_ok});
-    uint64_t start_us = kv_now_us();
+    begin_reading(range, &reader);
+    uint64_t start_us = range->first != NULL ? range->first_us : kv_now_us();
     while (code == KVCTL_EXIT_OK && !ferror(stdout) &&
            request_range_next(&reader, read_page, range, &page)) {
         code = take(range, page);
@@ -91,6 +110,7 @@ static enum kvctl_exit run(const struct kvctl_command *command, const struct kvc
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &range.client) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_flush(options, work(&range)) : code;
     kv_client_close(&range.client);
+    kv_result_free(range.first);
     kv_buffer_close(&range.last);
     kvctl_request_destroy(&range.request);
     return code;
@@ -182,23 +202,24 @@ void kvctl_advise_next_page(const struct kvctl_request *request, kv_bytes last,
 static enum kvctl_exit list(struct range *range)
 {
     const struct kvctl_options *options = range->request->options;
-    const uint64_t all = range->snapshot != NULL ? UINT64_MAX : KV_SCAN_ROWS_MAX;
+    const kv_snapshot *named = range->hides_snapshot ? NULL : range->snapshot;
     struct kvctl_renewer renewer = {0};
     kvctl_snapshot_keep(options, range->snapshot, &renewer);
-    const enum kvctl_exit code =
-        walk(range, options->limit == 0 ? all : options->limit, print_page);
+    const enum kvctl_exit code = walk(range, print_page);
     kvctl_snapshot_let_go(&renewer);
     kvctl_table_print(&range->table, stdout);
-    if (range->json != NULL && range->snapshot != NULL && range->more) {
-        json_object_set_new(range->json, "snapshot",
-                            json_string(kv_snapshot_name(range->snapshot)));
+    if (range->json != NULL && named != NULL && range->more) {
+        json_object_set_new(range->json, "snapshot", json_string(kv_snapshot_name(named)));
+    }
+    if (range->hides_snapshot && !kvctl_given(options, KVCTL_OPTION_REVERSE)) {
+        request_range_drop_versions(range->json);
     }
     if (range->json != NULL) {
         print_json(range, range->json);
     } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_OPTION_QUIET) &&
-               (code == KVCTL_EXIT_OK || range->snapshot == NULL)) {
+               (code == KVCTL_EXIT_OK || named == NULL)) {
         kvctl_advise_next_page(range->request, kv_bytes_of(range->last.data, range->last.size),
-                               range->snapshot);
+                               named);
     }
     return code;
 }
@@ -230,6 +251,27 @@ static bool skips_reserved(const struct kvctl_request *request)
     return format_skips_reserved(has_from ? request->op.from : request->prefix);
 }
 
+/* A page is of one moment, so only a listing of several needs a snapshot. */
+static kv_status find_moment(struct range *range)
+{
+    const kv_op *asked = &range->request->op;
+    struct request_range reader;
+    begin_reading(range, &reader);
+    reader.wants_json = false;
+    range->first_us = kv_now_us();
+    kv_status status = kvctl_execute(range->client, &reader.cursor.op, &range->first);
+    (void)request_range_take(&reader, status, range->first);
+    if (reader.phase == REQUEST_RANGE_DONE) {
+        return status;
+    }
+    kv_result_free(range->first);
+    range->first = NULL;
+    range->hides_snapshot = true;
+    status = kv_snapshot_open(range->client, asked->from, asked->to, 0, &range->snapshot);
+    /* A BFT service has no snapshots, and release 0.12 none beyond a user's prefixes. */
+    return status == KV_REFUSED ? KV_OK : status;
+}
+
 static enum kvctl_exit scan(struct range *range)
 {
     const struct kvctl_request *request = range->request;
@@ -250,12 +292,14 @@ static enum kvctl_exit scan(struct range *range)
     } else if (counts || kvctl_given(request->options, KVCTL_OPTION_SNAPSHOT)) {
         status =
             kv_snapshot_open(range->client, request->op.from, request->op.to, 0, &range->snapshot);
+    } else if (!request->op.stale_ok && !kvctl_given(request->options, KVCTL_OPTION_NO_SNAPSHOT)) {
+        status = find_moment(range);
     }
     const enum kvctl_exit code = status != KV_OK
                                      ? kvctl_request_fail(request, range->client, status, NULL)
                                  : counts ? count_keys(range)
                                           : list(range);
-    if (at == NULL && (!range->more || code != KVCTL_EXIT_OK)) {
+    if (at == NULL && (!range->more || range->hides_snapshot || code != KVCTL_EXIT_OK)) {
         /* An unfinished scan keeps its snapshot, so that it can be continued. */
         kv_snapshot_close(&range->snapshot);
     }
@@ -268,11 +312,14 @@ enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
 {
     const bool counts = kvctl_given(options, KVCTL_OPTION_COUNT_ONLY);
     const bool opens = kvctl_given(options, KVCTL_OPTION_SNAPSHOT);
+    const bool is_loose =
+        kvctl_given(options, KVCTL_OPTION_STALE) || kvctl_given(options, KVCTL_OPTION_NO_SNAPSHOT);
     if ((opens && options->at != NULL) || (counts && options->limit != 0) ||
-        (kvctl_given(options, KVCTL_OPTION_STALE) && (opens || counts || options->at != NULL))) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "scan: give only one of --snapshot, --at and --stale; and --count-only "
-                          "takes neither --stale nor --limit");
+        (is_loose && (opens || counts || options->at != NULL))) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "scan: --snapshot, --at and --count-only take neither --stale nor --no-snapshot; "
+            "--snapshot takes no --at, and --count-only no --limit");
     }
     return run(command, options, scan);
 }

@@ -28,6 +28,7 @@
 #include "client/kvctl/history/undo_cuts.h"
 #include "client/kvctl/transfer/transfer.h"
 #include "client/lib/history/kv_past.h"
+#include "client/lib/kv_pages.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 #include "partition/command/forms.h"
@@ -250,8 +251,10 @@ static kv_status spare_leased(struct undo *undo, kv_slice key, enum action *acti
         return KV_OK;
     }
     if (!find_present(undo, key)) {
-        const kv_op op = {
-            .code = KV_OP_KEYS, .from = format_bytes(key), .to = format_bytes(undo->range.to)};
+        const kv_op op = {.code = KV_OP_KEYS,
+                          .number = KV_SCAN_LOOSE,
+                          .from = format_bytes(key),
+                          .to = format_bytes(undo->range.to)};
         kv_result_free(undo->present);
         undo->present = NULL;
         undo->present_row = 0;

@@ -121,16 +121,21 @@ static size_t emit_pages(struct walk *walk, kv_slice key, const struct redis_pag
     return count;
 }
 
+static bool is_denied_reserved_keys(const struct walk *walk)
+{
+    const kv_op probe = {.code = KV_OP_GET, .key = format_bytes(REDIS_OWN_KEY(""))};
+    return kv_execute(walk->client, &probe, NULL) == KV_REFUSED;
+}
+
 static void fail_unreachable(struct walk *walk, kv_slice key)
 {
     const struct kvctl_key_text name = kvctl_key_text_of(key);
-    const kv_op probe = {.code = KV_OP_GET, .key = format_bytes(REDIS_OWN_KEY(""))};
     if (walk->at.last_us != 0) {
         walk->code = kvctl_fail(walk->options, KVCTL_EXIT_FAILURE,
                                 "export: key %s was a large Redis collection, whose pages are not "
                                 "in the prefix's history; restore it from a backup",
                                 name.text);
-    } else if (kv_execute(walk->client, &probe, NULL) == KV_REFUSED) {
+    } else if (is_denied_reserved_keys(walk)) {
         walk->code = kvctl_fail(walk->options, format_exit_of(KV_REFUSED, /* is_write */ false),
                                 "export: key %s is a large Redis collection, and a user with "
                                 "prefixes cannot take a snapshot of its pages; export as a user "
@@ -277,6 +282,9 @@ static kv_status open_range(const struct walk *walk, struct wire_range range, kv
 {
     const kv_bytes from = format_bytes(range.from);
     const kv_bytes to = format_bytes(range.to);
+    if (wire_range_is_within(format_reserved_range(), range) && is_denied_reserved_keys(walk)) {
+        return KV_REFUSED; /* This user's scans would leave out its databases and pages. */
+    }
     return walk->at.last_us != 0
                ? kv_snapshot_open_at(walk->client, from, to, walk->at.last_us, ret)
                : kv_snapshot_open(walk->client, from, to, 0, ret);

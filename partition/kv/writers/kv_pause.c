@@ -56,8 +56,10 @@ uint64_t kv_pause_begin(struct kv_pause *pause, const struct wire_command *view,
     pause->began = pause->active ? pause->began : now;
     pause->active = true;
     struct kv_pause_opener *opener = &pause->openers[pause->count++];
-    *opener = (struct kv_pause_opener){
-        .id = view->view.opener, .user = view->view.user, .from_size = view->keys[0].size};
+    *opener = (struct kv_pause_opener){.id = view->view.opener,
+                                       .user = view->view.user,
+                                       .from_size = view->keys[0].size,
+                                       .scope = wire_scope_new(view)};
     kv_buffer_append(&opener->bounds, view->keys[0].data, view->keys[0].size);
     kv_buffer_append(&opener->bounds, view->keys[1].data, view->keys[1].size);
     return 0;
@@ -68,6 +70,7 @@ void kv_pause_resume(struct kv_pause *pause, const struct wire_command *view)
     const uint32_t at = find(pause, view);
     if (at < pause->count) {
         kv_buffer_close(&pause->openers[at].bounds);
+        kv_free(pause->openers[at].scope);
         pause->openers[at] = pause->openers[--pause->count];
     }
 }
@@ -93,24 +96,37 @@ void kv_pause_tick(struct kv_pause *pause, kv_instant now)
     kv_pause_close(pause);
 }
 
-static bool changes(const struct wire_command *command, struct wire_range range)
+static bool meets(struct wire_range range, const struct wire_scope *scope, struct wire_range other)
+{
+    return wire_range_meets(other, range) &&
+           wire_scope_meets(scope, wire_range_common(other, range));
+}
+
+static bool changes(const struct wire_command *command, struct wire_range range,
+                    const struct wire_scope *scope)
 {
     uint8_t room[KV_KEY_BYTES_MAX];
     const kv_slice tag = wire_command_called_tag(command);
-    if (tag.size > 0 && wire_range_meets(wire_range_of_prefix(tag, room), range)) {
+    if (tag.size > 0 && meets(range, scope, wire_range_of_prefix(tag, room))) {
         return true;
     }
     if (!wire_op_is_access(command->op) && !wire_op_is_per_key(command->op)) {
         return false;
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
-        if (wire_range_has(range, command->keys[i]) &&
+        if (wire_range_has(range, command->keys[i]) && wire_scope_has(scope, command->keys[i]) &&
             (wire_command_use(command, i) != WIRE_USE_READ ||
              command->policy == WIRE_POLICY_MOVE)) {
             return true;
         }
     }
-    return wire_ranges_conflict(&command->ranges, range, /* write */ false);
+    for (uint32_t i = 0; i < command->ranges.count; i++) {
+        const struct wire_range_step *step = &command->ranges.of[i];
+        if (step->use != WIRE_RANGE_GUARD && meets(range, scope, step->range)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool kv_pause_holds(const struct kv_pause *pause, const struct wire_command *command)
@@ -122,7 +138,7 @@ bool kv_pause_holds(const struct kv_pause *pause, const struct wire_command *com
             range.to = kv_slice_of(opener->bounds.data + opener->from_size,
                                    opener->bounds.size - opener->from_size);
         }
-        if (changes(command, range)) {
+        if (changes(command, range, opener->scope)) {
             return true;
         }
     }
@@ -133,6 +149,7 @@ void kv_pause_close(struct kv_pause *pause)
 {
     while (pause->count > 0) {
         kv_buffer_close(&pause->openers[--pause->count].bounds);
+        kv_free(pause->openers[pause->count].scope);
     }
     pause->active = false;
 }

@@ -9,7 +9,7 @@
 #define PARTITION_KV_WRITERS_KV_PAUSE_H
 
 #include "multicast/base/clock.h"
-#include "partition/command/command.h"
+#include "partition/command/scope.h"
 
 /* Without a cap, a pause may last ten round trips, but at least and at most this long. */
 #define KV_PAUSE_US_DEFAULT 250000
@@ -32,6 +32,7 @@ struct kv_pause {
         uint32_t user;
         size_t from_size;
         struct kv_buffer bounds;
+        struct wire_scope *scope;
     } openers[KV_PAUSE_OPENERS_MAX];
 };
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "multicast/base/prng.h"
+#include "partition/command/dates.h"
 
 #define KEYS       4000
 #define KEY_BYTES  4
@@ -193,6 +194,149 @@ CASE(refills_wait_when_other_scans_have_taken_the_parts)
     for (uintptr_t tag = 1; tag <= 32; tag++) {
         assert_page(bench, tag, 100, false);
     }
+    bench_destroy(&bench);
+}
+
+/* ---- One moment [placement.md, R13] ---- */
+
+static struct bench *submit_for_one_moment(struct bench *bench, uintptr_t tag)
+{
+    static struct wire_command command;
+    if (bench == NULL) {
+        place(2, 1, 1);
+        bench = bench_new(1, 4);
+        bench_begin(bench, 2);
+    }
+    wire_command_begin(&command, WIRE_OP_SCAN);
+    command.key_count = 2;
+    command.keys[0] = command.keys[1] = (kv_slice){0};
+    command.limit = 1;
+    const struct client_submit submit = {.command = &command, .is_one_moment = true};
+    assert_int_equal(bench_submit_as(bench, tag, submit, 10 * SECOND_US), STATUS_OK);
+    return bench;
+}
+
+/* Both partitions answer with these dates. */
+static void serve_dated(struct bench *bench, uint64_t changed, uint64_t finished, uint64_t end_ms)
+{
+    const uint64_t clocks[WIRE_PAGE_DATES] = {[WIRE_DATE_CHANGED] = changed,
+                                              [WIRE_DATE_FINISHED] = finished,
+                                              [WIRE_DATE_FIRST_END] = end_ms};
+    for (int i = 0; i < 2; i++) {
+        const struct bench_send send = bench_expect_send(bench);
+        assert_int_equal(send.op, WIRE_OP_SCAN);
+        struct wire_answer *page = page_for(&send);
+        for (uint32_t date = 0; date < WIRE_PAGE_DATES; date++) {
+            page->places[page->place_count++] = (struct wire_place){
+                .verdict = WIRE_VERDICT_OK, .version.clock.value = clocks[date]};
+        }
+        bench_answer_with(bench, &send, page);
+    }
+}
+
+/* Both partitions answer a VIEW with these flags. The oracle does not answer. */
+static void serve_views(struct bench *bench, int64_t flags, int64_t id)
+{
+    static struct wire_answer answer;
+    for (int left = 2; left > 0;) {
+        const struct bench_send send = bench_next_request(bench, SECOND_US);
+        if (send.group.value != 0) {
+            assert_int_equal(send.op, WIRE_OP_VIEW);
+            assert_int_equal(send.number, flags);
+            wire_answer_begin(&answer, WIRE_VERDICT_OK);
+            answer.number = id;
+            answer.rows[answer.row_count++] = (struct wire_row){.present = true};
+            bench_answer_with(bench, &send, &answer);
+            left--;
+        }
+    }
+}
+
+static void serve_from_views(struct bench *bench)
+{
+    static const uint8_t stat[WIRE_ROW_STAT_BYTES];
+    for (int i = 0; i < 2; i++) {
+        struct bench_send send = bench_expect_send(bench);
+        assert_int_equal(send.number, WIRE_SCAN_VERSIONS);
+        send.number = 0; /* forward */
+        struct wire_answer *page = page_for(&send);
+        page->rows[0].stat = stat;
+        bench_answer_with(bench, &send, page);
+    }
+}
+
+static struct bench *begin_busy_scan(void)
+{
+    struct bench *bench = submit_for_one_moment(NULL, 1);
+    for (uint64_t clock = 1; clock <= 3; clock++) {
+        serve_dated(bench, clock, clock, 0);
+    }
+    return bench;
+}
+
+CASE(a_page_is_read_again_only_if_it_may_have_changed_since_it_was_asked_for)
+{
+    struct bench *bench = submit_for_one_moment(NULL, 1);
+    serve_dated(bench, 5, 9, 0);
+    bench_assert_open(bench, 1);
+    serve_dated(bench, 5, 10, 0);
+    assert_page(bench, 1, 1, false);
+    (void)submit_for_one_moment(bench, 2);
+    serve_dated(bench, 10, 11, UINT64_C(1) << 50);
+    assert_page(bench, 2, 1, false);
+    bench_destroy(&bench);
+}
+
+CASE(a_page_is_read_again_if_a_partition_has_reached_the_expiry_time_of_a_row)
+{
+    struct bench *bench = submit_for_one_moment(NULL, 1);
+    bench_advance(bench, 1000);
+    serve_dated(bench, 0, 9, 1);
+    bench_assert_open(bench, 1);
+    serve_dated(bench, 0, 9, 0);
+    assert_page(bench, 1, 1, false);
+    bench_destroy(&bench);
+}
+
+CASE(a_page_is_read_once_from_nodes_without_dates_and_for_a_loose_scan)
+{
+    struct bench *bench = submit_for_one_moment(NULL, 1);
+    serve(bench, 2);
+    assert_page(bench, 1, 1, false);
+    submit(bench, 2, 1, false);
+    serve_dated(bench, 5, 5, 0);
+    assert_page(bench, 2, 1, false);
+    bench_destroy(&bench);
+}
+
+CASE(a_busy_page_pauses_writers_without_the_oracle_and_leaves_nothing_behind)
+{
+    struct bench *bench = begin_busy_scan();
+    serve_views(bench, 0, 1);
+    serve_views(bench, 0, 2);
+    serve_views(bench, WIRE_VIEW_PAUSE, 2);
+    serve_views(bench, WIRE_VIEW_RESUME, 0);
+    serve_from_views(bench);
+    serve_views(bench, WIRE_VIEW_CLOSE, 0);
+    assert_page(bench, 1, 1, false);
+    bench_destroy(&bench);
+}
+
+CASE(a_lost_view_of_a_page_is_replaced)
+{
+    struct bench *bench = begin_busy_scan();
+    serve_views(bench, 0, 1);
+    serve_views(bench, 0, 1);
+    const struct bench_send read = bench_expect_send(bench);
+    bench_skip(bench);
+    bench_answer(bench, &read, WIRE_VERDICT_TOO_OLD);
+    bench_assert_open(bench, 1);
+    serve_views(bench, WIRE_VIEW_PAUSE, 2);
+    serve_views(bench, WIRE_VIEW_PAUSE, 2);
+    serve_views(bench, WIRE_VIEW_RESUME, 0);
+    serve_from_views(bench);
+    serve_views(bench, WIRE_VIEW_CLOSE, 0);
+    assert_page(bench, 1, 1, false);
     bench_destroy(&bench);
 }
 

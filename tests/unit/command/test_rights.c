@@ -126,7 +126,7 @@ static bool may_use(const struct wire_user *user, enum wire_op op, struct wire_r
     command.key_count = has_ranges ? 0 : 2;
     command.keys[0] = range.from;
     command.keys[1] = range.to;
-    command.number = op == WIRE_OP_SCAN ? WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE : 0;
+    command.number = op == WIRE_OP_VIEW ? WIRE_VIEW_FOR_WATCH : 0;
     command.ranges.count = has_ranges;
     command.ranges.of[0] = (struct wire_range_step){.use = use, .range = range};
     struct kv_buffer uses = {0};
@@ -154,9 +154,8 @@ static void add_range(const char *name, enum wire_op op, enum wire_range_use use
 
 static void add_ranges(void)
 {
-    add_range("VIEW (a snapshot)", WIRE_OP_VIEW, WIRE_RANGE_GUARD);
+    add_range("VIEW for a watch", WIRE_OP_VIEW, WIRE_RANGE_GUARD);
     add_range("PAST", WIRE_OP_PAST, WIRE_RANGE_GUARD);
-    add_range("a SCAN with versions", WIRE_OP_SCAN, WIRE_RANGE_GUARD);
     add_range("a TXN's range guard", WIRE_OP_TXN, WIRE_RANGE_GUARD);
     add_range("an MGET's range", WIRE_OP_MGET, WIRE_RANGE_GUARD);
     add_range("a TXN's range delete", WIRE_OP_TXN, WIRE_RANGE_DELETE_ELSE);
@@ -165,7 +164,7 @@ static void add_ranges(void)
 
 CASE(a_range_must_lie_within_one_prefix)
 {
-    static const enum wire_op ops[] = {WIRE_OP_VIEW, WIRE_OP_PAST, WIRE_OP_SCAN, WIRE_OP_TXN};
+    static const enum wire_op ops[] = {WIRE_OP_VIEW, WIRE_OP_PAST, WIRE_OP_TXN};
     struct wire_user user = {
         .role = WIRE_USER_READER, .prefix_count = 2, .prefixes = {TEXT("a/"), TEXT("c/")}};
     const struct wire_range inside = {TEXT("a/"), TEXT("a0")};
@@ -182,6 +181,22 @@ CASE(a_range_must_lie_within_one_prefix)
     assert_false(may_use(&user, WIRE_OP_TXN, inside, WIRE_RANGE_DELETE_ELSE));
     user.role = WIRE_USER_WRITER;
     assert_true(may_use(&user, WIRE_OP_TXN, inside, WIRE_RANGE_DELETE_ELSE));
+}
+
+CASE(a_wider_snapshot_or_page_is_narrowed_to_the_prefixes)
+{
+    const struct wire_user user = {
+        .role = WIRE_USER_READER, .prefix_count = 2, .prefixes = {TEXT("a/"), TEXT("c/")}};
+    for (int i = 0; i < 4; i++) {
+        const bool is_view = i % 2 == 0, is_wider = i >= 2;
+        wire_command_begin(&command, is_view ? WIRE_OP_VIEW : WIRE_OP_SCAN);
+        command.number = is_view ? WIRE_VIEW_PAUSE : WIRE_SCAN_VERSIONS | WIRE_SCAN_COUNT;
+        command.keys[command.key_count++] = kv_slice_of_text("a/");
+        command.keys[command.key_count++] = kv_slice_of_text(is_wider ? "z" : "a0");
+        assert_null(wire_command_forbidden(&command, &user));
+        assert_int_equal(wire_command_narrow(&command, &user), is_wider);
+        assert_int_equal(wire_command_shows(&command, kv_slice_of_text("b/1")), !is_wider);
+    }
 }
 
 CASE(only_an_admin_lists_the_receipts_of_calls)

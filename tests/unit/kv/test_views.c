@@ -101,6 +101,64 @@ CASE(a_view_shows_its_moment_in_both_directions)
     assert_int_equal(views.bytes, 0);
 }
 
+static const struct wire_command *scoped_view_of(const char *prefix)
+{
+    (void)view_of("", "", 2, 0);
+    command.values[command.value_count++] = kv_slice_of_text(prefix);
+    return &command;
+}
+
+static size_t size_in(const struct kv_view *view, const char *key)
+{
+    struct kv_map_row row;
+    assert_true(store_get_kept(views.stores[KV_VIEW_ROWS],
+                               kv_views_kept(&views, view, KV_VIEW_ROWS), kv_slice_of_text(key),
+                               &row));
+    return row.value.size;
+}
+
+CASE(a_view_of_a_user_with_prefixes_keeps_only_its_keys)
+{
+    put("a", 1);
+    put("b", 1);
+    const uint64_t older = open_view("", "", 1);
+    const uint64_t own = kv_views_open(&views, scoped_view_of("a"), (struct machine_moment){0});
+    const uint64_t newer = open_view("", "", 1);
+    put("b", 2);
+    assert_int_equal(find(2, own)->bytes, 0);
+    put("a", 2);
+    kv_views_close(&views, view_of("", "", 1, newer));
+    assert_int_equal(kv_map_entries(find(2, own)->kept[KV_VIEW_ROWS]), 1);
+    assert_int_equal(size_in(find(2, own), "a"), 1);
+    kv_views_close(&views, view_of("", "", 2, own));
+    assert_int_equal(size_in(find(1, older), "a"), 1);
+    assert_int_equal(size_in(find(1, older), "b"), 1);
+}
+
+CASE(a_view_serves_no_key_that_its_user_has_gained_since)
+{
+    struct wire_scope *scope = wire_scope_new(scoped_view_of("a"));
+    command.op = WIRE_OP_SCAN;
+    assert_true(wire_scope_serves(scope, &command));
+    command.values[command.value_count++] = kv_slice_of_text("b");
+    assert_false(wire_scope_serves(scope, &command));
+    command.value_count = 0;
+    assert_false(wire_scope_serves(scope, &command));
+    kv_free(scope);
+}
+
+CASE(a_pause_of_a_user_with_prefixes_holds_only_writers_of_its_keys)
+{
+    struct kv_pause pause = {.cap_us = KV_PAUSE_UNCAPPED};
+    assert_int_equal(kv_pause_begin(&pause, scoped_view_of("a"), 0, (kv_instant){1}), 0);
+    wire_command_begin(&command, WIRE_OP_PUT);
+    command.keys[command.key_count++] = kv_slice_of_text("a1");
+    assert_true(kv_pause_holds(&pause, &command));
+    command.keys[0] = kv_slice_of_text("b1");
+    assert_false(kv_pause_holds(&pause, &command));
+    kv_pause_close(&pause);
+}
+
 struct seen_view {
     uint64_t id; /* 0: closed */
     char from[2], to[2];

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client_views: see the header. */
+#include "client/core/views/client_views.h"
+
+#include "client/core/client_internal.h"
+
+struct client_views *client_views_new(struct client *client, uint32_t partitions)
+{
+    struct client_views *views = kv_alloc_zero(1, sizeof *views);
+    views->phase = CLIENT_VIEWS_RESTING;
+    views->rounds =
+        (struct client_rounds){.views = views->of, .count = partitions, .may_pause = true};
+    views->opener = kv_prng_below(&client->prng, UINT64_MAX);
+    return views;
+}
+
+bool client_views_can_spare(const struct client_views *views, const struct client_operation *part)
+{
+    return views->phase != CLIENT_VIEWS_OPENING || part->part == KV_GROUP_ORACLE.value;
+}
+
+/* A round asks the leaders. Anything else goes to the node that has answered it. */
+static void ask(struct client *client, struct client_operation *scan, struct client_views *views,
+                uint32_t group, int64_t flags)
+{
+    struct wire_command *command = client_decode(client, kv_buffer_slice(&scan->command));
+    const struct wire_range range = wire_command_range(command);
+    wire_command_begin(command, WIRE_OP_VIEW);
+    command->keys[command->key_count++] = range.from;
+    command->keys[command->key_count++] = range.to;
+    command->number = flags;
+    command->view = (struct wire_view){.id = views->of[group].id, .opener = views->opener};
+
+    const kv_instant soon = {client_rounds_soon_us(client->now.us, CLIENT_ROUNDS_BRIEF_US,
+                                                   client_round_trip_us(client))};
+    struct client_operation *part = client_acquire(client, CLIENT_ROLE_PART);
+    client->parts++;
+    wire_command_encode(command, &part->command);
+    part->parent = scan;
+    part->part = group;
+    part->op = WIRE_OP_VIEW;
+    part->read_only = true;
+    part->stale_ok = views->phase != CLIENT_VIEWS_OPENING;
+    part->node = part->stale_ok ? views->of[group].node : KV_NODE_NONE;
+    part->deadline =
+        client_views_can_spare(views, part) ? kv_instant_min(soon, scan->deadline) : scan->deadline;
+    views->parts[group] = part;
+    views->left++;
+    client_route_alone(part, (kv_group_id){(uint16_t)group});
+    client_wake_at(client, part->deadline);
+    client_start(client, part);
+}
+
+static void tell_all(struct client *client, struct client_operation *scan,
+                     struct client_views *views, int64_t flag)
+{
+    const uint32_t first = flag == WIRE_VIEW_CLOSE ? 1 : 0; /* the oracle has no view to close */
+    for (uint32_t g = first; g <= views->rounds.count && client->parts < CLIENT_PARTS_MAX; g++) {
+        if (views->of[g].node.value != 0) {
+            ask(client, scan, views, g, flag);
+        }
+    }
+}
+
+void client_views_begin_round(struct client *client, struct client_operation *scan,
+                              struct client_views *views)
+{
+    const uint32_t count = views->rounds.count;
+    KV_ASSERT(views->left == 0 && client->parts + count <= CLIENT_PARTS_MAX);
+    const uint32_t first = client_rounds_begin(&views->rounds, client->now.us);
+    views->phase = CLIENT_VIEWS_OPENING;
+    for (uint32_t g = client->parts + count < CLIENT_PARTS_MAX ? first : 1; g <= count; g++) {
+        ask(client, scan, views, g, client_rounds_flags(&views->rounds, g));
+    }
+}
+
+void client_views_close(struct client *client, struct client_operation *scan,
+                        struct client_views *views)
+{
+    views->phase = CLIENT_VIEWS_CLOSING;
+    tell_all(client, scan, views, WIRE_VIEW_CLOSE);
+    views->phase = views->left > 0 ? CLIENT_VIEWS_CLOSING : CLIENT_VIEWS_CLOSED;
+}
+
+static void end_round(struct client *client, struct client_operation *scan,
+                      struct client_views *views)
+{
+    struct client_rounds *rounds = &views->rounds;
+    views->gap_us = client_rounds_end(rounds, client->now.us, client_round_trip_us(client));
+    views->phase = CLIENT_VIEWS_RESUMING;
+    if (rounds->count > client->partitions) {
+        client_ask_map(client, 0);
+    }
+    if (client_rounds_hold_writers(rounds) && (rounds->is_stable || rounds->wait_us > 0)) {
+        tell_all(client, scan, views, WIRE_VIEW_RESUME);
+    }
+}
+
+void client_views_on_part(struct client *client, struct client_views *views,
+                          struct client_operation *part, bool is_answered)
+{
+    struct client_operation *scan = part->parent;
+    const struct wire_answer *answer = client->answer;
+    if (views->phase == CLIENT_VIEWS_OPENING && is_answered && answer->verdict == WIRE_VERDICT_OK) {
+        client_rounds_take(
+            &views->rounds, part->part,
+            &(struct client_view_answer){.node = part->answered_from,
+                                         .has_view = answer->row_count == 1 && answer->number != 0,
+                                         .more = answer->more,
+                                         .number = (uint64_t)answer->number,
+                                         .hint = answer->hint});
+    } else if (views->phase == CLIENT_VIEWS_OPENING) {
+        client_rounds_take(&views->rounds, part->part, NULL);
+    }
+    scan->sendings += part->sendings;
+    views->parts[part->part] = NULL;
+    views->left--;
+    client_release(client, part);
+    if (views->left == 0 && views->phase == CLIENT_VIEWS_OPENING) {
+        end_round(client, scan, views);
+    }
+    if (views->left == 0) {
+        views->phase = views->phase == CLIENT_VIEWS_CLOSING ? CLIENT_VIEWS_CLOSED
+                       : views->rounds.is_stable            ? CLIENT_VIEWS_OPEN
+                                                            : CLIENT_VIEWS_RESTING;
+    }
+}
+
+void client_views_drop(struct client *client, struct client_views *views)
+{
+    for (uint32_t g = 0; views != NULL && views->left > 0; g++) {
+        if (views->parts[g] != NULL) {
+            client_release(client, views->parts[g]);
+            views->parts[g] = NULL;
+            views->left--;
+        }
+    }
+}
