@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 
-from rig import client, kvctl, ordered_commands, program, served_reads, until
+from rig import client, kvctl, ordered_commands, program, until
 from web import WebCase, add_user
 
 MIB = 2**20
@@ -45,7 +45,7 @@ class Listings(WebCase):
 
 
 class OneMoment(WebCase):
-    cluster = ("--nodes", 1, "--partitions", 3, "--secure")
+    cluster = ("--nodes", 3, "--partitions", 3, "--secure")  # One node would read all partitions in one step.
     listeners = ("http",)
     ACCOUNTS = [f"{prefix}/{i}" for prefix in "ac" for i in range(5)]
 
@@ -116,6 +116,10 @@ class OneMoment(WebCase):
     def test_a_page_costs_one_read_of_each_partition(self):
         sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../../client/python"))
         import kvclient
+
+        def served_reads():
+            groups = json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"]
+            return sum(member["reads"] for group in groups[1:] for member in group["members"])
 
         def cost(read):
             read()

@@ -51,6 +51,9 @@ expect 0 ask create c 3
 expect 0 ask delete b
 expect 0 ask scan
 same "the rows" "a 6 c 3" "$(xargs <<<"$out")"
+seq -f 'long/%04.0f 1' 1200 | xargs -n 200 | while read -ra pairs; do ask mput -q "${pairs[@]}"; done
+same "rows of several pages, without a snapshot" 1200 "$(ask scan --prefix long/ | wc -l)"
+expect 0 ask delete --prefix long/
 for refused in "lock a -- true" "watch" "status" "doctor" "put a 1 --keep-ttl" "scan --reverse" "delete --prefix a --atomic"; do
     # shellcheck disable=SC2086 # words are wanted
     ask $refused 2>err && complain "$refused is served"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* workload: see the header. A key is its era and a letter, which says what is done to it. */
+#include "tests/sim/node/pages.h"
 #include "tests/sim/node/workload.h"
 
 #include <ctype.h>
@@ -398,11 +399,8 @@ static void run_bank(kv_client *client)
     kv_result *result = NULL;
     if (os_one_in(2)) {
         (void)kv_transact(client, os_one_in(2) ? audit : transfer, NULL, 0);
-    } else if (os_one_in(2)) { /* [placement.md, R13] */
-        kv_op page = all_accounts;
-        page.code = os_one_in(2) ? KV_OP_SCAN : KV_OP_SCAN_REVERSE;
-        const kv_status status = kv_execute(client, &page, &result);
-        check_sum(NULL, status, result);
+    } else if (os_one_in(2)) {
+        pages_run(client);
     } else if (kv_snapshot_open(client, all_accounts.from, all_accounts.to, 0, &snapshot) ==
                KV_OK) {
         (void)kv_client_run(client, (int)os_spread(1, 3000));
