@@ -42,7 +42,9 @@ class Values(WebCase):
         return [change.get("value") for change in self.follow(key, write)]
 
     def test_a_pipe_shares_commands_but_no_version_guard_holds_for_a_replaced_value(self):
-        changes = self.follow("run", lambda: pipe([{"op": "incr", "key": "run"}] * COUNT))
+        answers = []
+        changes = self.follow("run", lambda: answers.extend(pipe([{"op": "incr", "key": "run"}] * COUNT)))
+        self.assertEqual([answer["timestamp"] for answer in answers], [change["version"] for change in changes])
         self.assertEqual([change["value"] for change in changes], NUMBERS)
         self.assertLess(len({change["etag"] for change in changes}), COUNT / 4)
         self.expect(412, "PUT", "/v1/keys/run", {"value": "0"}, **{"If-Match": f'"{changes[-2]["etag"]}"'})

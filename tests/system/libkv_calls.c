@@ -432,6 +432,20 @@ static void a_range_waits_for_an_earlier_write_to_any_key_in_it(void **state)
     }
 }
 
+static void a_range_between_the_keys_of_a_write_does_not_wait_for_it(void **state)
+{
+    (void)state;
+    const kv_bytes keys[] = {key, TEXT("zenith")};
+    struct outcome write = {0};
+    const kv_token held = lock(other);
+    OK(kv_submit(client, &(kv_op){KV_OP_MPUT, .keys = keys, .values = keys, .count = 2}, note,
+                 &write));
+    OK(kv_scan(client, TEXT("p"), TEXT("q"), 1, NULL));
+    assert_int_equal(write.calls, 0);
+    OK(kv_unlock(other, held));
+    OK(await(&write));
+}
+
 /* This callback imitates a program that is slow to use each answer. */
 static void dawdle(void *context, kv_status status, kv_result *result)
 {
@@ -611,6 +625,7 @@ int main(int count, char **words)
         TEST(nothing_that_waits_for_a_write_in_doubt_is_sent),
         TEST(without_the_order_nothing_waits_for_an_earlier_write),
         TEST(a_call_waits_for_an_earlier_write_to_its_tag),
+        TEST(a_range_between_the_keys_of_a_write_does_not_wait_for_it),
         TEST(the_end_of_a_prefix_carries),
     };
     endpoints = words[count - 1];

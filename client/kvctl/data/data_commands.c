@@ -316,8 +316,8 @@ static const struct kvctl_command commands[] = {
                KVCTL_WITH(NO_ORDERED)),
      0, kvctl_run_pipe, "run JSON operations from stdin concurrently, one per line",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "
-     "they complete. Up to 1024 operations are in flight, so do not send an operation that needs "
-     "the result of another before that has been answered. With --ordered, the operations of each "
+     "they complete. Up to 1024 operations are in flight. Without --no-ordered, the operations of "
+     "each "
      "key take effect in the order of their lines. A write that ends in doubt may still land "
      "later.\n\n"
      "  {\"id\":1,\"op\":\"get\",\"key\":\"a\"}             result: value, or null if there is no "

@@ -43,7 +43,8 @@ static const struct kvctl_command commands[] = {
      0, kvctl_run_undo, "take back the changes since a time",
      "Gives each key the value that it had before --since, and deletes keys that are newer. "
      "Without "
-     "--since, it takes back the last change of KEY. It first shows what it would do, and asks; "
+     "--since, it takes back the last command that changed KEY, which may hold several writes of a "
+     "pipeline. It first shows what it would do, and asks; "
      "--dry-run lists every key. It skips keys that have changed again after --until, have or had "
      "a lease, would have expired, or are large Redis collections. A key that changes after the "
      "plan was made is never overwritten; the exit code is then 4. An interrupted undo can be run "

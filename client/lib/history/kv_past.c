@@ -59,9 +59,8 @@ static int compare_changed(const void *left, const void *right)
 {
     const struct kv_changed *a = *(struct kv_changed *const *)left;
     const struct kv_changed *b = *(struct kv_changed *const *)right;
-    int order = kv_slice_compare(a->key, b->key);
-    order = order != 0 ? order : kv_timestamp_compare(a->first.version, b->first.version);
-    return order != 0 ? order : (a->serial > b->serial) - (a->serial < b->serial);
+    const int order = kv_slice_compare(a->key, b->key);
+    return order != 0 ? order : kv_timestamp_compare(a->first.version, b->first.version);
 }
 
 /* [watches.md, OW1] Timestamps order a key's changes, in whichever partitions it has been. */
@@ -77,7 +76,7 @@ static void join_changes(struct kv_past *past)
             past->changed[kept++] = next;
             continue;
         }
-        if (kv_timestamp_compare(next->last, past->changed[kept - 1]->last) >= 0) {
+        if (kv_timestamp_compare(next->last, past->changed[kept - 1]->last) > 0) {
             past->changed[kept - 1]->last = next->last;
             past->changed[kept - 1]->first.hash = next->first.hash;
         }
@@ -125,7 +124,6 @@ static void take_answer(kv_client *client, void *context)
         struct kv_changed changed = {.has_old = row->present, .key = row->key, .old = row->value};
         wire_read_past_entry(&intake->answer.entries, &changed.first);
         changed.last = changed.first.version;
-        changed.serial = past->taken++;
         past->changed[past->count] = copy_changed(kv_alloc(size_of(&changed)), &changed);
         past->count++;
         past->bytes += size_of(&changed);

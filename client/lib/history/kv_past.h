@@ -24,7 +24,6 @@
 struct kv_changed {
     struct wire_past_entry first; /* but `hash` is that of the last change */
     kv_timestamp last;            /* the version of that change */
-    uint64_t serial;              /* One command's changes of a key arrive in their order. */
     bool has_old;                 /* false: its command has left the old value out [H8] */
     kv_slice key, old;
 };
@@ -44,7 +43,6 @@ struct kv_past {
     /* Private. */
     bool is_loaded, backward;
     size_t capacity, bytes, bytes_max;
-    uint64_t taken; /* changes, for their serials */
     uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
 };
 

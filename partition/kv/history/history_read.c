@@ -152,16 +152,29 @@ static uint64_t seek(const struct kv_machine *machine, const struct history_trac
     return found;
 }
 
-/* Return the index at which the next answer goes on, or 0. */
+/* Return whether the record's command has also made the change of this row, just before it. */
+static bool continues(const struct history_record *record, const struct wire_row *row,
+                      uint64_t index)
+{
+    return record->index == index + 1 && record->index % WIRE_WATCH_WHOLE_PLACES != 0 &&
+           kv_slice_equal(record->key, row->key);
+}
+
+/* Return the index at which the next answer goes on, or 0. A command's changes of one key give one
+ * entry, with the first old value and the last hash [watches.md, OW15]. */
 static uint64_t add_changes(struct history_walk *walk, struct wire_range range, uint64_t at_us,
                             struct kv_buffer *ret_entries, struct kv_buffer *ret_singles,
                             struct wire_answer *ret)
 {
     struct history_record record;
-    uint64_t bytes = 0;
+    struct wire_past_entry entry = {0};
+    size_t entry_at = 0;
+    uint64_t bytes = 0, last = 0;
     history_walk_await(walk);
     for (uint32_t seen = 0; history_walk_next(walk, &record); seen++) {
-        if (seen == HISTORY_STEP_ROWS || bytes > KV_SCAN_BYTES_MAX) {
+        const bool is_continued =
+            last != 0 && continues(&record, &ret->rows[ret->row_count - 1], last);
+        if (!is_continued && (seen >= HISTORY_STEP_ROWS || bytes > KV_SCAN_BYTES_MAX)) {
             return record.index;
         }
         if (record.kind == HISTORY_RESTORED || record.version.clock.value <= at_us ||
@@ -170,14 +183,19 @@ static uint64_t add_changes(struct history_walk *walk, struct wire_range range, 
         }
         history_read_values(walk, &record);
         bytes += record.bytes;
-        const uint64_t hash =
-            record.kind == WIRE_CHANGE_PUT ? wire_past_hash(record.value, record.life) : 0;
-        wire_pack_past_entry(
-            ret_entries,
-            &(struct wire_past_entry){record.version, record.old_version, record.old_life, hash});
-        wire_pack_bool(ret_singles, record.is_single);
-        ret->rows[ret->row_count++] =
-            (struct wire_row){.key = record.key, .value = record.old, .present = record.has_old};
+        last = record.index;
+        if (is_continued) {
+            ret_entries->size = entry_at;
+        } else {
+            entry_at = ret_entries->size;
+            entry =
+                (struct wire_past_entry){record.version, record.old_version, record.old_life, 0};
+            wire_pack_bool(ret_singles, record.is_single);
+            ret->rows[ret->row_count++] = (struct wire_row){
+                .key = record.key, .value = record.old, .present = record.has_old};
+        }
+        entry.hash = record.kind == WIRE_CHANGE_PUT ? wire_past_hash(record.value, record.life) : 0;
+        wire_pack_past_entry(ret_entries, &entry);
     }
     return 0;
 }
