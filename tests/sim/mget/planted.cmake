@@ -11,12 +11,12 @@ mutate(partition/engine/engine_execute.c
    @OLD@")
 
 mutate(partition/kv/kv_read.c
-  "!state->present ? machine->removed_at"
-  "PLANTED(VERSION) || @OLD@")
+  "kv_dates_raise(&changed, since);"
+  "kv_dates_raise(&changed, PLANTED(VERSION) ? machine->removed_at : since);")
 
 mutate(partition/kv/kv_places.c
-  "kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0"
-  "!(machine->command.op == WIRE_OP_EXPIRE ? PLANTED(EXPIRY) : PLANTED(DELETE)) && @OLD@")
+  "note_removal_of(machine, key); return true;"
+  "if (!(machine->command.op == WIRE_OP_EXPIRE ? PLANTED(EXPIRY) : PLANTED(DELETE))) { note_removal_of(machine, key); } return true;")
 
 mutate(partition/kv/kv_machine.c
   "machine->command.target.value != 0 || op == WIRE_OP_HANDOVER || op == WIRE_OP_TAGS;"

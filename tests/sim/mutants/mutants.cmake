@@ -546,8 +546,8 @@ mutate(partition/kv/kv_read.c
 
 # gather_no_removal
 mutate(partition/kv/kv_places.c
-  "if (kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0) {"
-  "if (!PLANTED(GATHER_NO_REMOVAL) && kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0) {")
+  "note_removal_of(machine, key); return true;"
+  "if (!PLANTED(GATHER_NO_REMOVAL)) { note_removal_of(machine, key); } return true;")
 
 # elastic_home_unjudged
 mutate(partition/kv/kv_places.c

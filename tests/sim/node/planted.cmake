@@ -143,7 +143,7 @@ mutate(partition/kv/kv_views.c
   "if ((comes || !PLANTED(OVERWRITE_OLD_ROW)) && kv_map_get(kept, row->key, &had)) {")
 
 mutate(partition/kv/kv_views.c
-  "KV_ASSERT(wire_range_has(view->range, row.key));"
+  "KV_ASSERT(has_key(view, row.key));"
   "if (!PLANTED(NO_TOMBSTONE)) { @OLD@ }")
 mutate(partition/kv/kv_views.c
   "kv_map_bury(kept, row->key);"
@@ -189,26 +189,23 @@ mutate(partition/engine/engine_scan.c
      (PLANTED(TOKEN_WRITE_SETTLED) && run->inside_count > 0));
    if (!settles && !run->stays && shows(view, run)) {")
 
-mutate(client/lib/kv_snapshot.c
-  "(has_view && number == view->id)"
-  "(has_view && (PLANTED(ONE_ROUND) || number == view->id))")
+mutate(client/core/views/client_rounds.c
+  "answer->has_view && answer->number == view->id;"
+  "answer->has_view && (PLANTED(ONE_ROUND) || answer->number == view->id);")
 
 mutate(client/lib/kv_snapshot.c
-  "round.stable = round.stable && snapshot->count == asked;"
-  "round.stable = (round.stable || (PLANTED(ROUNDS_OVERLAP) && confirmed == kv_group_set_up_to(asked).bits - 1)) && snapshot->count == asked;")
+  "const kv_result *result = snapshot->replies[g].result; if (snapshot->replies[g].status != KV_OK || result == NULL) {"
+  "if (PLANTED(ROUNDS_OVERLAP) && (snapshot->positions[0] >> g & 1) != 0) { continue; } @OLD@")
 mutate(client/lib/kv_snapshot.c
-  "const uint64_t number = (uint64_t)result->number;"
-  "const uint64_t number = (uint64_t)result->number; uint64_t *once = &snapshot->positions[0]; *once |= (uint64_t)(has_view && number == view->id) << g; confirmed = *once; if (PLANTED(ROUNDS_OVERLAP) && (*once >> g & 1) != 0) { continue; }")
+  "client_rounds_take(rounds, g, &(struct"
+  "snapshot->positions[0] |= (uint64_t)(g != 0 && has_view && (uint64_t)result->number == snapshot->views[g].id) << g; @OLD@")
 mutate(client/lib/kv_snapshot.c
-  "const uint32_t asked = snapshot->count;"
-  "const uint32_t asked = snapshot->count; uint64_t confirmed = 0;")
-mutate(client/lib/kv_snapshot.c
-  "for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) {"
-  "for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) { if (PLANTED(ROUNDS_OVERLAP) && (snapshot->positions[0] >> g & 1) != 0) { continue; }")
+  "ask_view(snapshot, g, bits | past_bits"
+  "if (PLANTED(ROUNDS_OVERLAP) && (snapshot->positions[0] >> g & 1) != 0) { continue; } @OLD@")
 
-mutate(client/lib/kv_snapshot.c
-  "if (result->hint > snapshot->count) {"
-  "if (result->hint > snapshot->count && !PLANTED(VIEW_MISSES_NEW_PARTITION)) {")
+mutate(client/core/views/client_rounds.c
+  "if (answer->hint > rounds->count &&"
+  "@OLD@ !PLANTED(VIEW_MISSES_NEW_PARTITION) &&")
 
 mutate(client/lib/kv_snapshot.c
   "lookup->sought[i] = !lookup->rows[i].present;"
