@@ -28,6 +28,10 @@
 /* Reads of a page before it needs views. A new client's first read only learns the dates. */
 #define CLIENT_SCAN_READS_MAX 3
 
+/* So many scans of a client have views at once. A node has room for few, and would drop those of
+ * other snapshots. */
+#define CLIENT_SCAN_VIEWING_MAX 16
+
 /* Refills that estimate what is missing. Any later one asks for the whole page, and is the last. */
 #define CLIENT_SCAN_ESTIMATES_MAX 2
 
@@ -71,6 +75,7 @@ struct client_scan {
         uint64_t first_end_ms, latest_ms; /* of the rows, or 0; and of the partitions' clocks */
     } dates;
     struct client_views *views; /* NULL: it needs none */
+    bool is_undated;            /* It has views because a node of release 0.12 tells no dates. */
     bool adds_versions;         /* because views are read only with those */
     uint64_t store_count;       /* the last `key_count` before, because views give none */
 };
@@ -175,7 +180,9 @@ static void client_scan_rest(struct client *client, struct client_operation *ope
                     "try again, or use a smaller range");
         return;
     }
-    client_set_state(operation, CLIENT_OPERATION_PAUSED);
+    if (operation->state != CLIENT_OPERATION_PAUSED) {
+        client_set_state(operation, CLIENT_OPERATION_PAUSED);
+    }
     client_wake_at(client, operation->wake);
 }
 
@@ -264,7 +271,7 @@ void client_scan_drop(struct client *client, struct client_operation *operation)
     client_views_drop(client, scan != NULL ? scan->views : NULL);
 }
 
-void client_scan_free(struct client_operation *operation)
+void client_scan_free(struct client *client, struct client_operation *operation)
 {
     struct client_scan *scan = operation->scan;
     if (scan == NULL) {
@@ -273,6 +280,7 @@ void client_scan_free(struct client_operation *operation)
     for (uint32_t i = scan->first; i < scan->part_count; i++) {
         kv_buffer_close(&scan->answers[i]);
     }
+    client->viewing_scans -= scan->views != NULL;
     kv_free(scan->views);
     kv_free(scan->rows);
     kv_free(scan);
@@ -511,22 +519,53 @@ static void client_scan_take_dates(struct client *client, struct client_scan *sc
     }
 }
 
+static void client_scan_begin_views(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    client->viewing_scans++;
+    scan->views = client_views_new(client, scan->part_count);
+    scan->store_count = scan->key_count;
+    scan->is_undated = scan->dates.are_missing;
+    scan->adds_versions = !client_scan_is(scan, WIRE_SCAN_VERSIONS);
+    scan->form |= WIRE_SCAN_VERSIONS;
+    if (operation->may_extend) { /* [snapshots.md, SN8] */
+        const uint64_t pause_us = CLIENT_ROUNDS_PAUSE_ROUND_TRIPS * client_round_trip_us(client);
+        operation->deadline = kv_instant_add(operation->deadline, WIRE_VIEW_PAUSE_COST * pause_us);
+    }
+}
+
+/* A node of release 0.12 refuses a view that is wider than the user's prefixes. */
+static void client_scan_do_without_views(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    client_scan_drop(client, operation);
+    client->viewing_scans--;
+    kv_free(scan->views);
+    scan->views = NULL;
+    scan->form &= scan->adds_versions ? ~(int64_t)WIRE_SCAN_VERSIONS : ~(int64_t)0;
+    scan->adds_versions = false;
+    operation->is_one_moment = false;
+    client_scan_rest(client, operation, 0);
+}
+
 /* Rule 7. Returns true if the merged page will not do, and is read again. */
 static bool client_scan_maybe_repeat(struct client *client, struct client_operation *operation)
 {
     struct client_scan *scan = operation->scan;
     const struct client_scan_dates *dates = &scan->dates;
     const bool has_expired = dates->first_end_ms != 0 && dates->first_end_ms <= dates->latest_ms;
-    if (!operation->is_one_moment || scan->part_count == scan->first + 1 || dates->are_missing ||
-        !(dates->has_changed || has_expired)) {
+    if (!operation->is_one_moment || scan->part_count == scan->first + 1 || client->is_bft ||
+        !(dates->are_missing || dates->has_changed || has_expired)) {
         return false;
     }
     scan->reads++;
-    if (scan->reads == CLIENT_SCAN_READS_MAX) {
-        scan->views = client_views_new(client, scan->part_count);
-        scan->store_count = scan->key_count;
-        scan->adds_versions = !client_scan_is(scan, WIRE_SCAN_VERSIONS);
-        scan->form |= WIRE_SCAN_VERSIONS;
+    const bool needs_views = scan->reads >= CLIENT_SCAN_READS_MAX || dates->are_missing;
+    if (needs_views && client->viewing_scans == CLIENT_SCAN_VIEWING_MAX) {
+        client_scan_rest(client, operation, CLIENT_PAUSE_US);
+        return true;
+    }
+    if (needs_views) {
+        client_scan_begin_views(client, operation);
     }
     client_scan_go_on(client, operation);
     return true;
@@ -553,10 +592,16 @@ static void client_scan_reopen(struct client *client, struct client_operation *o
     client_scan_rest(client, operation, CLIENT_PAUSE_US);
 }
 
-bool client_scan_forgives(struct client *client, struct client_operation *part)
+bool client_scan_forgives(struct client *client, struct client_operation *part,
+                          enum client_result result)
 {
     struct client_operation *operation = part->parent;
     struct client_views *views = operation->scan->views;
+    if (views != NULL && operation->scan->is_undated && result == CLIENT_REFUSED &&
+        !operation->aimed) {
+        client_scan_do_without_views(client, operation);
+        return true;
+    }
     if (views == NULL || part->cancelled != NULL || part->inherited ||
         !client_views_can_spare(views, part)) {
         return false;

@@ -9,9 +9,10 @@ void client_scan_start(struct client *client, struct client_operation *scan);
 void client_scan_on_part(struct client *client, struct client_operation *part,
                          const struct wire_reply *reply);
 /* A part has failed. Return true if its scan goes on without it; the part is then released. */
-bool client_scan_forgives(struct client *client, struct client_operation *part);
+bool client_scan_forgives(struct client *client, struct client_operation *part,
+                          enum client_result result);
 /* Release the parts that are left and the merge. */
 void client_scan_drop(struct client *client, struct client_operation *scan);
-void client_scan_free(struct client_operation *scan);
+void client_scan_free(struct client *client, struct client_operation *scan);
 
 #endif

@@ -262,8 +262,8 @@ typedef struct kv_op {
     const kv_bytes *keys;   /* MGET, MPUT */
     const kv_bytes *values; /* MPUT */
     uint32_t count;
-    /* SCAN: from (inclusive) to (exclusive; empty: no end). Each partition's part is linearizable by
-     * itself. While there are more rows, the next page begins behind the last one. */
+    /* SCAN: from (inclusive) to (exclusive; empty: no end). Each page is of one
+     * moment. While there are more rows, the next page begins behind the last one. */
     kv_bytes from;
     kv_bytes to;
     uint32_t limit;       /* SCAN, HISTORY: rows; 0: 1000, which is also the most of one page */

@@ -23,9 +23,7 @@ static bool opens_read(struct kv_machine *machine, struct machine_footprint *ret
             .from = command->keys[0],
             .to = command->keys[1],
             .keeps = opens,
-            /* A drain knows no scope, and would go on holding the calls of other users. */
-            .repeats = command->op == WIRE_OP_VIEW && (command->number & WIRE_VIEW_ALONE) == 0 &&
-                       command->value_count == 0,
+            .repeats = command->op == WIRE_OP_VIEW && (command->number & WIRE_VIEW_ALONE) == 0,
             .strict = is_past || (opens && (command->number & WIRE_VIEW_FOR_WATCH) != 0)};
         return true;
     }

@@ -91,6 +91,13 @@ class OneMoment(WebCase):
             for rows in pages:
                 self.assertEqual(([key for key, _ in rows], sum(int(value) for _, value in rows)), (keys, 0))
 
+    def test_many_scans_of_a_busy_range_spare_a_named_snapshot(self):
+        self.keep_writing(lambda n: {"op": "txn", "ops": [["incr", self.ACCOUNTS[n % 10], n], ["incr", self.ACCOUNTS[(3 * n + 5) % 10], -n]]}, 2)
+        at = kvctl("snapshot", "open", "--prefix=b/").strip()
+        lines = kvctl("pipe", "--timeout=60s", input='{"op": "scan", "from": "a", "to": "e"}\n' * 300).splitlines()
+        self.assertEqual([sum(int(value) for _, value in json.loads(line)["result"]) for line in lines], [0] * 300)
+        self.assertEqual(kvctl("scan", "--keys-only", "--prefix=b/", "--at", at).split(), ["b/hidden"])
+
     def test_a_long_listing_has_all_rows_of_one_moment(self):
         keys = [f"a/long/{i:04}" for i in range(3500)]
         for first in range(0, len(keys), 500):

@@ -217,6 +217,7 @@ static enum kvctl_exit list(struct range *range)
     if (range->json != NULL) {
         print_json(range, range->json);
     } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_OPTION_QUIET) &&
+               !ferror(stdout) && !kvctl_interrupted() &&
                (code == KVCTL_EXIT_OK || named == NULL)) {
         kvctl_advise_next_page(range->request, kv_bytes_of(range->last.data, range->last.size),
                                named);
