@@ -271,7 +271,12 @@ void client_scan_drop(struct client *client, struct client_operation *operation)
     client_views_drop(client, scan != NULL ? scan->views : NULL);
 }
 
-void client_scan_free(struct client *client, struct client_operation *operation)
+bool client_scan_has_views(const struct client_operation *operation)
+{
+    return operation->scan != NULL && operation->scan->views != NULL;
+}
+
+void client_scan_free(struct client_operation *operation)
 {
     struct client_scan *scan = operation->scan;
     if (scan == NULL) {
@@ -280,7 +285,6 @@ void client_scan_free(struct client *client, struct client_operation *operation)
     for (uint32_t i = scan->first; i < scan->part_count; i++) {
         kv_buffer_close(&scan->answers[i]);
     }
-    client->viewing_scans -= scan->views != NULL;
     kv_free(scan->views);
     kv_free(scan->rows);
     kv_free(scan);

@@ -13,6 +13,7 @@ bool client_scan_forgives(struct client *client, struct client_operation *part,
                           enum client_result result);
 /* Release the parts that are left and the merge. */
 void client_scan_drop(struct client *client, struct client_operation *scan);
-void client_scan_free(struct client *client, struct client_operation *scan);
+bool client_scan_has_views(const struct client_operation *scan);
+void client_scan_free(struct client_operation *scan);
 
 #endif
