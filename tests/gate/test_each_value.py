@@ -17,6 +17,11 @@ def pipe(requests):
 
 
 class Values(WebCase):
+    def same(self, found, wanted):
+        """assertEqual takes minutes to describe how long lists differ."""
+        for i, (one, other) in enumerate(itertools.zip_longest(found, wanted, fillvalue="nothing")):
+            self.assertEqual(one, other, f"at {i}")
+
     def redis(self, commands):
         with client(self.gate.redis) as connection, connection.pipeline(transaction=False) as pipeline:
             for words in commands:
@@ -33,9 +38,9 @@ class Values(WebCase):
         changes = list(itertools.takewhile(lambda change: change.get("value") != "end", events(stream)))
         values = [change.get("value") for change in changes]
         self.assertNotIn("gap", [change["event"] for change in changes])
-        self.assertEqual([(change["previous"] or {}).get("value") for change in changes], [None, *values[:-1]])
+        self.same([(change["previous"] or {}).get("value") for change in changes], [None, *values[:-1]])
         recorded = [json.loads(line) for line in kvctl("history", key, "-o", "json").splitlines()]
-        self.assertEqual([change.get("value") for event in recorded for change in event["changes"]], values)
+        self.same([change.get("value") for event in recorded for change in event["changes"]], values)
         return changes
 
     def values(self, key, write):
@@ -44,8 +49,8 @@ class Values(WebCase):
     def test_a_pipe_shares_commands_but_no_version_guard_holds_for_a_replaced_value(self):
         answers = []
         changes = self.follow("run", lambda: answers.extend(pipe([{"op": "incr", "key": "run"}] * COUNT)))
-        self.assertEqual([answer["timestamp"] for answer in answers], [change["version"] for change in changes])
-        self.assertEqual([change["value"] for change in changes], NUMBERS)
+        self.same([int(answer["timestamp"]) for answer in answers], [change["version"] for change in changes])
+        self.same([change["value"] for change in changes], NUMBERS)
         self.assertLess(len({change["etag"] for change in changes}), COUNT / 4)
         self.expect(412, "PUT", "/v1/keys/run", {"value": "0"}, **{"If-Match": f'"{changes[-2]["etag"]}"'})
         self.assertNotIn(changes[-1]["etag"], [change["etag"] for change in changes[:-1]])
@@ -55,8 +60,8 @@ class Values(WebCase):
         cycle = [{"op": "put", "value": "5"}, {"op": "get"}, {"op": "incr"}, {"op": "get"}, {"op": "append", "value": "0"}, {"op": "get"}]
         broken = [{"op": "append", "value": "x"}, {"op": "incr"}, {"op": "get"}, {"op": "put", "value": "1"}, {"op": "incr"}]
         answers = pipe({"key": "own", **request} for request in cycle * 20 + broken)
-        self.assertEqual([answer["result"] for answer in answers[1:120:2]], ["5", "6", "60"] * 20)
-        self.assertEqual([answer["status"] for answer in answers[120:]], ["ok", "failed", "ok", "ok", "ok"])
+        self.same([answer["result"] for answer in answers[1:120:2]], ["5", "6", "60"] * 20)
+        self.same([answer["status"] for answer in answers[120:]], ["ok", "failed", "ok", "ok", "ok"])
         self.assertEqual((answers[122]["result"], answers[124]["result"]), ("60x", 2))
 
     def test_the_past_and_an_undo_see_a_run_in_its_order(self):
@@ -70,22 +75,22 @@ class Values(WebCase):
         self.assertEqual(kvctl("get", "past").strip(), "0")
 
     def test_redis_commands_that_the_store_executes(self):
-        self.assertEqual(self.values("incr", lambda: self.redis([("INCR", "incr")] * COUNT)), NUMBERS)
+        self.same(self.values("incr", lambda: self.redis([("INCR", "incr")] * COUNT)), NUMBERS)
         commands = [("SET", "set", "a"), ("SETEX", "set", 1000, "b"), ("DEL", "set"), ("DEL", "set"), ("MSET", "set", "c", "other", "d")]
-        self.assertEqual(self.values("set", lambda: self.redis(commands * 50)), ["a", "b", None, "c"] * 50)
+        self.same(self.values("set", lambda: self.redis(commands * 50)), ["a", "b", None, "c"] * 50)
 
     def test_redis_commands_that_the_gateway_computes(self):
         many = [str(i) for i in range(1, 3 * COUNT + 1)]
-        self.assertEqual(self.values("float", lambda: self.redis([("INCRBYFLOAT", "float", 1)] * len(many))), many)
+        self.same(self.values("float", lambda: self.redis([("INCRBYFLOAT", "float", 1)] * len(many))), many)
         commands = [("GETSET", "mix", "a"), ("SETNX", "mix", "x"), ("APPEND", "mix", "b"), ("GETDEL", "mix")]
-        self.assertEqual(self.values("mix", lambda: self.redis(commands * 50)), ["a", "ab", None] * 50)
+        self.same(self.values("mix", lambda: self.redis(commands * 50)), ["a", "ab", None] * 50)
 
     def test_a_transaction_or_script_that_writes_a_key_twice_counts_once(self):
         evens = NUMBERS[1:200:2]
-        self.assertEqual(self.values("multi", lambda: self.redis([("MULTI",), ("INCR", "multi"), ("INCR", "multi"), ("EXEC",)] * 100)), evens)
+        self.same(self.values("multi", lambda: self.redis([("MULTI",), ("INCR", "multi"), ("INCR", "multi"), ("EXEC",)] * 100)), evens)
         script = "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[1])"
-        self.assertEqual(self.values("lua", lambda: self.redis([("EVAL", script, 1, "lua")] * 100)), evens)
-        self.assertEqual(self.values("txn", lambda: pipe([{"op": "txn", "ops": [["incr", "txn", 1]] * 2}] * 100)), evens)
+        self.same(self.values("lua", lambda: self.redis([("EVAL", script, 1, "lua")] * 100)), evens)
+        self.same(self.values("txn", lambda: pipe([{"op": "txn", "ops": [["incr", "txn", 1]] * 2}] * 100)), evens)
 
 
 class Restarts(WebCase):
@@ -103,4 +108,4 @@ class Restarts(WebCase):
             for node in order:
                 kvctl("cluster", "restart", node, "--timeout=60s")
             kvctl("put", "quiet", "1", "--timeout=60s")
-            self.assertEqual([next(each)["event"] for each in changes], ["put", "transaction"])
+            self.same([next(each)["event"] for each in changes], ["put", "transaction"])

@@ -298,10 +298,14 @@ CASE(a_page_is_read_again_if_a_partition_has_reached_the_expiry_time_of_a_row)
     bench_destroy(&bench);
 }
 
-CASE(a_page_is_read_once_from_nodes_without_dates_and_for_a_loose_scan)
+CASE(nodes_without_dates_are_read_from_views_and_a_loose_scan_is_read_once)
 {
     struct bench *bench = submit_for_one_moment(NULL, 1);
     serve(bench, 2);
+    serve_views(bench, 0, 1);
+    serve_views(bench, 0, 1);
+    serve_from_views(bench);
+    serve_views(bench, WIRE_VIEW_CLOSE, 0);
     assert_page(bench, 1, 1, false);
     submit(bench, 2, 1, false);
     serve_dated(bench, 5, 5, 0);
