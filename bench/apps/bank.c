@@ -453,7 +453,7 @@ static kv_status open_bank(struct bank *bank, const char *endpoints, const char 
     kv_prng_init(&bank->prng, settings->seed);
     bank->tellers = kv_alloc_zero(settings->interactive + 1, sizeof *bank->tellers);
     kv_status status = kv_client_open(endpoints, &options, &bank->client);
-    (void)kv_client_keep_order(bank->client, false); /* It stands for unrelated callers. */
+    (void)kv_client_keep_order(bank->client, false); /* The callers are unrelated. */
     for (uint32_t i = 0; i < settings->interactive && status == KV_OK; i++) {
         bank->tellers[i].bank = bank;
         kv_prng_init(&bank->tellers[i].prng, settings->seed + 1 + i);

@@ -213,7 +213,7 @@ static bool open_client(const struct kv_endpoints *endpoints, kv_client **ret)
         fprintf(stderr, "kvbench: %s: %s\n", endpoints->list, kv_client_error(*ret));
         return false;
     }
-    (void)kv_client_keep_order(*ret, false); /* It stands for unrelated callers. */
+    (void)kv_client_keep_order(*ret, false); /* The callers are unrelated. */
     return true;
 }
 

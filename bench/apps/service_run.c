@@ -209,7 +209,7 @@ static kv_status open_service(struct service *service, const char *endpoints, co
         service->players[i] = (struct service_player){.service = service, .number = i};
     }
     status = kv_client_open(endpoints, &options, &service->client);
-    (void)kv_client_keep_order(service->client, false); /* It stands for unrelated callers. */
+    (void)kv_client_keep_order(service->client, false); /* The callers are unrelated. */
     if (status == KV_OK) {
         status = bench_usage_read(service->client, STATUS_TIMEOUT_MS, &usage);
         service->partitions = usage.partitions;

@@ -217,7 +217,7 @@ int main(int count, char **words)
     const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = TIMEOUT_MS};
     for (int i = 4; i < count && loop.failure == KV_OK; i++) {
         loop.failure = kv_client_open(words[i], &options, &clients[i - 4]);
-        (void)kv_client_keep_order(clients[i - 4], false); /* It stands for unrelated callers. */
+        (void)kv_client_keep_order(clients[i - 4], false); /* The callers are unrelated. */
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     printf("| load | order, calls/s | declared | turns | verify | auto |%s\n"

@@ -37,7 +37,7 @@ static kv_client *open_client(void)
         (void)fprintf(stderr, "kvlocks: cannot open a client for '%s'\n", endpoints);
         _Exit(EXIT_FAILURE);
     }
-    (void)kv_client_keep_order(client, false); /* It stands for unrelated callers. */
+    (void)kv_client_keep_order(client, false); /* The callers are unrelated. */
     return client;
 }
 

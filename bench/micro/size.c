@@ -138,7 +138,7 @@ int main(int argc, char **argv)
     }
     const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = 600000};
     require(kv_client_open(argv[1], &options, &load.client));
-    (void)kv_client_keep_order(load.client, false); /* It stands for unrelated callers. */
+    (void)kv_client_keep_order(load.client, false); /* The callers are unrelated. */
     require(kv_get(load.client, key_of(0, load.first), NULL));
     const uint64_t began_us = kv_now_us();
     kv_prng_init(&load.prng, began_us);

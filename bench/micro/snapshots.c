@@ -173,7 +173,7 @@ int main(int argc, char **argv)
     }
     check(kv_client_open(argv[1], NULL, &client), "opening a client");
     check(kv_client_open(argv[1], NULL, &writers.client), "opening a client");
-    (void)kv_client_keep_order(writers.client, false); /* It stands for unrelated callers. */
+    (void)kv_client_keep_order(writers.client, false); /* The callers are unrelated. */
     printf("{");
     measure_transactions(client);
     printf(",");

@@ -5,6 +5,12 @@
 
 #include "partition/kv/kv_internal.h"
 
+/* [watches.md, OW15] A state that a separate step has replaced. It lies in the arena. */
+struct kv_replaced {
+    struct kv_state state;
+    struct kv_replaced *next;
+};
+
 void kv_branch_reset(struct kv_machine *machine)
 {
     for (uint32_t i = 0; i < machine->command.key_count; i++) {

@@ -58,12 +58,6 @@ struct kv_outcome {
     int64_t number;
 };
 
-/* [watches.md, OW15] A state that a separate step has replaced. It lies in the arena. */
-struct kv_replaced {
-    struct kv_state state;
-    struct kv_replaced *next;
-};
-
 /* A key while a branch runs on it. */
 struct kv_pending {
     bool known; /* `state` has been looked up */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_rounds: decides what the rounds of VIEWs that open a snapshot ask for, and when it is open.
- * [snapshots.md, SN6 to SN8] Its owner sends them, and waits. Pure. */
+/* client_rounds: decides what the rounds of VIEWs that open a snapshot ask for, and when it is
+ * open. [snapshots.md, SN6 to SN8] Its owner sends them, and waits. Pure. */
 #ifndef CLIENT_CORE_VIEWS_CLIENT_ROUNDS_H
 #define CLIENT_CORE_VIEWS_CLIENT_ROUNDS_H
 

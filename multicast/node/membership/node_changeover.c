@@ -30,10 +30,7 @@
 /* The log names an older peer at most this often. */
 #define COMPLAINT_US 60000000
 
-/* A peer that has sent so many frames without answering ORIGIN cannot read this version's. */
-#define UNANSWERED_MAX 100
-
-#define OLD_PEER       "node %u runs an older kvd, at feature level %u, but this one needs level %d"
+#define OLD_PEER     "node %u runs an older kvd, at feature level %u, but this one needs level %d"
 #define REMEDY                                                                                     \
     "if other nodes run the new kvd already, stop that node, and start the new kvd there; "        \
     "if the cluster runs version 0.12, start the old kvd again, and first raise the level with "   \
@@ -222,13 +219,8 @@ bool node_changeover_takes_message(struct node *node, const struct wire_frame_re
     }
     if (!is_old || (is_check && !message->as.origin.asks)) {
         *unanswered = 0;
-    } else if (*unanswered < UNANSWERED_MAX && ++*unanswered == UNANSWERED_MAX) {
+    } else if (*unanswered < NODE_UNANSWERED_MAX && ++*unanswered == NODE_UNANSWERED_MAX) {
         node_complain(node, NODE_WARN, NODE_CHANGEOVER_DEAF_PEER, (unsigned)frame->from.value);
     }
     return true;
-}
-
-bool node_changeover_is_deaf(const struct node *node, kv_node_id peer)
-{
-    return node->membership->bootstrap.of[peer.value].unanswered == UNANSWERED_MAX;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pages: a page of a scan is of one moment [placement.md, R13]. Each transaction writes one seat and
- * deletes the others, so a page that has two seats, or none, shows part of a transaction. */
+/* pages: a page of a scan is of one moment [placement.md, R13]. Each transaction writes one seat
+ * and deletes the others, so a page that has two seats, or none, shows part of a transaction. */
 #include "tests/sim/node/pages.h"
 
 #include "tests/sim/node/world.h"

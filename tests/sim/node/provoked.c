@@ -170,6 +170,7 @@ static void put_bundle(kv_bytes value)
                           {KV_OP_PUT, .key = keys[PROVOKED_LONE], .value = value}};
     /* A new client has short timeouts. It first learns the keys' places, and gets a session. */
     kv_client *client = clients_open(TIMEOUT_MS);
+    (void)kv_client_keep_order(client, false); /* The bundle must not wait for that command. */
     provoked_expect_ok(client, kv_get(client, keys[PROVOKED_LONE], NULL));
     provoked_expect_ok(client, kv_put(client, keys[PROVOKED_FAR], value));
     provoked_expect_ok(client, kv_put(client, keys[PROVOKED_NEAR], value));

@@ -334,6 +334,7 @@ static void a_pipeline_is_packed_into_few_frames(void **state)
     struct rig *rig = *state;
     struct tally tally = {.client = rig->client};
     assert_int_equal(kv_put(rig->client, text("k"), text("v")), KV_OK);
+    assert_int_equal(kv_client_keep_order(rig->client, false), KV_OK); /* All have one key. */
     const uint32_t frames = fake_server_counts(rig->server).frames;
     for (int i = 0; i < 500; i++) {
         const kv_op op = {
@@ -745,6 +746,7 @@ static void many_reads_leave_in_parts_and_writes_together(void **state)
 {
     struct rig *rig = *state;
     assert_int_equal(kv_put(rig->client, text("k"), text("v")), KV_OK);
+    assert_int_equal(kv_client_keep_order(rig->client, false), KV_OK); /* All have one key. */
     assert_int_equal(frames_before_a_turn(rig->client, KV_OP_GET), 1);
     assert_int_equal(frames_before_a_turn(rig->client, KV_OP_PUT), 0);
 }

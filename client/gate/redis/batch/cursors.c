@@ -16,6 +16,7 @@
 
 #include "client/format/removal.h"
 #include "client/gate/redis/batch/batch.h"
+#include "client/gate/redis/batch/cursors.h"
 
 /* Lua prints up to 14 digits exactly. The cursors of 0.8 are practically always larger. */
 #define CURSOR_MAX (UINT64_C(1) << 40)
