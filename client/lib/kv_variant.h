@@ -10,7 +10,7 @@
 /* The options of a command that its kv_op does not carry. */
 struct kv_variant {
     bool shared, unrelated;                             /* as in kv_sharing */
-    const bool *firsts;                                 /* the same */
+    const bool *firsts;                                 /* as in kv_sharing */
     bool keeps_place, takes_place;                      /* [kv_sequence.h, KO6] */
     bool apart, checks_ends, skips_count, leaves_early; /* as in client_submit */
     uint32_t budget_ms_max;                             /* as in client_submit */

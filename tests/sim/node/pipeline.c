@@ -17,7 +17,7 @@ static const kv_bytes keys[KEYS] = {{"piped0", 6}, {"piped1", 6}, {"piped2", 6}}
 struct piped {
     uint32_t first, count; /* The operation has these keys. */
     bool raises;
-    bool is_plain; /* It is an INCR or a GET. */
+    bool is_plain; /* The operation is an INCR or a GET. */
     kv_status status;
     int64_t seen[KEYS];
 };

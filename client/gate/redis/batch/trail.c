@@ -16,9 +16,9 @@
 
 struct state {
     kv_slice key;
-    uint32_t at, size; /* of its value in the trail's bytes */
+    uint32_t at, size; /* the value's place in the trail's bytes */
     bool exists;
-    bool is_newest; /* of its key */
+    bool is_newest; /* no later state has its key */
     enum redis_life life;
     int64_t end_ms;
 };
