@@ -44,7 +44,24 @@ class Listings(WebCase):
         self.assertEqual(self.metric("kvgate_clients_opened_total", gate), opened + 1, "pages must not delay the client of the GET")
 
 
-class OneMoment(WebCase):
+class Busy(WebCase):
+    def keep_writing(self, line_of, depth):
+        pipe = subprocess.Popen([program("kvctl"), "pipe", "--timeout=30s"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        stop = threading.Event()
+
+        def write():
+            for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+                print(json.dumps(line_of(number)), file=pipe.stdin, flush=True)
+                if number >= depth - 1:
+                    pipe.stdout.readline()
+            pipe.communicate()
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        self.addCleanup(lambda: (stop.set(), writer.join(), self.assertEqual(pipe.returncode, 0)))
+
+
+class OneMoment(Busy):
     cluster = ("--nodes", 3, "--partitions", 3, "--secure")  # One node would read all partitions in one step.
     listeners = ("http",)
     ACCOUNTS = [f"{prefix}/{i}" for prefix in "ac" for i in range(5)]
@@ -63,21 +80,6 @@ class OneMoment(WebCase):
 
     def listing(self, query, user="bob"):
         return self.expect(200, "GET", "/v1/keys?" + query, user=user)
-
-    def keep_writing(self, line_of, depth):
-        pipe = subprocess.Popen([program("kvctl"), "pipe", "--timeout=30s"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        stop = threading.Event()
-
-        def write():
-            for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
-                print(json.dumps(line_of(number)), file=pipe.stdin, flush=True)
-                if number >= depth - 1:
-                    pipe.stdout.readline()
-            pipe.communicate()
-
-        writer = threading.Thread(target=write)
-        writer.start()
-        self.addCleanup(lambda: (stop.set(), writer.join(), self.assertEqual(pipe.returncode, 0)))
 
     def test_accounts_beside_transfers_have_their_sum(self):
         self.keep_writing(lambda n: {"op": "txn", "ops": [["incr", self.ACCOUNTS[n % 10], n], ["incr", self.ACCOUNTS[(3 * n + 5) % 10], -n]]}, 4)
@@ -141,6 +143,21 @@ class OneMoment(WebCase):
         self.assertLess(commands, 40)
         self.keep_writing(lambda n: {"op": "txn", "ops": [["put", f"z/{n}", "1"], ["delete", f"z/{n - 1}"]]}, 1)
         self.assertLessEqual(cost(lambda: self.listing("prefix=a/&limit=20"))[0], 1.3)
+
+
+class Distant(Busy):
+    cluster = ("--nodes", 3, "--partitions", 3, "--zones", "eu,us,asia", "--delay", "120ms")
+    listeners = ("http",)
+
+    def test_a_busy_range_is_listed_with_the_default_timeout(self):
+        """Each listing but the first meets the rest that leaders take after a pause."""
+        keys = [f"a/{i}" for i in range(10)]
+        kvctl("mput", *(word for key in keys for word in (key, 0)), "--timeout=60s")
+        self.keep_writing(lambda n: {"op": "put", "key": keys[n % 10], "value": "0"}, 6)
+        gate = self.another_gate(listeners=("http",))
+        for _ in range(4):
+            self.assertEqual([key for key, _ in self.expect(200, "GET", "/v1/keys?prefix=a/&limit=20", gate=gate)["result"]], keys)
+        self.assertEqual(kvctl("scan", "--keys-only").split(), keys)
 
 
 class ManyPartitions(WebCase):

@@ -36,6 +36,7 @@ struct gate {
     const char *cluster_path, *identity;
     const struct gate_tls *tls; /* TLS for the Redis and HTTP listeners; NULL: plain text */
     uint64_t timeout_ms;        /* the timeout of one operation */
+    bool timeout_is_default;    /* Long links may then prolong a listing [snapshots.md, SN8]. */
     const char *const *origins; /* the origins whose pages may use the HTTP listener */
     size_t origin_count;
     const char *hosts;     /* names for Host beside loopback, with commas; NULL: none */
