@@ -228,7 +228,7 @@ static kv_status open_views(kv_snapshot *snapshot, uint64_t until_us)
     for (uint32_t tries = 0; group != 0 && tries < CLIENT_RANGE_TRIES_MAX; tries++) {
         snapshot->first = group;
         snapshot->count = group;
-        ask_view(snapshot, group, WIRE_VIEW_ALONE, until_us);
+        ask_view(snapshot, group, WIRE_VIEW_ALONE | WIRE_VIEW_MAY_NARROW, until_us);
         const kv_status status = await_replies(snapshot);
         const kv_result *result = snapshot->replies[group].result;
         const bool has_view = status == KV_OK && result->count == 1;

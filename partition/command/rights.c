@@ -135,6 +135,17 @@ bool wire_command_narrow_turn(struct wire_command *command, const struct wire_us
     return false;
 }
 
+/* [snapshots.md, SN21] The changes of a range are not filtered, and a client that has not asked for
+ * a narrowed view would take it for the whole range. */
+static bool needs_whole_range(const struct wire_command *command)
+{
+    if (command->op != WIRE_OP_VIEW) {
+        return command->op == WIRE_OP_PAST;
+    }
+    return (command->number & WIRE_VIEW_FOR_WATCH) != 0 ||
+           (command->number & (WIRE_VIEW_MAY_NARROW | WIRE_VIEW_CLOSE | WIRE_VIEW_RESUME)) == 0;
+}
+
 const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)
 {
     const enum wire_user_role needs = wire_command_needs(command);
@@ -154,10 +165,8 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
                                                       : "a key is outside the user's prefixes";
     }
     const bool ranged = command->op == WIRE_OP_VIEW || command->op == WIRE_OP_PAST;
-    /* The changes of a range are not filtered. Any other read of one is narrowed. */
-    const bool tells_changes =
-        command->op == WIRE_OP_PAST || (ranged && (command->number & WIRE_VIEW_FOR_WATCH) != 0);
-    bool reaches = !tells_changes || wire_user_reaches_range(user, wire_command_range(command));
+    bool reaches =
+        !needs_whole_range(command) || wire_user_reaches_range(user, wire_command_range(command));
     for (uint32_t i = 0; i < command->ranges.count; i++) {
         reaches = reaches && wire_user_reaches_range(user, command->ranges.of[i].range);
     }

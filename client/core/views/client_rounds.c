@@ -34,7 +34,7 @@ uint32_t client_rounds_begin(struct client_rounds *rounds, uint64_t now_us)
 
 int64_t client_rounds_flags(const struct client_rounds *rounds, uint32_t group)
 {
-    return (rounds->keeps_date[group] ? WIRE_VIEW_KEEP_DATE : 0) |
+    return WIRE_VIEW_MAY_NARROW | (rounds->keeps_date[group] ? WIRE_VIEW_KEEP_DATE : 0) |
            (rounds->pauses ? WIRE_VIEW_PAUSE : 0);
 }
 

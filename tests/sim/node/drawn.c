@@ -39,6 +39,7 @@
     FLAG(X, VIEW, KEEP_DATE)                                                                       \
     FLAG(X, VIEW, POSITION)                                                                        \
     FLAG(X, VIEW, ALONE)                                                                           \
+    FLAG(X, VIEW, MAY_NARROW)                                                                      \
     FLAG(X, VIEW, UNDATED)
 #define FLAG(X, OP, NAME) X(OP##_##NAME, c->op == WIRE_OP_##OP && (c->number & WIRE_##OP##_##NAME))
 

@@ -199,20 +199,31 @@ CASE(refills_wait_when_other_scans_have_taken_the_parts)
 
 /* ---- One moment [placement.md, R13] ---- */
 
-static struct bench *submit_for_one_moment(struct bench *bench, uintptr_t tag)
+static struct bench *begin_at_distance(uint32_t round_trip_us)
+{
+    struct bench *bench = bench_new(1, 4);
+    place(2, 1, 1);
+    bench->longest_us = round_trip_us;
+    bench_begin(bench, 2);
+    return bench;
+}
+
+static void submit_page(struct bench *bench, uintptr_t tag, bool may_extend)
 {
     static struct wire_command command;
-    if (bench == NULL) {
-        place(2, 1, 1);
-        bench = bench_new(1, 4);
-        bench_begin(bench, 2);
-    }
     wire_command_begin(&command, WIRE_OP_SCAN);
     command.key_count = 2;
     command.keys[0] = command.keys[1] = (kv_slice){0};
     command.limit = 1;
-    const struct client_submit submit = {.command = &command, .is_one_moment = true};
+    const struct client_submit submit = {
+        .command = &command, .is_one_moment = true, .may_extend = may_extend};
     assert_int_equal(bench_submit_as(bench, tag, submit, 10 * SECOND_US), STATUS_OK);
+}
+
+static struct bench *submit_for_one_moment(struct bench *bench, uintptr_t tag)
+{
+    bench = bench != NULL ? bench : begin_at_distance(0);
+    submit_page(bench, tag, /* may_extend */ false);
     return bench;
 }
 
@@ -235,21 +246,28 @@ static void serve_dated(struct bench *bench, uint64_t changed, uint64_t finished
 }
 
 /* Both partitions answer a VIEW with these flags. The oracle does not answer. */
-static void serve_views(struct bench *bench, int64_t flags, int64_t id)
+static void answer_views(struct bench *bench, int64_t flags, int64_t number, bool has_view)
 {
     static struct wire_answer answer;
+    const bool opens = (flags & (WIRE_VIEW_CLOSE | WIRE_VIEW_RESUME)) == 0;
     for (int left = 2; left > 0;) {
         const struct bench_send send = bench_next_request(bench, SECOND_US);
         if (send.group.value != 0) {
             assert_int_equal(send.op, WIRE_OP_VIEW);
-            assert_int_equal(send.number, flags);
+            assert_int_equal(send.number, flags | (opens ? WIRE_VIEW_MAY_NARROW : 0));
             wire_answer_begin(&answer, WIRE_VERDICT_OK);
-            answer.number = id;
-            answer.rows[answer.row_count++] = (struct wire_row){.present = true};
+            answer.number = number;
+            answer.rows[0] = (struct wire_row){.present = true};
+            answer.row_count = has_view;
             bench_answer_with(bench, &send, &answer);
             left--;
         }
     }
+}
+
+static void serve_views(struct bench *bench, int64_t flags, int64_t id)
+{
+    answer_views(bench, flags, id, /* has_view */ true);
 }
 
 static void serve_from_views(struct bench *bench)
@@ -263,6 +281,15 @@ static void serve_from_views(struct bench *bench)
         page->rows[0].stat = stat;
         bench_answer_with(bench, &send, page);
     }
+}
+
+/* Both partitions confirm this view under a pause, and serve the page from it. */
+static void serve_in_a_pause(struct bench *bench, int64_t id)
+{
+    serve_views(bench, WIRE_VIEW_PAUSE, id);
+    serve_views(bench, WIRE_VIEW_RESUME, 0);
+    serve_from_views(bench);
+    serve_views(bench, WIRE_VIEW_CLOSE, 0);
 }
 
 static struct bench *begin_busy_scan(void)
@@ -318,10 +345,7 @@ CASE(a_busy_page_pauses_writers_without_the_oracle_and_leaves_nothing_behind)
     struct bench *bench = begin_busy_scan();
     serve_views(bench, 0, 1);
     serve_views(bench, 0, 2);
-    serve_views(bench, WIRE_VIEW_PAUSE, 2);
-    serve_views(bench, WIRE_VIEW_RESUME, 0);
-    serve_from_views(bench);
-    serve_views(bench, WIRE_VIEW_CLOSE, 0);
+    serve_in_a_pause(bench, 2);
     assert_page(bench, 1, 1, false);
     bench_destroy(&bench);
 }
@@ -336,12 +360,31 @@ CASE(a_lost_view_of_a_page_is_replaced)
     bench_answer(bench, &read, WIRE_VERDICT_TOO_OLD);
     bench_assert_open(bench, 1);
     serve_views(bench, WIRE_VIEW_PAUSE, 2);
-    serve_views(bench, WIRE_VIEW_PAUSE, 2);
-    serve_views(bench, WIRE_VIEW_RESUME, 0);
-    serve_from_views(bench);
-    serve_views(bench, WIRE_VIEW_CLOSE, 0);
+    serve_in_a_pause(bench, 2);
     assert_page(bench, 1, 1, false);
     bench_destroy(&bench);
+}
+
+CASE(only_a_default_timeout_grows_while_distant_leaders_refuse_a_pause)
+{
+    const int64_t rest_us = INT64_C(12) * SECOND_US; /* longer than the scan's timeout */
+    for (int is_default = 0; is_default < 2; is_default++) {
+        struct bench *bench = begin_at_distance(SECOND_US / 5);
+        submit_page(bench, 1, is_default);
+        for (uint64_t clock = 1; clock <= 3; clock++) {
+            serve_dated(bench, clock, clock, 0);
+        }
+        serve_views(bench, 0, 1);
+        serve_views(bench, 0, 2);
+        answer_views(bench, WIRE_VIEW_PAUSE, rest_us, /* has_view */ false);
+        serve_views(bench, WIRE_VIEW_RESUME, 0);
+        bench_advance(bench, (uint64_t)rest_us);
+        if (is_default) {
+            serve_in_a_pause(bench, 2);
+        }
+        bench_assert_completed(bench, 1, is_default ? CLIENT_ANSWERED : CLIENT_UNAVAILABLE);
+        bench_destroy(&bench);
+    }
 }
 
 CASES_MAIN(NULL, NULL)

@@ -190,12 +190,32 @@ CASE(a_wider_snapshot_or_page_is_narrowed_to_the_prefixes)
     for (int i = 0; i < 4; i++) {
         const bool is_view = i % 2 == 0, is_wider = i >= 2;
         wire_command_begin(&command, is_view ? WIRE_OP_VIEW : WIRE_OP_SCAN);
-        command.number = is_view ? WIRE_VIEW_PAUSE : WIRE_SCAN_VERSIONS | WIRE_SCAN_COUNT;
+        command.number = is_view ? WIRE_VIEW_MAY_NARROW : WIRE_SCAN_VERSIONS | WIRE_SCAN_COUNT;
         command.keys[command.key_count++] = kv_slice_of_text("a/");
         command.keys[command.key_count++] = kv_slice_of_text(is_wider ? "z" : "a0");
         assert_null(wire_command_forbidden(&command, &user));
         assert_int_equal(wire_command_narrow(&command, &user), is_wider);
         assert_int_equal(wire_command_shows(&command, kv_slice_of_text("b/1")), !is_wider);
+    }
+}
+
+CASE(a_wider_snapshot_is_refused_unless_its_client_accepts_a_part)
+{
+    const struct wire_user user = {
+        .role = WIRE_USER_READER, .prefix_count = 1, .prefixes = {TEXT("a/")}};
+    static const int64_t refused[] = {0, WIRE_VIEW_PAUSE, WIRE_VIEW_ALONE,
+                                      WIRE_VIEW_MAY_NARROW | WIRE_VIEW_FOR_WATCH};
+    static const int64_t allowed[] = {WIRE_VIEW_MAY_NARROW, WIRE_VIEW_CLOSE, WIRE_VIEW_RESUME};
+    wire_command_begin(&command, WIRE_OP_VIEW);
+    command.key_count = 2;
+    command.keys[0] = command.keys[1] = (kv_slice){0};
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        command.number = refused[i];
+        assert_non_null(wire_command_forbidden(&command, &user));
+    }
+    for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++) {
+        command.number = allowed[i];
+        assert_null(wire_command_forbidden(&command, &user));
     }
 }
 

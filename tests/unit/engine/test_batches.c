@@ -122,13 +122,22 @@ CASE(replicas_that_always_have_batches_compare_their_rows)
     (void)store_remove(stores[0].store, kv_slice_of_text("stray"));
 }
 
-static uint32_t read_everything(enum wire_op op)
+/* The node gives a read the `prefix` of its user; NULL: it has none. */
+static uint32_t read_everything_within(enum wire_op op, const char *prefix)
 {
     struct wire_command *command = command_begin(together, op);
     command->keys[command->key_count++] = (kv_slice){0};
     command->keys[command->key_count++] = (kv_slice){0};
     command->limit = op == WIRE_OP_SCAN ? 4 : 0;
+    if (prefix != NULL) {
+        command->values[command->value_count++] = kv_slice_of_text(prefix);
+    }
     return together_read(together, leader->group);
+}
+
+static uint32_t read_everything(enum wire_op op)
+{
+    return read_everything_within(op, /* prefix */ NULL);
 }
 
 static bool is_answered(uint32_t read)
@@ -137,16 +146,20 @@ static bool is_answered(uint32_t read)
 }
 
 /* Run slow calls without a gap until the read is answered. */
-static void read_beside_slow_calls(enum wire_op op)
+static void await_beside_slow_calls(uint32_t read)
 {
-    refill(slow_tag);
-    const uint32_t read = read_everything(op);
     for (uint32_t batches = 0; !is_answered(read); batches++) {
         assert_in_range(batches, 0, 2);
         pass(SLOW_US);
         call(slow_tag);
         end_batch(leader, slow_tag, SLOW_US, false);
     }
+}
+
+static void read_beside_slow_calls(enum wire_op op)
+{
+    refill(slow_tag);
+    await_beside_slow_calls(read_everything(op));
 }
 
 CASE(slow_calls_yield_to_a_scan_and_go_on_at_once)
@@ -176,6 +189,14 @@ CASE(slow_calls_yield_to_a_snapshot_until_it_is_open)
     together_tick(together, leader);
     deliver();
     assert_true(is_running(leader, slow_tag));
+}
+
+CASE(slow_calls_also_yield_to_the_snapshot_of_a_user_with_prefixes)
+{
+    refill(slow_tag);
+    await_beside_slow_calls(read_everything_within(WIRE_OP_VIEW, "{"));
+    pass(SLOW_US);
+    assert_false(is_running(leader, slow_tag));
 }
 
 CASE(slow_calls_go_on_if_a_snapshot_is_abandoned)
