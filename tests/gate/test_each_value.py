@@ -1,7 +1,9 @@
 """Watches and histories get every value of a key, also from runs and batches. [docs/internals/protocol/watches.md, OW15]"""
 import itertools
 import json
+import os
 import subprocess
+import unittest.mock
 
 from rig import client, kvctl, program
 from web import WebCase, events
@@ -96,8 +98,15 @@ class Values(WebCase):
 class Restarts(WebCase):
     cluster = ("--nodes", 3, "--partitions", 2)
 
+    @classmethod
+    def setUpClass(cls):
+        """A restarted node knows only the changes since its last checkpoint, so those must be frequent."""
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, KVD_OPTIONS="--checkpoint-mib 1"))
+        super().setUpClass()
+
     def test_a_rolling_restart_gives_a_quiet_watch_no_gap(self):
-        load = self.enterContext(subprocess.Popen([program("kvbench"), "run", "-w", "put", "--no-load", "-c", "1", "--duration", "10m"],
+        load = self.enterContext(subprocess.Popen([program("kvbench"), "run", "-w", "put", "--no-load", "--overwrite", "-c", "4",
+                                                   "-n", "20", "--value-bytes", "50000", "--seconds", "600", "--timeout=60s"],
                                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
         self.addCleanup(load.kill)
         streams = [self.watch("prefix=quiet" + kind) for kind in ("", "&ordered=true")]
@@ -108,4 +117,5 @@ class Restarts(WebCase):
             for node in order:
                 kvctl("cluster", "restart", node, "--timeout=60s")
             kvctl("put", "quiet", "1", "--timeout=60s")
-            self.same([next(each)["event"] for each in changes], ["put", "transaction"])
+            self.assertEqual([next(each)["event"] for each in changes], ["put", "transaction"])
+        self.assertIsNone(load.poll(), "only other keys' writes leave the watch's position behind")
