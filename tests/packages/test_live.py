@@ -1,5 +1,6 @@
 """The live application finds no broken rule under faults."""
 import concurrent.futures
+import contextlib
 import json
 import os
 import pathlib
@@ -11,6 +12,7 @@ from harness import ROOT, drivers_of_checkout
 from live import faults, proxy, table
 from live.application import Application
 from live.calls import Card, Failed
+from live.runs import Runs
 from rig import Case, kvctl, program
 
 
@@ -32,10 +34,11 @@ class JavaScriptTable(Table):
 class Live(Case):
     cluster, listeners, maxDiff = (), ("http",), None
 
-    def violations(self, source):
+    def violations(self, source, beside=contextlib.nullcontext):
         proxy_faults = list(proxy.ODDS)
         with Application(drivers_of_checkout(self.work, source), self.gate, workers=8, rest_s=0.3, decks=int(os.environ.get("KV_DECKS", 1))) as app:
-            faults.disturb(app, proxy_faults)
+            with beside(app):
+                faults.disturb(app, proxy_faults)
             app.stop()
             faults.replay(app)
             faults.desert(app)
@@ -48,7 +51,7 @@ class Live(Case):
 
 class Default(Live):
     def test_no_rule_is_broken(self):
-        self.assertEqual(self.violations(os.environ.get("KV_PACKAGES", ROOT)), {})
+        self.assertEqual(self.violations(os.environ.get("KV_PACKAGES", ROOT), Runs), {})
 
 
 class Apart(Default):
