@@ -8,7 +8,6 @@ import signal
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 import types
 import unittest
@@ -41,18 +40,16 @@ class Clients(test_sentinel.Alone):
 
     def gates(self, count):
         os.environ["KVGATE_OPTIONS"] = ""  # These agree.
-        logs = [self.enterContext(tempfile.NamedTemporaryFile()) for _ in range(count)]
-        gates = [Gate(listeners=self.listeners, stderr=log) for log in logs]
-        for gate, log in zip(gates, logs):
+        gates = [Gate(listeners=self.listeners) for _ in range(count)]
+        for gate in gates:
             self.addCleanup(gate.process.kill)
-            gate.log = pathlib.Path(log.name).read_text
         return gates
 
     def await_subscriptions(self, names, observer, watched):
-        """Libraries subscribe after their first command, and the gateways learn of each other after that."""
+        """Libraries subscribe after their first command, and the observer must know the other gateway."""
         wire, count = Wire(observer.redis), sum(SUBSCRIPTIONS.get(name, 0) for name in names)
         until(lambda: wire("client", "list").count(b" sub=1 ") >= count)
-        until(lambda: count == 0 or f"watching the gateway {watched.redis} " in observer.log())
+        until(lambda: any(b"$%d" % place(watched.redis)[1] in each for each in wire("sentinel", "sentinels", "kv")[1:]))
 
     def arrival(self, name, gate):
         own = client(self.gate.redis)

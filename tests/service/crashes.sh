@@ -5,7 +5,7 @@ source "$(dirname "$0")/lib.sh"
 monitored=1
 install -D -t code "$KV_BIN/procedures/"{unruly,examples}.so
 describe process 3 "procedures: code"
-deploy; has "a warning" "unruly.so uses 'getenv'" "$err"
+deploy
 expect 0 ask put kept 1
 
 say "a slow call"

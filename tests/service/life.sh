@@ -62,6 +62,7 @@ rm down-a
 expect 0 service stop
 for place in "${places[@]}"; do await 120 sh -c "! ip netns pids $place | grep ."; done
 deploy
+[ "$kind" = crash ] || install -D -m 600 -t stranger/vault.service vault.service/client.key
 expect 0 ask --cluster stranger/vault.kvs --identity vault.service/keys/user-admin.pem get kept
 same "the value" "for ever" "$out"
 await 120 is_tidy
