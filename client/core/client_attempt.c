@@ -79,11 +79,20 @@ static void client_count_no(struct client *client, enum wire_verdict verdict)
     client->counters.pinned += verdict == WIRE_VERDICT_PINNED;
 }
 
+/* [first-runs.md, FR7] Return whether the leader wants a read-only call ordered. */
+static bool client_is_deferred_read(const struct client *client,
+                                    const struct client_operation *operation)
+{
+    return operation->op == WIRE_OP_CALL && operation->mode == WIRE_REQUEST_READ &&
+           client->answer->verdict == WIRE_VERDICT_DEFERRED;
+}
+
 /* [placement R2] The partition had the keys, but the read had to wait for one. After the second
  * time it is ordered there, which does not need the oracle to run it. */
 static void client_note_waited(const struct client *client, struct client_operation *operation)
 {
     const struct wire_answer *answer = client->answer;
+    operation->in_order |= client_is_deferred_read(client, operation);
     if (operation->mode == WIRE_REQUEST_READ && operation->noes > 0 && answer->place_count > 0 &&
         answer->places[0].verdict == WIRE_VERDICT_DEFERRED &&
         (operation->op == WIRE_OP_MGET || operation->op == WIRE_OP_WHERE)) {
@@ -97,7 +106,7 @@ static bool client_must_pause(const struct client *client, const struct client_o
 {
     const struct wire_answer *answer = client->answer;
     if (answer->verdict != WIRE_VERDICT_STALE && answer->verdict != WIRE_VERDICT_LOCK_LOST) {
-        return true;
+        return !client_is_deferred_read(client, operation);
     }
     return !client_can_exec(operation) &&
            (answer->place_count == 0 || operation->noes >= CLIENT_NOES_MAX);

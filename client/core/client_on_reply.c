@@ -483,9 +483,12 @@ static void client_on_answered(struct client *client, struct client_operation *o
 static void client_on_malformed(struct client *client, struct client_operation *operation,
                                 struct client_leg *leg, kv_node_id from)
 {
+    const bool is_too_new = operation->op == WIRE_OP_CALL && operation->read_only;
     client_resolve(leg, from);
     client_fail(client, operation, client_is_in_doubt(operation) ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
-                CLIENT_WHY_MALFORMED);
+                is_too_new ? "a read-only call needs feature level 47; finish the upgrade to 0.13, "
+                             "or call without that mark"
+                           : CLIENT_WHY_MALFORMED);
 }
 
 /* The other legs will hear the same; only then is it sure that none was ordered. */

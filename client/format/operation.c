@@ -46,7 +46,7 @@
     X(MOVE, "move", "key keys to")                                                                 \
     X(WHERE, "where", "key keys")                                                                  \
     X(PARTITIONS, "partitions", "")                                                                \
-    X(CALL, "call", "tag procedure argument keys wait_ms borrow borrow_read")                      \
+    X(CALL, "call", "tag procedure argument keys wait_ms borrow borrow_read read_only")            \
     X(HISTORY, "history", "limit")
 
 const char *format_op_name(kv_op_code code)
@@ -337,6 +337,7 @@ static bool call_parse(struct kvctl_operation *operation)
            (json_object_get(operation->request, "keys") == NULL || keys_parse(operation)) &&
            borrowed_parse(operation, "borrow", KV_STEP_BORROW) &&
            borrowed_parse(operation, "borrow_read", KV_STEP_BORROW_READ) &&
+           flag_parse(operation, "read_only", &op->read_only) &&
            integer_parse(operation, "wait_ms", 0, WIRE_CALL_WAIT_MS_MAX, &op->number);
 }
 

@@ -285,6 +285,7 @@ typedef struct kv_op {
      * keys are. */
     uint32_t partition;
     bool least_loaded; /* CREATE of one key, partition 0: where the fewest live away from home */
+    bool read_only;    /* CALL: it is a read. A write, a wait or a signal in it is KV_DECLINED. */
 } kv_op;
 
 typedef void (*kv_done)(void *context, kv_status status, kv_result *result);

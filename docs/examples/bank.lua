@@ -13,6 +13,10 @@ local function credit(account, amount)
   return has + amount
 end
 
+function balance(account)
+  return kv.get(account) or 0
+end
+
 function deposit(a)
   check_amount(a.amount)
   return {has = credit(a.to, a.amount)}

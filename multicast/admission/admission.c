@@ -17,8 +17,8 @@
 /* A page that is requested from the disk counts as this work of its connection. */
 #define PAGE_WORK 4096
 
-/* A write that waits for a lock is refused only when its caller has gone. An earlier refusal would
- * look like overload, and the lock may end at the last moment. */
+/* A write that waits for a lock or its first run is refused only when its caller has gone. An
+ * earlier refusal would look like overload, and the wait may end at the last moment. */
 #define LOCK_AFTER_US 500000
 
 /* A refused command on several groups is kept while another group may still begin it, at most for a
@@ -154,7 +154,7 @@ void admit_hold(struct admit *admit, const struct admit_facts *facts, struct adm
         charge_for_pages(admit, facts);
     }
     admit_queue_hold(admit->queue, queued, wait);
-    if (wait.reason == ADMIT_LOCK && !admit_is_recalled(queued) &&
+    if ((wait.reason == ADMIT_LOCK || wait.reason == ADMIT_RUN) && !admit_is_recalled(queued) &&
         arrival->expires.us != KV_INSTANT_NEVER.us) {
         admit_queue_postpone(admit->queue, queued,
                              kv_instant_add(admit_deadline_of(arrival), LOCK_AFTER_US));
@@ -174,6 +174,13 @@ void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv
 void admit_resume_all(struct admit *admit, uint32_t lane)
 {
     admit_queue_resume_all(admit->queue, lane);
+}
+
+const struct admit_request *admit_find_write(const struct admit *admit, kv_group_id group,
+                                             kv_message_id id)
+{
+    const struct admit_request *queued = admit_queue_find_write(admit->queue, group, id);
+    return queued != NULL && queued->copies > 0 ? queued : NULL;
 }
 
 bool admit_has_resumed(const struct admit *admit, uint32_t lane)

@@ -120,6 +120,10 @@ void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv
 void admit_resume_all(struct admit *admit, uint32_t lane);
 bool admit_has_resumed(const struct admit *admit, uint32_t lane);
 
+/* Return a copy of a write that waits and has not been refused, or NULL. */
+const struct admit_request *admit_find_write(const struct admit *admit, kv_group_id group,
+                                             kv_message_id id);
+
 /* Remove a request that has been begun in its turn, and charge its work to its user and connection.
  * The second function is for one that has been begun out of turn. */
 void admit_finish(struct admit *admit, struct admit_request *queued, uint64_t work, kv_instant now);

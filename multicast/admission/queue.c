@@ -340,7 +340,8 @@ static struct admit_share *first_with_credit(struct admit_queue *queue, struct a
 /* These waits collect whole backlogs, and promise no order among clients, as a lock's wait does. */
 static bool is_of_backlog(const struct admit_request *queued)
 {
-    const uint32_t pauses = UINT32_C(1) << ADMIT_SNAPSHOT | UINT32_C(1) << ADMIT_TRANSACTION;
+    const uint32_t pauses =
+        UINT32_C(1) << ADMIT_SNAPSHOT | UINT32_C(1) << ADMIT_TRANSACTION | UINT32_C(1) << ADMIT_RUN;
     return (queued->reasons & ~pauses) == UINT32_C(1) << ADMIT_PAGES ||
            (pauses & UINT32_C(1) << queued->last_reason) != 0;
 }

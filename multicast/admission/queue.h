@@ -26,7 +26,8 @@
  *     names (A5).
  *     - A write that is held for a lock is refused only after its deadline, and does not count as
  *       overload.
- *     - Writes that come from a pause go first only while the group has room, and then take their
+ *     - Writes that come from a pause or a first run go first only while the group has room,
+ *       and then take their
  *       connections' turns again, as in A25. Pauses take a tenth of the time at most, so they
  *       cannot starve those writes. Their client's later writes stay behind them, even after a wait
  *       for a lock.

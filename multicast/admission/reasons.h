@@ -27,6 +27,7 @@ enum admit_scope { ADMIT_SCOPE_LANE, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST
     X(COPIES,     "copies",     REQUEST,    true)  /* large commands on several groups to end */   \
     X(PROCEDURE,  "procedure",  REQUEST,    true)  /* calls of its tag; key: the line */           \
     X(THREAD,     "procedure",  REQUEST,    true)  /* a thread for its call; key: the line */      \
+    X(RUN,        "procedure",  REQUEST,    false) /* the first run of a call; key: the call */    \
     X(LOCK,       "lock",       REQUEST,    false) /* an unlock; key: the lock's clock */          \
     X(SNAPSHOT,   "snapshot",   REQUEST,    false) /* the end of a snapshot's pause */             \
     X(PROPOSAL,   "turn",       REQUEST,    true)  /* another group to begin it, once refused */   \

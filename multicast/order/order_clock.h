@@ -37,6 +37,8 @@ void order_set_skew(struct order *order, uint64_t us);
 
 /* Return how far this member's timestamps are ahead of every node's wall time. */
 uint64_t order_lead_us(const struct order *order, kv_instant now, kv_clock physical);
+/* Return the physical time with the group's offset. */
+kv_clock order_time(const struct order *order, kv_instant now, kv_clock physical);
 
 struct order_clock {
     kv_clock wall;

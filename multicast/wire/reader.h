@@ -144,4 +144,13 @@ kv_slice wire_read_text(struct wire_reader *reader, size_t max);
 /* Pass over `count` values of the types above, arrays with all that is in them; without recursion. STATUS_CORRUPT: another type. */
 void wire_read_skip(struct wire_reader *reader, uint32_t count);
 
+/* Read this boolean if it comes next, and return whether it has. */
+static inline bool wire_take_bool(struct wire_reader *reader, bool value)
+{
+    enum { MSGPACK_FALSE = 0xc2 };
+    const bool is_next = reader->at < reader->end && *reader->at == MSGPACK_FALSE + value;
+    reader->at += is_next;
+    return is_next;
+}
+
 #endif

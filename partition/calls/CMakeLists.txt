@@ -1,8 +1,8 @@
-kv_core(kv_calls calls_batch.c calls_callers.c calls_closer.c calls_pace.c calls_table.c calls_window.c
-  LIBS kv_engine kv_turns PkgConfig::XXHASH)
+kv_core(kv_calls calls_batch.c calls_callers.c calls_closer.c calls_marks.c calls_pace.c calls_result.c
+  calls_table.c calls_window.c LIBS kv_engine kv_turns PkgConfig::SODIUM PkgConfig::XXHASH)
 kv_core(kv_calls_imports calls_imports.c LIBS kv_base)
 kv_core(kv_lua_frame lua/lua_frame.c LIBS kv_wire)
-kv_library(kv_calls_host calls_ahead.c calls_crash.c calls_host.c calls_inside.c calls_list.c calls_modules.c
+kv_library(kv_calls_host calls_ahead.c calls_crash.c calls_first.c calls_host.c calls_inside.c calls_list.c calls_modules.c
   calls_notes.c calls_probe.c calls_process.c calls_programs.c calls_receipt.c calls_run.c calls_scripts.c
   calls_strikes.c
   LIBS kv_calls kv_lua_frame kv_calls_imports kv_turns_runner kv_file kv_resources PkgConfig::SODIUM ${CMAKE_DL_LIBS})
@@ -15,7 +15,7 @@ endif()
 if(LUA54_FOUND AND SECCOMP_FOUND)
   kv_library(kv_lua_json lua/lua_json_read.c lua/lua_json_write.c LIBS kv_base PkgConfig::LUA54 m)
   kv_library(kv_lua_process lua/lua_heap.c lua/lua_kv.c lua/lua_process.c lua/lua_program.c
-    LIBS kv_lua_frame kv_lua_json kv_sandbox)
+    lua/lua_rows.c LIBS kv_lua_frame kv_lua_json kv_sandbox PkgConfig::XXHASH)
 else()
   if(KV_PROGRAMS)
     kv_leave_out("Lua procedures" "the development files of Lua 5.4 and libseccomp 2.5 or later")

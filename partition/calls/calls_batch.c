@@ -8,6 +8,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/packer.h"
+#include "partition/calls/calls_result.h"
 
 /* Logging an outcome costs the nodes about this much, and this much for each byte. */
 #define SHARE_NS      250000
@@ -21,6 +22,10 @@
 
 void calls_batch_free(struct calls_batch *batch)
 {
+    if (batch->first != NULL) {
+        kv_buffer_close(&batch->first->results);
+    }
+    kv_free(batch->first);
     kv_free(batch->spared.keys);
     kv_free(batch->lent.keys);
     kv_free(batch->loans);
@@ -49,6 +54,12 @@ bool calls_batch_is_worth_sharing(const struct calls_batch *batch, bool has_lagg
         (batch->expected_ns >= SHARED_CALL_NS ? SHARED_CALL_NS : SURPRISING_CALL_NS);
     return size > 0 && size <= KV_VALUE_BYTES_MAX && (is_slow || has_lagging_peer) &&
            batch->work_ns >= SHARE_NS + SHARE_BYTE_NS * size;
+}
+
+void calls_outcome_name_version(struct kv_buffer *ret, uint64_t version)
+{
+    wire_pack_bool(ret, false);
+    wire_pack_uint(ret, version);
 }
 
 void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, uint32_t count)
@@ -82,13 +93,6 @@ void calls_outcome_seal(struct kv_buffer *ret)
     kv_le_write_u64(ret, XXH3_64bits(ret->data, ret->size));
 }
 
-/* Take a `true`, if that comes next. Most rows have none, so this looks at the byte first. */
-static bool take_true(struct wire_reader *reader)
-{
-    enum { MSGPACK_TRUE = 0xc3 };
-    return reader->at < reader->end && *reader->at == MSGPACK_TRUE && wire_read_bool(reader);
-}
-
 bool calls_outcome_next_row(struct wire_reader *rows, struct calls_change *ret)
 {
     if (wire_reader_rest(rows) == 0) {
@@ -96,7 +100,7 @@ bool calls_outcome_next_row(struct wire_reader *rows, struct calls_change *ret)
     }
     ret->key = wire_read_bytes(rows, KV_KEY_BYTES_MAX);
     ret->present = !wire_read_nil(rows);
-    ret->end_ms = ret->present && take_true(rows) ? wire_read_uint(rows, UINT64_MAX) : 0;
+    ret->end_ms = ret->present && wire_take_bool(rows, true) ? wire_read_uint(rows, UINT64_MAX) : 0;
     ret->value = ret->present ? wire_read_bytes(rows, KV_VALUE_BYTES_MAX) : (kv_slice){0};
     return rows->status == STATUS_OK;
 }
@@ -112,6 +116,7 @@ bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct cal
     struct kv_le_reader seal = {{bytes.data + bytes.size, sizeof(uint64_t)}, false};
     struct wire_reader reader = wire_reader_of(bytes);
     wire_reader_require(&reader, kv_le_read_u64(&seal) == XXH3_64bits(bytes.data, bytes.size));
+    ret->version = wire_take_bool(&reader, false) ? wire_read_uint(&reader, UINT64_MAX) : 0;
     wire_reader_require(&reader, wire_read_uint(&reader, count) == count);
     for (struct calls_end *end = ret->ends; end < ret->ends + count; end++) {
         end->call = (uint32_t)wire_read_uint(&reader, count - 1);

@@ -14,6 +14,7 @@
 #include "partition/calls/calls_host_internal.h"
 #include "partition/calls/calls_probe.h"
 #include "partition/calls/calls_process.h"
+#include "partition/calls/calls_result.h"
 #include "partition/calls/calls_run.h"
 #include "partition/command/borrowing.h"
 
@@ -28,6 +29,8 @@
 /* The test of a file may take as long as a call, but at least this long, because it also starts a
  * process. */
 #define TEST_SECONDS_MIN 10
+/* [LP11] An offender's batch that is shorter has delayed nobody. */
+#define REST_NS_MIN UINT64_C(100000000)
 /* [LP3] A new table of programs reaches a node well within this time. */
 #define TABLE_NS UINT64_C(10000000000)
 
@@ -213,6 +216,7 @@ static bool serve_lua(struct calls_host *host, struct job *job)
     struct calls_batch *batch = job->batch;
     const struct calls_setting setting = {
         .latch = &job->queue->latch,
+        .lacks_space = &job->queue->lacks_space,
         .programs = host->programs,
         .table = calls_programs_hold(host->programs, batch->plan.programs.version)};
     struct file_error why = {""};
@@ -234,16 +238,21 @@ static bool serve_lua(struct calls_host *host, struct job *job)
     host->offending_threads += was_offending;
     pthread_mutex_unlock(&host->mutex);
     batch->cores = host->cores;
+    if (batch->first != NULL) { /* [FR3] A wait for a process must not outdate the results. */
+        batch->timestamp.clock.value += (began_ns - job->added_ns) / 1000;
+    }
     calls_run(batch, &setting);
     calls_programs_release(host->programs, setting.table);
     pthread_mutex_lock(&host->mutex);
     host->lua_threads--;
     host->offending_threads -= was_offending;
-    if (calls_offender(host, batch)) {
-        const uint64_t now_ns = kv_monotonic_ns();
+    const uint64_t now_ns = kv_monotonic_ns();
+    if (now_ns - began_ns > REST_NS_MIN && calls_offender(host, batch)) {
         host->offenders_rest_until_ns =
             MAX(host->offenders_rest_until_ns, now_ns + (now_ns - began_ns));
     }
+    job->bytes = batch->first != NULL ? batch->first->results.size : batch->outcome.size;
+    job->queue->done_bytes += job->bytes;
     host->calls += batch->plan.count;
     host->batches[TURNS_ORDER]++;
     return true;
@@ -276,8 +285,15 @@ static bool has_free_process(const struct calls_host *host)
     return host->lua_threads < host->lua_threads_max;
 }
 
+/* [LP22] */
+static bool is_full(const struct calls_queue *queue)
+{
+    return queue->done_bytes + queue->kept_bytes > CALLS_FINISHED_BYTES_MAX;
+}
+
 /* Under the mutex. [LP12] A Lua batch waits for a process without taking a thread. [LP11] A resting
- * offender's batch runs only if no other can, so no timer has to end the rest. */
+ * offender's batch runs only if no other can, and only if that leaves a process for others.
+ * Otherwise a round of the keeper ends its rest. */
 static struct job *next_job(const struct calls_host *host)
 {
     const bool may_offend = host->offending_threads < MAX(1, host->lua_threads_max / 2);
@@ -288,11 +304,15 @@ static struct job *next_job(const struct calls_host *host)
         if (job->batch->is_lua && !has_free_process(host)) {
             continue;
         }
+        if (job->batch->is_lua && !job->batch->cancelled && is_full(job->queue)) {
+            job->queue->is_stopped = true;
+            continue;
+        }
         if (!job->batch->is_lua || !calls_offender(host, job->batch) ||
             (may_offend && kv_monotonic_ns() >= host->offenders_rest_until_ns)) {
             return job;
         }
-        resting = resting == NULL && may_offend ? job : resting;
+        resting = resting == NULL && may_offend && host->lua_threads_max > 1 ? job : resting;
     }
     return resting;
 }
@@ -526,6 +546,11 @@ void calls_host_set_programs(struct calls_host *host, const struct wire_programs
     pthread_mutex_unlock(&host->mutex);
 }
 
+void calls_host_note_limit(struct calls_host *host, kv_slice procedure, kv_slice why)
+{
+    calls_programs_on_limit(host->programs, procedure, why);
+}
+
 struct calls_check calls_host_check(struct calls_host *host, struct wire_program program)
 {
     const struct calls_check check = calls_programs_check(host->programs, program);
@@ -607,6 +632,21 @@ void calls_queue_add(struct calls_queue *queue, struct calls_batch *batch, int b
     }
 }
 
+void calls_queue_keep(struct calls_queue *queue, size_t bytes)
+{
+    queue->kept_bytes = bytes;
+    if (!queue->is_stopped || is_full(queue)) {
+        return;
+    }
+    pthread_mutex_lock(&queue->host->mutex);
+    queue->is_stopped = false;
+    const bool starts = wants_thread(queue->host);
+    pthread_mutex_unlock(&queue->host->mutex);
+    if (starts) {
+        turns_pool_run(work, queue->host);
+    }
+}
+
 static struct calls_batch *take_from(struct jobs *jobs, struct calls_queue *queue)
 {
     struct job *job = TAILQ_FIRST(jobs);
@@ -618,6 +658,7 @@ static struct calls_batch *take_from(struct jobs *jobs, struct calls_queue *queu
     }
     struct calls_batch *batch = job->batch;
     TAILQ_REMOVE(jobs, job, link);
+    queue->done_bytes -= job->bytes;
     set_why(job, &(struct file_error){""});
     kv_free(job);
     queue->host->queues_out -= --queue->out == 0;

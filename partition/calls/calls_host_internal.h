@@ -13,6 +13,7 @@ struct job {
     struct calls_queue *queue;
     int bell_fd;
     uint64_t added_ns;
+    size_t bytes; /* [LP22] this batch's part of `done_bytes` */
     uint32_t strikes;
     uint32_t rounds;       /* since it began, or since a call last returned */
     uint32_t runs;         /* the batch's, at the last round */

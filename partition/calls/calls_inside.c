@@ -10,12 +10,14 @@
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_scripts.h"
+#include "partition/command/kv_number.h"
 
 /* A call is charged this much memory for each block, and for each row in addition to its name.
  * These avoid sizeof, because every machine must count alike. */
-#define BLOCK_COST    32
-#define ROW_COST      512
-#define DAWDLE_US_MAX 300
+#define BLOCK_COST          32
+#define ROW_COST            512
+#define DAWDLE_US_MAX       300
+#define WHY_READ_ONLY(deed) "a read-only call cannot " deed "; call the procedure without that mark"
 /* Room for a refusal without the key that it names. */
 #define WHY_BYTES 128
 
@@ -129,6 +131,13 @@ kv_slice calls_inside_key(struct calls_task *task, const char *name, uint8_t roo
     return kv_slice_of(room, tag.size + size);
 }
 
+static void require_right_to(struct calls_task *task, const char *refusal)
+{
+    if (task->asked->asked.is_read_only) {
+        calls_inside_leave(task, WIRE_VERDICT_DECLINED, kv_text_of(refusal));
+    }
+}
+
 /* Return a whole key that the call may use in this way, or end the call. */
 static kv_slice allowed_key(struct calls_task *task, const char *text, bool writes)
 {
@@ -136,6 +145,9 @@ static kv_slice allowed_key(struct calls_task *task, const char *text, bool writ
     const kv_slice key = kv_slice_of_text(text);
     const struct calls_loan *loan = calls_batch_loan(batch, key);
     require(task, key.size <= KV_KEY_BYTES_MAX, "a key may have at most 480 bytes");
+    if (writes) {
+        require_right_to(task, WHY_READ_ONLY("write"));
+    }
     if (loan == NULL ? kv_slice_equal(wire_tag_of(key), batch->tag)
                      : loan->is_writable || !writes) {
         return key;
@@ -220,29 +232,56 @@ static kv_text read_stored(struct calls_task *task, const struct calls_row *row)
     return value;
 }
 
-static kv_text read_row(struct calls_task *task, struct calls_row *row)
+kv_text calls_inside_peek(struct calls_task *task, struct calls_row *row)
 {
     const bool is_ahead = task->attempt->ahead != NULL;
     if (is_ahead && !calls_ahead_read(task, row)) {
         calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
     }
-    const bool is_changed = row->changed;
+    const bool is_known = row->changed || row->is_fetched;
     const kv_text value =
         row->present ? calls_inside_copy(task, kv_buffer_slice(&row->value)) : (kv_text){0};
     if (is_ahead) {
         pthread_mutex_unlock(&task->attempt->mutex);
     }
-    return is_changed ? value : read_stored(task, row);
+    return is_known ? value : read_stored(task, row);
+}
+
+static void load(struct calls_task *task, struct calls_touch *touch)
+{
+    const struct calls_first *first = task->attempt->batch->first;
+    touch->value = calls_inside_peek(task, touch->row);
+    touch->known = true;
+    if (first != NULL && touch->value.data != NULL) {
+        touch->print =
+            calls_result_print(first->secret, kv_slice_of(touch->value.data, touch->value.size));
+    }
+    calls_first_charge(task, touch->value.size);
+    charge(task, touch->value.size);
+    turns_row_behind(&task->row);
+}
+
+/* The call depends on the value that it has found in this row. */
+static void note_read(struct calls_task *task, struct calls_touch *touch)
+{
+    const struct calls_row *row = touch->row;
+    const struct calls_loan *loan =
+        calls_batch_loan(task->attempt->batch, kv_slice_of(row->key, row->hh.keylen));
+    touch->is_read = true;
+    touch->is_sum = false;
+    if (loan != NULL && loan->is_unknown) {
+        calls_first_give_up(task);
+    }
 }
 
 static struct calls_touch *known_touch_of(struct calls_task *task, kv_slice key, bool alone)
 {
     struct calls_touch *touch = touch_of(task, key, alone);
+    if (!touch->known || touch->is_sum) {
+        note_read(task, touch);
+    }
     if (!touch->known) {
-        touch->value = read_row(task, touch->row);
-        touch->known = true;
-        charge(task, touch->value.size);
-        turns_row_behind(&task->row);
+        load(task, touch);
     }
     return touch;
 }
@@ -260,7 +299,11 @@ struct calls_touch *calls_inside_read(struct calls_task *task, kv_slice key)
 /* `end_ms` is as in calls_change. A row keeps the expiry that this call has given it. */
 static void put(struct calls_task *task, kv_slice key, kv_text value, uint64_t end_ms)
 {
+    require_right_to(task, WHY_READ_ONLY("write"));
     struct calls_touch *touch = touch_of(task, key, true);
+    if (touch->is_sum) { /* The addition would have failed on another value. */
+        note_read(task, touch);
+    }
     touch->value = value.data == NULL ? (kv_text){0} : calls_inside_keep(task, value);
     if (value.data == NULL) {
         touch->end_ms = 0;
@@ -268,6 +311,32 @@ static void put(struct calls_task *task, kv_slice key, kv_text value, uint64_t e
         touch->end_ms = end_ms;
     }
     touch->known = touch->changed = true;
+}
+
+void calls_inside_add(struct calls_task *task, const char *key, int64_t amount)
+{
+    struct calls_touch *touch = touch_of(task, allowed_key(task, key, /* writes */ true), true);
+    char text[KV_NUMBER_BYTES_MAX];
+    int64_t sum = 0;
+    if (!touch->known) {
+        touch->is_sum = true;
+        load(task, touch);
+    }
+    if (touch->value.data != NULL &&
+        !kv_number_parse(kv_slice_of(touch->value.data, touch->value.size), &sum)) {
+        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
+                           kv_text_of("kv.add needs a row that holds an integer, or no row"));
+    }
+    if (__builtin_add_overflow(sum, amount, &sum)) {
+        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
+                           kv_text_of("the sum of kv.add does not fit into 64 bits"));
+    }
+    if (touch->is_sum && __builtin_add_overflow(touch->amount, amount, &touch->amount)) {
+        note_read(task, touch);
+    }
+    touch->value = calls_inside_keep(task, (kv_text){text, kv_number_format(sum, text)});
+    touch->end_ms = touch->changed ? touch->end_ms : CALLS_END_KEPT;
+    touch->changed = true;
 }
 
 void calls_inside_drop_changes(struct calls_task *task)
@@ -325,6 +394,7 @@ static void on_put_expiring(kv_call *call, const char *name, int is_key, kv_text
         calls_inside_leave(task, WIRE_VERDICT_DECLINED,
                            kv_text_of("a row's TTL must be from 1 ms to 136 years"));
     }
+    task->uses_time |= ttl_ms != NULL;
     put(task,
         is_key ? allowed_key(task, name, /* writes */ true) : calls_inside_key(task, name, room),
         value, ttl_ms == NULL ? CALLS_END_KEPT : calls_inside_date(task, (uint64_t)*ttl_ms));
@@ -352,6 +422,7 @@ static void on_refuse(kv_call *call, const char *why)
 
 static kv_text signal_named(struct calls_task *task, const char *signal)
 {
+    require_right_to(task, WHY_READ_ONLY("wait or signal"));
     require(task, strlen(signal) <= WIRE_NAME_BYTES_MAX, "a signal name may have at most 64 bytes");
     charge(task, CALLS_MEMORY_BYTES_MAX / KV_BATCH_KEYS_MAX /
                      2); /* each may be compared with all who wait, on the node's thread */
@@ -413,7 +484,13 @@ static void *on_memory(kv_call *call, size_t size)
 
 static uint64_t on_time_us(kv_call *call)
 {
+    calls_task_of(call)->uses_time = true;
     return calls_task_of(call)->attempt->batch->timestamp.clock.value;
+}
+
+void calls_inside_seed(struct kv_prng *prng, const struct calls_call *call)
+{
+    kv_prng_init(prng, call->timestamp.clock.value * KV_GROUPS_MAX + call->timestamp.group.value);
 }
 
 static uint64_t on_random(kv_call *call)
@@ -455,6 +532,17 @@ static void run_procedure(struct calls_task *task)
     }
 }
 
+/* [LP23] The client sends a STALE call again, and admission then refuses it for lack of space. */
+static void spare_disk(struct calls_task *task)
+{
+    const atomic_bool *lacks_space = task->attempt->setting->lacks_space;
+    if (lacks_space != NULL && *lacks_space && task->attempt->batch->first == NULL &&
+        calls_task_puts(task)) {
+        task->verdict = WIRE_VERDICT_STALE;
+        task->answer = (kv_text){0};
+    }
+}
+
 void calls_inside_run(struct calls_task *task)
 {
     static const struct kv_call_functions functions = {
@@ -464,16 +552,17 @@ void calls_inside_run(struct calls_task *task)
     task->verdict = WIRE_VERDICT_OK;
     task->memory = 0;
     task->depth = 0;
-    task->refusal_may_pass = false;
+    task->refusal_may_pass = task->must_repeat = task->uses_time = false;
+    task->read_cost = 0;
     task->receipt.bits = 0;
     task->argument = calls_inside_copy(task, task->asked->asked.argument);
-    kv_prng_init(&task->prng, task->asked->timestamp.clock.value * KV_GROUPS_MAX +
-                                  task->asked->timestamp.group.value);
+    calls_inside_seed(&task->prng, task->asked);
     if (setjmp(task->out) == 0) {
         run_procedure(task);
     }
     if (task->attempt->batch->is_lua) {
         calls_scripts_end(task);
+        spare_disk(task);
     }
     if (takes_receipt(task)) {
         calls_receipt_write(task);
@@ -488,6 +577,7 @@ void calls_inside_forget(struct calls_task *task)
     task->spare_bytes = 0;
     kv_buffer_close(&task->page);
     kv_buffer_close(&task->changes);
+    kv_buffer_close(&task->listings);
     while (task->blocks != NULL) {
         struct calls_block *block = task->blocks;
         task->blocks = block->next;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome,
  * calls_inside.c what a procedure can do, calls_list.c its listings, calls_receipt.c its
- * receipt, and calls_ahead.c the threads of the mode `auto`. */
+ * receipt, calls_first.c its result, and calls_ahead.c the threads of the mode `auto`. */
 #ifndef PARTITION_CALLS_CALLS_INTERNAL_H
 #define PARTITION_CALLS_CALLS_INTERNAL_H
 
@@ -11,6 +11,7 @@
 #include "multicast/base/hash_table.h"
 #include "multicast/base/prng.h"
 #include "multicast/turns/turns_runner.h"
+#include "partition/calls/calls_result.h"
 #include "partition/calls/calls_run.h"
 
 /* A key that a call of the batch has named or touched. Its lock guards the rest, or the attempt's
@@ -18,6 +19,8 @@
 struct calls_row {
     struct turns_lock lock;
     bool changed, present;
+    bool is_fetched; /* [LP21] The row is not changed, but has its stored value. */
+    uint64_t writer; /* [FR5] the number of the last call that has changed it */
     struct kv_buffer value;
     uint64_t end_ms;                   /* as in calls_change */
     const struct calls_task *named_by; /* the last one, before any has begun */
@@ -32,6 +35,10 @@ struct calls_touch {
     bool alone, known, changed;
     kv_text value;
     uint64_t end_ms; /* as in calls_change, if the row is changed */
+    /* The call has seen the value that it found, or else has only added `amount` to it. */
+    bool is_read, is_sum;
+    int64_t amount;
+    uint64_t print; /* that value's print, in a first run */
     UT_hash_handle hh;
 };
 
@@ -72,6 +79,11 @@ struct calls_task {
     struct kv_buffer page, changes; /* scratch of a listing, which may be left at any point */
     uint32_t depth;
     bool refusal_may_pass; /* DECLINED comes from the cluster's state, not from the procedure */
+    bool must_repeat;      /* [LP21] */
+    /* A first run needs these for its result. */
+    bool uses_time, is_unfit, has_offended;
+    size_t read_cost;
+    struct kv_buffer listings; /* as reads */
     struct kv_prng prng;
     struct calls_script *script; /* NULL unless it is a Lua call that uses a process */
 };
@@ -84,7 +96,14 @@ struct calls_attempt {
     struct calls_row *rows;    /* uthash: the overlay */
     atomic_size_t keys, bytes; /* totals of the calls that have ended */
     struct calls_ahead *ahead; /* NULL: no call runs ahead */
-    bool guesses_rows;         /* [LP21] */
+    size_t new_rows, fetched_bytes;
+    struct calls_company { /* [LP21] calls that a process has run before their turn here */
+        struct calls_process *process; /* NULL: there are none */
+        struct wire_reader frames;
+        const struct calls_task *next; /* the call whose frames come first */
+        bool is_spent;
+        bool is_closed; /* The remaining calls go to a process one by one. */
+    } company;
     struct calls_task tasks[];
 };
 
@@ -104,6 +123,8 @@ kv_text calls_inside_copy(struct calls_task *task, kv_slice bytes);
 void *calls_inside_allocate(struct calls_task *task, size_t size);
 /* Forget the call's writes and signals. */
 void calls_inside_drop_changes(struct calls_task *task);
+/* Begin the random numbers of a call. */
+void calls_inside_seed(struct kv_prng *prng, const struct calls_call *call);
 /* Return the Unix time in milliseconds that is this long after the call's time. */
 uint64_t calls_inside_date(const struct calls_task *task, uint64_t ttl_ms);
 
@@ -119,6 +140,10 @@ _Noreturn void calls_inside_give_way(struct calls_task *task);
 _Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char *why);
 /* Read a row that the call may then change. */
 struct calls_touch *calls_inside_read(struct calls_task *task, kv_slice key);
+/* Return the value that the next call would find in a row, without making that a read. */
+kv_text calls_inside_peek(struct calls_task *task, struct calls_row *row);
+/* Add to the integer of a whole key, which keeps its TTL. */
+void calls_inside_add(struct calls_task *task, const char *key, int64_t amount);
 /* Return a copy with a NUL after it, which counts towards the call's memory. */
 kv_text calls_inside_keep(struct calls_task *task, kv_text text);
 /* Return the key of a name in the call's tag. */
@@ -139,7 +164,19 @@ bool calls_receipt_answers(struct calls_task *task);
 /* Store what has come of the procedure, unless that may pass. This never ends the call. */
 void calls_receipt_write(struct calls_task *task);
 
+/* ---- calls_first.c ---- */
+
+/* End a first run without a result. */
+_Noreturn void calls_first_give_up(struct calls_task *task);
+/* Count a row that the call has read, which may end a first run. */
+void calls_first_charge(struct calls_task *task, size_t value_bytes);
+/* Make the result of a first run that has ended, and whose touches are not forgotten yet. */
+void calls_first_end(struct calls_task *task);
+
 /* ---- calls_run.c ---- */
+
+/* Return whether the verdict is OK, and the call has stored a value beside its receipt. */
+bool calls_task_puts(const struct calls_task *task);
 
 /* Run a call, whose writes stay its own. */
 void calls_task_compute(struct calls_task *task);

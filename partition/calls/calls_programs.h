@@ -8,7 +8,7 @@
  * LP11 A procedure whose call has met a limit, and has cost a process or much time, is an
  *      *offender*, until it has stopped doing so for a while or the table changes. One that keeps
  *      doing so is reported. Batches that call an offender get at most half of the processes, and
- *      after each, other batches go first for as long as it took.
+ *      after each, other batches go first for as long as it took. An only process is kept for them.
  *
  * Threads. Any. Only calls_programs_work blocks.
  *

@@ -7,6 +7,7 @@
 #include "multicast/turns/turns_pool.h"
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_internal.h"
+#include "partition/calls/calls_scripts.h"
 
 /* [RA5] Shorter calls gain less from threads than the handoffs cost. */
 #define AHEAD_NS_MIN 100000
@@ -28,6 +29,7 @@ struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice key)
         memset(row, 0, sizeof *row);
         memcpy(row->key, key.data, key.size);
         HASH_ADD_KEYPTR_BYHASHVALUE(hh, attempt->rows, row->key, key.size, hash, row);
+        attempt->new_rows++;
     }
     pthread_mutex_unlock(&attempt->mutex);
     return row;
@@ -59,6 +61,16 @@ static struct output output_of(const struct calls_task *task)
         }
     }
     return output;
+}
+
+bool calls_task_puts(const struct calls_task *task)
+{
+    const struct calls_touch *touch = task->verdict == WIRE_VERDICT_OK ? task->touches : NULL;
+    while (touch != NULL &&
+           (!touch->changed || touch->value.data == NULL || touch == task->receipt.touch)) {
+        touch = touch->hh.next;
+    }
+    return touch != NULL;
 }
 
 static size_t bytes_max_of(const struct calls_batch *batch)
@@ -101,12 +113,15 @@ static void make_room(struct calls_task *task)
 
 static void join_overlay(const struct calls_task *task)
 {
+    const struct calls_first *first = task->attempt->batch->first;
+    const uint64_t writer = first == NULL ? 0 : first->ends[task - task->attempt->tasks].number;
     for (const struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
         if (touch->changed) {
             if (touch->end_ms != CALLS_END_KEPT || !touch->row->changed) {
                 touch->row->end_ms = touch->end_ms;
             }
             touch->row->changed = true;
+            touch->row->writer = writer;
             touch->row->present = touch->value.data != NULL;
             kv_buffer_clear(&touch->row->value);
             kv_buffer_append(&touch->row->value, touch->value.data, touch->value.size);
@@ -133,6 +148,12 @@ void calls_task_compute(struct calls_task *task)
     } else {
         calls_inside_run(task);
     }
+    if (task->must_repeat) { /* [LP21] The company is closed now. */
+        calls_inside_forget(task);
+        kv_buffer_clear(&task->signals);
+        calls_inside_run(task);
+        KV_ASSERT(!task->must_repeat);
+    }
     task->own_ns = kv_monotonic_ns() - began_ns - task->waited_ns;
     task->attempt->batch->runs++;
 }
@@ -150,6 +171,9 @@ void calls_task_end(struct calls_task *task)
         pass_signal_on(task);
     }
     kv_buffer_append(&task->text, task->answer.data, task->answer.size);
+    if (task->attempt->batch->first != NULL) {
+        calls_first_end(task);
+    }
     calls_inside_forget(task);
 }
 
@@ -230,7 +254,7 @@ static void run_in_order(struct calls_attempt *attempt)
         struct calls_task *task = &attempt->tasks[i];
         run_task(&task->task);
         spent_ns += task->own_ns;
-        const bool is_long = spent_ns > LUA_BATCH_NS || HASH_COUNT(attempt->rows) > LUA_BATCH_ROWS;
+        const bool is_long = spent_ns > LUA_BATCH_NS || attempt->new_rows > LUA_BATCH_ROWS;
         if (task->verdict == CALLS_PUT_OFF || (batch->is_lua && is_long)) {
             return;
         }
@@ -256,8 +280,6 @@ static void write_outcome(const struct calls_attempt *attempt)
     struct calls_end ends[TURNS_CALLS_MAX];
     struct calls_change rows[KV_BATCH_KEYS_MAX + TURNS_CALLS_MAX]; /* with the receipts */
     size_t changed = 0;
-    batch->work_ns = 0;
-    batch->longest_ns = 0;
     for (uint32_t i = 0; i < batch->plan.count; i++) {
         const struct calls_task *task = &attempt->tasks[i];
         uint8_t *steps = &batch->steps[wire_plan_slot(task->asked->asked.procedure)];
@@ -269,8 +291,6 @@ static void write_outcome(const struct calls_attempt *attempt)
         ends[at] = (struct calls_end){i, task->verdict, kv_buffer_slice(&task->text),
                                       kv_buffer_slice(&task->signals), task->receipt.bits};
         *steps = (uint8_t)MIN(MAX(*steps, task->row.longest), UINT8_MAX);
-        batch->work_ns += task->own_ns;
-        batch->longest_ns = MAX(batch->longest_ns, task->own_ns);
     }
     for (const struct calls_row *row = attempt->rows; row != NULL; row = row->hh.next) {
         if (row->changed) {
@@ -281,11 +301,25 @@ static void write_outcome(const struct calls_attempt *attempt)
     }
     qsort(rows, changed, sizeof rows[0], compare_rows);
     kv_buffer_clear(&batch->outcome);
+    if (batch->names_version && attempt->setting->table != NULL) {
+        calls_outcome_name_version(&batch->outcome, attempt->setting->table->version);
+    }
     calls_outcome_begin(&batch->outcome, ends, batch->plan.count);
     for (size_t i = 0; i < changed; i++) {
         calls_outcome_add_row(&batch->outcome, rows[i]);
     }
     calls_outcome_seal(&batch->outcome);
+}
+
+static void note_times(const struct calls_attempt *attempt)
+{
+    struct calls_batch *batch = attempt->batch;
+    batch->work_ns = 0;
+    batch->longest_ns = 0;
+    for (uint32_t i = 0; i < batch->plan.count; i++) {
+        batch->work_ns += attempt->tasks[i].own_ns;
+        batch->longest_ns = MAX(batch->longest_ns, attempt->tasks[i].own_ns);
+    }
 }
 
 static void free_attempt(struct calls_attempt *attempt)
@@ -319,6 +353,10 @@ static bool run_as(enum turns_mode mode, struct calls_batch *batch,
         attempt->tasks[i] = (struct calls_task){
             .attempt = attempt, .asked = &batch->calls[i], .verdict = CALLS_PUT_OFF};
     }
+    if (batch->first != NULL) {
+        calls_first_prune(batch->first->rows, batch->first->kept_from);
+        attempt->rows = *batch->first->rows;
+    }
     batch->ran_ahead = may_run_ahead(batch, setting);
     if (batch->ran_ahead) {
         calls_ahead_run(attempt);
@@ -326,7 +364,12 @@ static bool run_as(enum turns_mode mode, struct calls_batch *batch,
         run_in_order(attempt);
     }
     const bool done = mode == TURNS_ORDER || run_on_threads(attempt);
-    if (done) {
+    calls_scripts_end_company(attempt);
+    note_times(attempt);
+    if (batch->first != NULL) {
+        *batch->first->rows = attempt->rows;
+        attempt->rows = NULL;
+    } else if (done) {
         write_outcome(attempt);
     }
     free_attempt(attempt);

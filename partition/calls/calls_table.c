@@ -4,20 +4,23 @@
  *     u64+u16 session  u64 sequence  u32 attempt  u64+u16 timestamp  u64 until  u8 parked
  *     tag, procedure, argument, names, signal: each as u32 size and bytes
  *
- * If the call takes a receipt, `parked` has the bit SAVED_RECEIPT, and that field comes last. */
+ * If the call takes a receipt, `parked` has the bit SAVED_RECEIPT, and that field comes last.
+ * If the count has the bit SAVED_MARKS, the marks follow the calls. */
 #include "partition/calls/calls_table.h"
 
 #include "multicast/wire/users.h"
 
 #include <stdlib.h>
 
-enum { SAVED_PARKED = 1, SAVED_RECEIPT = 2 };
+enum { SAVED_PARKED = 1, SAVED_RECEIPT = 2, SAVED_READ_ONLY = 4 };
+#define SAVED_MARKS (UINT32_C(1) << 31)
 
 void calls_table_init(struct calls_table *table)
 {
     *table = (struct calls_table){0};
     TAILQ_INIT(&table->ended);
     TAILQ_INIT(&table->stirred);
+    calls_marks_init(&table->marks);
 }
 
 void calls_table_stir(struct calls_table *table, struct calls_tag *tag, bool stirred)
@@ -168,9 +171,11 @@ void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint
     }
 }
 
-static bool may_call(const struct wire_user *user, const struct calls_tag *tag)
+static bool may_call(const struct wire_user *user, const struct calls_tag *tag,
+                     const struct calls_entry *entry)
 {
-    return user != NULL && user->role >= WIRE_USER_WRITER &&
+    return user != NULL &&
+           user->role >= (entry->call.asked.is_read_only ? WIRE_USER_READER : WIRE_USER_WRITER) &&
            wire_prefixes_reach(user->prefixes, user->prefix_count, calls_tag_name(tag));
 }
 
@@ -184,8 +189,8 @@ void calls_table_revoke(struct calls_table *table, const struct wire_users *befo
             const uint32_t number = wire_user_of_session(entry->id.session);
             const struct wire_user *was = wire_users_at(before, number);
             const struct wire_user *is = wire_users_at(now, number);
-            if (!entry->revoked && may_call(was, tag) &&
-                (!may_call(is, tag) || is->since_us != was->since_us)) {
+            if (!entry->revoked && may_call(was, tag, entry) &&
+                (!may_call(is, tag, entry) || is->since_us != was->since_us)) {
                 entry->revoked = true;
                 tag->revoked++;
             }
@@ -265,6 +270,7 @@ void calls_table_clear(struct calls_table *table)
     }
     while (calls_table_next_ended(table) != NULL) { /* nobody is told */
     }
+    calls_marks_clear(&table->marks);
     KV_ASSERT(table->count == 0 && table->digest == 0);
 }
 
@@ -281,7 +287,8 @@ static void save_entry(kv_slice tag, const struct calls_entry *entry, struct kv_
     kv_le_write_timestamp(ret, entry->call.timestamp);
     kv_le_write_u64(ret, entry->until_us);
     kv_le_write_u8(ret, (entry->parked ? SAVED_PARKED : 0) |
-                            (asked->receipt.size > 0 ? SAVED_RECEIPT : 0));
+                            (asked->receipt.size > 0 ? SAVED_RECEIPT : 0) |
+                            (asked->is_read_only ? SAVED_READ_ONLY : 0));
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         kv_le_write_u32(ret, (uint32_t)texts[i].size);
         kv_buffer_append(ret, texts[i].data, texts[i].size);
@@ -303,7 +310,7 @@ void calls_table_save(const struct calls_table *table, struct kv_buffer *ret)
         sorted[tags++] = tag;
     }
     qsort(sorted, tags, sizeof *sorted, compare_tags);
-    kv_le_write_u32(ret, table->count);
+    kv_le_write_u32(ret, table->count | (table->marks.by_tag != NULL ? SAVED_MARKS : 0));
     for (size_t i = 0; i < tags; i++) {
         const struct calls_tag *tag = sorted[i];
         const struct calls_entry *entry;
@@ -313,6 +320,9 @@ void calls_table_save(const struct calls_table *table, struct kv_buffer *ret)
         }
     }
     kv_free(sorted);
+    if (table->marks.by_tag != NULL) {
+        calls_marks_save(&table->marks, ret);
+    }
 }
 
 static kv_slice load_text(struct kv_le_reader *reader, size_t most)
@@ -324,7 +334,8 @@ static kv_slice load_text(struct kv_le_reader *reader, size_t most)
 
 bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader)
 {
-    for (uint32_t left = kv_le_read_u32(reader); left > 0; left--) {
+    const uint32_t head = kv_le_read_u32(reader);
+    for (uint32_t left = head & ~SAVED_MARKS; left > 0; left--) {
         kv_message_id id = {.session = {kv_le_read_timestamp(reader)}};
         id.sequence = kv_le_read_u64(reader);
         id.attempt = kv_le_read_u32(reader);
@@ -336,6 +347,7 @@ bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader)
         call.asked.argument = load_text(reader, KV_VALUE_BYTES_MAX);
         call.asked.names = load_text(reader, KV_VALUE_BYTES_MAX);
         const kv_slice signal = load_text(reader, KV_VALUE_BYTES_MAX);
+        call.asked.is_read_only = (flags & SAVED_READ_ONLY) != 0;
         if ((flags & SAVED_RECEIPT) != 0) {
             call.asked.receipt =
                 kv_slice_of(kv_le_read_bytes(reader, WIRE_RECEIPT_BYTES), WIRE_RECEIPT_BYTES);
@@ -347,5 +359,5 @@ bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader)
         change(table, tag, calls_table_add(table, tag, id, call, until_us),
                (flags & SAVED_PARKED) != 0 ? CALLS_PARKED : CALLS_PUT_OFF, signal);
     }
-    return !reader->failed;
+    return (head & SAVED_MARKS) != 0 ? calls_marks_load(&table->marks, reader) : !reader->failed;
 }

@@ -46,7 +46,7 @@ enum calls_room calls_window_room(const struct calls_window *window,
                                   const struct calls_table *table, const struct calls_tag *tag,
                                   kv_slice procedure)
 {
-    if (window->threads == 0 || table->tags == NULL) {
+    if (window->threads == 0 || (table->tags == NULL && !window->is_in_use)) {
         return CALLS_ROOM; /* CW4 */
     }
     if (tag != NULL && is_full(window, tag)) {
@@ -70,6 +70,14 @@ enum calls_room calls_window_room_to_borrow(const struct calls_window *window,
         return CALLS_TAG_FULL;
     }
     return calls_window_room(window, table, NULL, procedure);
+}
+
+uint64_t calls_window_expect_first(struct calls_window *window, kv_slice procedure, bool starts)
+{
+    struct calls_cost *cost = &window->costs[slot_of(procedure)];
+    cost->starting += starts;
+    window->is_in_use = true;
+    return or_slow(cost->call_ns);
 }
 
 void calls_window_expect(struct calls_window *window, struct calls_tag *tag, kv_slice procedure)
@@ -150,6 +158,7 @@ void calls_window_end(struct calls_window *window, const struct calls_batch *bat
 
 void calls_window_sweep(struct calls_window *window)
 {
+    window->is_in_use = window->out > 0;
     for (uint32_t i = 0; i < CALLS_WINDOW_SLOTS; i++) {
         window->costs[i].starting = 0;
     }

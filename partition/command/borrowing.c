@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* borrowing: see the header. A plan is msgpack: verdict, spares all, [hash ...], [key ...]. */
+/* borrowing: see the header. A plan is msgpack: verdict, spares all, [hash ...], [key ...].
+ * A result precedes those, after a `true`. */
 #include "partition/command/borrowing.h"
 
 #include "multicast/wire/fields.h"
@@ -38,6 +39,10 @@ bool wire_borrowing_fits(const struct wire_command *command)
 
 void wire_borrowing_plan_encode(const struct wire_borrowing_plan *plan, struct kv_buffer *ret)
 {
+    if (plan->result.size > 0) {
+        wire_pack_bool(ret, true);
+        wire_pack_bytes(ret, plan->result);
+    }
     wire_pack_uint(ret, plan->verdict);
     wire_pack_bool(ret, plan->spared.all);
     wire_pack_array(ret, plan->batch.module_count);
@@ -57,6 +62,8 @@ void wire_borrowing_plan_encode(const struct wire_borrowing_plan *plan, struct k
 void wire_borrowing_plan_decode(kv_slice bytes, struct wire_borrowing_plan *ret)
 {
     struct wire_reader reader = wire_reader_of(bytes);
+    ret->result = wire_take_bool(&reader, true) ? wire_read_bytes(&reader, KV_VALUE_BYTES_MAX)
+                                                : (kv_slice){0};
     const uint64_t verdict = wire_read_uint(&reader, UINT8_MAX);
     ret->spared.all = wire_read_bool(&reader);
     ret->batch = (struct wire_plan){.mode = TURNS_ORDER, .width = 1, .count = 1};

@@ -54,17 +54,20 @@ void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct 
     command->values[command->value_count++] = call.names;
     command->number = wait_ms;
     command->receipt = call.receipt;
+    command->is_read_only = call.is_read_only;
 }
 
 struct wire_call wire_command_call(const struct wire_command *command)
 {
     if (wire_command_borrows(command)) {
         const struct wire_step *call = &command->steps[WIRE_BORROWING_CALL];
-        return (struct wire_call){
-            .procedure = call->expected, .argument = call->value, .receipt = command->receipt};
+        return (struct wire_call){.procedure = call->expected,
+                                  .argument = call->value,
+                                  .receipt = command->receipt,
+                                  .is_read_only = command->is_read_only};
     }
     return (struct wire_call){command->values[0], command->values[1], command->values[2],
-                              command->receipt};
+                              command->receipt, command->is_read_only};
 }
 
 void wire_call_add_name(struct kv_buffer *names, kv_slice name, bool looks)

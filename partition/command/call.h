@@ -3,7 +3,8 @@
  * their inputs. [docs/internals/protocol/calls.md]
  *
  *     CALL    asks to run a procedure
- *             key: the tag; values: the procedure, its argument, and the names of its declared rows
+ *             key: the tag; values: the procedure, its argument, and the names of its declared
+ *             rows; its leader may add the result of its first run (calls_result.h)
  *             number: the milliseconds for which it may wait for a signal
  *     CLOSE   makes a batch of the tag's open calls
  *             keys: the tag, then the keys that the batch spares, ascending; value: the plan
@@ -31,6 +32,9 @@
  * of its name. Procedures may share a slot, because an unsuitable number of steps costs only
  * time. */
 #define WIRE_PLAN_STEPS 32
+
+/* The position of a CALL's result among its values. */
+enum { WIRE_CALL_RESULT = 3 };
 
 /* Such a SETTLE has no outcome, but makes all replicas run the batch again [engine_verify.c,
  * J3]. */
@@ -64,6 +68,7 @@ bool wire_may_be_in(uint32_t bucket, kv_slice key);
 struct wire_call {
     kv_slice procedure, argument, names;
     kv_slice receipt; /* the field of receipt.h; empty: the call takes none */
+    bool is_read_only;
 };
 void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct wire_call call,
                              uint32_t wait_ms);

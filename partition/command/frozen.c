@@ -196,6 +196,9 @@ const struct wire_freeze *wire_command_find_freeze(const struct wire_command *co
     struct check check = {.command = command, .all = all};
     const struct wire_freeze *freeze = NULL;
     const kv_slice tag = wire_command_called_tag(command);
+    if (command->is_read_only) {
+        return NULL;
+    }
     if (tag.size > 0) {
         uint8_t room[KV_KEY_BYTES_MAX];
         freeze = find_for_names(&check, wire_range_of_prefix(tag, room));

@@ -76,6 +76,9 @@ enum wire_user_role wire_command_needs(const struct wire_command *command)
     if (command->op == WIRE_OP_SCAN && (command->number & WIRE_SCAN_RECEIPTS) != 0) {
         return WIRE_USER_ADMIN; /* [call-receipts.md, RC5] */
     }
+    if (command->is_read_only) {
+        return WIRE_USER_READER;
+    }
     const enum wire_user_role role = (enum wire_user_role)wire_op_row(command->op)->role;
     const bool writes =
         role == WIRE_USER_READER && wire_op_is_access(command->op) && changes_anything(command);

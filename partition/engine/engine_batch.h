@@ -40,6 +40,7 @@ struct engine_batch {
     struct engine_tag *tag;
     struct wire_spared spared;
     bool verifies, borrows;
+    bool is_close;           /* The command neither borrows nor has a result. */
     bool is_for_leader;      /* [LP2] This is known once it is active. */
     uint32_t settles;        /* the SETTLEs that this replica has ordered for such a batch */
     bool behind;             /* another one of its tag: it counts in run->blocked */
@@ -64,6 +65,7 @@ struct engine_batches {
     kv_instant at;            /* when engine_batches_go_on has something to do; 0: now */
     kv_instant backlog_since; /* 0: there is none */
     uint64_t ordered, outvoted;
+    size_t unsettled_bytes;
     struct engine_sample sample;  /* the last complete one */
     struct engine_sample pending; /* the next one, which lacks changes; position 0: none */
     struct kv_buffer shared;      /* the body of this step's SETTLE of a finished batch */

@@ -116,6 +116,20 @@ bool engine_fence_is_free(const struct engine *engine)
     return true;
 }
 
+bool engine_fence_has_tag(const struct engine *engine, kv_slice tag)
+{
+    const struct engine_fence *fence;
+    LIST_FOREACH(fence, &engine->fences.all, link)
+    {
+        uint8_t variable[MACHINE_TAG_VARIABLE_BYTES] = {0};
+        memcpy(variable, tag.data, tag.size);
+        if (covers(fence, kv_slice_of(variable, sizeof variable), /* write */ true)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool meets_any(const struct engine_fence *fence, const struct engine_run_list *list)
 {
     const struct engine_run *run = TAILQ_FIRST(list);

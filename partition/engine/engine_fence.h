@@ -42,6 +42,8 @@ struct engine_fences {
 
 /* Return whether no fence stands in the way of the opened footprint. */
 bool engine_fence_is_free(const struct engine *engine);
+/* Return whether a fence covers a key of the tag. */
+bool engine_fence_has_tag(const struct engine *engine, kv_slice tag);
 
 /* [SN24] Return whether no lock or unfinished command could change the opened read's ranges. */
 bool engine_ranges_are_free(const struct engine *engine);

@@ -33,6 +33,7 @@ struct machine_calls {
     bool borrows;  /* The command is a client's call that borrows keys [borrowing.md]. */
     kv_timestamp batch;
     kv_slice outcome; /* empty: there is none, and its calls have FAILED */
+    kv_slice result;  /* [FR1] A BATCH that is a call may have the result of its first run. */
 };
 
 /* The information that a leader gives its machine. */
@@ -47,6 +48,13 @@ struct machine_lead {
 
 /* Count a tag's CLOSEs, or its borrowing calls, that are delivered and not over. */
 uint32_t engine_batches_of(const struct engine *engine, kv_slice tag, bool borrow);
+/* Return whether an unfinished command takes the whole tag; whether the first of those runs, or
+ * waits for its SETTLE; and whether a lock has a key of the tag, or waits for one. */
+bool engine_tag_has_batches(const struct engine *engine, kv_slice tag);
+bool engine_tag_is_running(const struct engine *engine, kv_slice tag);
+bool engine_tag_has_locks(const struct engine *engine, kv_slice tag);
+/* Return whether no unfinished command or lock has a key of the tag, or a range that meets it. */
+bool engine_tag_is_idle(const struct engine *engine, kv_slice tag);
 /* [BC7] Estimate for how long this many borrowing calls hold the tag, with their waits for other
  * partitions. The time that it takes to order the next one is left out. */
 uint64_t engine_tag_backlog_us(const struct engine *engine, kv_slice tag, uint32_t calls);
@@ -75,7 +83,10 @@ void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t mo
 /* [BC7] A leader leaves at most this many borrowing calls of a tag unfinished. */
 #define MACHINE_BORROWING_MAX 32U
 
-/* The next six are for the driver. */
+/* The following functions are for the driver. */
+
+/* [LP22] Return the bytes of this leader's outcomes that wait for their SETTLE. */
+size_t engine_unsettled_bytes(const struct engine *engine);
 
 /* Return whether the command that engine_fits has just seen has a role in procedure calls. */
 bool engine_is_about_calls(const struct engine *engine);

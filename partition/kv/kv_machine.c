@@ -58,6 +58,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     } else if (wire_command_decode(body, &machine->command) != STATUS_OK) {
         return false;
     }
+    if (command->is_read_only && context->level < WIRE_LEVEL_FIRST_RUNS) {
+        return false;
+    }
     if (context->read) {
         machine->keeps = true;
         return opens_read(machine, ret);
@@ -396,6 +399,7 @@ static void kv_machine_destroy(void *state)
     kv_expires_close(&machine->expires);
     kv_buffer_close(&machine->ticked);
     kv_buffer_close(&machine->report);
+    kv_buffer_close(&machine->calls.sums);
     kv_arena_close(&machine->arena);
     kv_free(machine);
 }

@@ -271,6 +271,9 @@ bool kv_drop_row(struct kv_machine *machine, kv_slice key)
     if (!store_remove(machine->rows, key)) {
         return false;
     }
+    if (wire_has_tag(key)) {
+        kv_result_note_removal(machine, key);
+    }
     kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
     note_removal_of(machine, key);
     return true;

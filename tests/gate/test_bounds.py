@@ -53,7 +53,7 @@ FORMS = {
 
 # These touch no stored value, or run the commands above. kvsim-bounds has the calls of procedures.
 WITHOUT_CASE = """multi exec discard unwatch evalsha evalsha_ro script function publish subscribe psubscribe unsubscribe punsubscribe pubsub
-    hello auth ping echo reset quit select client time command config kv.call spublish ssubscribe sunsubscribe
+    hello auth ping echo reset quit select client time command config kv.call kv.call_ro spublish ssubscribe sunsubscribe
     role lastsave module cluster readonly readwrite asking sentinel""".split()
 
 CASES = [(fill.split(), shlex.split(form)) for fill, forms in FORMS.items() for form in forms.split(";")]

@@ -38,7 +38,7 @@ ADDS = """set NEW 1; setex NEW 9 1; psetex NEW 9 1; mset NEW 1; msetnx NEW 1; se
     lpush L a; rpush L a; lpushx L a; rpushx L a; lset L 0 a; linsert L before 1 a; eval return(redis.call('rpush',KEYS[1],1)) 1 L; spublish c 1"""
 TESTED_APART = "multi exec script evalsha evalsha_ro flushdb flushall"
 WITHOUT_DATA = """discard unwatch select reset quit subscribe psubscribe unsubscribe punsubscribe ping echo auth hello client time config command function
-    kv.call ssubscribe sunsubscribe role lastsave module cluster readonly readwrite asking sentinel"""
+    kv.call kv.call_ro ssubscribe sunsubscribe role lastsave module cluster readonly readwrite asking sentinel"""
 ROUTES = """GET /; GET /v1/openapi.json; GET /livez; GET /readyz; GET /metrics; GET /v1/keys; DELETE /v1/keys; GET /v1/keys/{key}; PUT /v1/keys/{key};
     DELETE /v1/keys/{key}; GET /v1/key; PUT /v1/key; DELETE /v1/key; DELETE /v1/snapshots/{name}; GET /v1/watch; GET /v1/history; POST /v1/txn;
     POST /v1/pipe; GET /v1/locks; POST /v1/locks; PUT /v1/locks/{token}; DELETE /v1/locks/{token}; PUT /v1/leases/{id}; DELETE /v1/leases/{id};

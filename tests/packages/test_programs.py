@@ -11,6 +11,7 @@ from rig import PATIENCE_S, kvctl, place
 from web import WebCase, add_user
 
 SOURCE = "function echo(a) return a end\nfunction next_of(a) return a.n + 1 end\nfunction nothing() end\n"
+SOURCE += "function write() kv.put('w', 1) end\n"
 LARGE = 2**63 - 2
 
 JAVASCRIPT = f"""
@@ -25,7 +26,8 @@ assert.match((await kv.listPrograms()).js, /^[0-9a-f]{{16}}$/);
 assert.equal(await kv.callJson('{{a}}', 'js.next_of', {{ n: {LARGE}n }}), {LARGE + 1}n);
 const value = {{ list: [1, -{LARGE}n, 0.5, 1e300], text: '"{LARGE}\\\\', none: {{}} }};
 assert.deepEqual(await kv.callJson('{{a}}', 'js.echo', value), value);
-assert.equal(await kv.callJson('{{a}}', 'js.nothing'), null);
+assert.equal(await kv.callJson('{{a}}', 'js.nothing', null, {{ readOnly: true }}), null);
+await assert.rejects(kv.callJson('{{a}}', 'js.write', null, {{ readOnly: true }}), /read-only/);
 for (const inexact of [NaN, 2 ** 60]) await assert.rejects(kv.callJson('{{a}}', 'js.echo', inexact), Invalid);
 for (const lossy of [new Map([[1, 2]]), new Set([1]), [1, , 3]]) await assert.rejects(kv.callJson('{{a}}', 'js.echo', {{ lossy }}), Invalid);
 assert.deepEqual(await kv.dropProgram('js'), []);
@@ -57,7 +59,8 @@ func main() {
     err = c.CallJSON(ctx, "{a}", "go.next_of", map[string]int64{"n": 1<<63 - 2}, &result, kv.Calling{})
     fmt.Println(result, err)
     err = c.CallJSON(ctx, "{a}", "go.echo", "text", new(int), kv.Calling{})
-    fmt.Println(errors.Is(err, kv.ErrResultsLost))
+    _, declined := c.CallWith(ctx, "{a}", "go.write", nil, kv.Calling{ReadOnly: true})
+    fmt.Println(errors.Is(err, kv.ErrResultsLost) && errors.Is(declined, kv.ErrConflict))
     fmt.Println(c.DropProgram(ctx, "go"))
     _, err = c.DropProgram(ctx, "go")
     source, _ = c.ShowProgram(ctx, "go")
@@ -115,7 +118,8 @@ class Packages(Programs):
         self.assertEqual(kv.show_program("py"), SOURCE.encode())
         self.assertRegex(kv.list_programs()["py"], "^[0-9a-f]{16}$")
         self.assertEqual(kv.call_json("{a}", "py.next_of", {"n": LARGE}), LARGE + 1)
-        self.assertIsNone(kv.call_json("{a}", "py.nothing"))
+        self.assertIsNone(kv.call_json("{a}", "py.nothing", read_only=True))
+        self.assertRaisesRegex(kvclient.Conflict, "read-only", kv.call, "{a}", "py.write", read_only=True)
         self.assertRaises(ValueError, kv.call_json, "{a}", "py.echo", float("nan"))
         self.assertRaises(TypeError, kv.call_json, "{a}", "py.echo", {"in": [{1: "a", "1": "b"}]})
         value = {"list": [1, 2.0, "ä"]}

@@ -46,7 +46,7 @@ for partition in 1 2; do expect 0 kvctl move --tag "{t$partition}" --to $partiti
 node="$(cat "$KV_CLUSTER/node-1/pid")"
 answers
 expect 0 pkill -STOP -P "$node" kvd-lua # The next call takes this process, and stays in it.
-expect 6 kvctl call '{t1}' app.loop --timeout 500ms
+expect 6 kvctl call '{t1}' app.loop --wait 1ms --timeout 500ms # A call that may wait runs from the log.
 expect 6 kvctl mput '{t1}k' new '{t2}k' new --timeout 500ms
 expect 0 kvctl cluster kill 1
 expect 0 kvctl salvage "$work/in-call" "$KV_CLUSTER/node-1/data" </dev/null

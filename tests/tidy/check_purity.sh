@@ -7,6 +7,8 @@ set -euo pipefail
 allowed='memcpy memmove memset memcmp memchr strlen strcmp strncmp strchr strrchr strstr strcpy strncpy
 snprintf vsnprintf strtol strtoll strtoul strtoull qsort bsearch bcmp abort _GLOBAL_OFFSET_TABLE_ __stack_chk_fail
 ntohl ntohs __popcountdi2 __errno_location __isoc99_sscanf __isoc23_strtol __memcpy_chk __memset_chk __snprintf_chk __vsnprintf_chk'
+# A hash function computes only, as those of xxHash below do.
+allowed="$allowed crypto_shorthash_siphash24"
 # kv_base alone may allocate and print its last words.
 base_allowed='malloc calloc realloc free madvise fprintf stderr fputs fwrite _Exit exit __fprintf_chk __tls_get_addr'
 

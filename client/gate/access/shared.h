@@ -32,7 +32,7 @@ uint32_t gate_shared_partitions(const struct gate *gate);
 
 static inline bool gate_is_write(const kv_op *op)
 {
-    return format_is_write(op->code) && !kv_is_plain_read(op);
+    return format_is_write(op->code) && !kv_is_plain_read(op) && !op->read_only;
 }
 
 /* [gate.md, R56] Only plain data waits for a window. A lock's holder passes, since others wait for

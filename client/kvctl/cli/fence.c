@@ -43,12 +43,13 @@ enum kvctl_exit kvctl_fence_begin(const struct kvctl_command *command,
     const bool sends_token = kvctl_given(options, KVCTL_OPTION_TOKEN) ||
                              (kvctl_command_knows(command, KVCTL_OPTION_TOKEN) &&
                               !kvctl_given(options, KVCTL_OPTION_NO_WAIT));
-    command_writes =
-        command->keys == KVCTL_KEYS_WRITTEN && !kvctl_given(options, KVCTL_OPTION_DRY_RUN);
+    const bool is_read_only = kvctl_given(options, KVCTL_OPTION_READ_ONLY);
+    command_writes = command->keys == KVCTL_KEYS_WRITTEN && !is_read_only &&
+                     !kvctl_given(options, KVCTL_OPTION_DRY_RUN);
     writes_by_line = command->writes_by_line;
     last_check = KV_OK;
-    const bool reads =
-        command->keys == KVCTL_KEYS_READ && !kvctl_given(options, KVCTL_OPTION_STALE);
+    const bool reads = is_read_only || (command->keys == KVCTL_KEYS_READ &&
+                                        !kvctl_given(options, KVCTL_OPTION_STALE));
     if (text != NULL && text[0] != '\0' && !sends_token && (command_writes || reads) &&
         !format_token_parse(text, &fence.token)) {
         kvctl_fence_end();

@@ -154,6 +154,8 @@
     X(BORROW_READ, "borrow-read", 0, "KEY", OWN(borrow_read), "such a key that it may only read")  \
     X(WAIT, "wait", 0, "TIME", TIME(wait_ms),                                                      \
       "how long a call may wait for a signal; default: no wait")                                   \
+    X(READ_ONLY, "read-only", 0, NULL, SWITCH,                                                     \
+      "the call is a read, and a write in it is an error")                                         \
     X(TRY, "try", 0, NULL, SWITCH, "show what a Lua procedure would do, and change nothing")       \
     X(ROLE, "role", 0, "ROLE", TEXT(role), "reader, writer or admin")                              \
     X(ALL_KEYS, "all-keys", 0, NULL, SWITCH, "let a user that has prefixes access all keys")       \

@@ -437,7 +437,7 @@ static const struct kvctl_command commands[] = {
     {"call", "TAG PROCEDURE [ARGUMENT]", 2, 3,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL), KVCTL_WITH(READ_FILES),
                KVCTL_WITH(RAW), KVCTL_WITH(KEYS), KVCTL_WITH(LOOKS), KVCTL_WITH(WAIT),
-               KVCTL_WITH(BORROW), KVCTL_WITH(BORROW_READ), KVCTL_WITH(TRY)),
+               KVCTL_WITH(BORROW), KVCTL_WITH(BORROW_READ), KVCTL_WITH(READ_ONLY), KVCTL_WITH(TRY)),
      KV_OP_CALL, kvctl_run_data, "run a procedure on the keys of a tag",
      "Prints the procedure's answer. Exit code 4 if it rejects the call, or its wait times out.\n"
      "\n"

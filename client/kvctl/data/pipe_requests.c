@@ -128,8 +128,9 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *answ
 
 static bool writes(const struct kvctl_operation *operation)
 {
-    return operation->op.code == KV_OP_TXN ? format_txn_writes(&operation->txn)
-                                           : format_is_write(operation->op.code);
+    return operation->op.code == KV_OP_TXN
+               ? format_txn_writes(&operation->txn)
+               : format_is_write(operation->op.code) && !operation->op.read_only;
 }
 
 bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation *operation,

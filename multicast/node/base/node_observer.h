@@ -161,6 +161,7 @@ struct node_facts {
         struct wire_member_status status;
         uint64_t backup_us, lead_us;
         uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
+        uint64_t held_results, missed_results, answered_calls, deferred_calls;
         uint64_t voters, buckets, checkpoints, log_bytes_since_checkpoint;
         uint64_t state_bytes, state_free_bytes, state_bytes_max, compactions;
         uint64_t buckets_arriving, buckets_leaving; /* moves that are wanted and not yet done */

@@ -66,6 +66,16 @@ struct node_memory node_memory_of(const struct node *node)
     return node_memory_plan(resources_memory_bytes(), node->settings.memory_bytes, partitions);
 }
 
+const struct wire_programs *node_programs_of(const struct node *node)
+{
+    return node->programs;
+}
+
+kv_clock node_port_time(const struct node_port *port)
+{
+    return order_time(port->member->order, port->now, node_wall_time(port->node));
+}
+
 void node_port_count_keys(const struct node_port *port, uint64_t keys)
 {
     port->node->slices.keys += keys;

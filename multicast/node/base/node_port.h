@@ -74,6 +74,21 @@ struct node_caller {
 };
 struct node_caller node_port_caller(const struct node_port *port, kv_message_id id);
 
+/* Return what has become of a write that the application has made wait. */
+enum node_write_state {
+    NODE_WRITE_GONE, /* The write was refused, or its connection has closed. */
+    NODE_WRITE_WAITS,
+    NODE_WRITE_LOGGED, /* The write is in the log, and not delivered. */
+    NODE_WRITE_DELIVERED
+};
+enum node_write_state node_port_find_write(const struct node_port *port, kv_message_id id);
+
+/* Return the time that an entry would get now, if the log were empty. */
+kv_clock node_port_time(const struct node_port *port);
+
+/* Return whether the node refuses writes for lack of space. */
+bool node_port_refuses_writes(const struct node_port *port);
+
 /* Drop the waiters of a message that is finished here, and that another group answers. */
 void node_port_dismiss(const struct node_port *port, kv_message_id id);
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);
@@ -136,6 +151,9 @@ int node_port_bell(const struct node_port *port);
 
 /* Return how the node divides its memory limit among the partitions that it has now. */
 struct node_memory node_memory_of(const struct node *node);
+
+/* Return the node's Lua programs as they are now, or NULL before the first. */
+const struct wire_programs *node_programs_of(const struct node *node);
 
 /* [clocks.md, CK2] Return the wall time for timestamps and expiry. */
 kv_clock node_wall_time(const struct node *node);

@@ -121,6 +121,17 @@ void node_port_resume(const struct node_port *port, struct admit_wait wait)
     admit_resume(port->node->serve->admit, port->member->group.value, wait, port->node->now);
 }
 
+enum node_write_state node_port_find_write(const struct node_port *port, kv_message_id id)
+{
+    const struct node_member *member = port->member;
+    if (order_has_seen(member->order, id)) {
+        return order_has_undelivered(member->order, id) ? NODE_WRITE_LOGGED : NODE_WRITE_DELIVERED;
+    }
+    const struct admit_request *queued =
+        admit_find_write(port->node->serve->admit, member->group, id);
+    return queued == NULL || is_lost(port->node, queued) ? NODE_WRITE_GONE : NODE_WRITE_WAITS;
+}
+
 /* [A24] */
 static void serve_light_writes(struct node *node, struct node_member *member)
 {

@@ -106,6 +106,11 @@ bool node_space_is_low(const struct node *node)
     return node->storage->space.is_low;
 }
 
+bool node_port_refuses_writes(const struct node_port *port)
+{
+    return node_space_is_low(port->node);
+}
+
 bool node_space_allows_frees(const struct node *node)
 {
     return node_space_takes_frees(&node->storage->space, node->settings.reserve_bytes);

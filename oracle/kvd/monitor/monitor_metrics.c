@@ -78,6 +78,14 @@
       "Snapshots dropped after a minute without a read.")                                          \
     X("kv_group_snapshots_evicted_total", member->view_limit_drops,                                \
       "Snapshots dropped at the limit on their number or memory.")                                 \
+    X("kv_group_call_results_held_total", member->held_results,                                    \
+      "Lua calls that took one log entry.")                                                        \
+    X("kv_group_call_results_missed_total", member->missed_results,                                \
+      "Lua calls that ran again, because their rows had changed.")                                 \
+    X("kv_group_call_reads_total", member->answered_calls,                                         \
+      "Read-only calls that took no log entry.")                                                   \
+    X("kv_group_call_reads_deferred_total", member->deferred_calls,                                \
+      "Read-only calls that had to be ordered.")                                                   \
     X("kv_group_clock_lead_seconds", member->lead_us / 1000000,                                    \
       "How far timestamps are ahead of the clocks.")                                               \
     X("kv_group_clock_lead_left_seconds", member->lead_us / 1000 * ORDER_LEAD_LASTS / 1000,        \

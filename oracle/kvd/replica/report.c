@@ -8,6 +8,7 @@
 #include "oracle/kvd/replica/application_internal.h"
 #include "oracle/kvd/replica/obstacle.h"
 #include "oracle/kvd/replica/state.h"
+#include "partition/kv/calls/kv_results.h"
 #include "partition/placement/placement_splits.h"
 
 /* One note has the targets of this many buckets. kvctl relies on the number. */
@@ -19,12 +20,19 @@ struct node_application_status application_status(const void *state)
     const struct kv_machine_views views = application->partition.ops == NULL
                                               ? (struct kv_machine_views){0}
                                               : kv_machine_views(&application->partition);
+    const struct kv_result_counts results = application->partition.ops == NULL
+                                                ? (struct kv_result_counts){0}
+                                                : kv_machine_result_counts(&application->partition);
     const struct engine_sample rows = engine_rows_sample(application->engine);
     return (struct node_application_status){
         .rows_position = rows.position,
         .rows_digest = rows.digest,
         .bundled_puts = application->bundled_puts,
         .bundled_gets = application->bundled_gets,
+        .held_results = results.held,
+        .missed_results = results.missed,
+        .answered_calls = application->lanes.answered_reads,
+        .deferred_calls = application->lanes.deferred_reads,
         .views = views.count,
         .view_bytes = views.bytes,
         .view_idle_drops = views.idle_drops,

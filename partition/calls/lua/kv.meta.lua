@@ -43,6 +43,11 @@ function kv.put(name, value, options) end
 ---@param options? kv.PutOptions
 function kv.put_bytes(name, bytes, options) end
 
+---Add to a row's integer without reading it. An absent row counts as 0, and a row keeps its TTL.
+---@param name kv.Name
+---@param amount integer
+function kv.add(name, amount) end
+
 ---Remove a row, if it exists.
 ---@param name kv.Name
 function kv.remove(name) end

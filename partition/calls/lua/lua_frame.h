@@ -2,11 +2,11 @@
 /* lua_frame: what a node and one of its Lua processes say to each other. They take turns. A message
  * is its whole size as a uint32_t, and then frames in msgpack. Pure; slices borrow.
  *
- *     node:     PROGRAM TAG RUN ROW...                 ROW...            ROW...
- *     process:                        PUT... GET GET...       PUT... LIST      PUT... ANSWER
+ *     node:     PROGRAM TAG ROW... RUN...                   ROW...
+ *     process:                           KEPT PUT... GET...       PUT... ANSWER KEPT... ANSWER
  *
  * The node may end a call at any turn. It then says nothing, and its next message begins another
- * call. */
+ * call. The process may stop after any call, and is then sent the others again. */
 #ifndef PARTITION_CALLS_LUA_LUA_FRAME_H
 #define PARTITION_CALLS_LUA_LUA_FRAME_H
 
@@ -14,7 +14,7 @@
 #include "multicast/wire/reader.h"
 
 /* kvd is a Lua process if this is its only argument. The number changes with the frames. */
-#define LUA_PROCESS_OPTION "--lua-process=2"
+#define LUA_PROCESS_OPTION "--lua-process=3"
 
 /* One kv.get or kv.list returns at most this much, as any command does. */
 #define LUA_REPLY_BYTES_MAX ((size_t)4 * 1024 * 1024)
@@ -22,6 +22,10 @@
  * and the keys of one kv.get. */
 #define LUA_BUFFERED_BYTES    ((size_t)256 * 1024)
 #define LUA_REQUEST_BYTES_MAX ((size_t)2 * 1024 * 1024)
+/* [LP21] A message has about this much of further calls, and as much of rows that no call has asked
+ * for. A process keeps no larger value for later calls. */
+#define LUA_AHEAD_BYTES      ((size_t)64 * 1024)
+#define LUA_KEPT_VALUE_BYTES ((size_t)2048)
 /* A try shows this much of what a call prints and writes, and this much of one value. */
 #define LUA_SHOWN_BYTES_MAX   ((size_t)64 * 1024)
 #define LUA_SHOWN_VALUE_BYTES ((size_t)4096)
@@ -42,6 +46,10 @@ enum lua_kind {
 
     /* The process sends these during a call. */
     LUA_FRAME_GET,          /* a key */
+    LUA_FRAME_KEPT,         /* as ROW: the call has read a row that the process had */
+    LUA_FRAME_PEEK,         /* a key that a later call may read */
+    LUA_FRAME_ADD,          /* a key; nothing; the amount, as an int64_t */
+    LUA_FRAME_TIME,         /* The call has read its time. */
     LUA_FRAME_PUT,          /* a key; the value; 0 removes the row */
     LUA_FRAME_PUT_EXPIRING, /* a key; the value; its TTL in ms, or 0 to keep the row's */
     LUA_FRAME_LIST,         /* the first name; the name after the last; the limit */
@@ -54,8 +62,8 @@ enum lua_kind {
     LUA_FRAME_REFUSE,
     LUA_FRAME_WAIT,
     LUA_FRAME_ERROR,
-    LUA_FRAME_LIMIT,     /* The process exits afterwards. */
     LUA_FRAME_UNKNOWN,   /* The program has no such function. */
+    LUA_FRAME_LIMIT,     /* The process exits afterwards. No call follows this, or those below. */
     LUA_FRAME_NO_SOURCE, /* The call must begin again, with the source. */
     LUA_FRAME_UNABLE     /* The process cannot run any program, and exits. */
 };

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lua_internal: the parts of a Lua process, which has one thread and runs one call at a time.
  * lua_process.c talks to the node and keeps the time, lua_heap.c has the memory, lua_program.c
- * compiles a program and calls its procedures, and lua_kv.c is the table `kv`.
+ * compiles a program and calls its procedures, lua_kv.c is the table `kv`, and lua_rows.c keeps
+ * rows for the next calls.
  *
  * All of Lua's state lives in the heap, which each call begins anew. So a call can be left at any
  * point by longjmp, and no pcall catches that. */
@@ -14,10 +15,9 @@
 
 /* A call as the node has sent it. The slices last only until the next exchange. */
 struct child_request {
-    kv_slice program, function, argument, tag;
+    kv_slice function, argument, tag;
     uint64_t now_ms, seed;
     bool is_try;
-    struct wire_reader rows;
 };
 
 /* ---- lua_process.c ---- */
@@ -26,12 +26,22 @@ struct child_request {
 void child_watch(lua_State *thread, uint32_t line);
 /* Queue a frame. The caller asks, or calls child_maybe_flush, before it queues many more. */
 void child_tell(struct lua_frame frame);
+bool child_is_crowded(void);
 void child_maybe_flush(void);
 /* Send the queued frames, and return those of the reply. The node may end the call instead. */
 struct wire_reader child_ask(void);
 /* End the call with this text; or with an error, which gets its file and line. */
 _Noreturn void child_finish(enum lua_kind kind, kv_slice text);
 _Noreturn void child_fail(enum lua_kind kind, const char *why);
+
+/* ---- lua_rows.c ---- */
+
+void rows_clear(void);
+/* Keep a row, unless it is large. Either may drop other rows. */
+void rows_keep(kv_slice key, kv_slice value, bool exists);
+void rows_forget(kv_slice key);
+/* Return the row as a KEPT frame, which is valid until the next change; or NULL. */
+const struct lua_frame *rows_find(kv_slice key);
 
 /* ---- lua_heap.c ---- */
 
@@ -61,6 +71,6 @@ _Noreturn void program_call(lua_State *lua, const struct child_request *request)
 
 /* Set the globals `kv` and `print`. They refuse to use the store until library_begin_call. */
 void library_open(lua_State *lua);
-void library_begin_call(lua_State *lua, const struct child_request *request);
+void library_begin_call(const struct child_request *request);
 
 #endif

@@ -2,7 +2,7 @@
 /* lua_kv: the table `kv`, and `print` (docs/reference/lua.md).
  *
  * An exchange with the node costs more than most calls do. So writes are only queued, and a table
- * keeps the bytes of each row that came with the call, or that it has read or written. */
+ * keeps the bytes of each row that the call has read or written. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -18,6 +18,7 @@ enum form { AS_JSON, AS_BYTES };
 static struct {
     bool runs, is_try;
     bool has_requests; /* Requests for rows are queued. */
+    bool uses_time;
     uint8_t tag[WIRE_TAG_BYTES_MAX];
     size_t tag_size;
     uint64_t now_ms;
@@ -90,17 +91,15 @@ static int push_known(lua_State *lua)
     return lua_gettop(lua);
 }
 
-static void learn_rows(lua_State *lua, int known, struct wire_reader rows)
+static void learn_row(lua_State *lua, int known, const struct lua_frame *row)
 {
-    for (struct lua_frame row; lua_frame_read(&rows, &row);) {
-        push_slice(lua, row.first);
-        if (row.number != 0) {
-            push_slice(lua, row.second);
-        } else {
-            lua_pushboolean(lua, false);
-        }
-        lua_rawset(lua, known);
+    push_slice(lua, row->first);
+    if (row->number != 0) {
+        push_slice(lua, row->second);
+    } else {
+        lua_pushboolean(lua, false);
     }
+    lua_rawset(lua, known);
 }
 
 static void push_value(lua_State *lua, const char *name, kv_slice bytes, enum form form)
@@ -121,7 +120,13 @@ static void maybe_request(lua_State *lua, int known)
 {
     const kv_slice key = push_key(lua, -1);
     lua_pushvalue(lua, -1);
-    if (lua_rawget(lua, known) == LUA_TNIL) {
+    const bool is_known = lua_rawget(lua, known) != LUA_TNIL;
+    /* The frames of one kv.get must fit into a message. */
+    const struct lua_frame *kept = is_known || child_is_crowded() ? NULL : rows_find(key);
+    if (kept != NULL) {
+        child_tell(*kept);
+        learn_row(lua, known, kept);
+    } else if (!is_known) {
         call.has_requests = true;
         child_tell((struct lua_frame){LUA_FRAME_GET, .first = key});
     }
@@ -130,9 +135,15 @@ static void maybe_request(lua_State *lua, int known)
 
 static void fetch_requested(lua_State *lua, int known)
 {
-    if (call.has_requests) {
-        call.has_requests = false;
-        learn_rows(lua, known, child_ask());
+    if (!call.has_requests) {
+        child_maybe_flush();
+        return;
+    }
+    call.has_requests = false;
+    struct wire_reader rows = child_ask();
+    for (struct lua_frame row; lua_frame_read(&rows, &row);) {
+        rows_keep(row.first, row.second, row.number != 0);
+        learn_row(lua, known, &row);
     }
 }
 
@@ -277,6 +288,24 @@ static int on_remove(lua_State *lua)
     (void)push_key(lua, 1);
     lua_pushboolean(lua, false);
     return write_row(lua, (struct lua_frame){LUA_FRAME_PUT, .number = 0});
+}
+
+/* The sum is not known here, so a later read asks the node for it. */
+static int on_add(lua_State *lua)
+{
+    int is_integer = 0;
+    lua_settop(lua, 2);
+    const kv_slice key = push_key(lua, 1);
+    const lua_Integer amount =
+        lua_type(lua, 2) == LUA_TNUMBER ? lua_tointegerx(lua, 2, &is_integer) : 0;
+    luaL_argcheck(lua, is_integer, 2, "the amount must be an integer");
+    const int known = push_known(lua);
+    lua_pushvalue(lua, known - 1);
+    lua_pushnil(lua);
+    lua_rawset(lua, known);
+    child_tell((struct lua_frame){LUA_FRAME_ADD, key, .number = (uint64_t)amount});
+    child_maybe_flush();
+    return 0;
 }
 
 /* ---- Listing ---- */
@@ -451,6 +480,10 @@ static int on_signal(lua_State *lua)
 static int on_now_ms(lua_State *lua)
 {
     require_call(lua);
+    if (!call.uses_time) {
+        call.uses_time = true;
+        child_tell((struct lua_frame){.kind = LUA_FRAME_TIME});
+    }
     lua_pushinteger(lua, (lua_Integer)call.now_ms);
     return 1;
 }
@@ -499,7 +532,7 @@ static int on_print(lua_State *lua)
 
 static int on_unknown_field(lua_State *lua)
 {
-    return luaL_error(lua, "'kv.%s' is not defined; for rows, use get, put, remove and list",
+    return luaL_error(lua, "'kv.%s' is not defined; for rows, use get, put, add, remove and list",
                       luaL_tolstring(lua, 2, NULL));
 }
 
@@ -514,6 +547,7 @@ static const struct function {
     {"get_bytes", on_get, AS_BYTES, 1, "one name, or one list of names"},
     {"put", on_put, AS_JSON, 3, "a name, a value and a table of options"},
     {"put_bytes", on_put, AS_BYTES, 3, "a name, a value and a table of options"},
+    {"add", on_add, AS_JSON, 2, "a name and an integer"},
     {"remove", on_remove, AS_JSON, 1, "one name"},
     {"list", on_list, AS_JSON, 2, "a prefix and a table of options"},
     {"refuse", on_refuse, AS_JSON, 1, "one text"},
@@ -561,7 +595,7 @@ void library_open(lua_State *lua)
     lua_rawsetp(lua, LUA_REGISTRYINDEX, &call);
 }
 
-void library_begin_call(lua_State *lua, const struct child_request *request)
+void library_begin_call(const struct child_request *request)
 {
     KV_ASSERT(request->tag.size <= sizeof call.tag);
     memcpy(call.tag, request->tag.data, request->tag.size);
@@ -569,8 +603,6 @@ void library_begin_call(lua_State *lua, const struct child_request *request)
     call.now_ms = request->now_ms;
     call.is_try = request->is_try;
     call.printed_bytes = 0;
-    call.has_requests = false;
+    call.has_requests = call.uses_time = false;
     call.runs = true;
-    learn_rows(lua, push_known(lua), request->rows);
-    lua_pop(lua, 1);
 }

@@ -5,6 +5,9 @@
  * LP18 A call ends after CALL_TICKS of CPU time. A hook stops Lua's own code. No hook runs inside a
  *      library function, such as a slow pattern, so at the next tick the signal handler reports the
  *      line itself. The process exits after either.
+ * LP24 After a short call that had to ask for rows, the process *scouts*. It runs the remaining
+ *      calls of that procedure up to their first unknown rows, forgets those runs, and asks for all
+ *      these rows at once. It does so as often as that call has asked.
  *
  * Tests. tests/unit/calls/test_lua_limits.c, tests/unit/calls/test_lua_host.c */
 #include "partition/calls/lua/lua_process.h"
@@ -21,10 +24,12 @@
 #include <unistd.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 #include "multicast/file/sandbox.h"
 #include "multicast/wire/programs.h"
 #include "partition/calls/lua/lua_internal.h"
 #include "partition/calls/lua/lua_json.h"
+#include "partition/command/call.h"
 
 #define TICK_US    50000
 #define CALL_TICKS 20
@@ -36,6 +41,11 @@
 /* After its start, a process allocates only images, and scratch for the C library. */
 #define MORE_BYTES  ((size_t)14 * 1024 * 1024)
 #define ERROR_BYTES 1024
+
+/* [LP24] A longer run costs more than an exchange. Fewer calls save nothing. */
+#define SCOUT_NS_MAX     30000
+#define SCOUT_CALLS_MIN  3
+#define SCOUT_ROUNDS_MAX 4
 
 #ifdef __SANITIZE_THREAD__
 /* ThreadSanitizer would hold a signal back until the loop has ended. */
@@ -50,8 +60,28 @@ static struct {
     uint32_t line;
     volatile sig_atomic_t ticks;
     volatile sig_atomic_t is_talking; /* `out` is not whole, so the handler must leave it alone */
-    jmp_buf next;                     /* for a call that begins, whose message is in `in` */
+    volatile sig_atomic_t has_ticked; /* since the last message that began a call */
+    jmp_buf next;                     /* for a call that begins; see `serve` */
 } child;
+
+/* [LP21] The calls of the last message that began one. */
+static struct {
+    bool goes_on; /* The next call is one of them, and not in a new message. */
+    struct lua_frame program, tag, calls[TURNS_CALLS_MAX];
+    uint32_t count, next;
+    bool has_written;  /* The call that runs has changed the rows that are kept. */
+    uint32_t asks;     /* That call has asked so often, */
+    uint64_t began_ns; /* and would have begun at this time without those waits. */
+    /* [LP24] */
+    uint32_t rounds, rounds_spent;
+    uint32_t scouted; /* the next call to scout; 0: the process does not scout now */
+    kv_slice scouted_function;
+    bool has_peeked;
+    size_t used;
+    uint8_t room[LUA_AHEAD_BYTES + (size_t)(TURNS_CALLS_MAX + 2) * WIRE_TAG_BYTES_MAX];
+} company;
+
+_Static_assert(WIRE_NAME_BYTES_MAX <= WIRE_TAG_BYTES_MAX, "the room has space for the names");
 
 /* ---- The node ---- */
 
@@ -112,9 +142,35 @@ void child_watch(lua_State *thread, uint32_t line)
     child.thread = thread;
 }
 
+static _Noreturn void go_on(void)
+{
+    set_talking(true);
+    company.goes_on = true;
+    _longjmp(child.next, 1);
+}
+
+bool child_is_crowded(void)
+{
+    return child.out.size > LUA_BUFFERED_BYTES;
+}
+
 void child_tell(struct lua_frame frame)
 {
-    frame.line = current_line();
+    const bool scouts = company.scouted != 0;
+    if (scouts && (frame.kind != LUA_FRAME_GET || child_is_crowded())) {
+        return;
+    }
+    if (scouts) {
+        frame.kind = LUA_FRAME_PEEK;
+        company.has_peeked = true;
+    } else if (frame.kind == LUA_FRAME_ADD) {
+        rows_forget(frame.first);
+    } else if (frame.kind == LUA_FRAME_PUT || frame.kind == LUA_FRAME_PUT_EXPIRING) {
+        rows_keep(frame.first, frame.second, frame.kind != LUA_FRAME_PUT || frame.number != 0);
+    }
+    company.has_written |= frame.kind == LUA_FRAME_ADD || frame.kind == LUA_FRAME_PUT ||
+                           frame.kind == LUA_FRAME_PUT_EXPIRING;
+    frame.line = scouts ? 0 : current_line();
     set_talking(true);
     lua_message_add(&child.out, frame);
     KV_ASSERT(child.out.size <= LUA_REQUEST_BYTES_MAX);
@@ -124,9 +180,15 @@ void child_tell(struct lua_frame frame)
 struct wire_reader child_ask(void)
 {
     struct lua_frame first;
+    if (company.scouted != 0) {
+        go_on();
+    }
     set_talking(true);
+    const uint64_t asked_ns = kv_monotonic_ns();
     send_message();
     const struct wire_reader reply = receive_message();
+    company.began_ns += kv_monotonic_ns() - asked_ns;
+    company.asks++;
     struct wire_reader ahead = reply;
     if (lua_frame_read(&ahead, &first) && first.kind != LUA_FRAME_ROW) {
         _longjmp(child.next, 1);
@@ -137,7 +199,7 @@ struct wire_reader child_ask(void)
 
 void child_maybe_flush(void)
 {
-    if (child.out.size > LUA_BUFFERED_BYTES) {
+    if (child_is_crowded()) {
         (void)child_ask();
     }
 }
@@ -151,16 +213,53 @@ static void erase(void)
     }
 }
 
+static void forget_company(void)
+{
+    rows_clear();
+    memset(company.room, 0, company.used);
+    company.used = 0;
+    company.has_peeked = false;
+    company.count = company.next = company.rounds = company.rounds_spent = company.scouted = 0;
+}
+
+/* [LP24] A call has ended, and more follow. */
+static void plan_scouts(void)
+{
+    if (company.asks > 0 && company.count - company.next >= SCOUT_CALLS_MIN &&
+        company.rounds_spent + company.asks <= SCOUT_ROUNDS_MAX &&
+        kv_monotonic_ns() - company.began_ns < SCOUT_NS_MAX) {
+        company.rounds = company.asks;
+        company.rounds_spent += company.asks;
+        company.scouted_function = company.calls[company.next - 1].first;
+    }
+}
+
 _Noreturn void child_finish(enum lua_kind kind, kv_slice text)
 {
+    if (company.scouted != 0 && kind == LUA_FRAME_LIMIT) {
+        _exit(EXIT_SUCCESS); /* The node runs the calls again, one by one. */
+    }
+    if (company.scouted != 0) {
+        go_on();
+    }
     const struct lua_frame frame = {kind, .second = text, .line = current_line()};
     set_talking(true);
     lua_message_add(&child.out, frame);
+    if (company.has_written && kind != LUA_FRAME_ANSWER) {
+        rows_clear();
+    }
+    /* [LP13] After a tick, the node must get a chance to end a long batch. */
+    if (kind < LUA_FRAME_LIMIT && company.next < company.count && !child_is_crowded() &&
+        !child.has_ticked) {
+        plan_scouts();
+        go_on();
+    }
     send_message();
     if (kind == LUA_FRAME_LIMIT || kind == LUA_FRAME_UNABLE) {
         _exit(EXIT_SUCCESS);
     }
     erase();
+    forget_company();
     (void)receive_message();
     _longjmp(child.next, 1);
 }
@@ -210,6 +309,7 @@ static void on_tick(int number)
 {
     (void)number;
     child.ticks++;
+    child.has_ticked = true;
     if (child.ticks <= CALL_TICKS || child.is_talking) {
         return;
     }
@@ -262,30 +362,83 @@ static lua_State *interpreter_of(const struct lua_frame *program)
     return lua;
 }
 
-static _Noreturn void serve(void)
+/* The next exchange overwrites a message, so later calls need copies. */
+static kv_slice keep(kv_slice bytes)
+{
+    uint8_t *copy = company.room + company.used;
+    KV_ASSERT(bytes.size <= sizeof company.room - company.used);
+    company.used += bytes.size;
+    return kv_slice_of(bytes.size == 0 ? copy : memcpy(copy, bytes.data, bytes.size), bytes.size);
+}
+
+static void take_message(void)
 {
     struct wire_reader frames = wire_reader_of(lua_message_frames(&child.in));
-    const struct lua_frame program = next_frame(&frames);
+    const struct lua_frame program = company.program = next_frame(&frames);
     KV_ASSERT(program.first.size <= WIRE_PROGRAM_NAME_BYTES_MAX);
-    erase();
     memcpy(mempcpy(child.file, program.first.data, program.first.size), ".lua", sizeof ".lua");
+    forget_company();
+    child.has_ticked = false;
+    for (struct lua_frame frame; lua_frame_read(&frames, &frame);) {
+        if (frame.kind == LUA_FRAME_ROW) {
+            rows_keep(frame.first, frame.second, frame.number != 0);
+            continue;
+        }
+        frame.first = keep(frame.first);
+        frame.second = company.count == 0 ? frame.second : keep(frame.second);
+        KV_ASSERT(company.count < TURNS_CALLS_MAX);
+        *(frame.kind == LUA_FRAME_TAG ? &company.tag : &company.calls[company.count++]) = frame;
+    }
+}
+
+/* [LP24] Return the call to run now, for itself or as a scout. */
+static const struct lua_frame *next_call(void)
+{
+    while (company.rounds > 0) {
+        company.scouted = MAX(company.scouted, company.next);
+        while (company.scouted < company.count && !child.has_ticked) {
+            const struct lua_frame *call = &company.calls[company.scouted++];
+            if (kv_slice_equal(call->first, company.scouted_function)) {
+                return call;
+            }
+        }
+        company.scouted = 0;
+        company.rounds = company.has_peeked ? company.rounds - 1 : 0;
+        struct wire_reader rows = company.has_peeked ? child_ask() : (struct wire_reader){0};
+        for (struct lua_frame row; lua_frame_read(&rows, &row);) {
+            rows_keep(row.first, row.second, row.number != 0);
+        }
+        company.has_peeked = false;
+    }
+    company.asks = 0;
+    company.has_written = false;
+    company.began_ns = kv_monotonic_ns();
+    KV_ASSERT(company.next < company.count);
+    return &company.calls[company.next++];
+}
+
+static _Noreturn void serve(void)
+{
+    const struct lua_frame *program = &company.program;
+    if (!company.goes_on) {
+        take_message();
+    }
+    company.goes_on = false;
+    erase();
     child.ticks = 0;
     set_talking(false);
-    if (program.kind == LUA_FRAME_CHECK) {
-        program_describe(program_compile(program.first, program.second), program.first);
+    if (program->kind == LUA_FRAME_CHECK) {
+        program_describe(program_compile(program->first, program->second), program->first);
     }
-    KV_ASSERT(program.kind == LUA_FRAME_PROGRAM);
-    const struct lua_frame tag = next_frame(&frames);
-    const struct lua_frame run = next_frame(&frames);
-    const struct child_request request = {.program = program.first,
-                                          .function = run.first,
-                                          .argument = run.second,
-                                          .tag = tag.first,
-                                          .now_ms = tag.number,
-                                          .seed = run.number,
-                                          .is_try = run.kind == LUA_FRAME_TRY,
-                                          .rows = frames};
-    program_call(interpreter_of(&program), &request);
+    KV_ASSERT(program->kind == LUA_FRAME_PROGRAM);
+    const struct lua_frame *call = next_call();
+    const struct child_request request = {.function = call->first,
+                                          .argument = call->second,
+                                          .tag = company.tag.first,
+                                          .now_ms = company.tag.number,
+                                          .seed = call->number,
+                                          .is_try = call->kind == LUA_FRAME_TRY};
+    program_call(interpreter_of(program), &request);
 }
 
 /* When memory runs out after all, the kernel should end this process and not the node. */

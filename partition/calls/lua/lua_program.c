@@ -341,7 +341,7 @@ static int call_procedure(lua_State *lua)
     kv_slice result;
     lua_pushinteger(lua, (lua_Integer)request->seed);
     lua_call(lua, 1, 0);
-    library_begin_call(lua, request);
+    library_begin_call(request);
     if (request->argument.size == 0) {
         lua_pushnil(lua);
     } else if (!lua_json_push(lua, request->argument, &error)) {

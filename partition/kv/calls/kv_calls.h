@@ -16,6 +16,8 @@ struct kv_calls {
     struct calls_closer closer;
     struct store_sampler sampler; /* for the reads of batches; not part of the state */
     uint64_t extra_wait_us;       /* see kv_direct.h */
+    uint64_t held, missed;        /* results since the start; not part of the state */
+    struct kv_buffer sums;        /* the rows of the last result that has held, if it adds */
     /* These fields describe the open command. */
     struct machine_calls footprint;
     struct wire_plan plan;
@@ -36,6 +38,10 @@ enum machine_outcome kv_calls_execute(struct kv_machine *machine, const struct m
 struct machine_variable kv_calls_variable(struct kv_calls *calls, kv_slice tag);
 /* Return OK if calls on the tag can run here, and otherwise STALE or UNSUPPORTED. */
 enum wire_verdict kv_calls_judge(const struct kv_machine *machine, kv_slice tag);
+/* Return whether the tag has the mode `verify`. */
+bool kv_calls_verifies(const struct wire_procedures *procedures, kv_slice tag);
+/* Make the answer of a call that has ended so. */
+void kv_calls_answer(const struct calls_end *end, struct wire_answer *ret);
 /* Make a batch of the open command, without calls. Its `bytes` have room for this many more. */
 struct calls_batch *kv_calls_new_batch(struct kv_machine *machine, size_t bytes);
 /* The batch has its calls, and goes to the driver. */
@@ -56,6 +62,18 @@ struct calls_batch *kv_borrow_take(struct kv_machine *machine, const struct mach
                                    uint32_t count);
 void kv_borrow_execute(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count,
                        struct wire_answer *ret);
+
+/* Return whether another partition has lent this key to the open call, whose votes have been added
+ * up. The row may then have expired. */
+bool kv_borrow_find_lent(const struct kv_machine *machine, kv_slice key, struct wire_row *ret,
+                         struct kv_bond *ret_bond);
+
+/* kv_results.c: [FR1] Return whether the open call has a result that holds, and then its outcome.
+ * Say whether the call is being executed. */
+bool kv_result_holds(struct kv_machine *machine, bool takes_effect, struct calls_outcome *ret);
+/* [FR3] The open batch has this outcome; the open command is about to unbind this tagged key. */
+void kv_result_note_batch(struct kv_machine *machine, const struct calls_outcome *outcome);
+void kv_result_note_removal(struct kv_machine *machine, kv_slice key);
 
 /* kv_tags.c: the vote on TAGS; and tags count from now on. */
 enum wire_verdict kv_tags_vote(const struct kv_machine *machine);

@@ -101,6 +101,9 @@ enum count_scope {
     X(REFUSED_IMPOSTORS, WITH_CALLS, "other calls that a receipt has refused")                     \
     X(KEPT_DATES, WITH_CALLS, "calls that have kept the date of an earlier call")                  \
     X(WOKEN_CALLS, WITH_CALLS, "waiting calls that a signal has woken")                            \
+    X(HELD_RESULTS, WITH_CALLS, "results of first runs that held")                                 \
+    X(MISSED_RESULTS, WITH_CALLS, "results of first runs that missed")                             \
+    X(READ_ONLY_CALLS, WITH_CALLS, "read-only calls")                                              \
     X(TRIES, WITH_CALLS, "tries of a Lua procedure")                                               \
     X(LOCKED_CALLS, WITH_CALLS, "calls that have met a locked key")                                \
     X(LUA_RUNS, WITH_CALLS, "runs of a Lua procedure")                                             \

@@ -583,6 +583,20 @@ mutate(partition/kv/calls/kv_borrow.c
   "const struct kv_bond before = bond_of_loan(machine, i);"
   "@OLD@ row.end_ms = PLANTED(Q13_LENT_DATE_DROPPED) ? 0 : row.end_ms;")
 
+# First runs.
+mutate(partition/kv/calls/kv_results.c
+  "return read->print == calls_result_print("
+  "return PLANTED(FR1_ROW_UNCHECKED) || read->print == calls_result_print(")
+mutate(partition/kv/calls/kv_results.c
+  "return digest == read->print;"
+  "return PLANTED(FR1_RANGE_UNCHECKED) || digest == read->print;")
+mutate(partition/kv/calls/kv_results.c
+  "change.value = kv_slice_of(text, kv_number_format(sum, text));"
+  "if (!PLANTED(FR1_SUM_GUESSED)) { @OLD@ }")
+mutate(partition/kv/calls/kv_results.c
+  "if (!is_same) {"
+  "if (!is_same && !(PLANTED(FR7_READ_UNCHECKED) && check->machine->context.timestamp.clock.value != check->at.clock.value)) {")
+
 # Receipts, signals, tries and programs.
 mutate(partition/calls/calls_receipt.c
   "calls_inside_drop_changes(task);"
@@ -660,8 +674,8 @@ mutate(partition/kv/calls/kv_calls.c
    const struct kv_bond given = PLANTED(Q3_ROW_KEEPS_DATE) ? kv_bond_of(&machine->bonds, row.key) : bond;
    kv_put_row(machine, row.key, row.value, keeps ? old.version : machine->context.timestamp, &given);")
 mutate(partition/kv/calls/kv_calls.c
-  "if (kv_bond_hides(&bond, batch->timestamp) ||"
-  "if ((kv_bond_hides(&bond, batch->timestamp) && !PLANTED(Q3_READS_EXPIRED)) ||")
+  "return !kv_bond_hides(&bond, batch->timestamp);"
+  "return !kv_bond_hides(&bond, batch->timestamp) || PLANTED(Q3_READS_EXPIRED);")
 mutate(partition/kv/calls/kv_calls.c
   "!kv_bond_hides(&bond, batch->timestamp) &&"
   "(!kv_bond_hides(&bond, batch->timestamp) || PLANTED(RA7_LISTS_EXPIRED)) &&")

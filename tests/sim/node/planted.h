@@ -114,6 +114,10 @@
     X(BC5_REMOVAL_NOT_REPORTED, "bc5_removal_not_reported", 100)                                   \
     X(BC3_LENT_VALUE_IGNORED, "bc3_lent_value_ignored", 100)                                       \
     X(BC11_USES_LENT_KEY, "bc11_uses_lent_key", 200)                                               \
+    X(FR1_ROW_UNCHECKED, "fr1_row_unchecked", 100)                                                 \
+    X(FR1_RANGE_UNCHECKED, "fr1_range_unchecked", 200)                                             \
+    X(FR1_SUM_GUESSED, "fr1_sum_guessed", 200)                                                     \
+    X(FR7_READ_UNCHECKED, "fr7_read_unchecked", 500)                                               \
     X(RC2_RECEIPT_IGNORED, "rc2_receipt_ignored", 50)                                              \
     X(RC3_REFUSAL_KEEPS_WRITES, "rc3_refusal_keeps_writes", 100)                                   \
     X(RC2_ARGUMENT_NOT_HASHED, "rc2_argument_not_hashed", 100)                                     \

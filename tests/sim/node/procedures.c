@@ -7,12 +7,12 @@
 #include <sys/param.h>
 
 #include "multicast/wire/level.h"
+#include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_probe.h"
 #include "partition/calls/kv_procedure.h"
 #include "partition/engine/engine_batch.h"
+#include "partition/kv/kv_internal.h"
 #include "tests/support/text_number.h"
-
-struct calls_attempt;
 
 /* Calls take this many times longer on each machine; 0 counts as 1. */
 static uint64_t slowness[OS_MACHINES];
@@ -140,10 +140,11 @@ static void run_step(kv_call *call, const struct script_step *step, uint64_t end
 static void run_script(kv_call *call)
 {
     struct script script;
-    struct script_answer answer = {.time_us = kv_call_time_us(call)};
+    struct script_answer answer = {0};
     const char *written_key = NULL;
     const uint64_t times = slowness[os.self->machine->number];
     memcpy(&script, kv_call_argument(call).data, sizeof script);
+    answer.time_us = script.is_timeless ? 0 : kv_call_time_us(call);
     if (script.depth > 0) {
         script.depth--;
         const kv_text argument = {(const char *)&script, sizeof script};
@@ -184,7 +185,12 @@ static void count_loan(kv_call *call)
     kv_call_put(call, kv_call_decimal(call, loan.receipt).data, kv_text_of("done"));
     kv_call_put(call, LOAN_ROW, successor(call, kv_call_get(call, LOAN_ROW)));
     for (uint32_t i = 0; i < loan.key_count; i++) {
-        kv_call_put_key(call, loan.keys[i], successor(call, kv_call_get_key(call, loan.keys[i])));
+        if (calls_task_of(call)->attempt->batch->is_lua && loan.receipt % 2 == 0) {
+            calls_inside_add(calls_task_of(call), loan.keys[i], 1);
+        } else {
+            kv_call_put_key(call, loan.keys[i],
+                            successor(call, kv_call_get_key(call, loan.keys[i])));
+        }
     }
     os_sleep(loan.sleep_us);
 }
@@ -215,6 +221,17 @@ OS_WRAP(calls_ahead_run, void, (struct calls_attempt * attempt), (attempt))
 {
     os_count(COUNT_RAN_AHEAD);
     __real_calls_ahead_run(attempt);
+}
+
+OS_WRAP(kv_result_holds, bool,
+        (struct kv_machine * machine, bool takes_effect, struct calls_outcome *ret),
+        (machine, takes_effect, ret))
+{
+    const bool holds = __real_kv_result_holds(machine, takes_effect, ret);
+    if (takes_effect && machine->calls.footprint.result.size > 0) {
+        os_count(holds ? COUNT_HELD_RESULTS : COUNT_MISSED_RESULTS);
+    }
+    return holds;
 }
 
 OS_WRAP(engine_on_settle, void, (struct engine * engine, struct machine_calls settle),

@@ -49,6 +49,7 @@ struct script {
     uint32_t sleep_us;    /* after each step, and longer on a slow machine */
     uint32_t pause_us;    /* at the end */
     uint32_t depth;       /* The procedure runs itself this many times, one within the other. */
+    uint32_t is_timeless; /* The answer has the time 0, so the call may never look at its time. */
     uint32_t version_min; /* see programs.h */
     uint64_t end_ms;      /* The values expire then; 0: never. The call is declined from then on. */
 };

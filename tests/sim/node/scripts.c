@@ -52,7 +52,7 @@ struct call {
     uint32_t borrowed_count;
     kv_bytes declared[SERIAL_KEYS];
     uint32_t tag_key; /* the first key of its tag */
-    bool borrows, refuses, is_try, is_answered;
+    bool borrows, refuses, is_try, only_reads, is_answered;
     struct serial_operation operation;
     kv_op op;
     bool takes_receipt;
@@ -181,7 +181,7 @@ static void draw_step(struct call *call, uint32_t i, struct tag tag)
         }
         return;
     }
-    step->kind = !is_of_lender && os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
+    step->kind = call->only_reads || (!is_of_lender && os_one_in(2)) ? SCRIPT_GET : SCRIPT_PUT;
     step->number = step->kind == SCRIPT_GET || os_one_in(4) ? 0 : values_new(call->script.end_ms);
     if (step->number != 0 && call->script.end_ms != 0) {
         contenders.dated = key;
@@ -246,6 +246,9 @@ static void conclude(struct call *call)
     const struct script_reads *reads = call->answer.reads;
     call->operation.time_ms = call->answer.time_us / OS_MS;
     call->operation.end_ms = call->script.end_ms;
+    if (status == KV_OK && call->only_reads) {
+        os_count(COUNT_READ_ONLY_CALLS);
+    }
     if (status == KV_OK && call->script.end_ms != 0) {
         os_count(COUNT_DATED_CALLS);
     }
@@ -292,6 +295,8 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     }
     if (status == KV_OK) {
         memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
+    }
+    if (answer.time_us != 0) {
         values_note_time(answer.time_us);
     }
     call->is_answered = true;
@@ -378,6 +383,7 @@ static void prepare(struct call *call, kv_slice tag, kv_bytes procedure)
                        .key = kv_bytes_of(tag.data, tag.size),
                        .expect = procedure,
                        .value = kv_bytes_of(&call->script, sizeof call->script),
+                       .read_only = call->only_reads,
                        .steps = call->borrowed,
                        .step_count = call->borrowed_count};
 }
@@ -416,9 +422,13 @@ static void draw_call(struct call *call, struct tag tag, bool must_be_c)
         (uint32_t)(call->lender_follows ? os_between(20 * OS_MS, 200 * OS_MS) : draw_pause_us());
     call->script.version_min = programs_version();
     call->status = KV_UNAVAILABLE;
-    draw_receipt(call);
-    draw_date(call);
-    if (may_keep && os_one_in(last_write.end_ms != 0 ? 2 : 16)) {
+    call->script.is_timeless = os_one_in(3);
+    call->only_reads = !call->lender_follows && os_one_in(6);
+    if (!call->only_reads) {
+        draw_receipt(call);
+        draw_date(call);
+    }
+    if (may_keep && !call->only_reads && os_one_in(last_write.end_ms != 0 ? 2 : 16)) {
         draw_keeping_step(call);
     } else {
         for (uint32_t i = 0; i < count; i++) {

@@ -200,7 +200,7 @@ CASE(every_copy_is_begun_or_refused_once)
     }
     for (enum admit_reason reason = 0; reason < ADMIT_REASONS; reason++) {
         assert_true(seen[reason] > 0 || reason == ADMIT_SLICE || reason == ADMIT_SNAPSHOT ||
-                    reason == ADMIT_PROPOSAL || reason == ADMIT_TRANSACTION);
+                    reason == ADMIT_PROPOSAL || reason == ADMIT_TRANSACTION || reason == ADMIT_RUN);
     }
 }
 

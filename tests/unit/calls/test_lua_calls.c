@@ -258,29 +258,59 @@ CASE(a_declared_row_that_is_locked_stops_only_a_call_that_uses_it)
 
 static struct {
     bool (*read)(const struct calls_batch *batch, kv_slice key, kv_slice *ret);
-    uint32_t unused_reads;
+    uint32_t reads;
 } spy;
 
 static bool count_and_read(const struct calls_batch *batch, kv_slice key, kv_slice *ret)
 {
-    spy.unused_reads += kv_slice_equal(key, kv_slice_of_text("{t}unused"));
+    assert_true(kv_slice_equal(wire_tag_of(key), batch->tag));
+    assert_false(wire_spared_has(&batch->spared, key));
+    spy.reads++;
     return spy.read(batch, key, ret);
 }
 
-CASE(rows_that_the_argument_names_go_with_later_calls_and_change_no_result)
+/* [LP21, LP24] Each argument names a row, which the call counts up, and then what else it does. */
+CASE(calls_that_a_process_runs_together_give_the_results_of_one_by_one)
 {
-    static const char *const argument =
-        "{\"row\":\"n\",\"more\":[\"locked\",\"{u}x\",\"unused\",\"\\\"\"]}";
-    fixture_load("function f(a) kv.put(a.row, (kv.get(a.row) or 0) + 1) end");
-    struct calls_batch *batch = fixture_batch("p.f", argument, 3);
-    batch->spared = wire_spared_copy(
-        &(struct wire_spared){.count = 1, .keys = (kv_slice[]){kv_slice_of_text("{t}locked")}});
-    spy.read = batch->read;
-    batch->read = count_and_read;
+    static const char *const arguments[] = {
+        "[1]", "[2]", "[1,\"refuse\"]", "[3]", "[1]", "[1,\"{u}x\"]", "[1]", "[4]", "[2,\"add\"]",
+        "[2]", "[5]", "[3,\"locked\"]", "[3]"};
+    enum { COUNT = sizeof arguments / sizeof *arguments };
+    fixture_load(
+        "function f(a) local name = 'r' .. a[1]; local n = (kv.get(name) or 0) + 1\n"
+        "kv.put(name, n)\n"
+        "if a[2] == 'refuse' then kv.refuse('no') elseif a[2] == 'add' then kv.add(name, 10)\n"
+        "elseif a[2] then kv.put(a[2], 1) end return n end");
+    for (uint32_t done = 0; done < COUNT; done += fixture_count_run()) {
+        struct calls_batch *batch = fixture_batch("p.f", "", COUNT - done);
+        for (uint32_t i = done; i < COUNT; i++) {
+            batch->calls[i - done].asked.argument = kv_slice_of_text(arguments[i]);
+        }
+        batch->spared = wire_spared_copy(
+            &(struct wire_spared){.count = 1, .keys = (kv_slice[]){kv_slice_of_text("{t}locked")}});
+        spy.read = batch->read;
+        batch->read = count_and_read;
+        fixture_start(batch);
+        (void)fixture_finish();
+    }
+    assert_true(spy.reads >= 5);
+    static const char *const sums[] = {"3", "13", "2", "1", "1"};
+    for (size_t i = 0; i < sizeof sums / sizeof *sums; i++) {
+        assert_string_equal(fixture_get((char[]){'{', 't', '}', 'r', (char)('1' + i), '\0'}),
+                            sums[i]);
+    }
+}
+
+CASE(a_call_that_ends_its_process_costs_the_others_of_its_batch_nothing)
+{
+    fixture_load(
+        "function f(a) kv.put('n', (kv.get('n') or 0) + 1) return a and ('x'):rep(1 << 27) end");
+    struct calls_batch *batch = fixture_batch("p.f", "", 5);
+    batch->calls[1].asked.argument = kv_slice_of_text("1");
     fixture_start(batch);
     assert_string_equal(fixture_finish(), "OK null");
-    assert_int_equal(fixture_count_run(), strtol(fixture_get("{t}n"), NULL, 10));
-    assert_int_equal(spy.unused_reads, fixture_count_run() - 1);
+    assert_int_equal(fixture.outcome.ends[1].verdict, WIRE_VERDICT_TOO_LARGE);
+    assert_int_equal(strtol(fixture_get("{t}n"), NULL, 10), fixture_count_run() - 1);
 }
 
 CASE(a_try_reports_what_would_happen_and_changes_nothing)

@@ -177,7 +177,7 @@ kv_message_id borrow_for(kv_slice procedure, kv_slice key, kv_group_id lender)
     }
     wire_command_encode(command, &body);
     kv_machine_plan_call(&leader->machine, leader->engine, together->directory,
-                         kv_buffer_slice(&body), &planned);
+                         kv_buffer_slice(&body), /* result */ (kv_slice){0}, &planned);
     const kv_message_id id = command_id(++sequence, 1);
     together_order_body(together, id, groups, 0, kv_buffer_slice(&planned));
     kv_buffer_close(&body);

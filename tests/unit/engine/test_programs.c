@@ -139,6 +139,8 @@ CASE(an_outcome_that_is_not_delivered_is_ordered_again_ever_more_rarely)
         together_tick(together, leader);
     }
     assert_int_equal(logged() - before, 4);
+    struct wire_entry *const *entries = together->logs[leader->group.value].entries + before;
+    assert_true(kv_message_id_equal(entries[0]->id, entries[3]->id)); /* An order keeps only one. */
     deliver();
     assert_members_agree(leader->group);
 }

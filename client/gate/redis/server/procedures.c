@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* procedures: KV.CALL tag procedure [argument [WAIT ms] [BORROW key | BORROWREAD key] ...
- * [KEYS name ...]]. It holds up its connection as a job does, but takes no thread: calls that wait
- * must not lock out the calls that would wake them. A waiting call is withdrawn when its connection
- * ends [calls.md, Q14]. */
+ * [KEYS name ...]], and the read-only KV.CALL_RO. A call holds up its connection as a job does, but
+ * takes no thread: calls that wait must not lock out the calls that would wake them. A waiting call
+ * is withdrawn when its connection ends [calls.md, Q14]. */
 #include "client/gate/access/caller.h"
 #include "client/gate/access/lane.h"
 #include "client/gate/redis/server/server_internal.h"
@@ -110,7 +110,8 @@ static void run_call(struct redis_call *call)
                 .key = gate_bytes(call->words[TAG]),
                 .expect = gate_bytes(call->words[PROCEDURE]),
                 .value = call->count > ARGUMENT ? gate_bytes(call->words[ARGUMENT]) : (kv_bytes){0},
-                .keys = names};
+                .keys = names,
+                .read_only = redis_word_is(call, 0, "kv.call_ro")};
     call->context = task->owner;
     if (!read_options(call, &op, names, borrowed)) {
         server_session_on_done(task);
@@ -167,7 +168,13 @@ void server_procedures_turn(struct server_tenant *tenant)
     }
 }
 
+bool server_is_procedure_command(const struct redis_command *command)
+{
+    return command != NULL && command->run == run_call;
+}
+
 const struct redis_command server_procedure_commands[] = {
     {"kv.call", -ARGUMENT, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_call, 0},
+    {"kv.call_ro", -ARGUMENT, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_call, 0},
     {0},
 };

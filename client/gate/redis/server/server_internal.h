@@ -278,6 +278,8 @@ bool server_info_has_section(const struct redis_call *call, const char *name);
 
 /* ---- procedures.c: start the held calls that have room or are late. ---- */
 void server_procedures_turn(struct server_tenant *tenant);
+
+bool server_is_procedure_command(const struct redis_command *command);
 void server_procedures_check(struct server_connection *connection); /* as server_waiters_check */
 
 /* ---- wide.c ---- */

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lanes: a leader runs Lua calls before it orders them. None of this is replicated.
+ * [docs/internals/protocol/first-runs.md]
+ *
+ * A tag has a *lane* for its ordered calls, and one for those that came as reads. A request stays
+ * in the node's queue meanwhile, where it expires, or ends with its connection or its user's
+ * rights.
+ *
+ *     waiting -> running, one batch at a time -> ready for admission -> ordered -> executed
+ *
+ * FR5 A batch reads through the writes of the lane's unexecuted calls, so it waits for no commit.
+ * FR6 Calls leave a lane in their order. One that cannot run first takes the *logged way*: it is
+ *     ordered without a result. A lane then *rests* until the tag has no call in the log. It sends
+ *     all calls that way while calls keep coming that need it, and for a while if no result has
+ *     held between two rests. A borrowing call on that way waits in the lane for slow calls before
+ *     it, so that its lenders do not.
+ * FR7 A call that came as a read is answered if its tag is idle and its result holds. Otherwise it
+ *     gets DEFERRED, and its client has it ordered.
+ * FR8 A first run may see a state that never was. So one that meets a limit counts as an offence
+ *     (LP11) only if its result holds at once. Otherwise the call takes the logged way.
+ *
+ * Threads. The node's.
+ *
+ * Tests. tests/gate/test_first_runs.py, tests/sim/node/scripts.c; the planted bug
+ * fr7_read_unchecked */
+#ifndef ORACLE_KVD_REPLICA_LANES_H
+#define ORACLE_KVD_REPLICA_LANES_H
+
+#include <sys/queue.h>
+
+#include "multicast/node/base/node_application.h"
+#include "partition/calls/calls_result.h"
+
+struct application;
+struct lane;
+struct lane_call;
+
+/* A call's result, and what admission must know of it. */
+struct lanes_offer {
+    struct kv_buffer result;
+    kv_clock time;
+    size_t answer_bytes, read_cost;
+    bool only_removes;
+};
+
+TAILQ_HEAD(lane_list, lane);
+
+struct lanes {
+    struct lane *by_tag[2];  /* uthash; those of reads are the second */
+    struct lane_call *calls; /* uthash, by id or token */
+    struct lane_list due, blocked;
+    bool has_news; /* The engine has stepped, so a blocked lane may go on. */
+    kv_instant sweep_at;
+    uint64_t last_number;
+    size_t result_bytes; /* the results of the ready calls */
+    uint8_t secret[CALLS_SECRET_BYTES];
+    const struct lanes_offer
+        *offered;               /* what the request that was admitted last offers; may be NULL */
+    struct wire_answer *answer; /* scratch; may be NULL */
+    uint64_t answered_reads, deferred_reads;
+};
+
+void lanes_open(struct lanes *lanes);
+/* Cancel the batches, under their latch. Close the lanes once those have ended. */
+void lanes_cancel(struct lanes *lanes);
+void lanes_close(struct lanes *lanes);
+
+bool lanes_has(const struct lanes *lanes, kv_message_id id);
+
+/* Decide about the request that engine_fits has just seen, which nothing else holds back. Return
+ * ADMIT, and perhaps set `offered`; or PAUSED or QUEUED, with *ret_wait. */
+enum node_admission lanes_admit(struct application *application, const struct wire_request *request,
+                                struct admit_wait *ret_wait);
+
+/* Take the read-only CALL that was just decoded; and forget a read, if it is one of those. */
+void lanes_read(struct application *application, const struct node_port *port, uint64_t token,
+                kv_slice body);
+void lanes_drop_read(struct lanes *lanes, uint64_t token);
+
+/* Take a batch that has `first`, and free it. */
+void lanes_on_batch(struct application *application, const struct node_port *port,
+                    struct calls_batch *batch);
+
+void lanes_tick(struct application *application, const struct node_port *port);
+kv_instant lanes_deadline(const struct lanes *lanes);
+
+#endif

@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lanes_run: makes the batches of a lane, and takes their results; see lanes.h. */
+#include <sys/param.h>
+
+#include "oracle/kvd/replica/lanes_internal.h"
+#include "partition/command/borrowing.h"
+#include "partition/command/footprint.h"
+#include "partition/kv/calls/kv_calls.h"
+
+/* [FR7] A read whose result has missed this often is ordered. */
+#define READ_RUNS_MAX 2
+
+/* No client or lender can push a call's time further ahead of the group's. */
+#define AHEAD_US_MAX 500000
+
+/* The event loop copies at most this much of a call's borrowed values. */
+#define LOAN_BYTES_MAX ((size_t)256 * 1024)
+
+/* Take a borrowed row from this node's replica of its owner, if that is cheap. */
+static void peek(struct application *owner, struct calls_batch *batch, struct calls_loan *loan)
+{
+    loan->is_unknown = true;
+    if (owner == NULL || owner->partition.ops == NULL || owner->health != STATUS_OK) {
+        return;
+    }
+    calls_queue_enter(&owner->call_queue);
+    if (kv_machine_peek(&owner->partition, &loan->row, &batch->timestamp.clock) &&
+        loan->row.value.size <= batch->bytes.capacity - batch->bytes.size) {
+        loan->row.value = kv_calls_copy(batch, loan->row.value);
+        loan->is_unknown = false;
+    }
+    calls_queue_leave(&owner->call_queue);
+}
+
+static void add_loans(struct application *application, const struct lane_call *call,
+                      struct calls_batch *batch)
+{
+    struct wire_command *command = &application->command;
+    wire_command_decode_again(kv_buffer_slice(&call->body), command);
+    batch->loans = kv_alloc_zero(command->key_count, sizeof *batch->loans);
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        if (i == command->steps[WIRE_BORROWING_CALL].key) {
+            continue;
+        }
+        struct calls_loan *loan = &batch->loans[batch->loan_count++];
+        loan->row.key = command->keys[i];
+        loan->is_writable = wire_command_use(command, i) != WIRE_USE_READ;
+        peek(command->owner_count == 0 ? application : application->hosted[command->owners[i]],
+             batch, loan);
+        if (loan->is_unknown) {
+            loan->row = (struct wire_row){.key = command->keys[i]};
+        }
+    }
+}
+
+static void add_call(const struct lanes *lanes, struct calls_batch *batch, struct lane_call *call)
+{
+    const uint64_t seed = calls_result_print(
+        lanes->secret, kv_slice_of(&call->number, sizeof call->number)); /* for math.random */
+    batch->first->ends[batch->plan.count].number = call->number;
+    batch->calls[batch->plan.count++] =
+        (struct calls_call){.timestamp.clock.value = seed, .asked = call->asked};
+    batch->timestamp.clock.value = MAX(batch->timestamp.clock.value, call->after.value);
+    call->runs++;
+    lane_move(call, LANE_RUNNING);
+}
+
+void lane_begin_batch(struct application *application, const struct node_port *port,
+                      struct lane *lane)
+{
+    struct lanes *lanes = &application->lanes;
+    struct lane_call *call = lane_first(lane, LANE_WAITING);
+    const struct lane_call *ordered = lane_first(lane, LANE_ORDERED);
+    const struct lane_call *ready = lane_first(lane, LANE_READY);
+    const bool borrows = call->borrows;
+    const uint64_t now_us =
+        MAX(node_port_time(port).value, engine_cursor(application->engine).clock.value);
+    struct calls_batch *batch = lane->batch = kv_machine_first_batch(
+        &application->partition, lane_tag(lane), borrows ? LOAN_BYTES_MAX : 0);
+    batch->timestamp = (kv_timestamp){{MAX(now_us, lane->time.value)}, application->group};
+    batch->first = kv_alloc(sizeof *batch->first);
+    *batch->first = (struct calls_first){.owner = lane,
+                                         .rows = &lane->rows,
+                                         .kept_from = MIN(ordered ? ordered->number : UINT64_MAX,
+                                                          ready ? ready->number : UINT64_MAX)};
+    memcpy(batch->first->secret, lanes->secret, sizeof lanes->secret);
+    if (borrows) {
+        add_loans(application, call, batch);
+    }
+    do {
+        add_call(lanes, batch, call);
+        call = lane_first(lane, LANE_WAITING);
+    } while (call != NULL && batch->plan.count < TURNS_CALLS_MAX && !borrows && !call->borrows &&
+             !call->must_log &&
+             (lane->reads || node_port_find_write(port, call->id) == NODE_WRITE_WAITS));
+    batch->timestamp.clock.value = MIN(batch->timestamp.clock.value, now_us + AHEAD_US_MAX);
+    calls_window_begin(&kv_machine_closer(&application->partition)->window, batch);
+    calls_queue_add(&application->call_queue, batch, node_port_bell(port));
+}
+
+/* Return whether a result holds for the rows as they are. `answer` is then the call's. */
+static bool holds_now(struct application *application, const struct lane *lane, kv_slice result)
+{
+    struct lanes *lanes = &application->lanes;
+    if (lanes->answer == NULL) {
+        lanes->answer = kv_alloc_zero(1, sizeof *lanes->answer);
+    }
+    calls_queue_enter(&application->call_queue);
+    const bool holds = result.size > 0 &&
+                       kv_machine_result_holds(&application->partition, lane_tag(lane), result,
+                                               engine_cursor(application->engine), lanes->answer);
+    const bool is_sound = application_is_sound(application);
+    calls_queue_leave(&application->call_queue);
+    return holds && is_sound;
+}
+
+/* Return the result of a call of the batch, or nothing if it must not be used. */
+static kv_slice result_of(struct application *application, const struct calls_batch *batch,
+                          uint32_t i)
+{
+    const struct calls_first_end *end = &batch->first->ends[i];
+    if (end->kind != CALLS_FIRST_DONE) {
+        return (kv_slice){0};
+    }
+    const kv_slice result = kv_slice_of(batch->first->results.data + end->at, end->size);
+    if (end->has_offended) { /* [FR8] */
+        if (batch->loans != NULL || !holds_now(application, batch->first->owner, result)) {
+            return (kv_slice){0};
+        }
+        calls_host_note_limit(application->call_queue.host, batch->calls[i].asked.procedure,
+                              application->lanes.answer->rows[0].value);
+    }
+    return result;
+}
+
+/* [FR7] Return whether the read has ended. Only the log may say that a row has expired, so the
+ * result must hold at the timestamp of the last delivery. */
+static bool end_read(struct application *application, const struct node_port *port,
+                     const struct lane_call *call, kv_slice result)
+{
+    struct lanes *lanes = &application->lanes;
+    if (!engine_tag_is_idle(application->engine, lane_tag(call->lane)) ||
+        !holds_now(application, call->lane, result)) {
+        if (result.size > 0 && call->runs < READ_RUNS_MAX) {
+            return false;
+        }
+        lane_defer_read(application, port, call->id.sequence);
+        return true;
+    }
+    kv_buffer_clear(&application->remote);
+    wire_answer_encode(lanes->answer, &application->remote);
+    lanes->answered_reads++;
+    node_port_answer_read(
+        port, &(struct node_read_answer){.token = call->id.sequence,
+                                         .timestamp = engine_cursor(application->engine),
+                                         .body = kv_buffer_slice(&application->remote),
+                                         .leads_at = application->voted_at});
+    return true;
+}
+
+static void end_write(struct application *application, const struct node_port *port,
+                      struct lane_call *call, const struct calls_first_end *end, kv_slice result)
+{
+    call->offer = (struct lanes_offer){.time = call->lane->time,
+                                       .answer_bytes = end->answer_bytes,
+                                       .read_cost = end->read_cost,
+                                       .only_removes = end->only_removes};
+    if (!call->lane->rests) { /* Otherwise it has read writes that will not be applied. */
+        kv_buffer_append(&call->offer.result, result.data, result.size);
+    }
+    lane_release(&application->lanes, port, call);
+}
+
+void lanes_on_batch(struct application *application, const struct node_port *port,
+                    struct calls_batch *batch)
+{
+    struct lanes *lanes = &application->lanes;
+    struct lane *lane = batch->first->owner;
+    struct lane_call *call = lane_first(lane, LANE_RUNNING);
+    KV_ASSERT(lane->batch == batch && lane->of[LANE_RUNNING].count == batch->plan.count);
+    calls_window_end(&kv_machine_closer(&application->partition)->window, batch);
+    lane->batch = NULL;
+    lane->time = batch->timestamp.clock;
+    lane->took_ns = batch->took_ns;
+    if (!lane->reads) {
+        (void)lane_look(application, lane);
+    }
+    for (uint32_t i = 0; i < batch->plan.count; i++) {
+        struct lane_call *next = TAILQ_NEXT(call, link);
+        const struct calls_first_end *end = &batch->first->ends[i];
+        const bool has_run = end->kind != CALLS_FIRST_AGAIN;
+        const kv_slice result = result_of(application, batch, i);
+        call->runs -= !has_run;
+        if (call->is_dropped ||
+            (has_run && lane->reads && end_read(application, port, call, result))) {
+            lane_free_call(lanes, call);
+        } else if (has_run && !lane->reads) {
+            end_write(application, port, call, end, result);
+        }
+        call = next;
+    }
+    while ((call = TAILQ_LAST(&lane->of[LANE_RUNNING].calls, lane_calls)) != NULL) {
+        lane_move(call, LANE_WAITING);
+    }
+    calls_batch_free(batch);
+    lane_stir(lanes, lane);
+}
