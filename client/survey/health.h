@@ -78,6 +78,9 @@ uint32_t health_format(const kv_cluster_status *status, uint32_t place, uint32_t
 /* Count that node's checkpoints which a compaction would give a newer format. */
 uint32_t health_old_formats(const kv_cluster_status *status, uint32_t place);
 
+/* Say what to do about a node that does not answer. */
+const char *health_silence_remedy(const kv_cluster_status *status, uint32_t node);
+
 /* The row of a finding. */
 enum problem health_kind(const json_t *finding);
 

@@ -68,8 +68,10 @@ static json_t *node_row(struct view *view, uint32_t place)
     }
     view->open = view->open && (security[0] == '\0' || strcmp(security, "none") == 0);
     if (!node.reachable) {
-        view->nodes_down++;
-        json_array_append_new(view->problems, json_sprintf("node %u does not answer", node.node));
+        /* The cause comes before its symptoms, of which each group has one. */
+        json_array_insert_new(view->problems, view->nodes_down++,
+                              json_sprintf("node %u does not answer: %s", node.node,
+                                           health_silence_remedy(status, node.node)));
     }
     return json_pack(
         "{si ss so so so so so so}", "node", node.node, "state", node.reachable ? "up" : "down",

@@ -117,7 +117,7 @@ class Monitor(Case):
         kill(2, 3)
         until(lambda: fetch(urls[0] + "/readyz") == (503, "a group has no leader\n"))
         self.assertEqual(fetch(urls[0] + "/livez")[0], 200)
-        until(lambda: "node 3 does not answer" in fetch_json(urls[0] + "/status.json").get("problems", ()))
+        until(lambda: "node 3 does not answer: start its kvd" in str(fetch_json(urls[0] + "/status.json").get("problems")))
 
     def test_the_share_of_the_oracle_counts_only_commands_that_it_runs_for_clients(self):
         def shares_during(*commands, **options):

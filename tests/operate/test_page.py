@@ -27,10 +27,22 @@ class Page(Case):
         kill(3)
         page.shows("#problems", "node 3 does not answer")
         page.shows("#verdict", "serving, 1 node down")
+        remedy = next(each["advice"] for each in ask("doctor", code=None, timeout="2s") if "node 3 does not answer" in each["finding"])
+        page.shows("#problems", remedy)
+        self.assertRegex(page.value("document.title"), "^serving, 1 node down")
+        colors = page.value("[...document.querySelectorAll('#placement thead th')].map((each) => getComputedStyle(each).color)")
+        self.assertEqual([color == colors[0] for color in colors[1:4]], [True, True, False])
+        page.value("getSelection().selectAllChildren([...document.querySelectorAll('#problems li')].find((each) => /its kvd/.test(each.innerText)))")
+        drawn = page.text("#nodes")
+        until(lambda: page.text("#nodes") != drawn, "a refresh")
+        self.assertIn(remedy, page.value("getSelection().toString()"))
+        page.value("getSelection().selectAllChildren(document.querySelector('#nodes td'))")
+        until(lambda: "Not updated" in page.value("getComputedStyle(document.querySelector('#nodes div'), '::after').content"))
         kill(1)
         page.shows("#verdict", "unavailable: a group has no majority")
         kill(2)
         page.shows("#verdict", "no answer")
+        self.assertRegex(page.value("document.title"), "^no answer")
 
     def test_the_picture_shows_leaders_load_and_moves(self):
         def column(selector):

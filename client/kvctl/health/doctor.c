@@ -408,11 +408,7 @@ static void check_answers(struct doctor *doctor)
         } else if (patient.report == NULL) {
             doctor->check = "ports";
             find(doctor, PROBLEM_NODE_DOWN,
-                 survey_is_reached_by_peers(doctor->survey->status, patient.node.node)
-                     ? "other nodes reach it; open its port to this machine, because a client "
-                       "must reach every node"
-                     : "start its kvd, or open the port; if it is permanently lost, run 'kvctl "
-                       "node replace'",
+                 health_silence_remedy(doctor->survey->status, patient.node.node),
                  "node %u does not answer at %s, so it was not examined", patient.node.node,
                  patient.node.endpoint);
         }

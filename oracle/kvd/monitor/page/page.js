@@ -38,6 +38,7 @@ function element(name, ...children) {
 
 /** @param {string} field @param {number | string | null | undefined} value */
 function shown(field, value) {
+  if (field === 'key' && typeof value === 'string') return value.replace(/^ +| +$/g, (spaces) => '\\x20'.repeat(spaces.length));
   if (typeof value !== 'number') return value ?? '–';
   if (field === 'time_us') return new Date(value / 1000).toLocaleString();
   const units = UNITS[field.split('_').pop() ?? ''] ?? [[1, '']];
@@ -109,7 +110,7 @@ function picture(view) {
   const size = Math.ceil(lines.length / Math.ceil(lines.length / GROUPS_PER_BLOCK_MAX));
   const blocks = [];
   while (lines.length > 0) blocks.push(element('table', element('thead', head()), element('tbody', ...lines.splice(0, size))));
-  within(byId('placement'), 'div').replaceChildren(...blocks);
+  setTables('placement', blocks);
   byId('traffic').textContent = [
     view.spanning_share === null ? '' : `${shown('share', 100 * view.spanning_share)} % of commands span partitions`,
     view.oracle_share === null ? '' : `the oracle runs ${shown('share', 100 * view.oracle_share)} %`,
@@ -134,10 +135,36 @@ function plot(figure) {
   within(figure, 'small').textContent = `peak ${shown(field, peak)} in ${Math.round(span / 1000)} s`;
 }
 
+// Equal text stays in place, so that it stays selected, and is not read aloud again.
+/** @param {string} id @param {string} text */
+function setText(id, text) {
+  if (byId(id).textContent !== text) byId(id).textContent = text;
+}
+
+/** @param {string} id @param {string[]} texts */
+function setItems(id, texts) {
+  const list = byId(id);
+  for (const item of [...list.children]) if (!texts.includes(item.textContent ?? '')) item.remove();
+  texts.forEach((text, i) => {
+    if (list.children[i]?.textContent !== text) list.insertBefore(element('li', text), list.children[i] ?? null);
+  });
+  while (list.children.length > texts.length) list.lastChild?.remove();
+}
+
+// People may want to copy from a table whose numbers keep changing.
+/** @param {string} id @param {HTMLElement[]} tables */
+function setTables(id, tables) {
+  const place = within(byId(id), 'div');
+  const selection = getSelection();
+  const isSelected = selection !== null && !selection.isCollapsed && place.contains(selection.anchorNode);
+  if (!place.classList.toggle('paused', isSelected)) place.replaceChildren(...tables);
+}
+
 /** @param {string} verdict @param {string[]} problems */
 function judge(verdict, problems) {
-  if (byId('verdict').textContent !== verdict) byId('verdict').textContent = verdict; // else it is read aloud again
-  byId('problems').replaceChildren(...problems.map((problem) => element('li', problem)));
+  setText('verdict', verdict);
+  setItems('problems', problems);
+  document.title = `${verdict === 'serving' ? '' : `${verdict} – `}kv ${byId('cluster').textContent}`;
   document.body.classList.toggle('troubled', problems.length > 0);
   document.body.classList.toggle('outage', verdict.startsWith('unavailable'));
 }
@@ -146,19 +173,14 @@ function judge(verdict, problems) {
 function draw(view) {
   views.push(view);
   views.splice(0, views.length - VIEWS_MAX);
-  document.title = `kv ${view.cluster}`;
-  byId('cluster').textContent = view.cluster;
-  byId('level').textContent = `feature level ${view.level}`;
-  if (view.last_backup_us) byId('level').append(`, last backup ${shown('time_us', view.last_backup_us)}`);
+  const backup = view.last_backup_us ? `, last backup ${shown('time_us', view.last_backup_us)}` : '';
+  setText('cluster', view.cluster);
+  setText('level', `feature level ${view.level}${backup}`);
   judge(view.verdict, view.problems);
-  byId('advice').replaceChildren(...view.advice.map((advice) => element('li', advice)));
+  setItems('advice', view.advice);
   document.querySelectorAll('figure').forEach(plot);
   picture(view);
-  for (const [name, rows] of Object.entries(view.tables)) {
-    const place = within(byId(name), 'div');
-    const selection = getSelection();
-    if (!selection || selection.isCollapsed || !place.contains(selection.anchorNode)) place.replaceChildren(table(rows)); // let people copy
-  }
+  for (const [name, rows] of Object.entries(view.tables)) setTables(name, [table(rows)]);
 }
 
 async function refresh() {
@@ -171,7 +193,8 @@ async function refresh() {
     document.body.classList.remove('stale');
   } catch (error) {
     const { message } = /** @type {Error} */ (error);
-    judge('no answer', [`The node that serves this page does not answer (${message}). Retrying.`]);
+    judge('no answer', [`The node that serves this page does not answer (${message}). ` +
+      "Run 'kvctl doctor', or open the page of another node. Retrying."]);
     document.body.classList.add('stale');
   }
   setTimeout(refresh, PAUSE_MS);
