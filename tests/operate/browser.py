@@ -13,8 +13,8 @@ FLAGS = ("--headless --disable-gpu --disable-quic --no-first-run --disable-backg
          "--disable-sync --disable-dev-shm-usage --no-proxy-server --hide-scrollbars --remote-debugging-pipe").split()
 FLAGS += ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"] + ["--no-sandbox"] * (os.geteuid() == 0)
 SCREENSHOTS = os.environ.get("KV_SCREENSHOTS")
-KEY_CODES = {"Tab": 9, "Enter": 13, "End": 35, "Home": 36, "a": 65}
-CONTROL = 2
+KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, "End": 35, "Home": 36, "ArrowDown": 40, "a": 65}
+CONTROL, SHIFT = 2, 8
 
 
 class Browser:
@@ -95,6 +95,14 @@ class Page:
         self.click(selector=selector)
         self.press("a", CONTROL)
         self.type(text)
+
+    def field(self, selector):
+        """The value of a field, once it exists."""
+        return until(lambda: self.value(f"[document.querySelector({json.dumps(selector)}).value]"), selector)[0]
+
+    def focus(self):
+        """The label, id or text of the element that has the focus."""
+        return self.value("(({ariaLabel, id, textContent}) => ariaLabel || id || textContent)(document.activeElement)")
 
     def set_window(self, state):
         window = self.browser.call("Browser.getWindowForTarget", **self.target)["windowId"]

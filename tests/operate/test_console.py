@@ -1,20 +1,24 @@
 """The console in Chromium, by clicking and typing."""
+import base64
 import contextlib
 import http.client
 import http.server
 import json
 import threading
+import time
 import urllib.parse
 import urllib.request
 
-from browser import CONTROL, Browser
+from browser import CONTROL, SHIFT, Browser
 from rig import SOURCE, Case, ask, fetch, kvctl, metrics, run, until
 
 MARKUP = '<img src=x onerror="document.title=1"><script>alert(1)</script>&amp;'
 
 
 class Proxy(http.server.BaseHTTPRequestHandler):
-    """It serves a gateway under /kv/, with another Host. Any other path is an empty page."""
+    """It serves a gateway under /kv/, with another Host. Any other path is an empty page.
+
+    Each answer is late by `delay_s`, and that of a write also waits for `released`."""
 
     def relay(self):
         if not self.path.startswith("/kv/"):
@@ -25,6 +29,9 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         connection.request(self.command, self.path[len("/kv"):], body or None, {k: v for k, v in self.headers.items() if k != "Host"})
         self.server.paths.append(self.path)
         with connection.getresponse() as answer:
+            time.sleep(self.server.delay_s)
+            if self.command != "GET" and "/where" not in self.path:
+                self.server.released.wait()
             if self.command == "PUT" and self.server.answers_to_lose > 0:
                 self.server.answers_to_lose -= 1
                 self.send_error(502)
@@ -55,9 +62,17 @@ class Console(Case):
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
         server.gateway, server.paths, server.answers_to_lose = self.gate["http"][len("http://"):], [], 0
         server.url, server.handle_error = f"http://127.0.0.1:{server.server_port}", lambda *_: None
+        server.delay_s, server.released = 0, threading.Event()
+        server.released.set()
+        self.addCleanup(server.released.set)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.shutdown)
         return server
+
+    def open_slowly(self, key):
+        proxy = self.proxy()
+        proxy.delay_s = 0.4
+        return self.open(key, proxy.url + "/kv/console/"), proxy
 
     def put(self, key, value):
         self.assertIn(fetch(f"{self.gate['http']}/v1/key?key={urllib.parse.quote(key)}", method="PUT", data=value)[0], (200, 201))
@@ -74,7 +89,7 @@ class Console(Case):
         proxy = self.proxy()
         page = self.open(address=proxy.url + "/kv/console/#prefix=n/")
         page.shows("#names", "000099/")
-        return [path for path in proxy.paths if "/v1/" in path]
+        return sorted(path for path in proxy.paths if "/v1/" in path)
 
 
 class Tasks(Console):
@@ -123,7 +138,7 @@ class Tasks(Console):
         page.shows("#names", "000100/")
         page.value("history.back()")
         page.shows("#names", "000000/")
-        self.assertEqual(len(self.requests_of_first_page()), 1)
+        self.assertEqual([path.partition("?")[0] for path in self.requests_of_first_page()], ["/kv/v1/keys", "/kv/v1/user"])
 
     def test_a_save_keeps_what_was_not_touched(self):
         self.begin()
@@ -258,7 +273,13 @@ class Tasks(Console):
         page.shows("#key del", '"enabled": false')
         page.click("Restore", index=2)
         page.click("Restore it")
+        page.shows("#key", "Set TTL")
         page.shows("#key pre", '"percent": 0')
+        until(lambda: page.value("document.querySelectorAll('.changes tbody tr').length") == 4, "the own change")
+        page.click("Show", index=1)
+        page.shows(".history pre", '{\n  "enabled": true,\n  "percent": 25,\n  "regions": [\n    "eu",\n    "us"\n  ]\n}')
+        kvctl("put", "app/flags/checkout", "{}")
+        page.shows(".history", "The key has changed since")
 
     def test_any_bytes_stay_text(self):
         self.begin()
@@ -307,6 +328,186 @@ class Tasks(Console):
         self.assertEqual(page.text("#connection"), "")
 
 
+class Truth(Console):
+    """Answers come late, the store changes meanwhile, and the user does not wait."""
+
+    def test_a_write_tells_its_outcome_wherever_the_user_has_gone(self):
+        def leave_during(label):
+            proxy.released.clear()
+            page.click(label)
+            page.click("other")
+            page.shows("#key h2", "g/other")
+            proxy.released.set()
+
+        self.begin()
+        kvctl("mput", "g/1", "old", "g/other", "other")
+        page, proxy = self.open_slowly("g/1")
+        page.click("Edit")
+        page.fill("textarea", "mine")
+        kvctl("put", "g/1", "theirs")
+        leave_during("Save")
+        page.shows("#outcomes", "g/1 was not saved. The key has changed")
+        page.click("g/1", "#outcomes a")
+        self.assertEqual(page.field("textarea"), "mine")
+        page.click("Save")
+        page.shows("#key", "Replace it with mine")
+        leave_during("Replace it with mine")
+        page.shows("#outcomes", "g/1 was saved")
+        self.assertNotIn("not saved", page.text("#outcomes"))
+
+        page.click("1")
+        page.click("Delete")
+        kvctl("put", "g/1", "changed")
+        leave_during("Delete it")
+        page.shows("#outcomes", "g/1 was not deleted")
+        page.click("Dismiss")
+        page.click("New key")
+        page.fill("#key input", "g/new")
+        proxy.answers_to_lose = 1
+        leave_during("Save")
+        page.shows("#outcomes", "g/new may not have been saved")
+        page.click("g/new", "#outcomes a")
+        page.fill(".ttl", "1h")
+        leave_during("Save")
+        page.shows("#outcomes", "g/new was saved")
+        page.shows("#names ul", "new")
+        self.assertEqual(page.text("#key h2"), "g/other")
+        self.assertRegex(kvctl("ttl", "g/new").stdout, r"^3\d{6}ms")
+
+    def test_an_edit_begins_with_the_user_s_last_save(self):
+        self.begin()
+        kvctl("mput", "k", "old", "other", "other")
+        page, proxy = self.open_slowly("k")
+        page.click("Edit")
+        page.fill("textarea", "new")
+        page.click("Save")
+        page.click("Edit")
+        self.assertEqual(page.field("textarea"), "new")
+        page.fill("textarea", "newer")
+        proxy.released.clear()
+        page.click("Save")
+        page.click("other")
+        page.shows("#key pre", "other")
+        page.click("k")
+        page.shows("#key", "Waiting for the answer")
+        proxy.released.set()
+        page.click("Edit")
+        self.assertEqual(page.field("textarea"), "newer")
+
+    def test_each_step_reads_the_names_again(self):
+        self.begin()
+        kvctl("put", "g/1", 1)
+        page, _ = self.open_slowly("g/1")
+        page.shows("#names ul", "1")
+        for number, label in enumerate(("Go", "Go", "g/", "1", "1", "g/")):
+            kvctl("put", f"g/new{number}", 1)
+            page.click(label)
+            page.shows("#names ul", f"new{number}")
+        kvctl("cluster", "kill", "gate", timeout=None)
+        page.click("Go")
+        page.shows("#names", "may be out of date")
+        kvctl("cluster", "restart", "gate")
+        until(lambda: "may be out of date" not in page.text("#names"))
+
+    def test_the_user_chooses_each_ttl(self):
+        def ttl_is(pattern):
+            page.shows("#key", "Set TTL")
+            self.assertRegex(kvctl("ttl", "k").stdout, pattern)
+
+        self.begin()
+        page = self.open()
+        page.click("New key")
+        page.fill("#key input", "k")
+        page.fill(".ttl", "soon")
+        page.press("Enter")
+        page.shows("#key", "TTL must be whole seconds")
+        page.fill(".ttl", "1h")
+        page.press("Enter")
+        ttl_is(r"^3\d{6}ms")
+        page.click("Set TTL")
+        page.type("2h")
+        page.press("Enter")
+        ttl_is(r"^7\d{6}ms")
+
+        page.click("Edit")
+        page.fill("textarea", "again")
+        kvctl("txn", input="then\nexpire k 1ms\n")
+        until(lambda: kvctl("get", "k", code=None).returncode == 3, "the expiry")
+        page.click("Save")
+        page.click("Create it again")
+        page.shows("#key", "Give a TTL")
+        kvctl("get", "k", code=3)
+        page.fill(".ttl", "1h")
+        page.click("Create it again")
+        ttl_is(r"^3\d{6}ms")
+        page.click("Set TTL")
+        page.press("Tab", SHIFT)
+        page.press("ArrowDown")
+        page.click("Save")
+        page.shows("#key dl", "Expires\nnever")
+        self.holds("k", b"again")
+
+    def test_different_names_look_different(self):
+        self.begin()
+        names = {" ": r"\x20", " a": r"\x20a", "a  b": r"a\x20\x20b", "a b": "a b", "a\u00a0b": r"a\xc2\xa0b", "e\u0301": r"e\xcc\x81",
+                 "trail": "trail", "trail ": r"trail\x20", "\u00e9": "\u00e9", "\u3164": r"\xe3\x85\xa4"}
+        for key in names:
+            self.put("d/" + key, key.encode())
+        page = self.open(address=self.gate["console"] + "#prefix=d/")
+        page.shows("#names ul", "trail")
+        self.assertEqual(page.text("#names ul").split("\n"), list(names.values()))
+        page.click(r"trail\x20")
+        page.shows("#key h2", r"d/trail\x20")
+
+    def test_the_keyboard_reaches_everything_in_a_few_steps(self):
+        def tab_to(name, modifiers=0):
+            for _ in range(6):
+                page.press("Tab", modifiers)
+                if page.focus() == name:
+                    return page.press("Enter")
+            self.fail(f"Tab does not reach {name}")
+
+        def focus_is(name):
+            until(lambda: page.focus() == name, f"the focus on {name}")
+
+        self.begin()
+        self.load(0, 3500)
+        page = self.open(address=self.gate["console"] + "#prefix=n/")
+        page.shows("#names", "000099/")
+        self.assertTrue(page.value("[...document.links].find((link) => link.text === 'Next page').getBoundingClientRect().top > innerHeight"), "Next page follows the rows")
+        for first in "000100/", "000200/", "000300/":
+            tab_to("Next page")
+            focus_is(first)
+        page = self.open(address=page.value("location.href"))
+        focus_is("000300/")
+        tab_to("Previous page")
+        focus_is("000200/")
+        page.press("ArrowDown")
+        page.press("Enter")
+        focus_is("2010")
+        page.press("End")
+        page.press("Enter")
+        page.shows("#key", "Set TTL")
+        tab_to("Edit")
+        self.assertEqual(page.value("document.activeElement.labels[0].textContent"), "Value")
+        page.type("typed")
+        page.press("Escape")
+        page.shows("#key", "Press Escape again")
+        page.press("Escape")
+        focus_is("Edit")
+        tab_to("Delete")
+        page.press("Escape")
+        focus_is("Delete")
+        page.look(360, "light")
+        page.click("\u2039 Keys")
+        focus_is("2019")
+        tab_to("New key", SHIFT)
+        page.shows("#key h2", "New key")
+        page.press("Escape")
+        focus_is("2019")
+        self.holds("n/000201/2019", b"")
+
+
 class Access(Console):
     def log_in(self, page, user, password):
         page.fill("#user", user)
@@ -318,6 +519,8 @@ class Access(Console):
         kvctl("mput", "shop/a", "1", "bank/a", "2")
         kvctl("user", "add", "ann", "--role", "writer", "--prefix", "shop/", "--password", input="gr\u00fc\u00dfe: 12345\n")
         kvctl("user", "add", "bob", "--role", "reader", "--password", input="reads only 123\n")
+        kvctl("keep-history", "bank/", "--for", "1h")
+        kvctl("put", "bank/a", "2")
         page = self.open("shop/a")
         self.log_in(page, "ann", "wrong")
         page.shows("#refusal", "missing or wrong")
@@ -335,11 +538,68 @@ class Access(Console):
 
         page.click("Log out")
         self.log_in(page, "bob", "reads only 123")
+        page.shows("#key", "You may read this key, but not change it")
+        page.shows("#names", "bank/")
+        page.click("Show history")
+        page.click("Show")
+        self.assertNotRegex(page.text("main"), "Edit|TTL|Move|Delete|Restore|New key")
+        kvctl("user", "add", "bob", "--role", "writer")
         page.click("Edit")
         page.fill("textarea", "4")
+        kvctl("user", "add", "bob", "--role", "reader")
         page.click("Save")
-        page.shows("#key", "requires the writer role")
+        page.shows("#key .stack .error", "requires the writer role")
+        self.assertEqual(page.text("#key .stack .error"), "Permission denied for reader 'bob': this requires the writer role.")
         self.holds("bank/a", b"2")
+
+    def test_a_refusal_is_told_once_and_at_once(self):
+        self.begin("--secure")
+        kvctl("mput", "shop/a", "1", "bank/a", "2")
+        kvctl("user", "add", "ann", "--role", "writer", "--prefix", "shop/", "--password", input="password of ann\n")
+        proxy = self.proxy()
+        page = self.open("bank/a", proxy.url + "/kv/console/")
+        self.log_in(page, "ann", "password of ann")
+        page.shows("#names", "Permission denied. You may use only keys that begin with shop/")
+        page.shows("#key", "Permission denied for writer 'ann': a key is outside")
+        self.assertNotRegex(page.text("main"), "New key|Create")
+        asked = sum("/where" in path for path in proxy.paths)
+        time.sleep(3)  # longer than the pauses of polling and retrying
+        self.assertEqual(sum("/where" in path for path in proxy.paths), asked)
+        kvctl("user", "add", "ann", "--role", "writer", "--prefix", "bank/")
+        page.click("Try again")
+        page.shows("#key pre", "2")
+        kvctl("user", "add", "ann", "--role", "writer", "--prefix", "shop/")
+        page.shows("#key", "Permission denied")
+        self.assertEqual(page.text("#key pre"), "")
+        login = {"Authorization": "Basic " + base64.b64encode(b"ann:password of ann").decode()}
+        until(lambda: json.loads(fetch(self.gate["http"] + "/v1/user", headers=login)[1]) == {"name": "ann", "role": "writer", "prefixes": ["shop/"]})
+
+    def test_a_draft_outlives_a_login_only_for_its_user(self):
+        def end_login(password):
+            kvctl("user", "add", "ann", "--role", "writer", "--password", input=password + "\n")
+            page.click("Save")
+            page.shows("#refusal", "Your login has ended")
+            self.assertNotIn("secret", page.value("document.querySelector('main').innerHTML + document.title"))
+
+        self.begin("--secure")
+        for name in "ann", "bob":
+            kvctl("user", "add", name, "--role", "writer", "--password", input=f"password of {name}\n")
+        kvctl("put", "first", 1)
+        page = self.open()
+        self.log_in(page, "ann", "password of ann")
+        until(lambda: page.focus() == "first", "the focus on the first name")
+        page.click("New key")
+        page.fill("#key input", "secret key")
+        page.fill("textarea", "secret value")
+        end_login("second password")
+        self.log_in(page, "ann", "second password")
+        self.assertEqual(page.field("textarea"), "secret value")
+        page.shows("#outcomes", "secret key was not saved")
+        end_login("third password")
+        self.log_in(page, "bob", "password of bob")
+        page.click("New key")
+        self.assertEqual((page.field("#key input"), page.field("textarea")), ("", ""))
+        self.assertNotIn("secret", page.value("document.body.innerHTML"))
 
     def test_it_works_under_a_sub_path_and_repeats_a_save_safely(self):
         self.begin()

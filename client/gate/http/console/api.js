@@ -17,9 +17,10 @@ export const gateway = new EventTarget();
 
 export class Failure extends Error {
   /** @param {number} status is 0 without an answer @param {string} text */
-  constructor(status, text) {
+  constructor(status, text, isInDoubt = status === 0) {
     super(text);
     this.status = status;
+    this.isInDoubt = isInDoubt;
   }
 }
 
@@ -28,16 +29,31 @@ export function logIn(user, password) {
   authorization = `Basic ${btoa(String.fromCharCode(...encode(`${user}:${password}`)))}`;
 }
 
+export function logOut() {
+  authorization = '';
+}
+
+/**
+ * Return the reason in the gateway's text as a sentence, without what only programs need.
+ * @param {string} text
+ */
+function sentenceOf(text) {
+  const reason = text.replace(/^the cluster refused .*?not executed: | \(requests sent: .*/g, '');
+  return reason.replace(/^ttl\b/, 'TTL').replace(/^"to"/, 'the partition')
+    .replace(/^[a-z]/, (first) => first.toUpperCase()).replace(/\.?$/, '.');
+}
+
 /** @param {Response} response */
 async function failureOf(response) {
   if (!response.headers.has('Kv-Gate')) {
     gateway.dispatchEvent(new Event('lost'));
     return new Failure(0, `A proxy answered with status ${response.status}, and not the gateway.`);
   }
-  if (response.status === 401) gateway.dispatchEvent(new Event('login'));
+  if (response.status === 401) return new Failure(401, 'The name or password is missing or wrong.');
   const answer = await response.json();
-  const doubt = answer.in_doubt ? ' (It is safe to try again.)' : '';
-  return new Failure(response.status, `${answer.text || answer.error}${doubt}`);
+  const text = sentenceOf(answer.text || answer.error);
+  if (!answer.in_doubt) return new Failure(response.status, text);
+  return new Failure(response.status, `${text} It is safe to try again.`, /* isInDoubt */ true);
 }
 
 /**
@@ -51,6 +67,7 @@ export async function request(route, parameters, options, read) {
     if (value === undefined) return [];
     return [`${name}=${toPercent(typeof value === 'string' ? encode(value) : value)}`];
   });
+  const login = authorization;
   const controller = new AbortController();
   const abort = () => controller.abort();
   let timer = setTimeout(abort, SILENCE_MS);
@@ -64,12 +81,16 @@ export async function request(route, parameters, options, read) {
     if (signal.aborted) abort();
     const response = await fetch(new URL(`${route}?${query.join('&')}`, BASE), {
       ...options,
-      headers: {...options.headers, ...(authorization ? {Authorization: authorization} : {})},
+      headers: {...options.headers, ...(login ? {Authorization: login} : {})},
       signal: controller.signal,
       cache: 'no-store',
       credentials: 'omit', // Otherwise the browser would ask for the password, and keep it.
     });
     if (response.headers.has('Kv-Gate')) gateway.dispatchEvent(new Event('reached'));
+    // A late refusal of an earlier login says nothing about this one.
+    if (response.status === 401 && response.headers.has('Kv-Gate') && login === authorization) {
+      gateway.dispatchEvent(new Event('login'));
+    }
     if (!response.ok) throw await failureOf(response);
     return await read(response, heard);
   } catch (error) {
@@ -123,12 +144,14 @@ export async function read(key, stale, signal) {
 /**
  * Set or, with null, delete a key if it is still as in `base`. Return false if it is not.
  * @param {Uint8Array} key @param {Entry | null} base @param {Uint8Array | null} value
+ * @param {string | null} ttl is empty for none; null keeps the key's TTL or lease
  */
-export async function replace(key, base, value) {
+export async function replace(key, base, value, ttl) {
   /** @type {Record<string, string>} */
   const headers = base ? {'If-Match': `"${base.version}"`} : {'If-None-Match': '*'};
   try {
-    await request('key', {key, keep_ttl: base && value ? 'true' : undefined},
+    const keeps = value && ttl === null ? 'true' : undefined;
+    await request('key', {key, keep_ttl: keeps, ttl: ttl || undefined},
       {method: value ? 'PUT' : 'DELETE', headers, body: value}, json);
     return true;
   } catch (error) {

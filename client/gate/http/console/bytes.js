@@ -3,8 +3,8 @@
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', {fatal: true, ignoreBOM: true});
 
-// Control and formatting characters could hide or reorder a name's other characters.
-const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
+// These characters show nothing, look like a space, or could reorder a name's other characters.
+const INVISIBLE = /(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/u;
 const BINARY = /[^\P{Cc}\t\r\n]/u;
 const INDENT_MAX = 32;
 
@@ -65,23 +65,25 @@ export function textOf(bytes) {
 }
 
 /**
- * Return a key as text, with \xNN for each byte that cannot be shown, and \\ for a backslash.
+ * Return a key as text, with \xNN for each byte that cannot be seen, and \\ for a backslash.
+ * That includes the second way to write a letter such as é, and spaces that nobody could count.
  * @param {Uint8Array} bytes
  */
 export function nameOf(bytes) {
-  let name = '';
+  let [name, last] = ['', ''];
   for (let at = 0; at < bytes.length;) {
     const size = 1 + [0xc0, 0xe0, 0xf0].filter((least) => bytes[at] >= least).length;
     const character = decode(bytes.subarray(at, at + size));
-    if (character === null || INVISIBLE.test(character)) {
+    const pair = `${last}${character}`;
+    if (character === null || INVISIBLE.test(character) || pair.normalize() !== pair) {
       name += `\\x${digits(bytes[at])}`;
-      at += 1;
+      [at, last] = [at + 1, ''];
     } else {
       name += character === '\\' ? '\\\\' : character;
-      at += size;
+      [at, last] = [at + size, character];
     }
   }
-  return name;
+  return name.replace(/^ +| +$| {2,}/g, (spaces) => '\\x20'.repeat(spaces.length));
 }
 
 /**

@@ -13,6 +13,13 @@ export function element(name, attributes, ...children) {
   return made;
 }
 
+/** @param {string} id */
+export const byId = (id) => /** @type {HTMLInputElement} */ (document.getElementById(id));
+
+/** Return true if the element that had the focus is gone or hidden. */
+export const hasLostFocus = () =>
+  !(/** @type {HTMLElement} */ (document.activeElement)).offsetParent;
+
 /** @param {...(Node | string)} children */
 export const row = (...children) => element('div', {class: 'row'}, ...children);
 
@@ -49,11 +56,26 @@ export function button(label, action, options = {}) {
     } catch (error) {
       if (!errors) throw error;
       errors.textContent = textOfError(error);
+      errors.scrollIntoView({block: 'nearest'});
     } finally {
       made.ariaDisabled = null;
     }
   };
   return made;
+}
+
+/**
+ * Let Enter in a field submit a form, and Escape leave it. A text area needs Ctrl+Enter.
+ * @param {HTMLElement} form @param {() => void} submit @param {() => void} leave
+ */
+export function takeKeys(form, submit, leave) {
+  form.onkeydown = (event) => {
+    const isField = /** @type {Element} */ (event.target).matches('input, select');
+    const submits = event.key === 'Enter' && (isField || event.ctrlKey || event.metaKey);
+    if (event.isComposing || event.repeat || !(submits || event.key === 'Escape')) return;
+    event.preventDefault();
+    (submits ? submit : leave)();
+  };
 }
 
 /**
@@ -64,6 +86,7 @@ export async function holding(form, write) {
   /** @param {boolean} held */
   function hold(held) {
     for (const each of form.querySelectorAll('button')) each.ariaDisabled = held ? 'true' : null;
+    for (const each of form.querySelectorAll('option')) each.disabled = held && !each.selected;
     for (const each of form.querySelectorAll('input, textarea')) {
       each.toggleAttribute('readonly', held);
     }

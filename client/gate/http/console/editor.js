@@ -1,11 +1,14 @@
 // Edits or creates a key. A save is a compare-and-set on the version that the edit began with.
-import {read, replace} from './api.js';
 import {
-  collectionOf, compare, encode, formatJson, fromHex, hexLines, nameOf, parseName, textOf, toHex,
+  collectionOf, encode, formatJson, fromHex, hexLines, nameOf, parseName, textOf, toHex,
 } from './bytes.js';
 import {keepEndings} from './diff.js';
-import {button, element, errorLine, holding, notice, row, stack, textOfError} from './dom.js';
+import {
+  button, element, errorLine, hasLostFocus, notice, row, stack, takeKeys, textOfError,
+} from './dom.js';
+import {expiryField, expiryFor, ttlOf} from './ttl.js';
 import {viewOf} from './value.js';
+import {Conflict, dismiss, pending, perform, save} from './writes.js';
 
 /** @typedef {import('./api.js').Entry} Entry */
 
@@ -14,11 +17,13 @@ import {viewOf} from './value.js';
  * @property {Entry | null} base is what the save expects to replace
  * @property {string | null} original is the text whose line endings are kept; null: it edits hex
  * @property {string} typed
+ * @property {import('./ttl.js').Expiry} expiry
  * @property {string} name is only used for a new key
  */
 
 /**
- * An unsaved edit outlives a visit to another key, and a new login. A new key's is under "".
+ * An unsaved edit outlives a visit to another key, and a new login of its user. A new key's is
+ * under "".
  * @type {Map<string, Draft>}
  */
 export const drafts = new Map();
@@ -33,18 +38,6 @@ function formOf(value, asHex) {
 function valueOf(draft) {
   const typed = draft.typed.replace(/\r\n?/g, '\n');
   return draft.original === null ? fromHex(typed) : encode(keepEndings(draft.original, typed));
-}
-
-/**
- * Set or delete a key. Return null on success, and otherwise what is in the way. A repeat of a
- * write that has been executed finds its own result, and so succeeds.
- * @param {Uint8Array} key @param {Entry | null} base @param {Uint8Array | null} value
- */
-export async function save(key, base, value) {
-  if (await replace(key, base, value)) return null;
-  const stored = await read(key, /* stale */ false);
-  const isSaved = stored && value ? compare(stored.value, value) === 0 : !stored && !value;
-  return isSaved ? null : {stored};
 }
 
 /**
@@ -66,7 +59,8 @@ function jsonFaultOf(base, value) {
 /** @param {Entry | null} stored @param {boolean} isNew @param {HTMLElement} overwrite */
 function conflictOf(stored, isNew, overwrite) {
   if (!stored) {
-    return [notice('Nothing was saved, because the key has been deleted.'), row(overwrite)];
+    return [notice('Nothing was saved, because the key has expired or been deleted. ' +
+      'Choose above when it expires if you create it again.'), row(overwrite)];
   }
   const cause = isNew ? 'the key exists' : 'the key has changed since you began to edit';
   return [
@@ -89,54 +83,104 @@ function hexSwitch(draft, area, errors) {
   return made;
 }
 
-/**
- * @param {Uint8Array} key is empty for a new key, whose name then begins with `prefix`
- * @param {Entry | null} entry
- * @param {(saved: Uint8Array | null) => void} close gets the key, or null after Cancel
- */
-export function editorOf(key, entry, close, prefix = new Uint8Array()) {
-  const id = toHex(key);
-  const draft = drafts.get(id) ||
-    {base: entry, name: nameOf(prefix), ...formOf(entry ? entry.value : new Uint8Array(), false)};
-  const name = element('input', {class: 'name', autocapitalize: 'none', value: draft.name});
-  const area = element('textarea', {'aria-label': 'Value', spellcheck: 'false'});
-  const [errors, question, conflict] = [errorLine(), stack(), stack()];
-  area.value = draft.typed;
-  const node = stack();
-  name.oninput = area.oninput = () => {
-    if (name.value !== draft.name) conflict.replaceChildren(); // It is about another key.
-    question.replaceChildren();
-    Object.assign(draft, {typed: area.value, name: name.value});
-    drafts.set(id, draft);
-  };
-  /** @param {Uint8Array | null} saved */
-  function end(saved) {
-    drafts.delete(id);
-    close(saved);
+export class Editor {
+  /**
+   * @param {Uint8Array} key is empty for a new key, whose name then begins with `prefix`
+   * @param {Entry | null} entry
+   * @param {(saved: Uint8Array | null) => void} close gets the key, or null after Cancel
+   */
+  constructor(key, entry, close, prefix = new Uint8Array()) {
+    this.key = key;
+    this.close = close;
+    /** @type {Draft} */
+    this.draft = drafts.get(toHex(key)) || {
+      base: entry, name: nameOf(prefix), expiry: expiryFor(entry),
+      ...formOf(entry ? entry.value : new Uint8Array(), false),
+    };
+    const draft = this.draft;
+    this.name = element('input', {class: 'name', autocapitalize: 'none', value: draft.name});
+    this.area = element('textarea', {spellcheck: 'false'});
+    this.area.value = draft.typed;
+    this.field = key.length > 0 ? this.area : this.name;
+    this.expiry = stack(expiryField(draft.expiry, draft.base !== null));
+    this.errors = errorLine();
+    this.question = stack();
+    this.conflict = stack();
+    this.saver = button('Save', () => this.submit(draft.base),
+      {errors: this.errors, style: 'primary'});
+    this.cancel = button('Cancel', () => this.end(null));
+    this.node = stack(...(key.length > 0 ? [] : [element('label', {}, 'Key', this.name)]),
+      element('label', {}, 'Value', this.area), this.expiry,
+      row(this.saver, this.cancel, hexSwitch(draft, this.area, this.errors)),
+      this.errors, this.question, this.conflict);
+    this.node.oninput = () => this.onInput();
+    takeKeys(this.node, () => this.onEnter(), () => this.onEscape());
   }
-  const targetOf = () => (key.length > 0 ? key : parseName(name.value));
-  /** @param {Uint8Array} target @param {Entry | null} base @returns {Promise<void>} */
-  async function submit(target, base, isConfirmed = false) {
-    if (target.length === 0) throw new Error('Give the key a name.');
-    const fault = isConfirmed ? null : jsonFaultOf(base, valueOf(draft));
-    if (fault !== null) {
-      return question.replaceChildren(
-        notice(`Nothing was saved yet. The stored value is JSON, but yours is not: ${fault}`),
-        row(button('Save anyway', () => submit(target, base, /* isConfirmed */ true), {errors})));
+
+  onInput() {
+    // A conflict is about the name that was saved.
+    if (this.name.value !== this.draft.name) this.conflict.replaceChildren();
+    this.question.replaceChildren();
+    Object.assign(this.draft, {typed: this.area.value, name: this.name.value});
+    drafts.set(toHex(this.key), this.draft);
+  }
+
+  onEnter() {
+    if (document.activeElement === this.name && this.area.value === '') this.area.focus();
+    else this.saver.click();
+  }
+
+  // One slip of a finger must not cost what has been typed.
+  onEscape() {
+    if (!drafts.has(toHex(this.key)) || document.activeElement === this.cancel) {
+      this.cancel.click();
+    } else if (!pending.has(toHex(this.key))) {
+      this.question.replaceChildren(notice('Press Escape again to discard your changes.'));
+      this.cancel.focus();
     }
-    const obstacle = await holding(node, () => save(target, base, valueOf(draft)));
-    if (!obstacle) return end(target);
-    question.replaceChildren();
-    const label = obstacle.stored ? 'Replace it with mine' : 'Create it again';
-    const overwrite = button(label, () => submit(target, obstacle.stored), {errors});
-    conflict.replaceChildren(...conflictOf(obstacle.stored, !base, overwrite));
   }
-  const saver = button('Save', () => submit(targetOf(), draft.base), {errors, style: 'primary'});
-  area.onkeydown = (event) => {
-    if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) saver.click();
-  };
-  const buttons = row(saver, button('Cancel', () => end(null)), hexSwitch(draft, area, errors));
-  const naming = key.length > 0 ? [] : [element('label', {}, 'Key', name)];
-  node.append(...naming, area, buttons, errors, question, conflict);
-  return {node, field: key.length > 0 ? area : name};
+
+  /** @param {Uint8Array | null} saved */
+  end(saved) {
+    // Another user may have begun a draft while the answer was on its way.
+    if (drafts.get(toHex(this.key)) === this.draft) drafts.delete(toHex(this.key));
+    if (!saved) dismiss(this.key);
+    this.close(saved);
+  }
+
+  /** @param {Entry | null} base @returns {Promise<void>} */
+  async submit(base, isConfirmed = false) {
+    const target = this.key.length > 0 ? this.key : parseName(this.name.value);
+    if (target.length === 0) throw new Error('Give the key a name.');
+    const [value, ttl] = [valueOf(this.draft), ttlOf(this.draft.expiry)];
+    const fault = isConfirmed ? null : jsonFaultOf(base, value);
+    if (fault !== null) {
+      const anyway = () => this.submit(base, /* isConfirmed */ true);
+      this.question.replaceChildren(
+        notice(`Nothing was saved yet. The stored value is JSON, but yours is not: ${fault}`),
+        row(button('Save anyway', anyway, {errors: this.errors})));
+      return this.question.scrollIntoView({block: 'nearest'});
+    }
+    try {
+      await perform(this.node, this.key, target, 'saved', () => save(target, base, value, ttl));
+      this.end(target);
+    } catch (error) {
+      if (!(error instanceof Conflict)) throw error;
+      this.showConflict(base, error.stored);
+    }
+  }
+
+  /** @param {Entry | null} base @param {Entry | null} stored */
+  showConflict(base, stored) {
+    const expiry = this.draft.expiry;
+    const label = stored ? 'Replace it with mine' : 'Create it again';
+    const overwrite = button(label, () => this.submit(stored), {errors: this.errors});
+    // A key that has gone has no TTL to keep. One that had a TTL must not turn permanent unasked.
+    if (!stored && expiry.kind === 'keep') expiry.kind = base?.ttl ? 'after' : 'never';
+    this.expiry.replaceChildren(expiryField(expiry, stored !== null && this.draft.base !== null));
+    this.question.replaceChildren();
+    this.conflict.replaceChildren(...conflictOf(stored, !base, overwrite));
+    if (hasLostFocus()) this.saver.focus();
+    this.conflict.firstElementChild?.scrollIntoView({block: 'nearest'});
+  }
 }

@@ -1,10 +1,11 @@
 // A key's recorded changes. The store reads all changes of the kept prefix for them, so they are
-// fetched only on request.
+// fetched only on request, and after the user's own change.
 import {Failure, stream} from './api.js';
 import {collectionOf, fromJson, nameOf, sizeText, toHex} from './bytes.js';
-import {button, element, errorLine, faint, notice, row, stack} from './dom.js';
+import {button, element, errorLine, faint, notice, row, stack, textOfError} from './dom.js';
 import {currentPlace, foldersOf} from './place.js';
-import {differenceOf} from './value.js';
+import {user} from './user.js';
+import {box, differenceOf, viewOf} from './value.js';
 
 // Older changes are dropped beyond either limit.
 const CHANGES_MAX = 200;
@@ -67,16 +68,25 @@ function tableOf(changes, restore, errors) {
     const label = `Compare ${name} ${changes[i].time}`;
     const input = element('input', {type: 'radio', name, 'aria-label': label});
     input.checked = chosen[name] === i;
-    input.onchange = () => {
+    input.onclick = () => {
       chosen[name] = i;
       compare();
     };
     return input;
   }
+  /** @param {string} time @param {Uint8Array} value */
+  function actions(time, value) {
+    const show = button('Show', () => {
+      shown.replaceChildren(element('h3', {}, `Value: ${time}`), viewOf(value));
+      shown.scrollIntoView({block: 'nearest'});
+    });
+    const canRestore = !user.isReader && !collectionOf(value);
+    return row(show, canRestore ? button('Restore', () => restore(value), {errors}) : '');
+  }
   const lines = changes.map(({time, what, value}, i) => element('tr', {}, ...[
     radio('from', i), radio('to', i), time,
     value ? sizeText(value.length) : what.replace('_range', ' with a range'),
-    value && !collectionOf(value) ? button('Restore', () => restore(value), {errors}) : '',
+    value ? actions(time, value) : '',
   ].map((cell) => element('td', {}, cell))));
   const heads = ['From', 'To', 'Time', 'Value', ''].map((head) => element('th', {}, head));
   if (changes.length > 1) compare();
@@ -87,29 +97,57 @@ function tableOf(changes, restore, errors) {
   ];
 }
 
-/**
- * @param {Uint8Array} key @param {AbortSignal} signal
- * @param {(value: Uint8Array) => void} restore
- */
-export function historyOf(key, signal, restore) {
-  const [errors, body] = [errorLine(), stack()];
-  async function load() {
-    body.replaceChildren(faint('Reading the history…'));
+export class HistoryView {
+  /**
+   * @param {Uint8Array} key @param {AbortSignal} signal
+   * @param {(value: Uint8Array) => void} restore
+   */
+  constructor(key, signal, restore) {
+    this.key = key;
+    this.restore = restore;
+    this.isShown = false;
+    this.loading = new AbortController();
+    this.errors = errorLine();
+    this.outdated = notice();
+    this.body = stack();
+    this.loader = button('Show history', () => this.load(), {style: 'end'});
+    this.node = element('div', {class: 'stack history'},
+      row(element('h3', {}, 'History'), this.loader), this.errors, this.outdated, this.body);
+    signal.addEventListener('abort', () => this.loading.abort());
+  }
+
+  clear() {
+    this.loading.abort();
+    this.isShown = false;
+    for (const each of [this.errors, this.outdated, this.body]) each.replaceChildren();
+  }
+
+  onChange() {
+    if (this.isShown) this.outdated.textContent = 'The key has changed since. Reload the history.';
+  }
+
+  async load() {
+    this.clear();
+    this.loading = new AbortController();
+    this.isShown = true;
+    const {body, errors, loading: {signal}} = this;
+    body.append(faint('Reading the history…'));
     try {
-      const {changes, dropped, isWhole} = await fetchChanges(key, signal);
-      body.replaceChildren(...(changes.length > 0
-        ? tableOf(changes, restore, errors) : [faint('The history has no change of this key.')]));
+      const {changes, dropped, isWhole} = await fetchChanges(this.key, signal);
+      body.replaceChildren(...(changes.length > 0 ? tableOf(changes, this.restore, errors)
+        : [faint('The history has no change of this key.')]));
       if (dropped > 0) body.append(faint(`${dropped} older ones are left out; use kvctl history.`));
       if (!isWhole) body.prepend(notice('The history broke off, so later changes may be missing.'));
-      loader.textContent = 'Reload history';
+      this.loader.textContent = 'Reload history';
     } catch (error) {
-      body.replaceChildren();
-      if (!(error instanceof Failure && error.message.includes('keep-history'))) throw error;
-      body.append(faint('No history is kept for this key. An admin can start one:'),
-        element('pre', {tabindex: '0'}, commandFor(key)));
+      if (signal.aborted) return;
+      this.clear();
+      if (error instanceof Failure && error.message.includes('keep-history')) {
+        body.append(faint('No history is kept for this key. An admin can start one:'),
+          box('Command', commandFor(this.key)));
+      } else {
+        errors.textContent = textOfError(error);
+      }
     }
   }
-  const loader = button('Show history', load, {errors, style: 'end'});
-  const heading = row(element('h3', {}, 'History'), loader);
-  return element('div', {class: 'stack history'}, heading, errors, body);
 }

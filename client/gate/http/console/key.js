@@ -3,28 +3,27 @@
 import {Failure, json, post, read, request, stream} from './api.js';
 import {collectionOf, compare, fromJson, nameOf, sizeText, toHex} from './bytes.js';
 import {
-  button, element, errorLine, faint, holding, notice, pause, row, stack, textOfError,
+  button, element, errorLine, faint, notice, pause, row, stack, takeKeys, textOfError,
 } from './dom.js';
-import {drafts, editorOf, save} from './editor.js';
-import {historyOf} from './history.js';
+import {Editor, drafts} from './editor.js';
+import {HistoryView} from './history.js';
 import {linkTo} from './place.js';
+import {expiryField, expiryFor, expiryText, ttlOf} from './ttl.js';
+import {limitText, reachesAll, readRights, user} from './user.js';
 import {differenceOf, viewOf} from './value.js';
+import {Conflict, dismiss, pending, perform, save} from './writes.js';
 
 // No watch tells of a lock or a move, so those are polled. A busy key is read once in each TICK_MS.
 const POLL_MS = 2000;
 const TICK_MS = 100;
 const RETRY_MS = 1000;
 
+// A read that gets one of these statuses would get it again.
+const REFUSALS = [400, 403, 413];
+
 const LOCKED = 'This key is locked. Its value may be out of date, and it cannot be changed now.';
 
 /** @typedef {import('./api.js').Entry} Entry */
-
-/** @param {Entry} entry */
-function expiryOf(entry) {
-  if (entry.end) return new Date(Number(entry.end)).toLocaleString();
-  if (entry.ttl === 'lease') return 'with its lease';
-  return entry.ttl ? `about ${new Date(Date.now() + Number(entry.ttl)).toLocaleString()}` : 'never';
-}
 
 /** @param {any[]} locks */
 function lockText(locks) {
@@ -44,7 +43,7 @@ export class KeyView {
     this.key = key;
     this.signal = signal;
     this.onListed = onListed;
-    /** @type {Entry | null | undefined} is undefined before the first read */
+    /** @type {Entry | null | undefined} is undefined until it has been read */
     this.entry = undefined;
     this.expiry = '';
     this.isDue = true; // The value may have changed since it was read.
@@ -52,14 +51,17 @@ export class KeyView {
     this.partition = '';
     /** @type {'viewing' | 'acting'} */
     this.phase = 'viewing';
+    this.isReadOnly = user.isReader;
+    this.opener = ''; // The button with this label gets the focus back after its form.
     this.choice = {form: ''};
     this.heading = element('h2', {class: 'name', tabindex: '-1'}, nameOf(key));
     this.facts = element('dl', {});
     this.lock = notice();
     this.errors = errorLine();
     this.body = stack(faint('Loading…'));
-    pane.append(this.heading, this.facts, this.lock, this.errors, this.body,
-      historyOf(key, signal, (value) => this.restore(value)));
+    this.history = new HistoryView(key, signal, (value) => this.restore(value));
+    this.history.node.hidden = true; // The value would push its button away under a click.
+    pane.append(this.heading, this.facts, this.lock, this.errors, this.body, this.history.node);
     this.following = new AbortController();
     document.addEventListener('visibilitychange', () => this.follow(), {signal});
     signal.addEventListener('abort', () => this.follow());
@@ -75,6 +77,26 @@ export class KeyView {
     this.isDue = true;
     this.watch(this.following.signal);
     this.poll(this.following.signal);
+  }
+
+  /**
+   * Drop what is known of the key, also the reads that are on their way.
+   * @param {Node} placeholder
+   */
+  forget(placeholder) {
+    const hadFocus = this.body.contains(document.activeElement);
+    this.following.abort();
+    this.entry = undefined;
+    this.history.node.hidden = true;
+    this.phase = 'viewing';
+    this.facts.replaceChildren();
+    this.body.replaceChildren(placeholder);
+    if (hadFocus) this.heading.focus();
+  }
+
+  reload() {
+    this.forget(faint('Loading…'));
+    this.follow();
   }
 
   /** @param {AbortSignal} signal */
@@ -102,6 +124,10 @@ export class KeyView {
       } catch (error) {
         if (signal.aborted) return;
         this.errors.textContent = textOfError(error);
+        if (error instanceof Failure && REFUSALS.includes(error.status)) {
+          this.history.clear();
+          return this.forget(row(button('Try again', () => this.reload())));
+        }
         if (this.entry === undefined) this.body.replaceChildren();
         await pause(RETRY_MS, signal);
         this.isDue = true;
@@ -119,6 +145,7 @@ export class KeyView {
     const [locks, places] = await Promise.all([
       request('locks', {key: this.key}, {signal}, json),
       post('where', {key: {hex: toHex(this.key)}}, signal),
+      readRights(signal),
     ].map((asked) => asked.catch((error) => {
       if (error instanceof Failure && error.status === 503) return null;
       throw error;
@@ -130,6 +157,7 @@ export class KeyView {
     this.isLocked = own.some((lock) => lock.state === 'held' && lock.mode === 'write');
     this.partition = places ? `${places.result[0].partition}` : 'unknown';
     if (isDue || wasLocked) this.take(await read(this.key, this.isLocked, signal));
+    if (this.phase === 'viewing' && this.isReadOnly !== user.isReader) this.view();
     this.showFacts(locks ? lockText(own) : 'unknown');
   }
 
@@ -137,11 +165,14 @@ export class KeyView {
   take(entry) {
     const before = this.entry;
     this.entry = entry;
-    this.expiry = entry ? expiryOf(entry) : '';
+    this.history.node.hidden = false;
+    this.expiry = entry ? expiryText(entry) : '';
     if (before !== undefined && Boolean(before) !== Boolean(entry)) this.onListed();
-    if (before === undefined && drafts.has(toHex(this.key))) {
-      this.edit();
-    } else if (before === undefined || (before && before.version) !== (entry && entry.version)) {
+    if (before === undefined) {
+      if (drafts.has(toHex(this.key))) this.edit();
+      else this.view();
+    } else if (before?.version !== entry?.version) {
+      this.history.onChange();
       if (this.phase === 'viewing') this.view();
     }
   }
@@ -164,98 +195,140 @@ export class KeyView {
     if (warning !== this.lock.textContent) this.lock.textContent = warning;
   }
 
-  view() {
-    const focused = this.body.contains(document.activeElement) ? document.activeElement : null;
+  /** @returns {HTMLElement[]} */
+  actions() {
     const entry = this.entry;
-    const actions = row();
-    if (!entry || !collectionOf(entry.value)) {
-      actions.append(button(entry ? 'Edit' : 'Create', () => this.edit(), {style: 'primary'}));
-    }
-    if (entry) {
-      actions.append(button('Move', () => this.move()),
-        button('Delete', () => this.remove(entry), {style: 'danger'}));
-    }
+    /** @param {string} label @param {() => void} open */
+    const action = (label, open, style = '') => button(label, () => {
+      this.opener = label;
+      open();
+    }, {style});
+    if (user.isReader) return [faint('You may read this key, but not change it.')];
+    if (!entry) return [action('Create', () => this.edit(), 'primary')];
+    const others = [
+      action('Move', () => this.move()), action('Delete', () => this.remove(entry), 'danger')];
+    if (collectionOf(entry.value)) return others;
+    return [action('Edit', () => this.edit(), 'primary'),
+      action('Set TTL', () => this.setTtl(entry)), ...others];
+  }
+
+  view() {
+    const focused = document.activeElement;
+    const hadFocus = this.body.contains(focused) || (this.opener && focused === this.heading);
+    const label = this.opener || focused?.textContent;
+    const entry = this.entry;
     this.phase = 'viewing';
-    this.body.replaceChildren(
-      entry ? viewOf(entry.value, this.choice) : faint('This key does not exist.'), actions);
-    if (!focused) return;
+    this.opener = '';
+    this.isReadOnly = user.isReader;
+    this.body.replaceChildren(entry ? viewOf(entry.value, this.choice)
+      : faint('This key does not exist.'), row(...this.actions()));
+    if (!hadFocus) return;
     const buttons = [...this.body.querySelectorAll('button')];
-    (buttons.find((each) => each.textContent === focused.textContent) || this.heading).focus();
+    (buttons.find((each) => each.textContent === label) || this.heading).focus();
   }
 
   // ---- Acting ----
 
-  finish() {
-    this.isDue = true;
-    this.view();
+  /** @param {boolean} hasWritten */
+  finish(hasWritten) {
+    if (hasWritten) this.onListed();
+    if (this.signal.aborted) return;
+    if (!hasWritten) return this.view();
+    this.reload();
+    if (this.history.isShown) this.history.load();
   }
 
   edit() {
-    const {node, field} = editorOf(this.key, this.entry || null, () => this.finish());
+    const editor = new Editor(this.key, this.entry || null, (saved) => this.finish(saved !== null));
     this.phase = 'acting';
-    this.body.replaceChildren(node);
-    field.focus();
+    this.body.replaceChildren(editor.node);
+    editor.field.focus();
   }
 
   /**
-   * Ask before an action, which throws its failure.
-   * @param {(Node | string)[]} question @param {string} label @param {() => Promise<void>} act
+   * Ask before a write.
+   * @param {Node[]} question @param {string} label @param {string} done as for `perform`
+   * @param {() => Promise<unknown>} write
    */
-  ask(question, label, act) {
-    const errors = errorLine();
-    const cancel = button('Cancel', () => this.finish());
+  ask(question, label, done, write) {
+    const [form, errors] = [stack(), errorLine()];
+    const cancel = button('Cancel', () => {
+      dismiss(this.key);
+      this.finish(false);
+    });
     const agree = button(label, async () => {
-      await holding(this.body, act);
-      this.finish();
+      await perform(form, this.key, this.key, done, write).catch((error) => {
+        if (!(error instanceof Conflict)) throw error;
+        throw new Error(`Nothing was changed. ${error.message} Cancel to see it.`);
+      });
+      this.finish(true);
     }, {errors, style: 'primary'});
+    form.append(...question, row(agree, cancel), errors);
+    takeKeys(form, () => agree.click(), () => cancel.click());
     this.phase = 'acting';
-    this.body.replaceChildren(...question, row(agree, cancel), errors);
+    this.body.replaceChildren(form);
     cancel.focus();
-    return agree;
-  }
-
-  /** @param {Entry | null} base @param {Uint8Array | null} value */
-  async change(base, value) {
-    if (await save(this.key, base, value)) {
-      throw new Error('Nothing was changed, because the key has just changed. Cancel to see it.');
-    }
   }
 
   /** @param {Entry} entry */
   remove(entry) {
-    this.ask([viewOf(entry.value, this.choice), notice('Delete this key?')], 'Delete it',
-      () => this.change(entry, null));
+    this.ask([viewOf(entry.value, this.choice), notice('Delete this key?')], 'Delete it', 'deleted',
+      () => save(this.key, entry, null, null));
+  }
+
+  /**
+   * Ask for the TTL with which a value is to be stored.
+   * @param {Node[]} question @param {string} label @param {string} done
+   * @param {Entry | null} base @param {Uint8Array} value
+   */
+  askToStore(question, label, done, base, value) {
+    const expiry = expiryFor(base);
+    this.ask([...question, expiryField(expiry, base !== null)], label, done,
+      () => save(this.key, base, value, ttlOf(expiry)));
+  }
+
+  /** @param {Entry} entry */
+  setTtl(entry) {
+    this.askToStore([], 'Save', 'saved', entry, entry.value);
+    this.body.querySelector('input')?.focus();
   }
 
   /** @param {Uint8Array} value */
   restore(value) {
     const base = this.entry || null;
+    if (pending.has(toHex(this.key))) throw new Error('Wait for the answer to your last change.');
     if (drafts.has(toHex(this.key))) throw new Error('Save or cancel your edit first.');
     if (base && collectionOf(base.value)) throw new Error('A Redis collection cannot be replaced.');
-    this.ask([notice('Restoring makes this change to the stored value:'),
-      differenceOf(base ? base.value : new Uint8Array(), value)], 'Restore it',
-    () => this.change(base, value));
+    this.askToStore([notice('Restoring makes this change to the stored value:'),
+      differenceOf(base ? base.value : new Uint8Array(), value)], 'Restore it', 'restored',
+    base, value);
   }
 
   move() {
     const to = element('input', {type: 'number', min: '1', value: this.partition});
-    const agree = this.ask([row(element('label', {}, 'Move this key to partition', to))], 'Move it',
+    this.ask([row(element('label', {}, 'Move this key to partition', to))], 'Move it', 'moved',
       () => post('move', {key: {hex: toHex(this.key)}, to: Number(to.value)}));
-    to.onkeydown = (event) => {
-      if (event.key === 'Enter') agree.click();
-    };
     to.focus();
     to.select();
   }
 }
 
-/** @param {HTMLElement} pane @param {Uint8Array} prefix @param {() => void} onListed */
-export function showNewKey(pane, prefix, onListed) {
-  const {node, field} = editorOf(new Uint8Array(), null, (saved) => {
-    location.hash = linkTo({key: saved});
-    if (saved) onListed();
+/**
+ * @param {HTMLElement} pane @param {Uint8Array} prefix
+ * @param {AbortSignal} signal aborts when the user leaves the form
+ * @param {() => void} onListed
+ */
+export function showNewKey(pane, prefix, signal, onListed) {
+  const heading = element('h2', {tabindex: '-1'}, 'New key');
+  if (user.isReader) {
+    pane.append(heading, errorLine('Permission denied. You may read keys, but not create them.'));
+    return heading.focus();
+  }
+  const {node, field} = new Editor(new Uint8Array(), null, (saved) => {
+    if (signal.aborted) onListed();
+    else location.hash = linkTo({key: saved});
   }, prefix);
-  pane.append(element('h2', {}, 'New key'), node);
+  pane.append(heading, faint(reachesAll(prefix) ? '' : limitText()), node);
   field.focus();
   field.setSelectionRange(field.value.length, field.value.length);
 }

@@ -1,31 +1,24 @@
 // The console of kvgate: draws the place that the address holds, and asks for a login if needed.
-import {gateway, json, logIn, request} from './api.js';
-import {nameOf} from './bytes.js';
-import {button, element, faint, row, textOfError} from './dom.js';
+import {gateway, logIn, logOut} from './api.js';
+import {nameOf, toHex} from './bytes.js';
+import {button, byId, element, faint, hasLostFocus, holding, row, textOfError} from './dom.js';
 import {drafts} from './editor.js';
 import {KeyView, showNewKey} from './key.js';
-import {markKey, showNames} from './names.js';
+import {NameList} from './names.js';
 import {currentPlace, linkTo} from './place.js';
+import {readRights} from './user.js';
+import {forgetOutcomes, pending, showFailures} from './writes.js';
 
 const RETRY_MS = 2000;
 
-/** @param {string} id */
-const byId = (id) => /** @type {HTMLInputElement} */ (document.getElementById(id));
-
-let listing = new AbortController();
+const names = new NameList(byId('names'));
 let viewing = new AbortController();
 
-// This is the link of the page that is listed, or is being listed. It is empty after a failure.
-let listed = '';
+// The drafts belong to this user. The name is empty until somebody has logged in.
+let owner = '';
 
-async function list() {
-  listing.abort();
-  listing = new AbortController();
-  const signal = listing.signal;
-  listed = linkTo({key: null});
-  const isListed = await showNames(byId('names'), currentPlace(), signal, list);
-  if (signal.aborted) return;
-  if (!isListed) listed = '';
+function list() {
+  if (!byId('main').hidden) names.load();
 }
 
 function draw() {
@@ -34,47 +27,61 @@ function draw() {
   if (byId('main').hidden) return;
   viewing.abort();
   viewing = new AbortController();
-  if (listed !== linkTo({key: null})) list();
-  markKey(byId('names'), key);
+  const signal = viewing.signal;
+  const write = key && pending.get(toHex(key));
   byId('main').classList.toggle('has-key', key !== null);
   document.title = `${nameOf(key || prefix) || 'All keys'} – kv console`;
   pane.replaceChildren(element('a', {class: 'back', href: linkTo({key: null})}, '‹ Keys'));
+  showFailures();
+  list();
   if (!key) {
     pane.append(faint('Choose a key to see its value, its place and its history.'));
+    if (hasLostFocus()) names.focus();
+  } else if (write) {
+    // The outcome decides whether there is still a draft, and what the value is.
+    pane.append(faint('Waiting for the answer to your last change…'));
+    write.then(() => setTimeout(() => signal.aborted || draw()));
   } else if (key.length === 0) {
-    showNewKey(pane, prefix, list);
+    showNewKey(pane, prefix, signal, list);
   } else {
-    new KeyView(pane, key, viewing.signal, list).heading.focus();
+    new KeyView(pane, key, signal, list).heading.focus();
   }
 }
 
+// Nothing that the last user has seen stays in the page.
 function askForLogin() {
   if (byId('main').hidden) return;
-  listing.abort();
+  logOut();
   viewing.abort();
-  byId('main').hidden = true;
+  names.clear();
+  for (const id of ['key', 'account']) byId(id).replaceChildren();
+  document.title = 'kv console';
+  byId('refusal').textContent = owner &&
+    'Your login has ended, because the password was changed or the user removed. Log in again.';
+  byId('main').hidden = byId('outcomes').hidden = true;
   byId('login').hidden = false;
   byId('user').focus();
 }
 
 byId('login').onsubmit = async (event) => {
   event.preventDefault();
-  const user = byId('user').value.trim();
-  logIn(user, byId('password').value);
+  if (byId('user').readOnly) return; // A login is on its way.
+  const name = byId('user').value.trim();
+  logIn(name, byId('password').value);
   byId('password').value = '';
-  try {
-    await request('keys', {limit: '1', keys_only: 'true'}, {}, json);
-  } catch (error) {
-    byId('refusal').textContent = textOfError(error);
-    byId('password').focus();
-    return;
+  const failure = await holding(byId('login'), readRights).catch(textOfError);
+  byId('refusal').textContent = failure || '';
+  if (failure) return byId('password').focus();
+  if (owner !== '' && owner !== name) {
+    drafts.clear();
+    forgetOutcomes();
+    history.replaceState(null, '', '#');
   }
+  owner = name;
   // A reload forgets the password, and all that the user has seen.
-  byId('account').replaceChildren(row(user, button('Log out', () => location.reload())));
-  byId('refusal').textContent = '';
+  byId('account').replaceChildren(row(name, button('Log out', () => location.reload())));
   byId('login').hidden = true;
-  byId('main').hidden = false;
-  listed = '';
+  byId('main').hidden = byId('outcomes').hidden = false;
   draw();
 };
 
@@ -85,13 +92,15 @@ gateway.addEventListener('lost', () => {
 });
 gateway.addEventListener('reached', () => byId('connection').replaceChildren());
 setInterval(() => {
-  const isLost = byId('connection').textContent !== '';
-  if (listed === '' && isLost && !document.hidden && !byId('main').hidden) {
-    request('keys', {limit: '1', keys_only: 'true'}, {}, json).then(list, () => {});
-  }
+  if (names.isCutOff && !document.hidden) list();
 }, RETRY_MS);
+window.addEventListener('focus', list);
 window.addEventListener('hashchange', draw);
+// A link to the current place changes no address, but the user expects it to read the keys again.
+document.addEventListener('click', (event) => {
+  if (/** @type {Element} */ (event.target).closest('a')?.hash === location.hash) list();
+});
 window.addEventListener('beforeunload', (event) => {
-  if (drafts.size > 0) event.preventDefault();
+  if (drafts.size + pending.size > 0) event.preventDefault();
 });
 draw();

@@ -5,7 +5,8 @@ import {encode, fromPercent, toPercent} from './bytes.js';
  * @typedef {object} Place
  * @property {Uint8Array} prefix
  * @property {string} delimiter is empty for a flat list
- * @property {string} cursor is empty for the first page
+ * @property {string[]} cursors begin the pages from the second to this one; no listing of a level
+ *   can go backwards
  * @property {Uint8Array | null} key is empty for a new key
  */
 
@@ -31,7 +32,8 @@ export function currentPlace() {
   const delimiter = fields.has('by') && DELIMITERS.includes(text('by')) ? text('by') : '/';
   const key = fields.get('key') || null;
   const folder = (key && foldersOf(key, delimiter).pop()) || new Uint8Array();
-  return {prefix: fields.get('prefix') || folder, delimiter, cursor: text('after'), key};
+  const cursors = text('after').split(':').filter(Boolean);
+  return {prefix: fields.get('prefix') || folder, delimiter, cursors, key};
 }
 
 /**
@@ -42,7 +44,7 @@ export function linkTo(changes) {
   const place = {...currentPlace(), ...changes};
   const fields = [`prefix=${toPercent(place.prefix)}`];
   if (place.delimiter !== '/') fields.push(`by=${place.delimiter}`);
-  if (place.cursor) fields.push(`after=${toPercent(encode(place.cursor))}`);
+  if (place.cursors.length > 0) fields.push(`after=${toPercent(encode(place.cursors.join(':')))}`);
   if (place.key) fields.push(`key=${toPercent(place.key)}`);
   return `#${fields.join('&')}`;
 }

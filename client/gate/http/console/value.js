@@ -8,9 +8,14 @@ const SHOWN_CHARACTERS = 65536;
 const SHOWN_LINES = 2000;
 const CONTEXT_LINES = 3;
 
+/** @param {string} label */
+export const box = (label, text = '') =>
+  element('pre', {tabindex: '0', role: 'region', 'aria-label': label}, text);
+
 /** @param {string} text @param {string} style */
 function block(text, style) {
-  const pre = element('pre', {class: style, tabindex: '0'}, text.slice(0, SHOWN_CHARACTERS));
+  const pre = box('Value', text.slice(0, SHOWN_CHARACTERS));
+  pre.className = style;
   if (text.length <= SHOWN_CHARACTERS) return pre;
   const more = row(faint('This is only the beginning.'), button('Show all', () => {
     pre.textContent = text;
@@ -68,7 +73,7 @@ export function differenceOf(before, after) {
   if (script.every((kind) => kind === 'same')) {
     return faint(`The values are equal, with ${sizeText(after.length)}.`);
   }
-  const pre = element('pre', {tabindex: '0'});
+  const pre = box('Difference');
   let [x, y, shown, skips] = [0, 0, 0, false];
   for (let i = 0; i < script.length && shown < SHOWN_LINES; i++) {
     const near = script.slice(Math.max(i - CONTEXT_LINES, 0), i + CONTEXT_LINES + 1);
