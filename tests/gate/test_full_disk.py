@@ -42,7 +42,8 @@ WITHOUT_DATA = """discard unwatch select reset quit subscribe psubscribe unsubsc
 ROUTES = """GET /; GET /v1/openapi.json; GET /livez; GET /readyz; GET /metrics; GET /v1/keys; DELETE /v1/keys; GET /v1/keys/{key}; PUT /v1/keys/{key};
     DELETE /v1/keys/{key}; GET /v1/key; PUT /v1/key; DELETE /v1/key; DELETE /v1/snapshots/{name}; GET /v1/watch; GET /v1/history; POST /v1/txn;
     POST /v1/pipe; GET /v1/locks; POST /v1/locks; PUT /v1/locks/{token}; DELETE /v1/locks/{token}; PUT /v1/leases/{id}; DELETE /v1/leases/{id};
-    POST /v1/turns; DELETE /v1/turns/{name}; GET /v1/tags; POST /v1/where; GET /v1/user; GET /v1/programs; GET /v1/programs/{name}; DELETE /v1/programs/{name}"""
+    POST /v1/turns; DELETE /v1/turns/{name}; GET /v1/tags; POST /v1/where; GET /v1/programs; GET /v1/programs/{name}; DELETE /v1/programs/{name};
+    GET /v1/user"""
 ROUTES_THAT_ADD_OR_PLACE = """POST /v1/call; POST /v1/leases; POST /v1/create; POST /v1/move; PUT /v1/tags/{tag}; DELETE /v1/tags/{tag};
     PUT /v1/programs/{name}"""
 

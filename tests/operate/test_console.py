@@ -474,7 +474,7 @@ class Truth(Console):
         self.load(0, 3500)
         page = self.open(address=self.gate["console"] + "#prefix=n/")
         page.shows("#names", "000099/")
-        self.assertTrue(page.value("[...document.links].find((link) => link.text === 'Next page').getBoundingClientRect().top > innerHeight"), "Next page follows the rows")
+        self.assertTrue(page.value("[...document.links].find((link) => link.text === 'Next page').getBoundingClientRect().top > innerHeight"))
         for first in "000100/", "000200/", "000300/":
             tab_to("Next page")
             focus_is(first)

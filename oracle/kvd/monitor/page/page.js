@@ -194,7 +194,7 @@ async function refresh() {
   } catch (error) {
     const { message } = /** @type {Error} */ (error);
     judge('no answer', [`The node that serves this page does not answer (${message}). ` +
-      "Run 'kvctl doctor', or open the page of another node. Retrying."]);
+      'Run kvctl doctor, or open the page of another node. Retrying.']);
     document.body.classList.add('stale');
   }
   setTimeout(refresh, PAUSE_MS);
