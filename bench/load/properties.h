@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* properties: names and values in the syntax of Java's property files.
  *
- * Beyond java.util.Properties.load, a file may have a byte order mark or be in UTF-16, and blanks
+ * Beyond java.util.Properties.load, a file may have a byte order mark, and blanks
  * after a value are dropped. Latin-1 and UTF-8 are both kept as bytes, because every name and value
  * that means something to kvbench is ASCII.
  *

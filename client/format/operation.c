@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* operation: JSON requests to kv_op. */
+#include "client/format/input.h"
 #include "client/format/operation_internal.h"
 
 #include <stdlib.h>
@@ -604,6 +605,9 @@ static bool load(struct kvctl_operation *operation, const char *line, size_t siz
     json_error_t json_error;
     operation->request =
         json_loadb(line, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &json_error);
+    if (operation->request == NULL && size > 0 && memchr(line, '\0', size) != NULL) {
+        return REFUSE(operation, FORMAT_INPUT_NOT_TEXT "; save it as UTF-8");
+    }
     if (operation->request == NULL) {
         return REFUSE(operation, "not JSON: %.100s%s", json_error.text,
                       json_error_code(&json_error) == json_error_invalid_utf8 ? "; save it as UTF-8"

@@ -4,7 +4,6 @@
 #include "client/gate/access/address.h"
 #include "client/gate/http/http_internal.h"
 #include "client/format/change.h"
-#include "client/format/input.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -20,7 +19,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)gate_is_loopback((const char *)text.data);
     (void)format_positions_parse((const char *)text.data, positions, &count);
     text.size = size;
-    (void)format_input_whole(&text);
     const kv_slice line = format_line_trim(kv_buffer_slice(&text));
     if (!format_operation_parse_as(&operation, "txn", (const char *)line.data, line.size)) {
         format_line_append(&output, request_refusal_json(&operation));

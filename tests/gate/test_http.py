@@ -147,9 +147,9 @@ class Http(Case):
         lines = "\ufeff" + "".join(f'{{"id":{i},"op":"put","key":"l{i}","value":"ä"{extra}}}\r\n\n'
                                    for i, extra in enumerate(["", "", ',"tll":1'] * 100))
         lines += '[\n {"op":"get","key":"none"},\n]\njunk'
-        for encoding in ("utf-8", "utf-16-le"):
-            self.assertCountEqual(answers(self.ask("POST", "/v1/pipe", lines.encode(encoding), **JSON).read()),
-                                  answers(kvctl("pipe", "-q", input=lines, check=False)))
+        self.assertCountEqual(answers(self.ask("POST", "/v1/pipe", lines.encode(), **JSON).read()),
+                              answers(kvctl("pipe", "-q", input=lines, check=False)))
+        self.assertIn(b"not UTF-8", self.ask("POST", "/v1/pipe", '{"op":"get","key":"l1"}'.encode("utf-16"), **JSON).read())
         self.assertEqual(kvctl("scan", "--prefix=l2", "--limit=1", "--keys-only", "-q"), "l201")
 
     def test_a_watch_resumes_behind_its_last_event(self):

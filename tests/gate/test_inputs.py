@@ -45,7 +45,7 @@ class Drawn:
         self.names = pick([("key", "value"), ("path/name", "x" + LETTERS[self.charset])])
         self.end = pick(["\n", "\r\n"])
         self.doubt, self.exact = None, True
-        self.options = [] if self.charset.startswith("utf") else ["--charset", self.charset]
+        self.options = [] if self.charset.startswith("utf-8") else ["--charset", self.charset]
         parts = [[(f"k{part}{row}{self.text()}", self.text()) for row in range(pick([1, 2, 5]))] for part in range(pick([1, 1, 2, 3]))]
         self.rows = dict(sum(parts, []))
         texts = pick([self.table, self.table, self.objects, self.pairs, self.one_object])(parts)
@@ -135,7 +135,6 @@ class Inputs(Case):
             ('key\tvalue\na\t"x"', {"a": "x"}, "plain-tsv"),
             ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "1"}, "--format json stores them as they are"),
             ('{"key":"a","flags":0,"value":"MQ=="}', {"a": "MQ=="}, "stay in base64", "--format=json"),
-            (b"a=\xe9", {"a": "é"}, "ISO-8859-1", "--format=properties"),
         ]:
             with self.subTest(data):
                 self.check(data, ["import", "-", *options], rows, cause)
@@ -152,9 +151,6 @@ class Inputs(Case):
             ("a,1,x\nnote,Value,Key", {"a": "1", "note": "Value"}, "line 2: it looks like a header", *NUMBERS),
             ("sep=;\nkey;value\n" * 2, {"sep=": ""}, "line 3: it looks like a header"),
             ("Title,\nkey,value\na,1\n" * 2, {"Title": "", "a": "1"}, "any title above it"),
-            ("key,value\na,C:\\x", {"a": "C:¥x"}, "CP932", "--charset=shift_jis"),
-            (b"key,value\na,\x80", {"a": "\x80"}, "windows-1252", "--charset=latin1"),
-            ("key,value\na,é", {"a": "Ã©"}, "looks like UTF-8", "--charset=latin1"),
             ('{"db":5,"key":"a","type":"string","value":"1"}', {"a": "1"}, "'db' cannot be imported, so the row would go to database 0"),
             ('{"key":"a","type":"hash","value":{"b":"1"}}', {"a": '{"b":"1"}'}, "not as a collection; to keep it, copy from a running Redis"),
             ('{"a":{"type":"list","value":[1]}}', {"a": '{"type":"list","value":[1]}'}, "redis://"),
@@ -185,6 +181,7 @@ class Inputs(Case):
         for data, rows, *options in [
             ("key, value\na, 1", {"a": "1"}),
             ('[["a","1"]]', {"a": "1"}, *NUMBERS),
+            (b"a=\xe9", {"a": "é"}, "--format=properties", "--charset=ISO-8859-1"),
             ("key,value\na,Hanoi", {"a": "Hanoi"}, "--charset=windows-1258"),
             ("key,value\na,表".encode("shift_jis"), {"a": "表"}, "--charset=shift_jis"),
             ('{"db":0,"key":"a","type":"string","value":"1","deleted":false,"namespace":"default","encoding":"raw"}', {"a": "1"}),
@@ -214,6 +211,7 @@ class Inputs(Case):
             ("A='x'y", 1, "text follows a closing quote"),
             ("A", 1, "not NAME=VALUE", "--format=env"),
             (b"A=\xe9", 1, "--charset"),
+            (b"a=\xe9", 1, "--charset", "--format=properties"),
             ("a=C:\\users", 1, "four hex digits", "--format=properties"),
             ("a=\\ud83d", 1, "other half", "--format=properties"),
             ("key:value\na:1", 2, "separator ':'"),
@@ -237,7 +235,7 @@ class Inputs(Case):
                       {"a": "1", "b": "two words ", "c": '"x" # y', "d": "", "e f=:": "\t\\", "g": "one, #two", "h": "é😀é", "i": "="})
         table = ("key,value\na,b=1", {"a": "b=1"})
         for name, (text, rows) in ((".env", env), (".env.local", env), ("prod.env.gz", env), ("app.properties", properties), ("t.env", table)):
-            for data in (text.encode(), (text + "\n").replace("\n", "\r\n").encode("utf-16")):
+            for data in (text.encode(), (text + "\n").replace("\n", "\r\n").encode("utf-8-sig")):
                 with self.subTest(name=name, data=data):
                     path = pathlib.Path(self.work, name)
                     path.write_bytes(gzip.compress(data) if name.endswith(".gz") else data)

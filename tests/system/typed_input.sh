@@ -12,7 +12,7 @@ saved() {
     esac
 }
 say "texts mean the same however they were saved"
-for form in mark crlf UTF-16 UTF-16LE UTF-16BE UTF-32; do
+for form in mark crlf; do
     expect 0 kvctl txn < <(printf 'IF\nAbsent %s\nThen\nPUT %s ä😀\n' "$form" "$form" | saved "$form")
     expect 0 kvctl pipe < <(echo "{\"id\":\"😀\",\"op\":\"GET\",\"key\":\"$form\"}" | saved "$form" | dd bs=1 status=none)
     same "$form" "😀ä😀" "$(jq -r '.id + .result' <<<"$out")"
@@ -22,8 +22,10 @@ for form in mark crlf UTF-16; do
     expect 0 kvctl get mark --cluster "$work/saved.yaml"
 done
 expect 0 kvctl txn < <(printf 'put a 1 # first\rget a\r'); has "CR alone" $'a\t1' "$out"
-expect 2 kvctl txn < <(printf '\xff\xfep\0u'); has "cut off" UTF-16 "$err"
-expect 1 kvctl pipe < <(printf '\xff\xfe\0\xdc{\0'); has "broken" UTF-16 "$err"
+for form in UTF-16 UTF-16BE; do
+    expect 2 kvctl txn < <(saved "$form" <<<'put a 2'); has "$form" "save it as UTF-8" "$err"
+    expect 1 kvctl pipe < <(saved "$form" <<<'{"op":"get","key":"a"}'); has "$form" "save it as UTF-8" "$out"
+done
 
 say "pipe refuses a line with an unknown field, and knows ttl"
 slip='{"op":"incr","key":"n","tll":"1s"}'

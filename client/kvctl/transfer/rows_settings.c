@@ -6,7 +6,6 @@
 
 #include <ctype.h>
 #include <fnmatch.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 /* So many lines that are not comments show what a file without a telling name is. */
@@ -285,7 +284,7 @@ static bool take_character(kv_slice *text, struct kv_buffer *ret)
 }
 
 /* Unescape the text up to the first unescaped byte of `ends`. False: a \u is malformed. */
-static bool take_escaped(kv_slice *text, const char *ends, bool is_latin1, struct kv_buffer *ret)
+static bool take_escaped(kv_slice *text, const char *ends, struct kv_buffer *ret)
 {
     static const char escapes[] = "nrtf", meanings[] = "\n\r\t\f";
     while (text->size > 0 && !starts(*text, ends)) {
@@ -299,8 +298,6 @@ static bool take_escaped(kv_slice *text, const char *ends, bool is_latin1, struc
         }
         if (is_escape && is_one_of(byte, escapes)) {
             append_byte(ret, (uint8_t)meanings[strchr(escapes, byte) - escapes]);
-        } else if (is_latin1) {
-            append_utf8(ret, byte);
         } else {
             append_byte(ret, byte);
         }
@@ -311,14 +308,11 @@ static bool take_escaped(kv_slice *text, const char *ends, bool is_latin1, struc
 
 static enum rows_found split_property(struct rows *rows, kv_slice line)
 {
-    const bool is_latin1 = !rows_is_utf8(line);
-    if (is_latin1) {
-        rows_warn_once(rows, ROWS_GUESS_CHARSET,
-                       "lines that are not UTF-8, as line %" PRIu64 ", are read as ISO-8859-1, "
-                       "which is Java's default; --charset confirms that, or names another",
-                       rows->row.line);
+    if (!rows_is_utf8(line)) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        "it is not UTF-8; give its --charset, such as Java's ISO-8859-1");
     }
-    const bool has_key = take_escaped(&line, "=: \t\f", is_latin1, &rows->row.key);
+    const bool has_key = take_escaped(&line, "=: \t\f", &rows->row.key);
     line = skip_blanks(line);
     if (starts(line, "=:")) {
         line = skip_blanks(rows_after(line, 1));
@@ -327,7 +321,7 @@ static enum rows_found split_property(struct rows *rows, kv_slice line)
                         "this looks like a section of an INI or TOML file, which the keys below "
                         "it would lose; put its name in front of each of them");
     }
-    if (!has_key || !take_escaped(&line, "", is_latin1, &rows->row.value)) {
+    if (!has_key || !take_escaped(&line, "", &rows->row.value)) {
         return rows_say(rows, ROWS_BAD_ROW,
                         "a \\u lacks its four hex digits, or the other half of its character; "
                         "write a backslash as \\\\");

@@ -57,13 +57,6 @@ static void a_file_means_the_same_however_it_was_saved(void **state)
         TEXT("\\u0061\\b=\\u00312\nc:x\\ y\n"),
         TEXT("ab=0\nc=\\\\\nab=12\n\xef\xbb\xbf"
              "c=x y\n"),
-        TEXT("\xff\xfe"
-             "a\0b\0=\0"
-             "1\0"
-             "2\0\r\0\n\0c\0=\0x\0 \0y\0"),
-        TEXT("\0a\0b\0=\0"
-             "1\0"
-             "2\0\n\0c\0=\0x\0 \0y"),
     };
 
     (void)state;
@@ -92,7 +85,8 @@ static void messages_name_the_line_and_show_every_byte(void **state)
     bench_property_show(&properties.items[1], shown);
     assert_string_equal(shown, "f:3: b=\\xe9=\\x0a");
     assert_false(bench_properties_parse(&properties, "f", TEXT("PK\3\4\0"), error));
-    assert_string_equal(error, "f:1: a zero byte; this is not a text file");
+    assert_string_equal(error,
+                        "f:1: this is not UTF-8 text, as it has a NUL byte; save it as UTF-8");
     bench_properties_close(&properties);
 }
 
