@@ -468,20 +468,6 @@ static enum rows_found next_value(struct rows *rows)
     return take_row(rows, kv_slice_of(text.data, size));
 }
 
-/* Dumps of Redis may give each key an object with its type, its value and its expiry. */
-static void check_typed_value(struct rows *rows, kv_slice value)
-{
-    static const char types[] = "\"string\"hash\"list\"set\"zset\"stream\"";
-    if (!starts(value, "{") || field_of(value, "value").size == 0) {
-        return;
-    }
-    const kv_slice type = field_of(value, "type");
-    if (starts(type, "\"") && memmem(types, strlen(types), type.data, type.size) != NULL) {
-        rows_doubt(rows, "it has a \"type\" and a \"value\", and would be stored whole as JSON "
-                         "text; copy from a running Redis with 'kvctl import redis://HOST'");
-    }
-}
-
 /* The fields of one object. */
 static enum rows_found next_field(struct rows *rows)
 {
@@ -512,7 +498,6 @@ static enum rows_found next_field(struct rows *rows)
     if (is_literal(value, "null")) {
         return rows_say(rows, ROWS_BAD_ROW, "its value is null; write \"\" for an empty one");
     }
-    check_typed_value(rows, value);
     if (!rows_has_format(rows, "object")) {
         rows_check_wrapper(rows, name, value);
     }

@@ -442,15 +442,6 @@ static bool find_header(struct rows *rows, const char *separators, kv_slice *ret
     return false;
 }
 
-/* Return true if JSON begins on one of the first lines, as it does below a comment. */
-static bool has_json_below(kv_slice text)
-{
-    for (uint32_t line = 0; line < DETACHED_TITLE_ROWS_MAX && !rows_is_json(text); line++) {
-        text = rows_after(text, csv_line_size(text));
-    }
-    return rows_is_json(text);
-}
-
 /* Say why no header was found. */
 static enum rows_found without_header(struct rows *rows)
 {
@@ -460,7 +451,7 @@ static enum rows_found without_header(struct rows *rows)
         return rows_say(rows, ROWS_BAD_FILE,
                         "--key-column and --value-column must name different columns");
     }
-    if (!has_json_below(text) &&
+    if (!rows_is_json(text) &&
         find_header(rows, CSV_SEPARATORS FOREIGN_SEPARATORS, &text, &record)) {
         return rows_say(
             rows, ROWS_BAD_FILE, "the header on line %" PRIu64 " has the separator '%s'; %s",
@@ -474,18 +465,6 @@ static enum rows_found without_header(struct rows *rows)
         return rows_say(rows, ROWS_BAD_FILE,
                         "this looks like JSON, not a table; leave --format out");
     }
-    if (has_json_below(text)) {
-        return rows_say(rows, ROWS_BAD_FILE,
-                        "this looks like JSON below other text (it begins with '%s'); remove "
-                        "everything that is not JSON",
-                        csv_show_line(text).text);
-    }
-    if (rows_foreign_settings(text) != NULL) {
-        return rows_say(rows, ROWS_BAD_FILE,
-                        "%s; if it is a table, name its columns with --key-column and "
-                        "--value-column",
-                        rows_foreign_settings(text));
-    }
     if (rows_settings_of_text(text) != ROWS_SETTINGS_NONE) {
         return rows_say(rows, ROWS_BAD_FILE,
                         "this has NAME=VALUE lines, and is no table; give --format env or "
@@ -498,7 +477,8 @@ static enum rows_found without_header(struct rows *rows)
     return rows_say(rows, ROWS_BAD_FILE,
                     "this is not JSON, and no line near its top is a header with the columns "
                     "'%.40s' and '%.40s' (it begins with '%s'); %s%sname them with --key-column "
-                    "and --value-column, or give their numbers if there is no header",
+                    "and --value-column, or give their numbers if there is no header; "
+                    "convert INI, TOML, YAML and XML to JSON",
                     rows->names[ROWS_COLUMN_KEY], rows->names[ROWS_COLUMN_VALUE],
                     csv_show_line(text).text, advice != NULL ? advice : "",
                     advice != NULL ? "; otherwise " : "");
