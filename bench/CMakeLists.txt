@@ -27,7 +27,7 @@ kv_library(kv_bench_model
   load/timeline.c
   load/workload.c
   load/ycsb.c
-  LIBS kv_base PkgConfig::JANSSON m)
+  LIBS kv_base kv_format PkgConfig::JANSSON m)
 target_compile_definitions(kv_bench_model PUBLIC BENCH_VERSION="${PROJECT_VERSION}")
 
 # A checker of histories, for the bank and for the simulator.

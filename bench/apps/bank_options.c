@@ -57,14 +57,14 @@ static const char *set(void *context, int option, const char *text)
                    ? NULL
                    : "a number up to 1000000";
     case BANK_OPTION_POLICY:
-        return bench_parse_policy(text, &settings->policy) ? NULL : "exchange, move or borrow";
+        return format_policy_parse(text, &settings->policy) ? NULL : "exchange, move or borrow";
     case BANK_OPTION_PREFIX:
         settings->prefix = text;
         return strlen(text) <= BANK_PREFIX_BYTES_MAX ? NULL : "at most 40 bytes long";
     case BANK_OPTION_SEED:
         return bench_parse_number(text, 0, UINT64_MAX, &settings->seed) ? NULL : "a 64-bit number";
     case BANK_OPTION_TIMEOUT:
-        return bench_parse_time(text, &settings->timeout_ms)
+        return format_time_parse(text, &settings->timeout_ms)
                    ? NULL
                    : "a duration with a unit, such as 500ms or 5s";
     case BANK_OPTION_HISTORY:

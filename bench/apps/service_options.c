@@ -72,7 +72,7 @@ static const char *set_graph(enum service_option option, const char *text,
                    : "a number from 1 to 1000";
     }
     if (option == SERVICE_OPTION_REGROUP) {
-        return bench_parse_time(text, &settings->regroup_ms) &&
+        return format_time_parse(text, &settings->regroup_ms) &&
                        settings->regroup_ms >= SERVICE_REGROUP_MS_MIN
                    ? NULL
                    : "a duration of at least 1s, with a unit, such as 90s";
@@ -126,14 +126,14 @@ static const char *set(void *context, int option, const char *text)
                    ? NULL
                    : "a time, an action and a node: 10s kill 1 (or restart, pause, resume)";
     case SERVICE_OPTION_POLICY:
-        return bench_parse_policy(text, &settings->policy) ? NULL : "exchange, move or borrow";
+        return format_policy_parse(text, &settings->policy) ? NULL : "exchange, move or borrow";
     case SERVICE_OPTION_PREFIX:
         settings->prefix = text;
         return strlen(text) <= SERVICE_PREFIX_BYTES_MAX ? NULL : "at most 40 bytes long";
     case SERVICE_OPTION_SEED:
         return bench_parse_number(text, 0, UINT64_MAX, &settings->seed) ? NULL : "a 64-bit number";
     case SERVICE_OPTION_TIMEOUT:
-        return bench_parse_time(text, &settings->timeout_ms)
+        return format_time_parse(text, &settings->timeout_ms)
                    ? NULL
                    : "a duration with a unit, such as 500ms or 5s";
     case SERVICE_OPTION_ENDPOINTS:

@@ -30,7 +30,7 @@ bool bench_fault_parse(const char *text, struct bench_fault *ret)
     uint64_t number = 0;
 
     if (sscanf(text, "%15s %15s %15s %1s", time, verb, node, more) != 3 ||
-        !bench_parse_time(time, &fault.at_ms) ||
+        !format_time_parse(time, &fault.at_ms) ||
         !bench_parse_number(node, 1, KV_NODES_MAX, &number)) {
         return false;
     }

@@ -200,7 +200,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_AT:
         return add_fault(settings, text);
     case BENCH_OPTION_TIMEOUT:
-        return bench_parse_time(text, &settings->timeout_ms)
+        return format_time_parse(text, &settings->timeout_ms)
                    ? NULL
                    : "a duration with a unit, such as 500ms or 5s";
     case BENCH_OPTION_ENDPOINTS:

@@ -7,40 +7,29 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DAY_MS 86400000ull
+#define HOUR_US UINT64_C(3600000000)
 
 bool bench_parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *ret)
 {
-    char *end;
-    unsigned long long number;
+    uint64_t number;
 
-    errno = 0;
-    number = strtoull(text, &end, 10);
-    if (!isdigit((unsigned char)text[0]) || *end != '\0' || errno != 0 || number < low ||
-        number > high) {
+    if (!format_number_parse(text, high, &number) || number < low) {
         return false;
     }
     *ret = number;
     return true;
 }
 
-/* "5ms" in microseconds; at most an hour. */
+/* A duration of at most an hour. Only a latency may be as short as "800us". */
 static bool parse_us(const char *text, uint64_t *ret_us)
 {
     char *end;
-    unsigned long long number;
-    uint64_t unit;
+    uint64_t ms = 0;
+    const uint64_t number = strtoull(text, &end, 10);
+    const bool is_us = isdigit((unsigned char)text[0]) && strcmp(end, "us") == 0;
 
-    errno = 0;
-    number = strtoull(text, &end, 10);
-    unit = strcmp(end, "us") == 0 ? 1 : strcmp(end, "ms") == 0 ? 1000 : 0;
-    unit = strcmp(end, "s") == 0 ? 1000000 : unit;
-    if (!isdigit((unsigned char)text[0]) || errno != 0 || unit == 0 || number == 0 ||
-        number > 3600000000 / unit) {
-        return false;
-    }
-    *ret_us = number * unit;
-    return true;
+    *ret_us = is_us ? number : format_time_parse(text, &ms) ? 1000 * ms : 0;
+    return *ret_us > 0 && *ret_us <= HOUR_US;
 }
 
 bool bench_parse_bound(const char *text, uint32_t *ret_per_myriad, uint64_t *ret_us)
@@ -71,37 +60,5 @@ bool bench_parse_percent(const char *text, double *ret)
         return false;
     }
     *ret = number;
-    return true;
-}
-
-bool bench_parse_policy(const char *text, kv_policy *ret)
-{
-    static const char *const names[] = {[KV_POLICY_EXCHANGE] = "exchange",
-                                        [KV_POLICY_MOVE] = "move",
-                                        [KV_POLICY_BORROW] = "borrow"};
-
-    for (int policy = KV_POLICY_EXCHANGE; policy <= KV_POLICY_BORROW; policy++) {
-        if (strcmp(text, names[policy]) == 0) {
-            *ret = (kv_policy)policy;
-            return true;
-        }
-    }
-    return false;
-}
-
-bool bench_parse_time(const char *text, uint64_t *ret_ms)
-{
-    char *end;
-    unsigned long long number;
-    uint64_t unit;
-
-    errno = 0;
-    number = strtoull(text, &end, 10);
-    unit = strcmp(end, "ms") == 0 ? 1 : strcmp(end, "s") == 0 ? 1000 : 0;
-    if (!isdigit((unsigned char)text[0]) || errno != 0 || unit == 0 || number == 0 ||
-        number > DAY_MS / unit) {
-        return false;
-    }
-    *ret_ms = number * unit;
     return true;
 }

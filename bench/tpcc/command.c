@@ -117,7 +117,7 @@ static const char *set_option(void *context, int option, const char *text)
     case SEED:
         return bench_parse_number(text, 0, UINT64_MAX, &settings->seed) ? NULL : "a 64-bit number";
     case TIMEOUT:
-        return bench_parse_time(text, &settings->timeout_ms)
+        return format_time_parse(text, &settings->timeout_ms)
                    ? NULL
                    : "a duration with a unit, such as 500ms or 5s";
     case ENDPOINTS:

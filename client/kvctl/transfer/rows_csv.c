@@ -23,27 +23,11 @@ kv_slice csv_cell_of(const struct rows *rows, uint32_t place)
     return kv_slice_of(rows->csv.bytes.data + begin, ends[place - 1] - begin);
 }
 
-size_t csv_line_text_size(kv_slice text)
-{
-    size_t size = 0;
-    while (size < text.size && text.data[size] != '\n' && text.data[size] != '\r') {
-        size++;
-    }
-    return size;
-}
-
-size_t csv_line_size(kv_slice text)
-{
-    const size_t size = csv_line_text_size(text);
-    const bool crlf = size + 1 < text.size && memcmp(text.data + size, "\r\n", 2) == 0;
-    return crlf ? size + 2 : size + (size < text.size);
-}
-
 struct csv_shown_line csv_show_line(kv_slice text)
 {
     struct csv_shown_line result;
     struct kv_buffer shown = {0};
-    const size_t size = csv_line_text_size(text);
+    const size_t size = format_input_line_text_size(text);
     format_show(KVCTL_SHOWN_EXACT,
                 kv_bytes_of(text.data, size < CSV_SHOWN_BYTES_MAX ? size : CSV_SHOWN_BYTES_MAX),
                 &shown);
@@ -68,9 +52,10 @@ static void note_cell(const struct rows *rows, size_t begin, size_t spaces, bool
         record->spaces_dropped = spaces;
     }
     if (quoted && rows->csv.quotes == ROWS_QUOTES_DOUBTED) {
-        record->quotes_needless |= is_stored && csv_line_text_size(cell) == cell.size &&
+        record->quotes_needless |= is_stored && format_input_line_text_size(cell) == cell.size &&
                                    !rows_has_byte(cell, '\t') && !rows_has_byte(cell, '"');
-        record->may_hold_rows |= csv_line_text_size(cell) < cell.size && rows_has_byte(cell, '\t');
+        record->may_hold_rows |=
+            format_input_line_text_size(cell) < cell.size && rows_has_byte(cell, '\t');
     }
     record->value_quoted |= quoted && record->cells == value_place;
     if (!quoted && cell.size > 0 && cell.data[0] == ' ') {
@@ -194,7 +179,7 @@ static bool take_cell(const struct rows *rows, enum rows_column column, struct k
 /* The key that a line of TSV has if its quotes are text. It is empty if the line is no row. */
 static kv_slice plain_key_of(const struct rows *rows, kv_slice text)
 {
-    const size_t size = csv_line_text_size(text);
+    const size_t size = format_input_line_text_size(text);
     kv_slice key = kv_slice_of("", 0);
     uint32_t cells = 0;
     size_t begin = 0;
@@ -222,9 +207,9 @@ static bool holds_rows(const struct rows *rows, const struct csv_record *record,
     }
     const bool keys_have_spaces = rows_has_byte(plain_key_of(rows, text), ' ');
     size_t lines = 0, row_count = 0;
-    for (; text.size > 0; text = rows_after(text, csv_line_size(text))) {
+    for (; text.size > 0; text = rows_after(text, format_input_line_size(text))) {
         const kv_slice key = plain_key_of(rows, text);
-        lines += csv_line_text_size(text) > 0;
+        lines += format_input_line_text_size(text) > 0;
         row_count += key.size > 0 && (keys_have_spaces || !rows_has_byte(key, ' '));
     }
     return 2 * row_count > lines;

@@ -43,12 +43,6 @@ struct csv_shown_line {
 /* A cell of the last record, from 1; empty if there is none. It lasts until the next split. */
 kv_slice csv_cell_of(const struct rows *rows, uint32_t place);
 
-/* The size of the line at the start of the text, without its end. */
-size_t csv_line_text_size(kv_slice text);
-
-/* The size of that line with its end. */
-size_t csv_line_size(kv_slice text);
-
 struct csv_shown_line csv_show_line(kv_slice text);
 
 /* Split the record at the start of the text. False: its end has not been read yet. */

@@ -2,16 +2,14 @@
 /* rows_settings: files of NAME=VALUE lines. An .env file has the quotes and comments that Docker
  * Compose and the dotenv libraries share. A .properties file is read as java.util.Properties does.
  * Neither has its variables expanded. */
-#include "client/kvctl/transfer/rows_csv.h"
+#include "client/format/properties.h"
+#include "client/kvctl/transfer/rows.h"
 
 #include <ctype.h>
 #include <fnmatch.h>
-#include <stdlib.h>
 
 /* So many lines that are not comments show what a file without a telling name is. */
 #define SAMPLE_LINES 20
-
-#define UTF16_DIGITS 4
 
 /* ---- Text ---- */
 
@@ -41,39 +39,20 @@ static kv_slice trim_end(kv_slice text)
     return text;
 }
 
-/* The first line, without its end, its indent, and the byte order mark of a joined file. */
-static kv_slice first_line(kv_slice text)
-{
-    const kv_slice line = kv_slice_of(text.data, csv_line_text_size(text));
-    return skip_blanks(rows_after(line, format_input_mark((const char *)line.data, line.size)));
-}
-
 /* The text from `place` on, which is within it. */
 static kv_slice text_from(kv_slice text, const uint8_t *place)
 {
     return rows_after(text, (size_t)(place - text.data));
 }
 
-/* Return true if the first line's end has been read. A final CR may be half of a CR LF. */
 static bool has_whole_line(const struct rows *rows, kv_slice text)
 {
-    const size_t size = csv_line_text_size(text);
-    return rows->ended || size + 1 < text.size || (size < text.size && text.data[size] == '\n');
+    return rows->ended || format_input_has_line_end(text);
 }
 
 static void append_byte(struct kv_buffer *ret, uint32_t byte)
 {
     kv_buffer_append(ret, &(uint8_t){(uint8_t)byte}, 1);
-}
-
-static void append_utf8(struct kv_buffer *ret, uint32_t code)
-{
-    static const uint8_t leads[] = {0x00, 0xc0, 0xe0, 0xf0};
-    const uint32_t more = (uint32_t)(code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-    append_byte(ret, leads[more] | code >> 6 * more);
-    for (uint32_t left = more; left > 0; left--) {
-        append_byte(ret, 0x80 | (code >> 6 * (left - 1) & 0x3f));
-    }
 }
 
 /* A row that is too long to be kept cannot be told from a quote that is never closed. */
@@ -164,7 +143,7 @@ static size_t take_quoted(kv_slice text, bool escapes_quote, struct kv_buffer *r
 
 static bool ends_value(kv_slice after)
 {
-    return first_line(after).size == 0 || starts(first_line(after), "#");
+    return format_input_line(after).size == 0 || starts(format_input_line(after), "#");
 }
 
 /* A shell ends 'C:\shop\' at its second quote, but Compose and the dotenv libraries read on in
@@ -196,7 +175,7 @@ static enum rows_found take_quoted_row(struct rows *rows, kv_slice text)
     if (size == 0 || !has_whole_line(rows, after)) {
         return ROWS_INCOMPLETE;
     }
-    rows_pass(rows, rows_rest(rows).size - after.size + csv_line_size(after));
+    rows_pass(rows, rows_rest(rows).size - after.size + format_input_line_size(after));
     if (!ends_value(after)) {
         return rows_say(rows, ROWS_BAD_ROW,
                         "text follows a closing quote; put the whole value in double quotes, and "
@@ -211,8 +190,8 @@ static enum rows_found take_quoted_row(struct rows *rows, kv_slice text)
 static enum rows_found take_variable(struct rows *rows, kv_slice text)
 {
     kv_slice name, rest;
-    if (!split_variable(first_line(text), &name, &rest)) {
-        rows_pass(rows, csv_line_size(text));
+    if (!split_variable(format_input_line(text), &name, &rest)) {
+        rows_pass(rows, format_input_line_size(text));
         return rows_say(rows, ROWS_BAD_ROW,
                         "it is not NAME=VALUE; put a value of several lines in quotes, and begin "
                         "a comment with #");
@@ -222,89 +201,11 @@ static enum rows_found take_variable(struct rows *rows, kv_slice text)
         return take_quoted_row(rows, text_from(text, skip_blanks(rest).data));
     }
     take_bare(rows, rest);
-    rows_pass(rows, csv_line_size(text));
+    rows_pass(rows, format_input_line_size(text));
     return ROWS_ROW;
 }
 
 /* ---- .properties ---- */
-
-static bool is_continued(kv_slice line)
-{
-    size_t backslashes = 0;
-    while (backslashes < line.size && line.data[line.size - 1 - backslashes] == '\\') {
-        backslashes++;
-    }
-    return backslashes % 2 == 1;
-}
-
-/* Join a line with those that continue it. Returns their size; 0: not all have been read. */
-static size_t join_lines(const struct rows *rows, kv_slice text, struct kv_buffer *ret)
-{
-    kv_slice rest = text;
-    for (bool continues = true; continues; rest = rows_after(rest, csv_line_size(rest))) {
-        if (!has_whole_line(rows, rest)) {
-            return 0;
-        }
-        const kv_slice line = first_line(rest);
-        continues = is_continued(line);
-        kv_buffer_append(ret, line.data, line.size - continues);
-    }
-    return text.size - rest.size;
-}
-
-/* Take \uXXXX from the text. */
-static bool take_utf16(kv_slice *text, uint32_t *ret)
-{
-    const size_t size = strlen("\\u") + UTF16_DIGITS;
-    char digits[UTF16_DIGITS + 1] = "";
-    if (text->size < size || memcmp(text->data, "\\u", strlen("\\u")) != 0) {
-        return false;
-    }
-    memcpy(digits, text->data + strlen("\\u"), UTF16_DIGITS);
-    *text = rows_after(*text, size);
-    *ret = (uint32_t)strtoul(digits, NULL, 16);
-    return strspn(digits, "0123456789abcdefABCDEF") == UTF16_DIGITS;
-}
-
-/* Take one \uXXXX, or the two of a surrogate pair. */
-static bool take_character(kv_slice *text, struct kv_buffer *ret)
-{
-    uint32_t code = 0, low = 0;
-    if (!take_utf16(text, &code) || (code & 0xfc00) == 0xdc00) {
-        return false;
-    }
-    if ((code & 0xfc00) == 0xd800) {
-        if (!take_utf16(text, &low) || (low & 0xfc00) != 0xdc00) {
-            return false;
-        }
-        code = 0x10000 + ((code & 0x3ff) << 10) + (low & 0x3ff);
-    }
-    append_utf8(ret, code);
-    return true;
-}
-
-/* Unescape the text up to the first unescaped byte of `ends`. False: a \u is malformed. */
-static bool take_escaped(kv_slice *text, const char *ends, struct kv_buffer *ret)
-{
-    static const char escapes[] = "nrtf", meanings[] = "\n\r\t\f";
-    while (text->size > 0 && !starts(*text, ends)) {
-        const bool is_escape = text->data[0] == '\\' && text->size > 1;
-        const uint8_t byte = text->data[is_escape];
-        if (is_escape && byte == 'u') {
-            if (!take_character(text, ret)) {
-                return false;
-            }
-            continue;
-        }
-        if (is_escape && is_one_of(byte, escapes)) {
-            append_byte(ret, (uint8_t)meanings[strchr(escapes, byte) - escapes]);
-        } else {
-            append_byte(ret, byte);
-        }
-        *text = rows_after(*text, is_escape ? 2 : 1);
-    }
-    return true;
-}
 
 static enum rows_found split_property(struct rows *rows, kv_slice line)
 {
@@ -312,27 +213,22 @@ static enum rows_found split_property(struct rows *rows, kv_slice line)
         return rows_say(rows, ROWS_BAD_ROW,
                         "it is not UTF-8; give its --charset, such as Java's ISO-8859-1");
     }
-    const bool has_key = take_escaped(&line, "=: \t\f", &rows->row.key);
-    line = skip_blanks(line);
-    if (starts(line, "=:")) {
-        line = skip_blanks(rows_after(line, 1));
-    } else if (starts(kv_buffer_slice(&rows->row.key), "[")) {
+    const enum format_property found =
+        format_property_split(line, &rows->row.key, &rows->row.value);
+    if (found == FORMAT_PROPERTY_SECTION) {
         return rows_say(rows, ROWS_BAD_FILE,
                         "this looks like a section of an INI or TOML file, which the keys below "
                         "it would lose; put its name in front of each of them");
     }
-    if (!has_key || !take_escaped(&line, "", &rows->row.value)) {
-        return rows_say(rows, ROWS_BAD_ROW,
-                        "a \\u lacks its four hex digits, or the other half of its character; "
-                        "write a backslash as \\\\");
-    }
-    return ROWS_ROW;
+    return found == FORMAT_PROPERTY_FOUND
+               ? ROWS_ROW
+               : rows_say(rows, ROWS_BAD_ROW, FORMAT_PROPERTY_ESCAPE_ERROR);
 }
 
 static enum rows_found take_property(struct rows *rows, kv_slice text)
 {
     struct kv_buffer line = {0};
-    const size_t size = join_lines(rows, text, &line);
+    const size_t size = format_property_join(text, rows->ended, &line);
     enum rows_found found = ROWS_INCOMPLETE;
     if (size > 0) {
         found = split_property(rows, kv_buffer_slice(&line));
@@ -349,7 +245,7 @@ static bool is_comment(kv_slice line, enum rows_settings format)
     if (format == ROWS_SETTINGS_ENV) {
         return line.size == 0 || starts(line, "#");
     }
-    return line.size == 0 || starts(line, "#!") || rows_is_named(line, "\\");
+    return format_property_is_comment(line);
 }
 
 /* Only quotes, backslashes, comments, and blanks at the end can make the two formats differ. */
@@ -374,12 +270,12 @@ static enum rows_found next_setting(struct rows *rows)
     if (!has_whole_line(rows, text)) {
         return ROWS_INCOMPLETE;
     }
-    if (is_comment(first_line(text), format)) {
-        rows_pass(rows, csv_line_size(text));
+    if (is_comment(format_input_line(text), format)) {
+        rows_pass(rows, format_input_line_size(text));
         return ROWS_SKIPPED;
     }
     if (rows->settings.is_guess) {
-        check_guess(rows, first_line(text));
+        check_guess(rows, format_input_line(text));
     }
     if (format == ROWS_SETTINGS_PROPERTIES) {
         return take_property(rows, text);
@@ -441,10 +337,11 @@ static size_t setting_size(kv_slice text, kv_slice value)
         rest = rows_after(quoted, take_quoted(quoted, /* escapes_quote */ false, &unused));
     }
     kv_buffer_close(&unused);
-    while (is_continued(first_line(rest)) && csv_line_size(rest) < rest.size) {
-        rest = rows_after(rest, csv_line_size(rest));
+    while (format_property_is_continued(format_input_line(rest)) &&
+           format_input_line_size(rest) < rest.size) {
+        rest = rows_after(rest, format_input_line_size(rest));
     }
-    return text.size - rest.size + csv_line_size(rest);
+    return text.size - rest.size + format_input_line_size(rest);
 }
 
 enum rows_settings rows_settings_of_text(kv_slice text)
@@ -452,9 +349,9 @@ enum rows_settings rows_settings_of_text(kv_slice text)
     uint32_t assignments = 0, others = 0;
     bool exports = false, names_are_variables = true;
     while (text.size > 0 && assignments + others < SAMPLE_LINES) {
-        const kv_slice line = first_line(text);
+        const kv_slice line = format_input_line(text);
         kv_slice name, rest;
-        size_t size = csv_line_size(text);
+        size_t size = format_input_line_size(text);
         if (is_comment(line, ROWS_SETTINGS_PROPERTIES)) {
             names_are_variables &= !starts(line, "!");
         } else if (split_variable(line, &name, &rest) && has_only(name, "_.-/:[]@\\")) {

@@ -251,7 +251,7 @@ static enum rows_found begin_by_numbers(struct rows *rows, const char *separator
 static struct csv_record split_line(struct rows *rows, kv_slice text)
 {
     struct csv_record record;
-    (void)csv_split(rows, kv_slice_of(text.data, csv_line_text_size(text)), &record);
+    (void)csv_split(rows, kv_slice_of(text.data, format_input_line_text_size(text)), &record);
     return record;
 }
 
@@ -287,7 +287,7 @@ static bool is_sorted_by(struct rows *rows, kv_slice text, enum rows_column colu
 {
     struct kv_buffer previous = {0};
     bool rises = false, falls = false, rises_folded = false, falls_folded = false;
-    for (; text.size > 0; text = rows_after(text, csv_line_size(text))) {
+    for (; text.size > 0; text = rows_after(text, format_input_line_size(text))) {
         (void)split_line(rows, text);
         const kv_slice cell = csv_cell_of(rows, rows->csv.place[column]);
         if (cell.size > 0 && previous.size > 0) {
@@ -322,7 +322,7 @@ static struct sample take_sample(struct rows *rows, size_t header_end)
             sample.styles |= 1U << style_of(csv_cell_of(rows, rows->csv.place[ROWS_COLUMN_KEY]));
             count++;
         }
-        size += csv_line_size(rows_after(text, size));
+        size += format_input_line_size(rows_after(text, size));
     }
     const kv_slice head = kv_slice_of(text.data, size);
     sample.sorted =
@@ -357,7 +357,7 @@ static bool is_title(struct rows *rows, kv_slice above, struct sample sample)
 {
     uint32_t row_count = 0;
     bool ends_with_rows = false, detached = false;
-    for (; above.size > 0; above = rows_after(above, csv_line_size(above))) {
+    for (; above.size > 0; above = rows_after(above, format_input_line_size(above))) {
         const struct csv_record record = split_line(rows, above);
         detached = record.count == 0;
         if (detached) {
@@ -375,7 +375,7 @@ static bool is_title(struct rows *rows, kv_slice above, struct sample sample)
 static void warn_of_title(struct rows *rows, kv_slice title)
 {
     bool is_first = true;
-    for (; title.size > 0; title = rows_after(title, csv_line_size(title))) {
+    for (; title.size > 0; title = rows_after(title, format_input_line_size(title))) {
         const struct csv_record record = split_line(rows, title);
         if (record.count > 0 && (is_first || csv_has_both_cells(rows, &record))) {
             rows_warn(rows, "a title line above the header on line %" PRIu64 " was skipped: '%s'",
@@ -395,7 +395,7 @@ static enum rows_found next_above_header(struct rows *rows)
         return ROWS_SKIPPED;
     }
     const struct csv_record record = split_line(rows, text);
-    rows_pass(rows, csv_line_size(text));
+    rows_pass(rows, format_input_line_size(text));
     if (record.count == 0) {
         return ROWS_SKIPPED;
     }
@@ -437,7 +437,7 @@ static bool find_header(struct rows *rows, const char *separators, kv_slice *ret
                 return true;
             }
         }
-        text = rows_after(text, csv_line_size(text));
+        text = rows_after(text, format_input_line_size(text));
     }
     return false;
 }
@@ -517,7 +517,7 @@ static void pass_blank_lines(struct rows *rows)
 static char take_declared_separator(struct rows *rows)
 {
     const kv_slice text = rows_rest(rows);
-    kv_slice line = kv_slice_of(text.data, csv_line_text_size(text));
+    kv_slice line = kv_slice_of(text.data, format_input_line_text_size(text));
     if (line.size > 2 && line.data[0] == '"' && line.data[line.size - 1] == '"') {
         line = kv_slice_of(line.data + 1, line.size - 2);
     }
@@ -531,7 +531,7 @@ static char take_declared_separator(struct rows *rows)
             return 0;
         }
     }
-    rows_pass(rows, csv_line_size(text));
+    rows_pass(rows, format_input_line_size(text));
     return (char)line.data[at];
 }
 

@@ -85,6 +85,8 @@ static void every_option_reaches_its_setting(void **state)
     assert_true(settings.load_only);
     assert_int_equal(settings.distribution, BENCH_HOTSPOT);
     assert_int_equal(settings.timeout_ms, 2000);
+    assert_int_equal(parse("run --timeout 1m"), BENCH_COMMAND_RUN);
+    assert_int_equal(settings.timeout_ms, 60000);
 }
 
 static void a_number_of_operations_replaces_the_default_time(void **state)

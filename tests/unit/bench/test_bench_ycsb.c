@@ -81,7 +81,7 @@ static void messages_name_the_line_and_show_every_byte(void **state)
     (void)state;
     assert_false(bench_properties_parse(&properties, "f",
                                         TEXT("a=\\\r\n1\r\nb\\=\xe9=\\t\\n\nc=C:\\users"), error));
-    assert_non_null(strstr(error, "f:4: \\u needs four"));
+    assert_non_null(strstr(error, "f:4: a \\u lacks its four"));
     bench_property_show(&properties.items[1], shown);
     assert_string_equal(shown, "f:3: b=\\xe9=\\x0a");
     assert_false(bench_properties_parse(&properties, "f", TEXT("PK\3\4\0"), error));
