@@ -124,7 +124,7 @@ if(KV_PROGRAMS)
   endforeach()
 endif()
 
-# A test without a row runs in CI, where tidy.check_tiers asks for the row.
+# A test without a row runs in CI.
 function(kv_add_test_ ring name timeout slots program)
   set(tier ${kv_tier_${ring}.${name}})
   if(NOT tier)

@@ -169,7 +169,7 @@ def main() -> None:
     if len(sys.argv) < 4 or sys.argv[1] not in ("time", "partitions"):
         raise SystemExit(__doc__)
     if shutil.which("gnuplot") is None:
-        raise SystemExit("gnuplot is missing; 'make bench-planner' installs it")
+        raise SystemExit("gnuplot is missing; install the package gnuplot-nox")
     programs = pathlib.Path(sys.argv[2])
     pathlib.Path(sys.argv[3]).touch()  # A wrong path must not cost a whole run.
     signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -4,7 +4,7 @@
 # usage: overload.sh BIN PICTURE.svg [ROUNDS [SECONDS]]
 set -euo pipefail
 picture="$2"
-command -v gnuplot >/dev/null || { echo "overload.sh: gnuplot is missing; 'make bench-overload' installs it" >&2; exit 2; }
+command -v gnuplot >/dev/null || { echo "overload.sh: gnuplot is missing; install the package gnuplot-nox" >&2; exit 2; }
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 

@@ -98,7 +98,7 @@ def main() -> None:
     if len(sys.argv) != 3:
         raise SystemExit(__doc__)
     if shutil.which("gnuplot") is None:
-        raise SystemExit("gnuplot is missing; 'make bench-order-entry' installs it")
+        raise SystemExit("gnuplot is missing; install the package gnuplot-nox")
     programs, picture = map(pathlib.Path, sys.argv[1:])
     picture.touch()  # A wrong path must not cost a whole run.
     signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -4,7 +4,7 @@
 # usage: ycsb.sh BIN PICTURE.svg [ROUNDS [SECONDS]]
 set -euo pipefail
 picture="$2"
-command -v gnuplot >/dev/null || { echo "ycsb.sh: gnuplot is missing; 'make bench-ycsb' installs it" >&2; exit 2; }
+command -v gnuplot >/dev/null || { echo "ycsb.sh: gnuplot is missing; install the package gnuplot-nox" >&2; exit 2; }
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 systems="kv kv_http kv_redis etcd valkey"

@@ -3,23 +3,23 @@
 if(NOT KV_TESTS OR NOT PROJECT_BINARY_DIR STREQUAL "${PROJECT_SOURCE_DIR}/build")
   return()
 endif()
-set(make make --no-print-directory -C ${PROJECT_SOURCE_DIR})
+set(with_preset ${CMAKE_CURRENT_SOURCE_DIR}/preset.sh)
 
-# ci.build_PRESET compiles. ci.NAME then makes the target, whose tests have real timeouts.
+# ci.build_PRESET compiles. ci.NAME then runs tests that have real timeouts.
 foreach(preset asan tsan fuzz)
-  kv_compute(ci build_${preset} ${make} build-${preset})
+  kv_compute(ci build_${preset} bash ${with_preset} ${preset} build)
   set_tests_properties(ci.build_${preset} PROPERTIES FIXTURES_SETUP ${preset})
 endforeach()
 function(kv_sanitized name preset)
-  kv_add_test_(ci ${name} 3600 clusters:4 ${make} ${ARGN})
+  kv_add_test_(ci ${name} 3600 clusters:4 ${ARGN})
   set_tests_properties(ci.${name} PROPERTIES FIXTURES_REQUIRED ${preset})
 endfunction()
 
-kv_sanitized(asan_light asan asan-light)
-kv_sanitized(asan asan asan-quick)
-kv_sanitized(tsan tsan tsan-quick)
-kv_sanitized(fuzz fuzz fuzz FUZZ_SECONDS=20)
-kv_compute(ci clang ${make} clang)
+kv_sanitized(asan_light asan bash ${with_preset} asan light)
+kv_sanitized(asan asan bash ${with_preset} asan quick)
+kv_sanitized(tsan tsan bash ${with_preset} tsan quick)
+kv_sanitized(fuzz fuzz make --no-print-directory -C ${PROJECT_SOURCE_DIR} fuzz FUZZ_SECONDS=20)
+kv_compute(ci clang bash ${with_preset} clang)
 kv_script(ci debian_12 ../operate/fresh_debian.sh ARGS bookworm test STRICT=1 TIMEOUT 3600)
 kv_script(ci debian_13 ../operate/fresh_debian.sh ARGS trixie TIMEOUT 3600)
 

@@ -285,5 +285,13 @@ class Runner(unittest.TestCase):
         self.declare("explores", "true --seeds 1", tier="soak", cost=9999)
         self.says(0, program="check_tiers.py")
         self.declare("a", "true --seeds 1", cost=9999)
-        self.declare("b", "true", cost="-")
-        self.assertRegex(self.says(1, program="check_tiers.py"), "a takes its seeds from the clock.*\n.*b needs a tier.*\n.*9999 CPU seconds")
+        self.declare("b", "true", tier="slow")
+        self.assertRegex(self.says(1, program="check_tiers.py"), "a takes its seeds from the clock.*\n.*b has the tier 'slow'.*\n.*9999 CPU seconds")
+
+    def test_a_test_needs_no_row_and_counts_with_its_last_run(self):
+        self.append("tests/tiers.txt", "")
+        self.append("build/CTestTestfile.cmake", "add_test(new true)\nset_tests_properties(new PROPERTIES LABELS gate RESOURCE_GROUPS cores:1)")
+        self.says(0, program="check_tiers.py")
+        self.says(0)
+        (self.build / "logs/new/cpu").write_text("9999.0")
+        self.assertIn("9999 CPU seconds", self.says(1, program="check_tiers.py"))

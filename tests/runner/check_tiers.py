@@ -1,7 +1,7 @@
 """usage: check_tiers.py BUILD
 
-Every test has a tier, the tiers keep their budgets, only the soak takes seeds from the clock, and a
-version that is being released has passed its part of the soak.
+The tiers keep their budgets, only the soak takes seeds from the clock, and a version that is being
+released has passed its part of the soak.
 """
 import sys
 from pathlib import Path
@@ -15,10 +15,10 @@ BUDGETS = {("quick",): 300, ("quick", "gate"): 2100}
 
 
 def faults(tests, tiers):
-    tier_of = {test: tiers.get(test.name, [""])[0] for test in tests}
+    tier_of = {test: tiers.get(test.name, ["gate"])[0] for test in tests}
     for test, tier in tier_of.items():
-        if tier not in ("quick", "gate", "soak") or tier != "soak" and tiers[test.name][1:] in ([], ["-"]):
-            yield f"{test.name} needs a tier and its CPU seconds in tests/tiers.txt; run it, and then 'make durations AREA={test.name}'"
+        if tier not in ("quick", "gate", "soak"):
+            yield f"{test.name} has the tier '{tier}' in tests/tiers.txt; write quick, gate or soak"
         if tier != "soak" and tables.wants_seed(test):
             yield f"{test.name} takes its seeds from the clock; give it --first, or move it to the soak"
     for names, budget in BUDGETS.items():
@@ -33,4 +33,6 @@ def faults(tests, tiers):
 
 
 if __name__ == "__main__":
-    sys.exit("\n".join(f"check_tiers: {fault}" for fault in faults(schedule.declared(Path(sys.argv[1])), tables.Table("tiers.txt"))) or 0)
+    build = Path(sys.argv[1])
+    declared = schedule.declared(build)
+    sys.exit("\n".join(f"check_tiers: {fault}" for fault in faults(declared, tables.tiers_of(declared, build / "logs"))) or 0)

@@ -129,9 +129,10 @@ def record(tests, tiers, logs):
 
 def main():
     options, selection = parse()
-    tests, tiers, began = schedule.declared(options.build, *selection), tables.Table("tiers.txt"), time.monotonic()
+    tests, began = schedule.declared(options.build, *selection), time.monotonic()
     if options.record:
-        return record(in_area(tests, options.area), tiers, options.build / "logs")
+        return record(in_area(tests, options.area), tables.Table("tiers.txt"), options.build / "logs")
+    tiers = tables.tiers_of(tests, options.build / "logs")
     if not tests:
         sys.exit("No test is selected. Unit tests need cmocka, and tests/tiers.txt lists the names.")
     # Those that need the machine for themselves start first, then the builds, then the longest.

@@ -46,6 +46,16 @@ def durations_of(result):
     return f"{result.cpu_seconds:.1f}" + (f" {result.seconds:.0f}" if mostly_waits else "")
 
 
+def tiers_of(tests, logs):
+    """The rows of tiers.txt. A test without one is in the gate, and one without seconds has those of its last run here."""
+    tiers = Table("tiers.txt")
+    for test in tests:
+        row = tiers.setdefault(test.name, ["gate"])
+        if row[1:] in ([], ["-"]) and (cpu := logs / test.name / "cpu").exists():
+            row[1:] = cpu.read_text().split()
+    return tiers
+
+
 def figures_of(tiers, test):
     return [float(word) for word in tiers.get(test.name.split("@")[0], [])[1:] if word != "-"] or [0]
 

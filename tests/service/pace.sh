@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A leader that adds 300 ms is replaced within 15 s, and a healthy one stays for $1 seconds (600) under full load, and as long with syncs
-# of 10 ms. This measures time, so it needs a quiet machine: `make bench-service-pace`.
+# of 10 ms. This measures time, so it needs a quiet machine.
 source "$(dirname "$0")/lib.sh"
 seconds=${1:-600} monitored=1
 load() { exec kvbench run -w put --no-load --clients "$1" --threads "$2" --seconds "$3" --timeout 60s -o json; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# `make help` is short, `make help-all` lists every described target under a heading, benchmarks are
-# named bench-*, and the names of earlier releases run the same commands as the present ones.
+# `make help` is short, `make help-all` lists every described target under a heading, and
+# the targets stay few.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 unset MAKEFLAGS MAKELEVEL
@@ -17,9 +17,7 @@ help="$(make help-all)"
 [[ "$help" != " "* ]] || complain "make help-all begins without a heading"
 [ "$(grep -c '^  make ' <<<"$help")" = "$(grep -c '^[^#[:space:]].*: .*## ' Makefile)" ] || complain "make help-all omits a target"
 
-while read -r _ target _; do
-    [[ "$target" = bench || "$target" = bench-* ]] || complain "the benchmark $target is not named bench-*"
-done < <(sed -n '/^Benchmark$/,/^$/p' <<<"$help" | grep '^  make ')
+[ "$(grep -c '^[a-z][a-z0-9-]*:.*## ' Makefile)" -le 25 ] || complain "the Makefile has more than 25 targets; document a rare task as its command"
 
 # The last argument that `make install` passes to CMake.
 prefix_of() { bash -c 'cmake() { echo "${!#}"; }; '"$(make -n install PREFIX="$1" | grep -e --prefix)"; }

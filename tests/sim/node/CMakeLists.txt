@@ -21,7 +21,7 @@ target_compile_options(kv_sim_resized PRIVATE -include tests/sim/node/sizes.h)
 
 kv_program(kvsim-node main.c LIBS kv_sim_resized kv_sim_node)
 
-# The same with its own planted bugs, and with those of the core simulator (`make sim-cores`).
+# The same with its own planted bugs, and with those of the core simulator.
 kv_plant(kv_planted_node planted.cmake LIBS kvctl_commands kvd_daemon)
 kv_plant(kv_planted_gate ../gate/planted.cmake LIBS kvctl_commands gate_servers)
 kv_program(kvsim-node-planted main.c LIBS kv_planted_node kv_planted_gate kv_sim_resized kv_sim_node)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `make leads` writes this file: a bug, its scenario, and how many other schedules found it. */
+/* leads.sh writes this file: a bug, its scenario, and how many other schedules found it. */
 {"absent_not_guarded", 6}, /* 3 of 4 */
 {"ack_before_sync", 1}, /* 4 of 4 */
 {"ad3_proposed_call_waits", 3}, /* 4 of 4 */
