@@ -101,7 +101,6 @@ set_target_properties(slow_cores PROPERTIES PREFIX "")
 
 # The cores and codecs of a put or a get, for counting instructions (budget.sh).
 kv_program(kvbudget micro/budget.c LIBS kv_client_core kv_node kv_machine)
-kv_program(kvworkers micro/workers.c LIBS kv_support kv_engine kv_node_workers)
 
 kv_program(kvcalls micro/calls.c LIBS kv_client m)
 kv_procedures(work micro/calls_work.c)

@@ -1,7 +1,6 @@
 add_subdirectory(base)
 add_subdirectory(file)
 add_subdirectory(turns)
-add_subdirectory(workers)
 add_subdirectory(wire)
 add_subdirectory(net)
 add_subdirectory(log)

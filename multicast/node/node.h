@@ -11,8 +11,6 @@
  *
  * What messages mean is the application's business: one node_application per member.
  *
- * What applications compute may be done by other threads (node_crew.h): as many as there is use for, none at first.
- *
  * Threads. A node is opened, run and closed by one thread. */
 #ifndef KV_NODE_NODE_H
 #define KV_NODE_NODE_H

@@ -20,8 +20,8 @@ struct wire_status_request {
 
 enum wire_workers_change {
     WIRE_WORKERS_SHOW = 0, /* nothing: only tell */
-    WIRE_WORKERS_SET = 1,  /* so many, until it is changed again */
-    WIRE_WORKERS_AUTO = 2  /* as many as measurements suggest, from now on */
+    WIRE_WORKERS_SET = 1,  /* at most this many, until it is changed again; 0: as AUTO */
+    WIRE_WORKERS_AUTO = 2  /* the limit follows from the number of cores */
 };
 
 struct wire_workers_request {
@@ -29,7 +29,7 @@ struct wire_workers_request {
     uint32_t workers; /* SET: at most KV_WORKERS_MAX; else 0 */
 };
 
-/* Numbers of enum node_tuner_state. */
+/* MORE: a batch waits because of the limit. FEWER: more threads run than a new limit allows. */
 enum wire_workers_state {
     WIRE_WORKERS_IDLE = 0,
     WIRE_WORKERS_STEADY = 1,
@@ -40,10 +40,10 @@ enum wire_workers_state {
 struct wire_workers_reply {
     uint32_t workers;
     bool automatic;
-    enum wire_workers_state state; /* what the last sample meant; also without `automatic` */
-    uint64_t jobs;                 /* done since start */
-    uint64_t out;                  /* under way */
-    uint64_t wait_us, work_us;     /* of all jobs: until they began, and from there to their ends */
+    enum wire_workers_state state;
+    uint64_t jobs;             /* done since start */
+    uint64_t out;              /* under way */
+    uint64_t wait_us, work_us; /* of all jobs: until they began, and from there to their ends */
 };
 
 struct wire_member_status {

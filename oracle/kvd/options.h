@@ -28,8 +28,7 @@ struct kvd_options {
     enum node_isolation isolation;
     struct monitor_settings monitor;
     struct calls_host_settings calls;
-    bool dev, unsafe_no_sync, keeps_leaders, workers_fixed, never_pauses, no_relay;
-    uint32_t workers;
+    bool dev, unsafe_no_sync, keeps_leaders, never_pauses, no_relay;
     uint64_t log_bytes_max, memory_bytes, state_bytes, checkpoint_bytes, segment_bytes,
         reserve_bytes;
     uint64_t checkpoint_us, scrub_us, pause_us, patience_us, election_timeout_us, backup_lease_us;

@@ -18,10 +18,9 @@
 #include "partition/calls/calls_run.h"
 #include "partition/command/borrowing.h"
 
-/* Batches that run at a time, for each core and at most: a slow one must not hold up all other
+/* Batches that run at a time, for each core, by default: a slow one must not hold up all other
  * tags. */
 #define THREADS_PER_CORE 4
-#define THREADS_MAX      64
 /* The keeper looks at files and batches so often. Time is counted in its rounds: a process that was
  * stopped has not run. */
 #define ROUNDS_PER_SECOND 4
@@ -43,6 +42,12 @@ static void raise_alarm(const struct calls_host *host, const struct calls_batch 
              (unsigned)batch->group.value, batch->plan.count, (int)batch->tag.size,
              (const char *)batch->tag.data, (int)first.size, (const char *)first.data, why);
     host->settings.report(line, NULL);
+}
+
+static uint32_t threads_max(const struct calls_host *host)
+{
+    const uint32_t fixed = host->settings.workers;
+    return fixed != 0 ? fixed : MIN(THREADS_PER_CORE * host->cores, KV_WORKERS_MAX);
 }
 
 /* ---- On the threads of batches ---- */
@@ -174,8 +179,8 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
     const uint32_t slot = calls_strikes_begin(&host->strikes, batch->timestamp);
     host->suspect_runs = host->suspect_runs || job->strikes > 0;
     set_why(job, &(struct file_error){""});
+    batch->cores = MIN(host->cores, threads_max(host));
     pthread_mutex_unlock(&host->mutex);
-    batch->cores = host->cores;
     batch->in_order =
         batch->in_order || (host->settings.checks && batch->plan.mode == TURNS_VERIFY);
     calls_run(batch, setting);
@@ -196,7 +201,13 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
  * the disk. [RA5] A faulty procedure may crash on a state that log order would not show it. */
 static uint32_t lanes_for(const struct calls_host *host, const struct job *job)
 {
-    return job->strikes > 0 ? 1 : MAX(host->cores, MIN(2 * host->cores, TURNS_WIDTH_MAX));
+    const struct wire_plan *plan = &job->batch->plan;
+    const uint32_t lanes =
+        job->strikes > 0 ? 1 : MAX(host->cores, MIN(2 * host->cores, TURNS_WIDTH_MAX));
+    const uint32_t fixed = host->settings.workers;
+    const uint32_t left = fixed - MIN(fixed, host->threads + host->lent_lanes);
+    const uint32_t usable = plan->mode == TURNS_ORDER && plan->width > 1 ? plan->count : 1;
+    return fixed == 0 ? lanes : MIN(MIN(lanes, usable), 1 + left);
 }
 
 static bool calls_offender(const struct calls_host *host, const struct calls_batch *batch)
@@ -236,8 +247,8 @@ static bool serve_lua(struct calls_host *host, struct job *job)
     const uint64_t began_ns = kv_monotonic_ns();
     host->lua_threads++;
     host->offending_threads += was_offending;
+    batch->cores = MIN(host->cores, threads_max(host));
     pthread_mutex_unlock(&host->mutex);
-    batch->cores = host->cores;
     if (batch->first != NULL) { /* [FR3] A wait for a process must not outdate the results. */
         batch->timestamp.clock.value += (began_ns - job->added_ns) / 1000;
     }
@@ -270,7 +281,10 @@ static bool serve(struct calls_host *host, struct job *job)
     pthread_mutex_lock(&host->mutex);
     if (found && may_run(host, job, &why)) {
         setting.lanes = lanes_for(host, job);
+        const uint32_t lent = host->settings.workers == 0 ? 0 : setting.lanes - 1;
+        host->lent_lanes += lent;
         run(host, job, &setting);
+        host->lent_lanes -= lent;
         return true;
     }
     if (why.text[0] != '\0' && strcmp(why.text, job->why.text) != 0) {
@@ -332,11 +346,33 @@ static void check_program(struct calls_host *host)
     host->lua_threads--;
 }
 
+/* Under the mutex. True: the caller starts a thread. */
+static bool wants_thread(struct calls_host *host)
+{
+    const bool wants = (next_job(host) != NULL || can_check(host)) &&
+                       host->threads + host->lent_lanes < threads_max(host);
+    host->threads += wants;
+    return wants;
+}
+
+/* Run a job as serve does, and count its times. */
+static bool serve_and_count(struct calls_host *host, struct job *job)
+{
+    const uint64_t began_ns = kv_monotonic_ns();
+    const bool done = job->batch->is_lua ? serve_lua(host, job) : serve(host, job);
+    if (done) {
+        host->finished++;
+        host->wait_ns += began_ns - job->added_ns;
+        host->work_ns += kv_monotonic_ns() - began_ns;
+    }
+    return done;
+}
+
 static void work(void *context)
 {
     struct calls_host *host = context;
     pthread_mutex_lock(&host->mutex);
-    while (can_check(host) || next_job(host) != NULL) {
+    while (host->threads <= threads_max(host) && (can_check(host) || next_job(host) != NULL)) {
         if (can_check(host)) {
             check_program(host);
         }
@@ -346,7 +382,10 @@ static void work(void *context)
         }
         TAILQ_REMOVE(&host->queued, job, link);
         TAILQ_INSERT_TAIL(&host->running, job, link);
-        const bool done = job->batch->is_lua ? serve_lua(host, job) : serve(host, job);
+        if (host->settings.workers != 0 && wants_thread(host)) { /* Lanes may have come back. */
+            turns_pool_run(work, host);
+        }
+        const bool done = serve_and_count(host, job);
         TAILQ_REMOVE(&host->running, job, link);
         TAILQ_INSERT_TAIL(done ? &host->done : &host->held, job, link);
         if (done && atomic_fetch_add(&job->queue->done, 1) == 0) {
@@ -361,20 +400,6 @@ static void work(void *context)
         pthread_cond_broadcast(&host->changed);
     }
     pthread_mutex_unlock(&host->mutex);
-}
-
-static uint32_t threads_max(const struct calls_host *host)
-{
-    return MIN(THREADS_PER_CORE * host->cores, THREADS_MAX);
-}
-
-/* Under the mutex. True: the caller starts a thread. */
-static bool wants_thread(struct calls_host *host)
-{
-    const bool wants =
-        (next_job(host) != NULL || can_check(host)) && host->threads < threads_max(host);
-    host->threads += wants;
-    return wants;
 }
 
 /* ---- The keeper ---- */
@@ -468,7 +493,9 @@ struct calls_host *calls_host_new(const struct calls_host_settings *settings)
     host->settings = *settings;
     host->settings.seconds = settings->seconds == 0 ? CALLS_SECONDS : settings->seconds;
     host->cores = resources_cores();
-    host->lua_threads_max = calls_processes_max(threads_max(host), resources_memory_bytes());
+    host->processes_max = calls_processes_max(MIN(THREADS_PER_CORE * host->cores, KV_WORKERS_MAX),
+                                              resources_memory_bytes());
+    host->lua_threads_max = MIN(host->processes_max, threads_max(host));
     host->programs = calls_programs_new();
     calls_modules_open(&host->modules, settings->data_directory);
     pthread_mutex_init(&host->mutex, NULL);
@@ -598,6 +625,32 @@ bool calls_host_can_run(struct calls_host *host, kv_slice command)
     return has;
 }
 
+struct wire_workers_reply calls_host_workers(struct calls_host *host,
+                                             struct wire_workers_request request)
+{
+    pthread_mutex_lock(&host->mutex);
+    if (request.change != WIRE_WORKERS_SHOW) {
+        host->settings.workers = request.change == WIRE_WORKERS_SET ? request.workers : 0;
+        host->lua_threads_max = MIN(host->processes_max, threads_max(host));
+        retry_held(host);
+    }
+    const uint32_t used = host->threads + host->lent_lanes;
+    const uint32_t most = threads_max(host);
+    const struct wire_workers_reply reply = {.workers = most,
+                                             .automatic = host->settings.workers == 0,
+                                             .state = used > most ? WIRE_WORKERS_FEWER
+                                                      : used == most && !TAILQ_EMPTY(&host->queued)
+                                                          ? WIRE_WORKERS_MORE
+                                                      : used > 0 ? WIRE_WORKERS_STEADY
+                                                                 : WIRE_WORKERS_IDLE,
+                                             .jobs = host->finished,
+                                             .out = host->out,
+                                             .wait_us = host->wait_ns / 1000,
+                                             .work_us = host->work_ns / 1000};
+    pthread_mutex_unlock(&host->mutex);
+    return reply;
+}
+
 /* ---- Queues ---- */
 
 void calls_queue_open(struct calls_queue *queue, struct calls_host *host)
@@ -619,7 +672,7 @@ void calls_queue_add(struct calls_queue *queue, struct calls_batch *batch, int b
     struct calls_host *host = queue->host;
     struct job *job = kv_alloc(sizeof *job);
     *job = (struct job){.batch = batch, .queue = queue, .bell_fd = bell_fd};
-    job->added_ns = batch->is_lua ? kv_monotonic_ns() : 0;
+    job->added_ns = kv_monotonic_ns();
     host->queues_out += queue->out++ == 0;
     host->out++;
     calls_host_begin_keeping(host, true);

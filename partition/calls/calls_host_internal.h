@@ -35,13 +35,16 @@ struct calls_host {
     struct calls_strikes strikes;
     struct jobs queued, running, held, done;
     uint32_t threads;
+    uint32_t lent_lanes; /* With a fixed limit, batches that run ahead have taken these of it. */
+    uint32_t processes_max;
     uint32_t lua_threads, lua_threads_max; /* [LP12] Each of them may use one process. */
     uint32_t offending_threads;            /* [LP11] These of them run an offender's batch. */
     uint64_t offenders_rest_until_ns;
     bool keeps, closing, ending;
     bool suspect_runs; /* one with a strike: a second end must be known to be its doing */
     uint64_t calls, redone, batches[TURNS_VERIFY + 1];
-    uint64_t ahead; /* batches of the mode `order` whose calls ran ahead */
+    uint64_t finished, wait_ns, work_ns; /* batches, and their total times */
+    uint64_t ahead;                      /* batches of the mode `order` whose calls ran ahead */
 
     /* The node's thread alone has these. */
     uint32_t out, queues_out; /* batches that have not been taken back, and their queues */

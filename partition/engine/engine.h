@@ -18,9 +18,6 @@
  * the votes that it needs are in (docs/internals/protocol/placement.md, V1-V4). Nothing blocks: who waits is parked as data. Most
  * messages meet no queue and are executed at once.
  *
- * Jobs. What a command computes may leave the step as a job, for another thread, and come back at any time; meanwhile it holds its
- * places and nothing else (engine_jobs.c). The number of jobs under way and their order change neither answers nor state.
- *
  * Cuts. A mark is a message to all groups. A member that leads at its delivery brings its state to the moment between all that was
  * delivered before it and all behind, and keeps it there for a while (engine_cut).
  *
@@ -36,7 +33,6 @@
  *             E7 A message votes once, when all its places are granted, and executes only with every vote that it awaits.
  *             E8 A message is forgotten only when it has executed, the votes that it awaited are committed in the log, and
  *                those that it owes are acknowledged.
- *             E9 A message whose computation is out holds all its places until the result is applied.
  *             E10 The places of a lock that is held are granted, so nobody else has a turn on what it holds alone.
  *             E11 A command with a token has its turn only inside of that lock, while it is held; one at a time.
  *             E12 A vetoed message awaits no vote, and its own leaves only with the final timestamp.
@@ -63,9 +59,6 @@ struct engine;
 
 /* Messages that wait for a turn or for votes, beyond which a leader answers BUSY: each holds its body. */
 #define ENGINE_RUNS_MAX 65536
-
-/* Computations that may be out at a time: enough to keep many workers busy for the time of a turn. Those behind them wait. */
-#define ENGINE_JOBS_MAX 1024
 
 /* The answer of an executed (or refused) message. */
 struct engine_reply {
@@ -102,15 +95,6 @@ struct engine_read_answer {
     bool again;             /* there is no answer: the driver has to bring the read again */
 };
 
-/* A computation for whoever has time. Each one comes back by WORKED, once, or the engine is destroyed and it is dropped. */
-struct engine_job {
-    uint64_t number;
-    uint64_t shard; /* hash of its first variable: the same caches */
-    void *job;
-    void (*work)(void *job); /* on any thread, beside everything else */
-    void (*drop)(void *job);
-};
-
 struct engine_effects {
     struct engine_reply *replies;
     uint32_t reply_count, reply_capacity;
@@ -122,8 +106,6 @@ struct engine_effects {
     uint32_t append_count, append_capacity;
     struct machine_dispatch *submits; /* leader only: order them, whatever floors say */
     uint32_t submit_count, submit_capacity;
-    struct engine_job *jobs;
-    uint32_t job_count, job_capacity;
     struct calls_batch *
         *batches; /* to be run; each comes back once, or is freed behind the engine */
     uint32_t batch_count, batch_capacity;
@@ -294,7 +276,7 @@ uint32_t engine_abandon(struct engine *engine, kv_timestamp anew,
  * Ask behind each step, read and admission. */
 enum status engine_status(const struct engine *engine);
 
-/* Assert E2, E3, E5-E9 over the whole state; slow, for tests and the simulator. */
+/* Assert E2, E3, E5-E8 over the whole state; slow, for tests and the simulator. */
 void engine_check(const struct engine *engine);
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/engine_slice.h"
 
 /* E3, E5; returns the sum of the records' hashes. */
 static uint64_t engine_check_records(const struct engine_session *session)
@@ -81,7 +82,6 @@ static void engine_check_waiting(const struct engine *engine, const struct engin
     }
     blocked += engine_fence_blocks(run) + (run->batch != NULL && run->batch->behind);
     blocked += (run->gated ? 1u : 0u) + (run->inside_waits ? 1u : 0u);
-    KV_ASSERT(run->state != ENGINE_RUN_WORKING || blocked == 0); /* E9 */
     KV_ASSERT(blocked == run->blocked && (!run->gated || engine->gate.closed));
     for (uint32_t i = 0; i < run->signal_count; i++) {
         complete = complete && run->signals[i].present;
@@ -93,9 +93,8 @@ static void engine_check_waiting(const struct engine *engine, const struct engin
         KV_ASSERT(run->owed[i].ready == (told && run->state != ENGINE_RUN_QUEUED)); /* E7 */
     }
     KV_ASSERT((run->state == ENGINE_RUN_QUEUED) == (blocked > 0));
-    KV_ASSERT(run->state == ENGINE_RUN_QUEUED || run->state == ENGINE_RUN_WORKING ||
-              run->wants_job || !complete || (run->batch != NULL && run->batch->active));
-    KV_ASSERT(run->state != ENGINE_RUN_WORKING || (complete && !engine_run_lets_go(run)));
+    KV_ASSERT(run->state == ENGINE_RUN_QUEUED || run->is_put_off || !complete ||
+              (run->batch != NULL && run->batch->active));
 }
 
 static void engine_check_done(const struct engine_run *run)
@@ -115,7 +114,7 @@ static void engine_check_done(const struct engine_run *run)
 void engine_check(const struct engine *engine)
 {
     const struct engine_run *run;
-    uint32_t waiting = 0, done = 0, held = 0, expected = 0, gated = 0, working = 0, wanting = 0;
+    uint32_t waiting = 0, done = 0, held = 0, expected = 0, gated = 0, put_off = 0;
     uint32_t open[ENGINE_OPENS] = {0};
     uint64_t position = 0;
     engine_check_sessions(engine);
@@ -129,8 +128,7 @@ void engine_check(const struct engine *engine)
         gated += run->gated ? 1 : 0;
         KV_ASSERT(run->open == engine_open_of(run));
         open[run->open]++;
-        working += run->state == ENGINE_RUN_WORKING ? 1 : 0;
-        wanting += run->wants_job ? 1 : 0;
+        put_off += run->is_put_off ? 1 : 0;
         waiting++;
     }
     TAILQ_FOREACH(run, &engine->done, link)
@@ -148,7 +146,7 @@ void engine_check(const struct engine *engine)
         held++;
     }
     engine_lock_check(engine);
-    engine_jobs_check(engine, working, wanting);
+    engine_slice_check(engine, put_off);
     KV_ASSERT(gated == engine->gated_count);
     KV_ASSERT(open[ENGINE_OPEN_JOINT] == engine->open[ENGINE_OPEN_JOINT]);
     KV_ASSERT(open[ENGINE_OPEN_TURNED] == engine->open[ENGINE_OPEN_TURNED]);

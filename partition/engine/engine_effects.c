@@ -27,7 +27,6 @@ void engine_effects_clear(struct engine_effects *effects)
     effects->send_count = 0;
     effects->append_count = 0;
     effects->submit_count = 0;
-    effects->job_count = 0;
     effects->batch_count = 0;
     effects->wake_count = 0;
     effects->announce = false;
@@ -41,7 +40,6 @@ void engine_effects_close(struct engine_effects *effects)
     kv_free(effects->sends);
     kv_free(effects->appends);
     kv_free(effects->submits);
-    kv_free(effects->jobs);
     kv_free(effects->batches);
     kv_free(effects->wakes);
     kv_buffer_close(&effects->bytes);
@@ -113,13 +111,6 @@ struct machine_dispatch *engine_emit_submit(struct engine *engine)
     struct engine_effects *effects = engine->effects;
     ENGINE_GROW(effects->submits, effects->submit_count, effects->submit_capacity);
     return &effects->submits[effects->submit_count++];
-}
-
-struct engine_job *engine_emit_job(struct engine *engine)
-{
-    struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->jobs, effects->job_count, effects->job_capacity);
-    return &effects->jobs[effects->job_count++];
 }
 
 void engine_emit_batch(struct engine *engine, struct calls_batch *batch)

@@ -14,7 +14,6 @@ void engine_emit_read(struct engine *engine, uint64_t token, kv_timestamp timest
                       kv_slice answer);
 struct engine_append *engine_emit_append(struct engine *engine);
 struct machine_dispatch *engine_emit_submit(struct engine *engine);
-struct engine_job *engine_emit_job(struct engine *engine);
 void engine_emit_batch(struct engine *engine, struct calls_batch *batch);
 void engine_emit_wake(struct engine *engine, kv_timestamp token);
 

@@ -15,9 +15,8 @@ enum engine_event_kind {
     /* `entry`, `timestamp`: the next delivery, if that is its final timestamp. */
     ENGINE_EVENT_FORECAST,
     ENGINE_EVENT_READ, /* `token`, `body`: a linearizable read; all that it must see is delivered */
-    ENGINE_EVENT_WORKED, /* `token`, `job`: its work has been done; results come in any order */
-    ENGINE_EVENT_BATCH,  /* `job`: a batch has come back */
-    ENGINE_EVENT_TICK    /* time has passed, or the member's role may have changed */
+    ENGINE_EVENT_BATCH, /* `job`: a batch has come back */
+    ENGINE_EVENT_TICK   /* time has passed, or the member's role may have changed */
 };
 
 /* A step begins no more commands than these allow (engine_slice.h). Either may be negative. */
@@ -29,10 +28,7 @@ struct engine_allowance {
 struct engine_event {
     enum engine_event_kind kind;
     kv_instant now;
-    bool leads; /* this member leads its group; for every kind */
-    /* Computations that may be out, for every kind; 0: they are done inside of the step. May change
-     * at any time. */
-    uint32_t jobs_max;
+    bool leads;                               /* this member leads its group; for every kind */
     const struct engine_allowance *allowance; /* for every kind; NULL: no limit */
     bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
     bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
@@ -52,7 +48,7 @@ struct engine_event {
     uint64_t position;
     kv_epoch epoch; /* READ: the node knows the cluster's id before a new partition does. */
     const struct wire_message *message;
-    uint64_t token; /* WORKED: the job's number */
+    uint64_t token;
     kv_slice body;
     void *job;
 };

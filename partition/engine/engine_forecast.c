@@ -38,8 +38,7 @@ static bool opens_free(struct engine *engine, const struct engine_event *event)
         return false;
     }
     return footprint->tells.bits != 0 && footprint->token.clock.value == 0 &&
-           !footprint->elastic.fences && !footprint->elastic.frozen &&
-           !engine_job_is_possible(engine) && engine_queue_is_free(engine);
+           !footprint->elastic.fences && !footprint->elastic.frozen && engine_queue_is_free(engine);
 }
 
 void engine_forecast_say(struct engine *engine, const struct engine_event *event)

@@ -32,7 +32,6 @@ enum engine_open engine_open_of(const struct engine_run *run)
                    ? ENGINE_OPEN_JOINT
                    : ENGINE_OPEN_NOTHING;
     case ENGINE_RUN_GRANTED:
-    case ENGINE_RUN_WORKING:
         return run->mere ? ENGINE_OPEN_NOTHING : ENGINE_OPEN_TURNED;
     case ENGINE_RUN_EXPECTED:
     case ENGINE_RUN_FINISHED:

@@ -19,7 +19,6 @@
 #include "partition/engine/engine_forecast.h"
 #include "partition/engine/engine_signal.h"
 #include "partition/engine/engine_gate.h"
-#include "partition/engine/engine_jobs.h"
 #include "partition/engine/engine_lock.h"
 #include "partition/engine/waits/engine_obstacle.h"
 #include "partition/engine/engine_queue.h"
@@ -40,7 +39,6 @@
  *   EXPECTED -> QUEUED             [engine_deliver.c]  a vote came before the message
  *   QUEUED   -> GRANTED            [engine_run.c]      first in all of its queues: it votes, once (E7)
  *   GRANTED  -> FINISHED           [engine_run.c]      executed, with all votes that it awaits
- *   GRANTED  -> WORKING -> GRANTED [engine_jobs.c]     before that its computation was out (E9)
  *   GRANTED  -> HELD -> FINISHED   [engine_lock.c]     executed, and it keeps its places until it is released (E10)
  *   FINISHED -> gone               [engine_run.c]      nobody needs anything of it (E8)
  *   EXPECTED -> gone               [engine_signal.c]   never delivered: the vote was a forgery */
@@ -49,8 +47,7 @@ enum engine_run_state {
     ENGINE_RUN_QUEUED,
     ENGINE_RUN_GRANTED,
     ENGINE_RUN_FINISHED,
-    ENGINE_RUN_WORKING, /* saved as GRANTED */
-    ENGINE_RUN_HELD
+    ENGINE_RUN_HELD = 5 /* Checkpoints store these numbers. */
 };
 
 /* Places, signals and debts for which a run has room in itself. More are allocated separately. */
@@ -87,13 +84,13 @@ struct engine_run {
     kv_instant voted_at;      /* as a leader; else 0 */
     kv_instant retry_at;
     uint32_t retries;
-    TAILQ_ENTRY(engine_run) link;  /* in `waiting` (QUEUED to WORKING), `expected` or `done` */
-    TAILQ_ENTRY(engine_run) ready; /* in `ready`, or in `jobs.wanting` */
+    TAILQ_ENTRY(engine_run) link;  /* in `waiting` (QUEUED or GRANTED), `expected` or `done` */
+    TAILQ_ENTRY(engine_run) ready; /* in `ready`, or in `slice.put_off` */
     bool is_ready;
     bool gated;      /* delivered behind the gate: it is in `gated`, through `ready` */
     bool everything; /* of a read: it is in `scans` */
     bool known;      /* the id was delivered before: its client breaks the rules */
-    bool computes, wants_job;
+    bool is_put_off;
     struct engine_lock *lock;      /* of one that holds */
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
@@ -113,7 +110,6 @@ struct engine_run {
     struct engine_batch *batch;   /* NULL: it is none */
 
     enum engine_open open; /* as what it is counted (engine_gate.h) */
-    uint64_t job;          /* WORKING: its number */
     uint64_t time_us;      /* at its delivery */
     uint64_t own_position; /* as in machine_context */
     uint64_t position; /* of the delivery, counted by this engine; of a read: of the last before */
@@ -166,7 +162,6 @@ struct engine {
     struct engine_cut cut;        /* of the last mark */
     struct engine_run_list ready; /* all places granted: their turn has come */
     struct engine_queue *queues;  /* uthash, by key */
-    struct engine_jobs jobs;
     struct engine_slice slice;
     struct engine_fences fences;
     struct engine_obstacle obstacle;
@@ -203,17 +198,6 @@ struct engine {
     struct machine_vote votes[KV_GROUPS_MAX + 1]; /* a fence has its decision, and its vote */
 };
 
-/* Whether the opened command may compute; whether it is to be a run for that, since its computation may go out. */
-static inline bool engine_job_is_possible(const struct engine *engine)
-{
-    return engine->machine.ops->take != NULL && engine->footprint.computes;
-}
-
-static inline bool engine_job_may_go_out(const struct engine *engine)
-{
-    return engine_job_is_possible(engine) && engine->jobs.max > 0;
-}
-
 /* ---- engine_deliver.c ---- */
 
 void engine_on_deliver(struct engine *engine, const struct engine_event *event);
@@ -243,8 +227,8 @@ bool engine_run_has_votes(const struct engine_run *run);
 /* Its other destinations whose votes this replica has not seen. */
 kv_group_set engine_run_unheard(const struct engine *engine, const struct engine_run *run);
 
-/* Execute, or apply its job (else NULL), and answer. */
-void engine_run_finish(struct engine *engine, struct engine_run *run, const void *job);
+/* Execute and answer. */
+void engine_run_finish(struct engine *engine, struct engine_run *run);
 
 /* Execute if everything that it awaits is in; forget if nobody needs anything of it. */
 void engine_run_maybe_finish(struct engine *engine, struct engine_run *run);
@@ -275,7 +259,6 @@ bool engine_open_read(struct engine *engine, kv_slice body);
 /* Run the opened command. */
 enum machine_outcome engine_execute(struct engine *engine, const struct machine_vote *votes,
                                     uint32_t count);
-enum machine_outcome engine_apply(struct engine *engine, const void *job);
 
 /* A linearizable read whose deliveries are done: answer it, or park it in the queues. */
 void engine_on_read(struct engine *engine, uint64_t token, kv_slice body);

@@ -11,6 +11,7 @@
 
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/codec.h"
+#include "partition/engine/engine_slice.h"
 #include "partition/engine/engine_saved.h"
 #include "partition/engine/old_logs.h"
 
@@ -276,7 +277,6 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
     run->awaits = engine->footprint.awaits;
     run->tells = engine->footprint.tells;
     run->reports = engine->footprint.reports;
-    run->computes = engine_job_is_possible(engine);
     run->mere = engine->footprint.mere;
     run->keeps = engine->footprint.keeps;
     run->moves = engine->footprint.elastic.moves;
@@ -373,10 +373,8 @@ static bool engine_load_settle(struct engine *engine, struct engine_run *run,
             return false;
         }
         engine_open_look(engine, run);
-        engine_job_loaded(engine, run);
+        engine_slice_on_loaded(engine, run);
         return true;
-    case ENGINE_RUN_WORKING:
-        return false;
     }
     return false;
 }
@@ -516,7 +514,7 @@ static enum status engine_load_state(struct engine *engine, kv_slice bytes,
         engine_clear(engine);
     }
     engine_load_reads(engine);
-    if (!TAILQ_EMPTY(&engine->ready) || !TAILQ_EMPTY(&engine->jobs.wanting)) {
+    if (!TAILQ_EMPTY(&engine->ready) || !TAILQ_EMPTY(&engine->slice.put_off)) {
         engine->wake = engine->now; /* whoever waited for a read that is gone has his turn now */
     }
     return loaded ? STATUS_OK : STATUS_CORRUPT;

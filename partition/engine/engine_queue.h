@@ -3,10 +3,27 @@
 #ifndef KV_ENGINE_ENGINE_QUEUE_H
 #define KV_ENGINE_ENGINE_QUEUE_H
 
+#include <sys/queue.h>
+
 #include "multicast/base/hash_table.h"
-#include "partition/engine/engine_jobs.h"
+#include "partition/engine/engine.h"
 
 struct engine_queue;
+struct engine_run;
+TAILQ_HEAD(engine_run_list, engine_run);
+
+/* A run and each of its places cost this work, and take about this memory. */
+#define ENGINE_PLACE_WORK  64
+#define ENGINE_PLACE_BYTES 256
+
+/* engine_slice.h explains this. */
+struct engine_slice {
+    const struct engine_allowance *allowance; /* the running step's; NULL: no limit */
+    uint64_t run_work;                        /* work of all runs that have been finished */
+    uint64_t reported;                        /* engine_work after the last step */
+    uint64_t queued_bytes; /* memory of the runs that have come since `put_off` was empty */
+    struct engine_run_list put_off; /* GRANTED with all votes, and waiting for a slice */
+};
 
 /* A run's place in the queue of one variable. */
 struct engine_place {

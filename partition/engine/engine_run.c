@@ -7,6 +7,7 @@
  * 3. [V2] It executes when the votes that it awaits are in. Whether they came through the log or directly makes no difference,
  *    because a vote is a fact (S2). */
 #include "partition/engine/engine_internal.h"
+#include "partition/engine/engine_slice.h"
 
 /* A command on several groups is looked up dozens of times, so this table grows at shorter chains
  * than uthash's ten. */
@@ -82,7 +83,6 @@ static void engine_run_unlink(struct engine *engine, struct engine_run *run)
         return;
     case ENGINE_RUN_QUEUED:
     case ENGINE_RUN_GRANTED:
-    case ENGINE_RUN_WORKING:
         TAILQ_REMOVE(&engine->waiting, run, link);
         engine->waiting_count--;
         engine_open_forget(engine, run);
@@ -99,7 +99,7 @@ static void engine_run_unlink(struct engine *engine, struct engine_run *run)
 void engine_run_free(struct engine *engine, struct engine_run *run)
 {
     engine_run_unlink(engine, run);
-    engine_job_forget(engine, run);
+    engine_slice_forget(engine, run);
     engine_queue_leave(engine, run);
     if (!run->local) {
         HASH_DELETE(hh, engine->by_id, run);
@@ -238,15 +238,14 @@ static enum machine_outcome engine_run_execute(struct engine *engine, const stru
     return engine_execute(engine, votes > 0 ? engine->votes : NULL, votes);
 }
 
-void engine_run_finish(struct engine *engine, struct engine_run *run, const void *job)
+void engine_run_finish(struct engine *engine, struct engine_run *run)
 {
     KV_ASSERT(run->state == ENGINE_RUN_GRANTED);
     engine_run_open(engine, run);
     if (engine->batches.pending.position != 0) {
         engine_sample_before(engine, run);
     }
-    const enum machine_outcome outcome =
-        job == NULL ? engine_run_execute(engine, run) : engine_apply(engine, job);
+    const enum machine_outcome outcome = engine_run_execute(engine, run);
     if (engine->batches.pending.position != 0) {
         engine_sample_after(engine, run);
     }
@@ -319,14 +318,14 @@ kv_group_set engine_run_unheard(const struct engine *engine, const struct engine
 
 void engine_run_maybe_finish(struct engine *engine, struct engine_run *run)
 {
-    if (run->state != ENGINE_RUN_GRANTED || run->wants_job || !engine_run_has_votes(run)) {
+    if (run->state != ENGINE_RUN_GRANTED || run->is_put_off || !engine_run_has_votes(run)) {
         return; /* E7 */
     }
     if (run->batch != NULL ? !engine_batch_is_over(engine, run->batch)
-                           : engine_job_begin(engine, run)) {
+                           : engine_slice_maybe_put_off(engine, run)) {
         return;
     }
-    engine_run_finish(engine, run, /* job */ NULL);
+    engine_run_finish(engine, run);
     engine_run_maybe_forget(engine, run);
 }
 

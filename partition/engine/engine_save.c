@@ -115,7 +115,7 @@ static enum engine_run_state engine_saved_state(const struct engine_run *run)
     if (run->batch != NULL && run->batch->active && kv_group_set_count(run->destinations) == 1) {
         return ENGINE_RUN_QUEUED;
     }
-    return run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state;
+    return run->state;
 }
 
 static void engine_save_run(const struct engine_run *run, struct kv_buffer *scratch,

@@ -2,7 +2,7 @@
 /* engine_slice: bounds the effect of one step. [docs/internals/execution.md]
  *
  * A command that could execute after the step's allowance is used up keeps its places, and waits in
- * jobs.wanting for a later step. To everyone else it is like a command whose last vote comes late.
+ * slice.put_off for a later step. To everyone else it is like a command whose last vote comes late.
  * So neither answers nor state depend on where slices end, and a checkpoint saves it as it saves
  * any other run. A read that has waited goes back to the driver instead, which limits reads. */
 #ifndef PARTITION_ENGINE_ENGINE_SLICE_H
@@ -31,5 +31,20 @@ static inline bool engine_slice_takes_answers(const struct engine *engine)
     return engine->slice.allowance == NULL ||
            (int64_t)engine->effects->bytes.size < engine->slice.allowance->answer_bytes;
 }
+
+/* The run has its votes. True: it waits for the next slice. False: execute it now. */
+bool engine_slice_maybe_put_off(struct engine *engine, struct engine_run *run);
+
+/* A loaded run that has its votes goes on with the next step. */
+void engine_slice_on_loaded(struct engine *engine, struct engine_run *run);
+
+/* Execute the runs that were put off, as far as the allowance goes. */
+void engine_slice_resume(struct engine *engine);
+
+/* Call this before a run is freed. */
+void engine_slice_forget(struct engine *engine, struct engine_run *run);
+
+/* Assert that the list has exactly this many runs. */
+void engine_slice_check(const struct engine *engine, uint32_t put_off_count);
 
 #endif

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 jobs="${JOBS:-$(nproc)}"
 
 # Each of these quick tests takes from 5 to 100 s under ASan.
-heavy_in_asan='client_(keys|large|scan|verdicts)|engine_(cut.*|locks|model|overtaking|state|workers)|kv_kv_model|oracle(_locks|_planner.*)?|sim_costs|store(_map)?'
+heavy_in_asan='client_(keys|large|scan|verdicts)|engine_(cut.*|locks|model|overtaking|state)|kv_kv_model|oracle(_locks|_planner.*)?|sim_costs|store(_map)?'
 
 # compile PRESET PACKAGES [TARGET...]
 compile() {

@@ -8,7 +8,6 @@
 #include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/sim/sim.h"
-#include "tests/sim/sim_slow.h"
 
 struct machine sim_machine_new(const struct sim *sim, kv_group_id group)
 {
@@ -25,7 +24,7 @@ struct machine sim_machine_new(const struct sim *sim, kv_group_id group)
     if (sim->parameters.part_keys > 0) {
         kv_machine_set_part_keys(&machine, (uint32_t)sim->parameters.part_keys);
     }
-    return sim->parameters.jobs_max > 0 ? sim_slow_new(machine) : machine;
+    return machine;
 }
 
 /* Without faults from the beginning, or when they have ended. Then the cluster has as long as for everything else to come to itself. */
@@ -147,7 +146,6 @@ void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *memb
     event.directory = &node->directory;
     event.members = raft_config(order_raft(member->order));
     event.silent = order_silent_groups(member->order);
-    event.jobs_max = sim_jobs_max(sim);
     event.failed = event.leads ? event.silent : (kv_group_set){0};
     engine_step(member->engine, &event, &member->executions);
     sim_jobs_begin(sim, node, member);

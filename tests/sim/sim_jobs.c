@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sim_jobs: the workers of a node: each job of an engine comes back after a drawn time, so results come in any order.
+/* sim_jobs: the workers of a node: each batch of calls comes back after a drawn time, so results come in any order.
  *
  * It draws from a generator of its own. When everything is healed they are quick. A node that is stopped has its results when it goes on; one that crashes never has them. */
 #include "multicast/base/assert.h"
@@ -11,34 +11,9 @@
 
 /* A job under way. */
 struct sim_job {
-    struct engine_job job;
+    struct calls_batch *batch;
     kv_group_id group;
 };
-
-uint32_t sim_jobs_max(struct sim *sim)
-{
-    if (sim->options.mutant == SIM_MUTANT_SNAPSHOT_WITHOUT_SESSIONS) {
-        return 0; /* it replaces engines, whose jobs would come back to others */
-    }
-    /* Their number may change at any time. */
-    return sim->parameters.jobs_max > 0 && kv_prng_chance(&sim->jobs, 1, 16)
-               ? (uint32_t)kv_prng_between(&sim->jobs, 0, sim->parameters.jobs_max)
-               : (uint32_t)sim->parameters.jobs_max;
-}
-
-static void drop_batch(void *batch)
-{
-    calls_batch_free(batch);
-}
-
-/* Behind the jobs come the batches, which have no `work`. */
-static struct engine_job job_at(const struct engine_effects *effects, uint32_t i)
-{
-    return i < effects->job_count
-               ? effects->jobs[i]
-               : (struct engine_job){.job = effects->batches[i - effects->job_count],
-                                     .drop = drop_batch};
-}
 
 void sim_jobs_begin(struct sim *sim, const struct sim_node *node, const struct sim_member *member)
 {
@@ -46,9 +21,9 @@ void sim_jobs_begin(struct sim *sim, const struct sim_node *node, const struct s
     const uint64_t longest = sim->healed && sim->parameters.job_us_max > HEALED_US_MAX
                                  ? HEALED_US_MAX
                                  : sim->parameters.job_us_max;
-    for (uint32_t i = 0; i < effects->job_count + effects->batch_count; i++) {
+    for (uint32_t i = 0; i < effects->batch_count; i++) {
         struct sim_job *begun = kv_alloc(sizeof(*begun));
-        *begun = (struct sim_job){job_at(effects, i), member->group};
+        *begun = (struct sim_job){effects->batches[i], member->group};
         sim->counters.jobs++;
         sim_queue_push(&sim->queue,
                        (struct sim_event){.at = sim->now + kv_prng_between(&sim->jobs, 0, longest),
@@ -61,7 +36,7 @@ void sim_jobs_begin(struct sim *sim, const struct sim_node *node, const struct s
 
 void sim_jobs_drop(struct sim_job *job)
 {
-    job->job.drop(job->job.job);
+    calls_batch_free(job->batch);
     kv_free(job);
 }
 
@@ -79,18 +54,10 @@ void sim_jobs_on_worked(struct sim *sim, struct sim_node *node, const struct sim
         return;
     }
     struct sim_member *member = &node->members[done->group.value];
-    const struct engine_job job = done->job;
+    struct calls_batch *batch = done->batch;
     kv_free(done);
     KV_ASSERT(member->engine != NULL);
-    if (job.work == NULL) {
-        sim_calls_run(sim, node, job.job);
-    } else {
-        job.work(job.job);
-    }
-    sim_execute(
-        sim, node, member,
-        (struct engine_event){.kind = job.work == NULL ? ENGINE_EVENT_BATCH : ENGINE_EVENT_WORKED,
-                              .token = job.number,
-                              .job = job.job});
+    sim_calls_run(sim, node, batch);
+    sim_execute(sim, node, member, (struct engine_event){.kind = ENGINE_EVENT_BATCH, .job = batch});
     sim_node_wake(sim, node, sim->now);
 }

@@ -214,10 +214,7 @@ struct machine sim_machine_new(const struct sim *sim, kv_group_id group);
 struct sim_job;
 struct sim_event;
 
-/* How many computations an engine may have out in its next step. */
-uint32_t sim_jobs_max(struct sim *sim);
-
-/* Those of its last step are out. */
+/* The batches of an engine's last step are out. */
 void sim_jobs_begin(struct sim *sim, const struct sim_node *node, const struct sim_member *member);
 
 /* An event of the queue; and what is left of one that will not come. */

@@ -121,10 +121,8 @@ static void draw_healthy(struct kv_prng *prng, struct sim_parameters *p)
     p->client_crash_us = kv_prng_between(prng, 300, 3000) * MILLISECOND;
     p->delay_us_max = p->delay_us_min + kv_prng_below(prng, 2 * MILLISECOND);
     p->sync_us_max = p->sync_us_min + kv_prng_below(prng, 2 * MILLISECOND);
-    p->job_us_max = p->job_us_max < 20 * MILLISECOND ? p->job_us_max : 20 * MILLISECOND;
     const uint64_t hop = p->delay_us_max + p->sync_us_max + p->loop_us;
-    p->lease_slack_us =
-        UINT64_C(3) * ENGINE_TIME_US + 40 * hop + p->outstanding * (p->job_us_max + 8 * hop);
+    p->lease_slack_us = UINT64_C(3) * ENGINE_TIME_US + 40 * hop + p->outstanding * 8 * hop;
 }
 
 static void draw_elastic(struct kv_prng *prng, struct sim_parameters *p)
@@ -145,7 +143,6 @@ static void draw_calls(struct kv_prng *prng, struct sim_parameters *p)
     p->calls_percent = kv_prng_between(prng, 30, 90);
     p->tags_us = sometimes(prng, 0, p->safety_us / 3);
     p->clients = p->clients < 3 ? 3 : p->clients;
-    p->jobs_max = 0;
     p->job_us_max = kv_prng_between(prng, 0, 60) * MILLISECOND;
 }
 
@@ -193,7 +190,6 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
         p->partitions = p->partitions < 2 ? 2 : p->partitions;
         p->multi_percent = p->txn_percent = 30;
         p->place_percent %= 5;
-        p->jobs_max = 0;
         return;
     case SIM_PROFILE_GATHER:
         p->partitions = 2;
@@ -203,7 +199,6 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
         p->outstanding = 2;
         p->operations = 600;
         p->safety_us = 3 * (uint64_t)SECOND;
-        p->jobs_max = 0;
         p->delay_us_max = p->delay_us_min + p->delay_us_max / 8;
         p->replay_permille = 300;
         p->straggle_permille += 30;
@@ -216,7 +211,6 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
         p->outstanding += 2;
         p->locks_percent = p->nodes == 5 && p->marks_percent == 0 ? 30 : 0;
         p->safety_us /= 3; /* so that more operations overlap */
-        p->jobs_max = 0;
         return;
     case SIM_PROFILE_LOCKS:
         p->locks_percent = 40;
@@ -279,11 +273,6 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     draw_nodes(&prng, ret);
     ret->fault_us = kv_prng_between(&prng, 50, 1500) * MILLISECOND;
     ret->marks_percent = kv_prng_chance(&prng, 1, 4) ? kv_prng_between(&prng, 1, 6) : 0;
-    if (kv_prng_chance(&prng, 1, 2)) {
-        ret->jobs_max = kv_prng_chance(&prng, 1, 4) ? 1 : kv_prng_between(&prng, 2, 64);
-        ret->job_us_max =
-            kv_prng_between(&prng, 0, kv_prng_chance(&prng, 1, 4) ? 1000 : 50) * MILLISECOND;
-    }
     apply_profile(profile, ret);
     if (profile == SIM_PROFILE_ELASTIC) {
         draw_elastic(&prng, ret);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* workers: the threads of the nodes that compute for commands. */
+/* workers: the threads of the nodes that run procedures. */
 #include <stdio.h>
 #include <string.h>
 

@@ -211,7 +211,7 @@ static enum status meet_counter(struct replica *replica, struct counter_view *re
 
 static void destroy(struct replica *replica)
 {
-    node_workers_destroy(&replica->writer);
+    replica_join_writer(replica);
     TAILQ_CONCAT(&replica->requests, &replica->parked, link);
     for (struct replica_request *request = TAILQ_FIRST(&replica->requests), *next; request != NULL;
          request = next) {
@@ -242,7 +242,6 @@ enum status replica_run(const struct replica_settings *settings,
     replica->error = error;
     replica->counter = -1;
     replica->now = now();
-    replica->writer = node_workers_new(1);
     TAILQ_INIT(&replica->requests);
     TAILQ_INIT(&replica->parked);
     replica->vote_at = KV_INSTANT_NEVER;

@@ -165,7 +165,7 @@ enum status replica_recover(struct replica *replica, const struct counter_view *
 
 /* ---- The second thread. What a job reads does not change until the job has ended. ---- */
 
-static void work(void *job)
+static void *work(void *job)
 {
     struct replica *replica = job;
     const struct replica_application_ops *ops = replica->application.ops;
@@ -196,11 +196,16 @@ static void work(void *job)
         break;
     }
     kv_buffer_close(&certificate);
+    atomic_store(&replica->job_is_done, true);
+    return NULL;
 }
 
-static void drop(void *job)
+void replica_join_writer(struct replica *replica)
 {
-    (void)job; /* the job is the replica itself, which destroy() frees */
+    if (replica->has_writer) {
+        (void)pthread_join(replica->writer, NULL);
+        replica->has_writer = false;
+    }
 }
 
 void replica_start_job(struct replica *replica, enum replica_job job)
@@ -212,9 +217,10 @@ void replica_start_job(struct replica *replica, enum replica_job job)
         KV_ASSERT(!log_has_unsynced(replica->log));
     }
     replica->job = job;
-    node_workers_add(replica->writer,
-                     &(struct node_work){.work = work, .drop = drop, .job = replica});
-    node_workers_flush(replica->writer);
+    replica->has_writer = pthread_create(&replica->writer, NULL, work, replica) == 0;
+    if (!replica->has_writer) {
+        (void)work(replica);
+    }
 }
 
 static bool thaw(struct replica *replica, bool written)
@@ -367,8 +373,8 @@ bool replica_keeps_too_much(const struct replica *replica)
 
 void replica_disk_turn(struct replica *replica)
 {
-    struct node_work done;
-    if (replica->job != REPLICA_JOB_NONE && node_workers_take(replica->writer, &done)) {
+    if (replica->job != REPLICA_JOB_NONE && atomic_exchange(&replica->job_is_done, false)) {
+        replica_join_writer(replica);
         on_job_done(replica);
     }
     if (replica->job != REPLICA_JOB_NONE || replica->failure != STATUS_OK) {

@@ -4,6 +4,8 @@
 #ifndef KV_BFT_REPLICA_INTERNAL_H
 #define KV_BFT_REPLICA_INTERNAL_H
 
+#include <pthread.h>
+#include <stdatomic.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/queue.h>
@@ -13,7 +15,6 @@
 #include "multicast/bft/replica/replica.h"
 #include "multicast/bft/core/bft_pace.h"
 #include "multicast/net/link.h"
-#include "multicast/workers/node_workers.h"
 
 /* Entries whose answers wait for attestations: a window before the executed entry, and one
  * after. */
@@ -162,7 +163,9 @@ struct replica {
 
     struct log *log;
     struct kv_buffer segments; /* replica_disk.c */
-    struct node_workers *writer;
+    pthread_t writer;          /* runs `job` */
+    bool has_writer;           /* that thread has not been joined */
+    atomic_bool job_is_done;
     enum replica_job job;
     enum status job_status;
     uint64_t frozen; /* the index of the frozen state; 0: none is */
@@ -253,6 +256,7 @@ void replica_append(struct replica *replica, kv_slice records);
 /* replica_check for a status of the application. A CORRUPT state is set aside [rule 13]. */
 bool replica_check_state(struct replica *replica, enum status status);
 void replica_start_job(struct replica *replica, enum replica_job job);
+void replica_join_writer(struct replica *replica);
 /* Return whether entries must be compacted, whoever still needs them. */
 bool replica_keeps_too_much(const struct replica *replica);
 void replica_disk_turn(struct replica *replica);

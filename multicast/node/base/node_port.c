@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_port: what an application says through its member. */
 #include "multicast/file/resources.h"
+#include "multicast/node/base/node_host.h"
 #include "multicast/node/base/node_internal.h"
 
 struct node_port node_port_of(struct node *node, struct node_member *member)
@@ -173,4 +174,29 @@ void node_port_submit(const struct node_port *port, const struct order_submit *s
 void node_port_announce(const struct node_port *port)
 {
     step(port, &(struct order_event){.kind = ORDER_EVENT_RAFT, .raft.kind = RAFT_EVENT_ANNOUNCE});
+}
+
+int node_port_bell(const struct node_port *port)
+{
+    return port->node->bell_fd;
+}
+
+struct wire_workers_reply node_ask_workers(const struct node *node,
+                                           struct wire_workers_request request)
+{
+    const struct node_host *host = node->settings.host;
+    return host != NULL ? host->workers(host->context, request)
+                        : (struct wire_workers_reply){.automatic = true};
+}
+
+void node_on_workers_request(struct node *node, const struct net_route *route,
+                             struct wire_workers_request request)
+{
+    const struct wire_workers_reply now = node_ask_workers(node, request);
+    if (request.change != WIRE_WORKERS_SHOW) {
+        node_report(node, "workers: set to %u%s", now.workers, now.automatic ? " (automatic)" : "");
+    }
+    node_outbox_answer(
+        &node->outbox, route,
+        &(struct wire_message){.kind = WIRE_MESSAGE_WORKERS_REPLY, .as.workers_reply = now});
 }

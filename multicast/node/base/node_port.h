@@ -7,7 +7,6 @@
 #include "multicast/admission/reasons.h"
 #include "multicast/node/base/node_memory.h"
 #include "multicast/node/base/node_slice.h"
-#include "multicast/workers/node_workers.h"
 #include "multicast/order/order.h"
 
 struct wire_directory;
@@ -141,10 +140,6 @@ void node_port_resume(const struct node_port *port, struct admit_wait wait);
 /* Tell the followers of the commit index now, and not with the next entries, because the leader
  * waits for them to deliver what it has. */
 void node_port_announce(const struct node_port *port);
-
-/* Run a computation on the node's thread pool or its own thread. It comes back once as
- * NODE_EVENT_WORKED, or is dropped when the node exits. `owner` is filled in. */
-void node_port_work(const struct node_port *port, const struct node_work *work);
 
 /* Return an eventfd for the application's own threads. A write to it wakes the node. */
 int node_port_bell(const struct node_port *port);

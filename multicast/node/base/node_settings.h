@@ -7,7 +7,6 @@
 #include "multicast/config/node_config.h"
 #include "multicast/net/net.h"
 #include "multicast/node/base/node_application.h"
-#include "multicast/workers/node_workers.h"
 
 /* This setting decides whether the node's leaders log offers (docs/internals/protocol/isolation.md,
  * I2). */
@@ -76,9 +75,6 @@ struct node_settings {
     uint64_t *ret_restore_clock;
     bool balances_leaders; /* node_balance.h */
     bool relays;           /* relay clients to the node's peers (net_server_relay) */
-    /* Without this, the node starts with no workers and tunes their number (node_tuner.h). */
-    bool workers_fixed;
-    uint32_t workers; /* size of a fixed thread pool; 0: the node's own thread computes */
     /* Create the application of one hosted group. */
     struct node_application (*application)(kv_group_id group, void *context);
     void *application_context;

@@ -206,7 +206,6 @@ void node_slices_end_turn(struct node *node)
 {
     if (node->slices.due.bits != 0) {
         run_slices(node);
-        node_crew_flush(node);
         note_who_is_due(node);
         node_buffer_want_checkpoints(node);
         check_who_is_due(node);

@@ -43,7 +43,7 @@
     X("kv_queue_bytes", facts->queue.bytes, "Memory of the requests that wait for their turn.")    \
     X("kv_queue_refused_total", facts->queue.refusals,                                             \
       "Requests that have waited, and were refused.")                                              \
-    X("kv_pool_threads", facts->workers, "Threads in the thread pool.")
+    X("kv_pool_threads", facts->workers, "The most threads that may run procedures.")
 
 #define GROUP_METRICS(X)                                                                           \
     X("kv_group_has_leader", member->status.leader.value != 0,                                     \

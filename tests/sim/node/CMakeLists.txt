@@ -95,7 +95,7 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
     endforeach()
   endforeach()
   kv_compute(sim node_same_trace bash ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.sh)
-  set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_node_workers kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline
+  set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline
     kvd_daemon kv_client kv_survey kv_bft_replica kv_bft_store kv_counter_program)
   list(TRANSFORM simulated REPLACE ".+" "$<TARGET_FILE:\\0>")
   kv_compute(sim node_imports bash ${CMAKE_CURRENT_SOURCE_DIR}/imports.sh ${simulated} ${KV_LMDB_ARCHIVE})

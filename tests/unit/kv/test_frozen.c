@@ -126,34 +126,4 @@ CASE(a_freeze_does_not_hide_that_a_command_is_below_its_sessions_floor)
     }
 }
 
-static const struct machine_ops *plain_ops;
-
-static bool open_as_job(void *state, const struct machine_context *context, kv_slice body,
-                        struct machine_footprint *ret)
-{
-    const bool is_open = plain_ops->open(state, context, body, ret);
-    ret->computes = ret->tells.bits != 0;
-    return is_open;
-}
-
-static void *take_nothing(void *state, const struct machine_vote *votes, uint32_t count)
-{
-    (void)state, (void)votes, (void)count;
-    return NULL;
-}
-
-CASE(the_vote_on_a_job_is_not_forecast)
-{
-    static struct machine_ops ops;
-    struct machine computing = kv_machine_new((kv_group_id){1}, 2);
-    teardown(state);
-    plain_ops = computing.ops;
-    ops = *plain_ops;
-    ops.open = open_as_job;
-    ops.take = take_nothing;
-    computing.ops = &ops;
-    fixture = fixture_new_with((kv_group_id){1}, computing, 0);
-    assert_int_equal(count_forecasts(), 0);
-}
-
 CASES_MAIN(setup, teardown)

@@ -6,7 +6,6 @@ kv_test(unit node_staging test_node_staging.c LIBS kv_node)
 kv_test(unit node_retention test_node_retention.c LIBS kv_node)
 kv_test(unit node_kept test_node_kept.c LIBS kv_node)
 kv_test(unit node_compare test_node_compare.c LIBS kv_node)
-kv_test(unit node_crew test_node_crew.c node_rig.c LIBS kv_node)
 kv_test(unit node_memory test_node_memory.c node_rig.c LIBS kv_node Threads::Threads -Wl,--wrap=net_server_has_lost)
 kv_test(unit node_membership test_node_membership.c node_rig.c LIBS kv_node)
 kv_test(unit node_fetch test_node_fetch.c node_rig.c
@@ -23,8 +22,6 @@ kv_test(unit node_watch test_node_watch.c node_rig.c LIBS kv_node Threads::Threa
 kv_test(unit node_peer_record test_node_peer_record.c LIBS kv_node_peer_record)
 kv_test(unit node_outbox test_node_outbox.c
   LIBS kv_node -Wl,--wrap=net_server_send_peer,--wrap=net_server_waiting)
-kv_test(unit node_tuner test_node_tuner.c LIBS kv_node_tuner)
-kv_test(unit node_workers test_node_workers.c LIBS kv_node_workers)
 kv_test(unit node_stop test_node_stop.c LIBS kv_node)
 kv_test(unit node_mesh test_node_mesh.c LIBS kv_node_mesh)
 set(faked order_raft raft_snapshot_index raft_commit raft_last raft_term raft_role raft_config

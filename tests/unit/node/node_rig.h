@@ -12,7 +12,7 @@ struct node_rig {
     int stop_fd;
 };
 
-/* Open a node of so many partitions. The settings say what is special: applications, reports, workers. */
+/* Open a node of so many partitions. The settings say what is special: applications, reports. */
 void node_rig_open(struct node_rig *rig, uint32_t partitions, struct node_settings settings);
 
 /* As node_rig_open, without reports. Turn the node until it leads all groups, and can serve. */

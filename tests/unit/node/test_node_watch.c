@@ -99,11 +99,9 @@ static int open_rig(void **state)
 {
     struct rig *rig = kv_alloc_zero(1, sizeof *rig);
     app_ops = node_rig_ops();
-    node_rig_open(&rig->node, 1,
-                  (struct node_settings){.application = app_new,
-                                         .report = report,
-                                         .report_context = rig,
-                                         .workers_fixed = true});
+    node_rig_open(
+        &rig->node, 1,
+        (struct node_settings){.application = app_new, .report = report, .report_context = rig});
     assert_int_equal(pthread_create(&rig->thread, NULL, run_node, rig), 0);
     for (uint32_t c = 0; c < CLIENTS; c++) {
         assert_int_equal(net_client_open(NET_TRANSPORT_DEFAULT, &rig->clients[c]), STATUS_OK);
