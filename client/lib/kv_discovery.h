@@ -31,7 +31,7 @@ struct kv_addresses {
 void kv_discovery_addresses(const kv_client *client, struct kv_addresses *ret);
 
 /* Tell the client what another one has learned. If an address is new to it, it searches in its next
- * turn. Never waits. */
+ * iteration. Never waits. */
 void kv_discovery_offer(kv_client *client, const struct kv_addresses *addresses);
 
 /* Run until a node has sent its map. False: none has by this time of kv_now_us. */

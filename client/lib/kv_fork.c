@@ -115,15 +115,15 @@ static void leave_session(kv_client *client)
     client->dirty_count = 0;
 }
 
-void kv_fork_check(kv_client *client, bool is_between_turns)
+void kv_fork_check(kv_client *client, bool is_between_iterations)
 {
     struct kv_fork *fork = &client->fork;
-    /* The claim is made within a turn too, because a callback may have forked. It fails if a child
-     * has taken the session, or in a child that was made by a bare system call. */
+    /* The claim is made within an iteration too, because a callback may have forked. It fails if a
+     * child has taken the session, or in a child that was made by a bare system call. */
     if (fork->connected_in != forks || (fork->parent == 0 && !claim_session(fork))) {
         reconnect(client);
     }
-    if (fork->parent == 0 || !is_between_turns || client->spent) {
+    if (fork->parent == 0 || !is_between_iterations || client->spent) {
         return;
     }
     if (!await_parent(client) || !claim_session(fork)) {

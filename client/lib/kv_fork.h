@@ -9,7 +9,7 @@
  *    the session, and the operations that were in flight. A use begins wherever control comes from
  *    the program: in each kv_try, and after each callback. So no id is given and nothing is sent
  *    between a fork and the next advance. If another thread forks during a use, the child's copy
- *    stays within that turn for ever, and sends nothing.
+ *    stays within that iteration for ever, and sends nothing.
  * 4. A child tries that if its parent has exited, or leaves operations in flight alone for a
  *    second; the parent of a daemon does either. Otherwise the child leaves both to the parent, and
  *    registers a session of its own.
@@ -41,7 +41,7 @@ bool kv_fork_init(struct kv_fork *fork);
 void kv_fork_close(struct kv_fork *fork);
 
 /* kv_fork_check runs in kv_try, before other work and after each callback. It may spend the client.
- * The session changes hands only between turns; until then, nothing may be sent. */
-void kv_fork_check(kv_client *client, bool is_between_turns);
+ * The session changes hands only between iterations; until then, nothing may be sent. */
+void kv_fork_check(kv_client *client, bool is_between_iterations);
 
 #endif

@@ -105,7 +105,7 @@ bool kv_wait(kv_client *client, uint64_t until_us, kv_wait_condition *condition,
         if (kv_take_interrupt(client)) {
             return false;
         }
-        (void)kv_try(client, sleep_work, &wait); /* The turn deals with a spent client. */
+        (void)kv_try(client, sleep_work, &wait); /* The iteration deals with a spent client. */
         if (!wait.makes_turns) {
             kv_turn(client);
         }

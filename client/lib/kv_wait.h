@@ -26,8 +26,8 @@ typedef bool kv_wait_condition(kv_client *client, struct kv_wait *wait);
 /* This condition holds when its context, a bool, is true. */
 bool kv_wait_flag(kv_client *client, struct kv_wait *wait);
 
-/* kv_wait alternates sleep and turns until the condition holds, and returns whether it does. The
- * caller makes the first turn, which sends its question. */
+/* kv_wait alternates sleep and iterations until the condition holds, and returns whether it does.
+ * The caller makes the first iteration, which sends its question. */
 bool kv_wait(kv_client *client, uint64_t until_us, kv_wait_condition *condition, void *context);
 
 /* These do the client's work for so long. kv_run_until stops early once a deadline has passed. */
@@ -75,7 +75,7 @@ struct kv_waiter {
     bool wants_result, result_lost;
     kv_status status;
     kv_result *result;
-    /* Other operations may fail later in the same turn, so a failure's reason is kept here. */
+    /* Other operations may fail later in the same iteration, so a failure's reason is kept here. */
     bool is_denied;
     char error[KV_ERROR_BYTES_MAX];
 };

@@ -34,8 +34,8 @@ void kv_watch_want(kv_watch *watch, unsigned wants);
 /* The partition is known to reach this index, so its node must not hold a question beyond that. */
 void kv_watch_await(kv_watch *watch, uint32_t partition, uint64_t index);
 
-/* These are the steps of kv_watch_next: send the questions that are due and make a turn; return
- * when the next one is due; take a change that has arrived. None of them waits. */
+/* These are the steps of kv_watch_next: send the questions that are due and make an iteration;
+ * return when the next one is due; take a change that has arrived. None of them waits. */
 void kv_watch_advance(kv_watch *watch);
 uint64_t kv_watch_due_us(const kv_watch *watch);
 bool kv_watch_take_from(kv_watch *watch, uint32_t partition, kv_change *ret);

@@ -11,8 +11,9 @@
  * once, and exceeds the limit on entries by that much. */
 #define WINDOW_BUFFER_PART 8
 
-/* The reads of a turn do the work of this many least windows, which takes a few milliseconds. */
-#define TURN_READ_TIMES 2
+/* The reads of an iteration do the work of this many least windows, which takes a few
+ * milliseconds. */
+#define ITERATION_READ_TIMES 2
 
 /* A page that is requested from the disk counts as this work of its connection. */
 #define PAGE_WORK 4096
@@ -44,7 +45,7 @@ struct admit *admit_new(struct admit_settings settings)
     admit->queue = admit_queue_new();
     admit->counts = admit_queue_counts(admit->queue);
     admit->bytes_max = MAX(settings.buffer_bytes / BUFFER_PART, ADMIT_QUEUE_BYTES_MIN);
-    admit->read_work_max = TURN_READ_TIMES * settings.window_work;
+    admit->read_work_max = ITERATION_READ_TIMES * settings.window_work;
     return admit;
 }
 

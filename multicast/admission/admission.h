@@ -147,7 +147,7 @@ struct admit_refusal admit_give_up(struct admit *admit, const struct admit_facts
 /* Let all requests of these users expire now. `users` is indexed by number. */
 void admit_recall(struct admit *admit, const bool users[WIRE_USER_NUMBERS]);
 
-/* ---- The steps of a turn (turn.c) ---- */
+/* ---- The steps of an iteration (turn.c) ---- */
 
 /* Each admit_next_* returns a request that stays in the queue, or NULL. Finish, hold or refuse it
  * before the next call. */
@@ -158,7 +158,8 @@ struct admit_request *admit_next_write(struct admit *admit, struct admit_group_f
 /* Return any write of a group that this node does not lead, whatever room there is. */
 struct admit_request *admit_next_misdirected(struct admit *admit, kv_group_id group);
 
-/* [A24] Return a write that may pass a checkpoint. Set *passed to 0 before a turn's first call. */
+/* [A24] Return a write that may pass a checkpoint. Set *passed to 0 before an iteration's first
+ * call. */
 struct admit_request *admit_next_light_write(struct admit *admit, kv_group_id group,
                                              uint64_t allowance, uint32_t *passed);
 void admit_begin_reads(struct admit *admit);
@@ -167,19 +168,19 @@ struct admit_request *admit_next_expired(struct admit *admit, kv_instant now);
 
 /* Return a request to refuse while the queue exceeds its limit. */
 struct admit_request *admit_next_excess(struct admit *admit);
-void admit_end_turn(struct admit *admit);
+void admit_end_iteration(struct admit *admit);
 
 /* Return whether the group's window, execution and checkpoint allow another write. */
 bool admit_has_room(const struct admit *admit, struct admit_group_facts group);
 
-/* Return when the next turn is due, given whether a group with waiting writes has room. */
+/* Return when the next iteration is due, given whether a group with waiting writes has room. */
 kv_instant admit_deadline(const struct admit *admit, bool writes_have_room, kv_instant now);
 
 /* Return whether a request still waits for missing pages, and how many it may request now. */
 bool admit_awaits_pages(const struct admit_request *queued);
 uint32_t admit_pages_allowed(const struct admit *admit);
 
-/* Add to the work of this turn's reads, and return that work. */
+/* Add to the work of this iteration's reads, and return that work. */
 void admit_note_read(struct admit *admit, uint64_t work);
 uint64_t admit_read_work(const struct admit *admit);
 
@@ -203,7 +204,7 @@ struct admit_awaited {
 };
 struct admit_awaited admit_awaited(const struct admit *admit, kv_group_id group);
 
-/* Return whether to call admit_note_logged now, and not only at the end of the turn. */
+/* Return whether to call admit_note_logged now, and not only at the end of the iteration. */
 bool admit_wants_index(const struct admit *admit, kv_group_id group);
 void admit_note_logged(struct admit *admit, kv_group_id group, kv_index last,
                        struct admit_window_time time);
@@ -248,7 +249,7 @@ void admit_end_second(struct admit *admit, uint64_t round_trip_us, kv_instant no
 
 enum admit_link { ADMIT_LINK_FREE, ADMIT_LINK_BACKED_UP, ADMIT_LINK_LOST };
 
-/* Note that a large reply goes to a connection in this turn. */
+/* Note that a large reply goes to a connection in this iteration. */
 void admit_note_reply(struct admit *admit, const struct net_route *route, kv_instant deadline,
                       kv_instant now);
 

@@ -71,12 +71,13 @@ struct admit {
     struct admit_settings settings;
     struct admit_queue *queue;
     const struct admit_counts *counts;
-    uint64_t bytes_max;                /* This limits counts->bytes at the end of a turn. */
-    uint64_t read_work, read_work_max; /* The reads of this turn have done, and may do, this. */
-    bool reads_left;                   /* The last turn has done its share of reads. */
-    bool reads_paused, writes_paused;  /* Some connections are paused in those lanes. */
-    uint32_t disk_pages;               /* Held requests wait for this many pages. */
-    kv_instant disk_at;                /* Those requests are polled then. */
+    uint64_t bytes_max; /* This limits counts->bytes at the end of an iteration. */
+    /* The reads of this iteration have done, and may do, this. */
+    uint64_t read_work, read_work_max;
+    bool reads_left;                  /* The last iteration has done its share of reads. */
+    bool reads_paused, writes_paused; /* Some connections are paused in those lanes. */
+    uint32_t disk_pages;              /* Held requests wait for this many pages. */
+    kv_instant disk_at;               /* Those requests are polled then. */
     uint64_t *proposed; /* These are hashes of commands that other groups have begun, or NULL. */
 
     uint64_t refusals;

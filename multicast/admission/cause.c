@@ -2,7 +2,7 @@
 /* cause: finds the main reason of a request's wait, for operators. No decision depends on it.
  *
  * A held request has a reason of its own. One that waits for its turn has that of its lane, which
- * changes with every turn. So both keep a majority vote, weighted by time [Boyer and Moore]:
+ * changes with every iteration. So both keep a majority vote, weighted by time [Boyer and Moore]:
  * a reason that has had more than half of the time is the leader. */
 #include <sys/param.h>
 

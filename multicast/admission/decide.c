@@ -6,9 +6,9 @@
  * A1  A leader orders a write at once while its group's window has room and no other write waits.
  *     The write still waits in the queue while a checkpoint paces the group's writes [storage.md],
  *     or while committed commands wait for a slice of execution [execution.md].
- * A7  One iteration of the event loop runs reads until their work is TURN_READ_TIMES that of the
- *     least window (admission.c). Further reads wait. A read is never interrupted, so the last one
- *     may exceed that limit.
+ * A7  One iteration of the event loop runs reads until their work is ITERATION_READ_TIMES that of
+ *     the least window (admission.c). Further reads wait. A read is never interrupted, so the last
+ *     one may exceed that limit.
  * A13 A request is refused with BUSY when too little of its budget is left for an answer to arrive.
  *     That margin is a tenth of its budget (MARGIN_PART), but at least MARGIN_US. To this come the
  *     time that recent writes took until their delivery, SHARED_LAGS times for a write to several

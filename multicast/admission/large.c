@@ -45,7 +45,7 @@
 #define CALM_US 2000000
 
 /* [A20] The source keeps a moved value until the target has logged its own copy. Commands that have
- * waited for each other are delivered in one turn, so their keys count too. */
+ * waited for each other are delivered in one iteration, so their keys count too. */
 uint64_t admit_large_bytes(const struct admit *admit, struct admit_sizes sizes, kv_instant now)
 {
     KV_ASSERT(sizes.groups > 0);

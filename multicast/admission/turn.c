@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* turn: chooses the waiting requests that one iteration of the event loop (a turn) takes, and
- * computes when the next turn is due. [docs/internals/protocol/admission.md]
+/* turn: chooses the waiting requests that one iteration of the event loop takes, and computes when
+ * the next one is due. [docs/internals/protocol/admission.md]
  *
  * A14 A waiting request is refused not only for its time (A13), but also when its connection has
  *     closed, or its user has changed. If the queue exceeds its limit (docs/limits.md), the
@@ -21,7 +21,7 @@
  * Heavier connections therefore stop early, and leave the rest to lighter ones. */
 #define LIGHT_TIMES 8
 
-/* In its search for a light connection, one turn skips at most this many others in a lane. */
+/* In its search for a light connection, one iteration skips at most this many others in a lane. */
 #define PASSED_MAX 4
 
 /* [admission.md, A19] Return whether the request should keep waiting for its pages. After a second
@@ -149,7 +149,7 @@ uint64_t admit_read_work(const struct admit *admit)
     return admit->read_work;
 }
 
-/* ---- The end of a turn ---- */
+/* ---- The end of an iteration ---- */
 
 struct admit_request *admit_next_expired(struct admit *admit, kv_instant now)
 {
@@ -161,7 +161,7 @@ struct admit_request *admit_next_excess(struct admit *admit)
     return admit->counts->bytes > admit->bytes_max ? admit_queue_heaviest(admit->queue) : NULL;
 }
 
-void admit_end_turn(struct admit *admit)
+void admit_end_iteration(struct admit *admit)
 {
     KV_ASSERT(admit->counts->bytes <= admit->bytes_max); /* [admission.md, A14] */
     admit->reads_left = admit->read_work >= admit->read_work_max;

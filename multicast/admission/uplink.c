@@ -35,7 +35,7 @@ void admit_uplink_observe(struct admit_uplink *uplink, uint32_t i, enum admit_li
     KV_ASSERT(i < uplink->count);
     struct admit_uplink_reply *reply = &uplink->replies[i];
     if (reply->sent.us == now.us) {
-        return; /* The link gets it at the end of this turn. */
+        return; /* The link gets it at the end of this iteration. */
     }
     const bool limits = admit_uplink_limits(uplink, now);
     const uint64_t age_us = now.us - reply->sent.us;

@@ -53,7 +53,7 @@ static inline bool admit_uplink_is_route(const struct net_route *a, const struct
     return a->size == b->size && memcmp(a->bytes, b->bytes, a->size) == 0;
 }
 
-/* A large reply goes to a connection in this turn. */
+/* A large reply goes to a connection in this iteration. */
 void admit_uplink_add(struct admit_uplink *uplink, const struct net_route *route,
                       kv_instant deadline, kv_instant now);
 

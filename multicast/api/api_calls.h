@@ -43,7 +43,7 @@ struct api_calls *api_calls_new(kv_group_id group, const multicast_service *serv
 void api_calls_destroy(struct api_calls **calls);
 
 /* Decide on a message that has no answer yet. Returns RUNNING, BUSY, or ADMIT, in which case a
- * CLOSE follows the message in this turn. */
+ * CLOSE follows the message in this iteration. */
 enum node_admission api_calls_admit(struct api_calls *calls, kv_message_id id);
 /* A client's message is delivered; a CLOSE is. */
 void api_calls_open(struct api_calls *calls, struct wire_entry *entry, kv_timestamp timestamp,
@@ -58,7 +58,7 @@ void api_calls_tick(struct api_calls *calls, const struct node_port *port);
 kv_instant api_calls_deadline(const struct api_calls *calls);
 
 /* Return NULL if the state can be saved now, or else why not. In that case, the next batch that
- * leaves no call waiting is followed by a pause of one turn. */
+ * leaves no call waiting is followed by a pause of one iteration. */
 const char *api_calls_seek_rest(struct api_calls *calls);
 
 /* Append the calls that have not begun, and their batches. The state must be at such a rest. */

@@ -15,7 +15,8 @@
 
 #include "multicast/net/link_internal.h"
 
-/* Events of one look: as many frames as a node takes in a turn. The next look has the others. */
+/* Events of one look: as many frames as a node takes in an iteration. The next look has the
+ * others. */
 #define EVENTS_MAX 256
 
 #define MIB        ((size_t)1024 * 1024)

@@ -24,7 +24,7 @@
 /* Frames that a client keeps for a node that is not connected: several times what it has in flight. */
 #define NET_QUEUE_FRAMES_MAX 10000
 
-/* A peer for which more bytes wait is full: enough to keep a fast link busy for a turn. */
+/* A peer for which more bytes wait is full: enough to keep a fast link busy for an iteration. */
 #define NET_FULL_BYTES ((size_t)1024 * 1024)
 
 /* Senders fill a frame only to this size, since nothing overtakes one that has begun to leave. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_timers: all periodic work of the node, and the time of its next turn.
+/* node_timers: all periodic work of the node, and the time of its next iteration.
  *
- * A timer runs in the first turn in which its period has passed and its stage is due. The first
- * timer of a stage sets the stage's period, and the timers of a stage run in the table's order.
- * Periods are lower bounds, because timers do not wake an idle node (see node_deadline).
+ * A timer runs in the first iteration in which its period has passed and its stage is due. The
+ * first timer of a stage sets the stage's period, and the timers of a stage run in the table's
+ * order. Periods are lower bounds, because timers do not wake an idle node (see node_deadline).
  *
  * Deadlines that follow from an event, such as a retry or the next checkpoint, belong to the module
  * that has set them. */

@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 /* The wall clock has been set if it gains this much on the monotonic one. The driver reads the
- * monotonic clock only once in a turn, so smaller gains are normal. */
+ * monotonic clock only once in an iteration, so smaller gains are normal. */
 #define STEP_US 100000
 
 /* A time that is further ahead counts only once it is in the log. */

@@ -10,8 +10,8 @@
  * timeouts, or until a leader speaks.
  *
  * The follower stops protecting the leader by the page's rules 2 and 4. The voters stand one after
- * the other, so that they do not split the vote. The interval of heartbeats has HEARTBEAT_TURNS
- * turns. A follower stands after FREE_TURNS of them, and one more for each voter before it in the
+ * the other, so that they do not split the vote. The interval of heartbeats has HEARTBEAT_SLOTS
+ * slots. A follower stands after FREE_SLOTS of them, and one more for each voter before it in the
  * group's order.
  *
  * A pre-candidate that is denied stands again after the same time, because the other voter may
@@ -27,10 +27,10 @@
 /* After this many election timeouts, every replica has noticed the silence by itself. */
 #define EARLY_TIMEOUTS 2
 
-/* The interval of heartbeats has this many turns. The first ones stay free, so that the other
+/* The interval of heartbeats has this many slots. The first ones stay free, so that the other
  * replicas can notice the failure too. */
-#define HEARTBEAT_TURNS 4
-#define FREE_TURNS      2
+#define HEARTBEAT_SLOTS 4
+#define FREE_SLOTS      2
 
 static bool is_early(const struct raft *raft)
 {
@@ -39,26 +39,26 @@ static bool is_early(const struct raft *raft)
 
 /* Each group has another order, so that the groups of one node spread over the others. A node
  * outside the configuration comes last. */
-static uint32_t turn_of(const struct raft *raft, kv_node_id node)
+static uint32_t slot_of(const struct raft *raft, kv_node_id node)
 {
     const uint32_t count = raft->peer_count;
-    uint32_t turn = 0;
+    uint32_t slot = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct raft_peer *peer =
             &raft->peers[(raft->settings.group.value / count + i) % count];
         if (kv_node_equal(peer->node, node)) {
             break;
         }
-        turn += peer->voter;
+        slot += peer->voter;
     }
-    return turn;
+    return slot;
 }
 
 static void maybe_stand(struct raft *raft)
 {
     if (is_early(raft)) {
-        const uint64_t turns = FREE_TURNS + turn_of(raft, raft->settings.self);
-        const uint64_t wait_us = turns * raft->settings.heartbeat_us / HEARTBEAT_TURNS;
+        const uint64_t slots = FREE_SLOTS + slot_of(raft, raft->settings.self);
+        const uint64_t wait_us = slots * raft->settings.heartbeat_us / HEARTBEAT_SLOTS;
         raft->election_at = kv_instant_min(raft->election_at, kv_instant_add(raft->now, wait_us));
     }
 }
@@ -89,7 +89,7 @@ void raft_on_denial(struct raft *raft)
 }
 
 /* Distant replicas stand before they hear of each other, and would split the vote. So of two
- * pre-candidates only one continues: that with the better log, or else with the earlier turn. */
+ * pre-candidates only one continues: that with the better log, or else with the earlier slot. */
 void raft_maybe_give_way(struct raft *raft, kv_node_id from,
                          const struct wire_vote_request *request)
 {
@@ -100,7 +100,7 @@ void raft_maybe_give_way(struct raft *raft, kv_node_id from,
         request->last_index.value == raft->log.last.value &&
         request->last_term.value == raft_log_term(&raft->log, raft->log.last).value;
     const bool comes_first =
-        has_same_log && turn_of(raft, raft->settings.self) <= turn_of(raft, from);
+        has_same_log && slot_of(raft, raft->settings.self) <= slot_of(raft, from);
     if (raft->role != RAFT_CANDIDATE || (raft->pre && !comes_first)) {
         raft_become_follower(raft, raft->term, KV_NODE_NONE);
     }

@@ -2,7 +2,7 @@
 /* engine_batch: batches of calls, for the files of the engine. [docs/internals/protocol/calls.md,
  * Q2, Q3, J1-J6]
  *
- * engine_tag.c says who waits for whom, engine_batch.c what a batch does at its turn,
+ * engine_tag.c says who waits for whom, engine_batch.c what a batch does at its grant,
  * engine_verify.c how members agree on its outcome, and engine_sample.c how they compare their rows
  * while batches run. */
 #ifndef PARTITION_ENGINE_ENGINE_BATCH_H
@@ -44,12 +44,12 @@ struct engine_batch {
     bool is_for_leader;      /* [LP2] This is known once it is active. */
     uint32_t settles;        /* the SETTLEs that this replica has ordered for such a batch */
     bool behind;             /* another one of its tag: it counts in run->blocked */
-    bool active;             /* the batch has its turn or runs early, and contains calls */
+    bool active;             /* the batch is granted or runs early, and contains calls */
     bool may_pass;           /* [BC11] The batch is in `behind_loans`. */
     struct calls_batch *job; /* the outstanding job, or NULL */
     struct engine_token own;
     struct engine_token *others; /* KV_MEMBERS_MAX, or NULL */
-    kv_instant since;            /* the time of delivery, or of the turn once active */
+    kv_instant since;            /* the time of delivery, or of the grant once active */
     kv_instant quiet_until;      /* a token or a verdict has left */
     kv_instant patient_until;    /* 0: no majority has told yet */
     kv_instant first_since;      /* the time from which it has been the first of its tag */
@@ -100,7 +100,7 @@ bool engine_tag_can_pass(const struct engine_batch *batch, uint32_t most, struct
 /* ---- engine_batch.c ---- */
 
 enum engine_round engine_batch_round(const struct engine_batch *batch);
-/* At its turn: whether it can be executed. If not, it is under way. */
+/* At its grant: whether it can be executed. If not, it is under way. */
 bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch);
 /* Return the outcome of a batch that has not been refused, as this group's vote. */
 struct machine_vote engine_batch_vote(const struct engine *engine,

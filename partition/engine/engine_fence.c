@@ -294,7 +294,7 @@ void engine_fence_advance(struct engine *engine, struct engine_run *run)
     }
 }
 
-/* [borrowing.md, BC8] A borrowing call also computes while another partition has its turn. */
+/* [borrowing.md, BC8] A borrowing call also computes while another partition has its grant. */
 static bool waits_for_running_batch(const struct engine *engine, const struct engine_run *run)
 {
     const struct engine_edge *edge;
@@ -310,7 +310,7 @@ static bool waits_for_running_batch(const struct engine *engine, const struct en
 }
 
 /* Return when the leader stops waiting for the commands in front of a fence. The time restarts
- * whenever they make progress. No command can join them, so the fence gets its turn in the end. A
+ * whenever they make progress. No command can join them, so the fence is granted in the end. A
  * fixed time would always be too short for a tag whose procedure calls take longer. */
 static kv_instant patient_until(const struct engine *engine, struct engine_fence *fence,
                                 bool batch_held)

@@ -17,7 +17,7 @@
 
 struct engine_run;
 
-/* `waits` has no turn until `front` has left its places. */
+/* `waits` is not granted until `front` has left its places. */
 struct engine_edge {
     struct engine_run *waits, *front;
     LIST_ENTRY(engine_edge) in_front, in_behind;
@@ -75,7 +75,7 @@ bool engine_fence_changes(const struct engine_run *run, struct wire_range range,
 /* Return the part of run->blocked that is due to fences and to engine_wait_for. */
 uint32_t engine_fence_blocks(const struct engine_run *run);
 
-/* A run has no turn until another one has left its places; and it waits for none in that way any
+/* A run is not granted until another one has left its places; and it waits for none in that way any
  * more. */
 void engine_wait_for(struct engine_run *waits, struct engine_run *front);
 void engine_wait_for_none(struct engine *engine, struct engine_run *run);

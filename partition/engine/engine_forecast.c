@@ -14,7 +14,7 @@ static bool is_for(const struct engine_forecast *forecast, const struct engine_r
            kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0;
 }
 
-/* Return whether the command would have its turn as soon as it is delivered, and needs only a plain
+/* Return whether the command would be granted as soon as it is delivered, and needs only a plain
  * exchange of votes. Only then can its vote be computed in advance. */
 static bool opens_free(struct engine *engine, const struct engine_event *event)
 {
@@ -45,7 +45,7 @@ void engine_forecast_say(struct engine *engine, const struct engine_event *event
 {
     const struct machine *machine = &engine->machine;
     /* Forecast only an OK. A rejection carries location hints, which may differ by the time of the
-     * command's turn. */
+     * command's grant. */
     if (!opens_free(engine, event) || machine->ops->vote(machine->state) != WIRE_VERDICT_OK) {
         return;
     }

@@ -27,7 +27,7 @@ struct engine_forecasts {
     struct engine_forecast said[KV_GROUPS_MAX], heard[KV_GROUPS_MAX];
 };
 
-/* Send a forecast for the event's command, if nothing can change the vote before its turn. */
+/* Send a forecast for the event's command, if nothing can change the vote before its grant. */
 void engine_forecast_say(struct engine *engine, const struct engine_event *event);
 
 /* Keep another group's forecast, and count it at once if its command has been delivered. */

@@ -66,7 +66,7 @@ CASE(a_group_that_the_client_did_not_reach_costs_one_retry_at_most)
     }
 }
 
-CASE(one_forget_serves_all_messages_of_a_turn)
+CASE(one_forget_serves_all_messages_of_an_iteration)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_settings){.groups = 2});
     for (const char *name = "abc"; *name != '\0'; name++) {

@@ -314,8 +314,8 @@ static void fork_and_submit_in_parent(void *context, kv_status status, kv_result
     }
 }
 
-/* The parent sends its write in the rest of the turn, and never calls the library again. */
-static void a_daemon_reuses_no_id_of_the_turn_that_forked_it(void)
+/* The parent sends its write in the rest of the iteration, and never calls the library again. */
+static void a_daemon_reuses_no_id_of_the_iteration_that_forked_it(void)
 {
     struct outcome first = {0};
     submit_add(fork_and_submit_in_parent, &first);
@@ -364,7 +364,7 @@ static const struct {
     SCENARIO(a_daemon_does_not_repeat_what_its_parent_did),
     SCENARIO(an_event_loop_goes_on),
     SCENARIO(a_callback_may_fork),
-    SCENARIO(a_daemon_reuses_no_id_of_the_turn_that_forked_it),
+    SCENARIO(a_daemon_reuses_no_id_of_the_iteration_that_forked_it),
     SCENARIO(a_parent_may_lose_its_session_within_a_callback),
 };
 

@@ -353,7 +353,8 @@ static void submit_late_read(void *context, kv_status status, kv_result *result)
     read->is_submitted = true;
 }
 
-/* A read that a callback submits is sent at the end of that turn, so its answer stays unread. */
+/* A read that a callback submits is sent at the end of that iteration, so its answer stays
+ * unread. */
 static void let_answer_arrive(struct late_read *read)
 {
     struct pollfd readable = {kv_client_fd(client), POLLIN, 0};

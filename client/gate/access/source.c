@@ -12,10 +12,10 @@
 #include "client/lib/kv_watch.h"
 #include "multicast/base/assert.h"
 
-/* These limit the bytes that one turn takes from a feed. Many watchers get several events in each
- * send. */
-#define TURN_BYTES_MAX     ((size_t)256 * 1024)
-#define TURN_WATCHER_BYTES ((size_t)512)
+/* These limit the bytes that one iteration takes from a feed. Many watchers get several events in
+ * each send. */
+#define ITERATION_BYTES_MAX     ((size_t)256 * 1024)
+#define ITERATION_WATCHER_BYTES ((size_t)512)
 
 static struct feeds_positions indexes_of(const kv_watch_position *positions, uint32_t count)
 {
@@ -192,8 +192,8 @@ static void rest(struct gate_source *source, struct feeds *feeds)
 
 void gate_source_read(struct gate_source *source, struct feeds *feeds)
 {
-    size_t end_bytes =
-        feeds->bytes + MAX(TURN_BYTES_MAX, TURN_WATCHER_BYTES * source->feed.watcher_count);
+    size_t end_bytes = feeds->bytes + MAX(ITERATION_BYTES_MAX,
+                                          ITERATION_WATCHER_BYTES * source->feed.watcher_count);
     if (!gate_account_check(source->account, source->client) || source->listing.status != KV_OK) {
         feeds_step(feeds,
                    &(struct feeds_event){FEEDS_END, .feed = &source->feed, .in_order = true});
@@ -214,7 +214,7 @@ void gate_source_read(struct gate_source *source, struct feeds *feeds)
         } else if (watched == REQUEST_WATCHED_COMMIT) {
             tell_commit(source, feeds);
         } else if (watched == REQUEST_WATCHED_HIDDEN) {
-            end_bytes -= MIN(end_bytes, TURN_WATCHER_BYTES);
+            end_bytes -= MIN(end_bytes, ITERATION_WATCHER_BYTES);
         } else {
             rest(source, feeds);
             break;

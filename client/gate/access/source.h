@@ -31,9 +31,9 @@ struct gate_source *gate_source_new(struct gate_account *account, struct request
                                     struct feeds_choice choice);
 void gate_source_destroy(struct gate_source **source);
 
-/* Give the core its changes for one turn, each with its JSON and an empty line as data. The data of
- * a transaction end within its list of changes, and its parts are the items of that list. Or end
- * the feed, if the watch has failed or the user has been revoked. It does not block. */
+/* Give the core its changes for one iteration, each with its JSON and an empty line as data. The
+ * data of a transaction end within its list of changes, and its parts are the items of that list.
+ * Or end the feed, if the watch has failed or the user has been revoked. It does not block. */
 void gate_source_read(struct gate_source *source, struct feeds *feeds);
 
 #endif

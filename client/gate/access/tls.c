@@ -22,7 +22,7 @@
 /* A long chain of certificates. */
 #define FILE_BYTES_MAX (1024 * 1024)
 
-/* Encrypted for one connection in one turn. */
+/* Encrypted for one connection in one iteration. */
 #define SEND_BYTES_MAX (256 * 1024)
 
 /* GnuTLS verifies no longer chain. */

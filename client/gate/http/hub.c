@@ -23,8 +23,8 @@
 
 #define EVENTS_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
-/* One turn takes at most this many events from epoll. */
-#define TURN_SOCKETS_MAX 256
+/* One iteration takes at most this many events from epoll. */
+#define ITERATION_SOCKETS_MAX 256
 
 /* After so many feeds have ended, the memory of their clients goes back to the system. */
 #define UNTRIMMED_FEEDS_MAX 32
@@ -98,7 +98,7 @@ static void on_socket(struct hub *hub, const struct epoll_event *ready)
 }
 
 /* Return in how many milliseconds a feed may have more. */
-static int turn(struct hub *hub)
+static int iterate(struct hub *hub)
 {
     const uint64_t now_us = kv_now_us();
     const bool looks = now_us >= hub->look_us;
@@ -134,15 +134,15 @@ static int turn(struct hub *hub)
 static void *run(void *context)
 {
     struct hub *hub = context;
-    struct epoll_event ready[TURN_SOCKETS_MAX];
+    struct epoll_event ready[ITERATION_SOCKETS_MAX];
     int wait_ms = -1;
     while (!hub->stopping) {
-        const int count = epoll_wait(hub->epoll, ready, TURN_SOCKETS_MAX, wait_ms);
+        const int count = epoll_wait(hub->epoll, ready, ITERATION_SOCKETS_MAX, wait_ms);
         pthread_mutex_lock(&hub->mutex);
         for (int i = 0; i < count; i++) {
             on_socket(hub, &ready[i]);
         }
-        wait_ms = turn(hub);
+        wait_ms = iterate(hub);
         wait_ms = hub->feeds.count == 0 ? -1 : wait_ms;
         pthread_mutex_unlock(&hub->mutex);
     }
@@ -186,7 +186,7 @@ void hub_destroy(struct hub **hub)
         (*hub)->stopping = true;
         (void)eventfd_write((*hub)->wake, 1);
         pthread_join((*hub)->thread, NULL);
-        (void)turn(*hub);
+        (void)iterate(*hub);
         KV_ASSERT((*hub)->feeds.count == 0);
         hub_free(*hub);
         *hub = NULL;

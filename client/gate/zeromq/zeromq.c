@@ -75,8 +75,8 @@ struct backlog {
     UT_hash_handle hh;
 };
 
-/* An iteration takes requests for at most this time. Parsing TURN_MAX large ones takes seconds, in
- * which the windows would see no answers, and open. */
+/* An iteration takes requests for at most this time. Parsing ITERATION_MAX large ones takes
+ * seconds, in which the windows would see no answers, and open. */
 #define RECEIVING_US 10000
 
 /* At the exit, the last answers have so long to leave. */
@@ -541,7 +541,7 @@ static void *run_thread(void *context)
         int count = 0, wait_ms = GATE_LOOK_MS;
         follow_login(server);
         const uint64_t until_us = kv_now_us() + RECEIVING_US;
-        for (uint32_t taken = 0; taken < TURN_MAX && kv_now_us() < until_us &&
+        for (uint32_t taken = 0; taken < ITERATION_MAX && kv_now_us() < until_us &&
                                  takes_requests(server) && receive(server);) {
             taken++;
         }
@@ -552,7 +552,7 @@ static void *run_thread(void *context)
         server->drained = server->gate->draining && gate_share_bytes(&server->parked) == 0 &&
                           kv_client_outstanding(server->client) == 0;
         for (uint32_t i = server->watcher_count; i-- > 0;) {
-            if (zeromq_turn_watcher(server, i)) {
+            if (zeromq_serve_watcher(server, i)) {
                 wait_ms = 0;
             }
         }

@@ -10,7 +10,7 @@
 #include "client/request/request_watch.h"
 
 /* The requests, or a watch's changes, that one iteration takes. */
-#define TURN_MAX 512
+#define ITERATION_MAX 512
 
 /* The frames in front of a request: a few brokers' identities. */
 #define ENVELOPE_FRAMES_MAX      8
@@ -94,7 +94,7 @@ struct sent zeromq_answer(const struct envelope *to, json_t *json);
 /* ---- zeromq_watch.c ---- */
 
 void zeromq_on_other(const struct envelope *from, const struct kvctl_operation *operation);
-bool zeromq_turn_watcher(struct zeromq_server *server, uint32_t i);
+bool zeromq_serve_watcher(struct zeromq_server *server, uint32_t i);
 void zeromq_remove_watcher(struct zeromq_server *server, uint32_t i);
 
 #endif

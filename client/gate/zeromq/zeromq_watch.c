@@ -177,7 +177,7 @@ static json_t *next_event(struct watcher *watcher)
 {
     kv_change change;
     enum request_watched listed = REQUEST_WATCHED_HIDDEN;
-    for (uint32_t count = 0; count < TURN_MAX && listed == REQUEST_WATCHED_HIDDEN; count++) {
+    for (uint32_t count = 0; count < ITERATION_MAX && listed == REQUEST_WATCHED_HIDDEN; count++) {
         listed = request_watch_next(&watcher->listing, /* timeout_ms */ 0, &change);
     }
     const bool changed = listed == REQUEST_WATCHED_CHANGE;
@@ -196,7 +196,7 @@ static json_t *next_event(struct watcher *watcher)
 }
 
 /* Returns whether the watcher has more events ready. This may remove the watcher. */
-bool zeromq_turn_watcher(struct zeromq_server *server, uint32_t i)
+bool zeromq_serve_watcher(struct zeromq_server *server, uint32_t i)
 {
     struct watcher *watcher = server->watchers[i];
     if (watcher->opening) {
@@ -207,7 +207,7 @@ bool zeromq_turn_watcher(struct zeromq_server *server, uint32_t i)
         zeromq_remove_watcher(server, i);
         return false;
     }
-    for (uint32_t count = 0; count < TURN_MAX; count++) {
+    for (uint32_t count = 0; count < ITERATION_MAX; count++) {
         if (watcher->unsent == NULL) {
             watcher->unsent = next_event(watcher);
         }

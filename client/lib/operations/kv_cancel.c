@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_cancel: ends an operation early, as its deadline would. The call is only marked at first,
- * because callbacks run nowhere but in a turn. */
+ * because callbacks run nowhere but in an iteration. */
 #include "client/core/client_closing.h"
 #include "client/lib/kv_internal.h"
 

@@ -2,8 +2,8 @@
 /* bft_packet: what a client signs, and what it believes [rules 1, C1, C3 of
  * docs/internals/protocol/bft.md].
  *
- * A packet has all requests that a client sends in one turn, under one signature; their answers are
- * one leaf of the entry's tree.
+ * A packet has all requests that a client sends in one iteration, under one signature; their
+ * answers are one leaf of the entry's tree.
  * Ownership.  What is read borrows from its bytes. Pure. */
 #ifndef KV_BFT_PACKET_H
 #define KV_BFT_PACKET_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica: opening, turns, and the one place where effects of the core are carried out. */
+/* replica: opening, iterations, and the one place where effects of the core are carried out. */
 #include <errno.h>
 #include <poll.h>
 #include <unistd.h>
@@ -133,13 +133,13 @@ static bool flush(struct replica *replica)
                         (struct bft_event){.kind = BFT_EVENT_FLUSH, .waiting_since = since});
 }
 
-/* Returns whether the next turn is due at once. */
-static bool turn(struct replica *replica)
+/* Returns whether the next iteration is due at once. */
+static bool iterate(struct replica *replica)
 {
     replica->now = now();
     bool more = replica_receive(replica);
     if (replica->open.hold != BFT_HOLD_RUNNING) {
-        replica_disk_turn(replica);
+        replica_disk_iterate(replica);
     }
     /* Execution comes first, because answers cannot be attested after their epoch has ended. */
     do {
@@ -151,8 +151,8 @@ static bool turn(struct replica *replica)
     replica_maybe_propose(replica);
     replica_pass_requests(replica);
     replica_expire_answers(replica, replica->now);
-    replica_image_turn(replica);
-    replica_watch_turn(replica);
+    replica_image_iterate(replica);
+    replica_watch_iterate(replica);
     if (replica->failure == STATUS_OK) {
         check_invariants(replica);
     }
@@ -174,7 +174,7 @@ static void serve(struct replica *replica)
     link_set_watch(replica->links, replica->settings->stop_fd);
     replica_follow_epoch(replica);
     for (bool stop = false; !stop && replica->failure == STATUS_OK;) {
-        const bool more = turn(replica);
+        const bool more = iterate(replica);
         const kv_instant at = now();
         stop = link_set_wait(replica->links, more ? 0 : wait_us(replica, at));
         if (replica->open.hold == BFT_HOLD_NONE) {

@@ -400,7 +400,8 @@ void replica_finish(struct replica *replica)
     batch->waiters = open->waiters;
     *open = (struct replica_open){0};
     attest_answers(replica, batch);
-    replica_expire_answers(replica, replica->now); /* one turn may execute many large entries */
+    /* one iteration may execute many large entries */
+    replica_expire_answers(replica, replica->now);
 }
 
 bool replica_read_entry(const struct replica *replica, kv_slice body, struct coder *ret,

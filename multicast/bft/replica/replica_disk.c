@@ -15,8 +15,8 @@
  * snapshot. */
 #define RETIRE_US 3000000
 
-/* Entries executed in one turn, so that a replica that catches up keeps receiving. */
-#define TURN_ENTRIES_MAX BFT_WINDOW_MAX
+/* Entries executed in one iteration, so that a replica that catches up keeps receiving. */
+#define ITERATION_ENTRIES_MAX BFT_WINDOW_MAX
 
 /* The highest tag among the records in a segment of the log, or at the start of the next one. */
 struct segment {
@@ -371,7 +371,7 @@ bool replica_keeps_too_much(const struct replica *replica)
     return bytes + entries * sizeof(struct bft_entry) > replica->saved.state.bytes;
 }
 
-void replica_disk_turn(struct replica *replica)
+void replica_disk_iterate(struct replica *replica)
 {
     if (replica->job != REPLICA_JOB_NONE && atomic_exchange(&replica->job_is_done, false)) {
         replica_join_writer(replica);
@@ -421,7 +421,7 @@ bool replica_deliver(struct replica *replica)
         replica_finish(replica);
     }
     while (replica->failure == STATUS_OK && replica->open.hold == BFT_HOLD_NONE &&
-           maybe_freeze(replica) && replica->executed - before < TURN_ENTRIES_MAX) {
+           maybe_freeze(replica) && replica->executed - before < ITERATION_ENTRIES_MAX) {
         const struct bft_entry *entry = bft_entry_at(replica->core, replica->executed + 1);
         maybe_write(replica);
         if (replica->failure != STATUS_OK || entry == NULL) {

@@ -267,7 +267,7 @@ static void ask_for_first_piece(struct replica *replica)
     }
 }
 
-void replica_image_turn(struct replica *replica)
+void replica_image_iterate(struct replica *replica)
 {
     struct replica_image *image = &replica->taken;
     const struct link *giver = replica->peers[replica->giver];

@@ -259,18 +259,18 @@ void replica_start_job(struct replica *replica, enum replica_job job);
 void replica_join_writer(struct replica *replica);
 /* Return whether entries must be compacted, whoever still needs them. */
 bool replica_keeps_too_much(const struct replica *replica);
-void replica_disk_turn(struct replica *replica);
+void replica_disk_iterate(struct replica *replica);
 /* Execute committed entries. False: none could be executed. */
 bool replica_deliver(struct replica *replica);
 
 /* replica_watch.c */
-void replica_watch_turn(struct replica *replica);
+void replica_watch_iterate(struct replica *replica);
 void replica_maybe_vote(struct replica *replica);
 void replica_note_answered(struct replica *replica, struct replica_stopwatch forwarded);
 
 /* replica_image.c */
 void replica_ask_to_keep_entries(struct replica *replica);
-void replica_image_turn(struct replica *replica);
+void replica_image_iterate(struct replica *replica);
 void replica_expire_leases(struct replica *replica, kv_instant now);
 void replica_drop_image(struct replica_image *image);
 

@@ -6,8 +6,8 @@
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/replica/replica_internal.h"
 
-/* Frames handled in one turn. Verifying their signatures takes at most 20 ms. */
-#define TURN_FRAMES_MAX 256
+/* Frames handled in one iteration. Verifying their signatures takes at most 20 ms. */
+#define ITERATION_FRAMES_MAX 256
 
 /* [C3] The epoch's membership list, with the latest expiry that the operator has signed. */
 #define RENEWED_FILE "list.renewed"
@@ -296,7 +296,7 @@ bool replica_receive(struct replica *replica)
     const struct link *link;
     kv_slice frame;
     uint32_t count = 0;
-    for (; count < TURN_FRAMES_MAX && replica->failure == STATUS_OK &&
+    for (; count < ITERATION_FRAMES_MAX && replica->failure == STATUS_OK &&
            (link = link_set_receive(replica->links, &frame)) != NULL;
          count++) {
         uint32_t slot;

@@ -132,7 +132,7 @@ static void publish(struct replica *replica)
     replica->monitor = replica->settings->publish(figures, replica->settings->context);
 }
 
-void replica_watch_turn(struct replica *replica)
+void replica_watch_iterate(struct replica *replica)
 {
     struct file_error error;
     if (!kv_instant_reached(replica->watch_at, replica->now)) {

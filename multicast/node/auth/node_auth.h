@@ -32,8 +32,8 @@ KV_MUST_CHECK enum status node_auth_decide(struct node *node, struct node_error 
 /* Load the certificate for the open links, and write no file. It fails like node_auth_start. */
 KV_MUST_CHECK enum status node_auth_secure(struct node *node, struct node_error *error);
 
-/* Load the certificate, the users and the audit log, with the links open and before the first turn.
- * After STATUS_UNSAFE the node must not serve. */
+/* Load the certificate, the users and the audit log, with the links open and before the first
+ * iteration. After STATUS_UNSAFE the node must not serve. */
 KV_MUST_CHECK enum status node_auth_start(struct node *node, struct node_error *error);
 
 /* Record in a restored table of users that a node's certificates from before that Unix time are

@@ -13,22 +13,24 @@
 /* The peak loses one such part in each round, so that it follows a falling load. */
 #define PEAK_PARTS 32
 
-void node_gather_step(struct node_gather *gather, const struct node_gather_turn *turn)
+void node_gather_step(struct node_gather *gather, const struct node_gather_turn *iteration)
 {
-    if (node_gather_waits(gather) && kv_instant_reached(gather->until, turn->now)) {
-        *gather = (struct node_gather){.peak = turn->uncommitted}; /* The batch has not come. */
+    if (node_gather_waits(gather) && kv_instant_reached(gather->until, iteration->now)) {
+        /* The batch has not come. */
+        *gather = (struct node_gather){.peak = iteration->uncommitted};
         return;
     }
-    gather->peak = MAX(gather->peak, turn->uncommitted);
-    const bool is_small = gather->peak >= turn->batch_min && 2 * turn->unsynced < gather->peak;
-    if (turn->unsynced == 0) {
+    gather->peak = MAX(gather->peak, iteration->uncommitted);
+    const bool is_small =
+        gather->peak >= iteration->batch_min && 2 * iteration->unsynced < gather->peak;
+    if (iteration->unsynced == 0) {
         gather->until = (kv_instant){0};
-    } else if (!turn->may_wait || !is_small) {
+    } else if (!iteration->may_wait || !is_small) {
         gather->peak -= gather->peak / PEAK_PARTS;
         gather->until = (kv_instant){0};
     } else if (!node_gather_waits(gather)) {
         const uint64_t wait_us = MIN(WAIT_US_PER_ENTRY * gather->peak, NODE_GATHER_US_MAX);
-        gather->until = kv_instant_add(turn->now, wait_us);
+        gather->until = kv_instant_add(iteration->now, wait_us);
     }
-    KV_ASSERT(gather->until.us <= turn->now.us + NODE_GATHER_US_MAX); /* NG1 */
+    KV_ASSERT(gather->until.us <= iteration->now.us + NODE_GATHER_US_MAX); /* NG1 */
 }

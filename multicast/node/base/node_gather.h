@@ -26,8 +26,8 @@ struct node_gather_turn {
     bool may_wait;      /* False ends a wait at once. */
 };
 
-/* Decide whether the unsynced entries wait in this turn. */
-void node_gather_step(struct node_gather *gather, const struct node_gather_turn *turn);
+/* Decide whether the unsynced entries wait in this iteration. */
+void node_gather_step(struct node_gather *gather, const struct node_gather_turn *iteration);
 
 static inline bool node_gather_waits(const struct node_gather *gather)
 {

@@ -35,7 +35,7 @@ struct node_median {
     uint32_t count; /* the number of known clocks, including this node's */
     struct node_reading middle;
     int64_t fastest_us; /* No node uses a larger difference. */
-    uint64_t excess_us; /* The own clock was so far above the bound in the last turn. */
+    uint64_t excess_us; /* The own clock was so far above the bound in the last iteration. */
     kv_instant waits_until;
 };
 

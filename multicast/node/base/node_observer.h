@@ -21,7 +21,7 @@ struct node;
 
 enum node_severity { NODE_ERROR, NODE_WARN, NODE_INFO, NODE_DEBUG };
 
-/* X(NAME, "name") The phases of a request, from the turn that received it to its answer:
+/* X(NAME, "name") The phases of a request, from the iteration that received it to its answer:
  *   ordering   until the request is delivered, or a read has its turn; without `sync`
  *   sync       the time that this node spent in syncs of its log meanwhile
  *   waiting    from then until its turn, for locks, earlier commands, other groups' votes or the
@@ -95,7 +95,7 @@ struct node_observer {
     void (*log)(struct node_observer *self, enum node_severity severity, const char *lines);
     /* The start waits for other nodes, as the text says; "": it waits no more. */
     void (*waits)(struct node_observer *self, const char *text);
-    /* The node calls this after each turn: at least ten times a second, unless it hangs. */
+    /* The node calls this after each iteration: at least ten times a second, unless it hangs. */
     void (*turn)(struct node_observer *self, struct node *node, kv_instant now);
     /* The body may be malformed. */
     void (*label)(kv_slice body, struct node_label *ret);
@@ -177,11 +177,11 @@ struct node_facts {
 void node_facts(struct node *node, struct node_facts *ret);
 
 /* Return the node's settings with the defaults filled in, and its cluster file as last read. Both
- * are valid until the next turn. */
+ * are valid until the next iteration. */
 const struct node_settings *node_settings_in_force(const struct node *node);
 const struct node_config *node_file_in_force(const struct node *node);
 
-/* Return the name of a sample's user, which is valid until the next turn. */
+/* Return the name of a sample's user, which is valid until the next iteration. */
 kv_slice node_user_name(const struct node *node, uint16_t user);
 
 /* Set whether the cores log their decisions, as NODE_DEBUG. */

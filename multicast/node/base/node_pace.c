@@ -10,14 +10,15 @@ void node_pace_on_reads(struct node_pace *pace, const struct net_route *route)
     pace->frames++;
 }
 
-kv_instant node_pace_pause(struct node_pace *pace, kv_instant turn_began)
+kv_instant node_pace_pause(struct node_pace *pace, kv_instant iteration_began)
 {
-    if (kv_instant_reached(pace->window_ends, turn_began)) {
+    if (kv_instant_reached(pace->window_ends, iteration_began)) {
         const int bits = __builtin_popcountll(pace->connections);
         const bool crowded = pace->frames >= NODE_PACE_FRAMES && bits >= NODE_PACE_BITS;
-        *pace = (struct node_pace){.window_ends = kv_instant_add(turn_began, NODE_PACE_WINDOW_US),
-                                   .turn_us = crowded ? NODE_PACE_TURN_US : 0,
-                                   .shares_rounds = bits >= NODE_PACE_ROUND_BITS};
+        *pace =
+            (struct node_pace){.window_ends = kv_instant_add(iteration_began, NODE_PACE_WINDOW_US),
+                               .iteration_us = crowded ? NODE_PACE_ITERATION_US : 0,
+                               .shares_rounds = bits >= NODE_PACE_ROUND_BITS};
     }
-    return kv_instant_add(turn_began, pace->turn_us);
+    return kv_instant_add(iteration_began, pace->iteration_us);
 }

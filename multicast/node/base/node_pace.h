@@ -16,8 +16,8 @@
 #define NODE_PACE_BITS      54
 #define NODE_PACE_FRAMES    128
 
-/* A crowded node lets this time pass from one turn's start to the next. */
-#define NODE_PACE_TURN_US 200
+/* A crowded node lets this time pass from one iteration's start to the next. */
+#define NODE_PACE_ITERATION_US 200
 
 /* [confirmers.md, CF9] From about 30 connections, the leader's shared rounds take fewer frames than
  * the confirmers of each read. */
@@ -27,14 +27,14 @@ struct node_pace {
     kv_instant window_ends;
     uint64_t connections; /* a bit for each connection, by its hash */
     uint32_t frames;
-    uint32_t turn_us; /* 0: not crowded */
+    uint32_t iteration_us; /* 0: not crowded */
     bool shares_rounds;
 };
 
 /* Count a frame with linearizable reads. */
 void node_pace_on_reads(struct node_pace *pace, const struct net_route *route);
 
-/* Return until when the node ignores its input, after a turn that left no work. */
-kv_instant node_pace_pause(struct node_pace *pace, kv_instant turn_began);
+/* Return until when the node ignores its input, after an iteration that left no work. */
+kv_instant node_pace_pause(struct node_pace *pace, kv_instant iteration_began);
 
 #endif

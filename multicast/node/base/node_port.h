@@ -95,7 +95,8 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
 void node_port_refuse_read(const struct node_port *port, uint64_t token);
 void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why);
 
-/* Give back a read that has waited, and whose answer has no room in this turn. It comes again. */
+/* Give back a read that has waited, and whose answer has no room in this iteration. It comes
+ * again. */
 void node_port_return_read(const struct node_port *port, uint64_t token);
 
 /* Deduct work from slice->work_left. `lag` is 0 unless commands wait for more. Then it is about the

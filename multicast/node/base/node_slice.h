@@ -19,11 +19,12 @@ struct node_slice {
 };
 
 struct node_slices {
-    kv_group_set due;          /* These replicas get slices at the end of the turn. */
-    uint32_t next;             /* The replica at this position has the first of those. */
-    uint64_t bytes;            /* This turn has passed so many bytes of entries to the orders. */
-    uint64_t keys;             /* The large ones among them have named so many keys. */
-    int64_t answer_bytes_left; /* This turn may still answer so much of reads that have waited. */
+    kv_group_set due; /* These replicas get slices at the end of the iteration. */
+    uint32_t next;    /* The replica at this position has the first of those. */
+    uint64_t bytes;   /* This iteration has passed so many bytes of entries to the orders. */
+    uint64_t keys;    /* The large ones among them have named so many keys. */
+    /* This iteration may still answer so much of reads that have waited. */
+    int64_t answer_bytes_left;
 };
 
 #endif

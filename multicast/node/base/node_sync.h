@@ -2,8 +2,8 @@
 /* node_sync: when and how the log is synced, and what follows from that
  * (docs/internals/decisions/0003-log-sync.md).
  *
- * On a fast disk the node's thread syncs in each turn. On a slow one it only writes the batch, and
- * serves on while the log's thread syncs it.
+ * On a fast disk the node's thread syncs in each iteration. On a slow one it only writes the batch,
+ * and serves on while the log's thread syncs it.
  *
  * Invariants. SY1 The end of a sync makes durable, and releases, exactly what had been appended
  *                 and held when it began.
@@ -44,7 +44,7 @@ bool node_sync(struct node *node);
  * usual place. */
 bool node_sync_now(struct node *node);
 
-/* Return whether records wait for a sync, and when the sync needs a turn if nothing else
+/* Return whether records wait for a sync, and when the sync needs an iteration if nothing else
  * happens. */
 bool node_is_dirty(const struct node *node);
 kv_instant node_sync_deadline(const struct node *node);

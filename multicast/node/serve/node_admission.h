@@ -72,7 +72,7 @@ void node_admission_follow_commits(const struct node *node, const struct node_me
 void node_admission_follow_log(const struct node *node, const struct node_member *member);
 void node_admission_follow_large(struct node *node);
 
-/* Watch a large reply that leaves in this turn. Call the second function at `uplink_at`. */
+/* Watch a large reply that leaves in this iteration. Call the second function at `uplink_at`. */
 void node_admission_watch_reply(struct node *node, const struct net_route *route,
                                 kv_instant deadline);
 void node_admission_tick_uplink(struct node *node);

@@ -256,7 +256,8 @@ static struct node_fate offer_kept(struct node *node, struct node_member *member
     return fate;
 }
 
-/* [A6] A wait can end after this turn's writes have begun, and the next turn reads peers first. */
+/* [A6] A wait can end after this iteration's writes have begun, and the next iteration reads peers
+ * first. */
 static void serve_resumed(struct node *node, const struct node_member *member)
 {
     struct admit *admit = node->serve->admit;
@@ -304,7 +305,7 @@ void node_admission_run_reads(struct node *node)
     }
 }
 
-/* ---- The end of a turn ---- */
+/* ---- The end of an iteration ---- */
 
 static void shed(struct node *node)
 {
@@ -353,7 +354,7 @@ void node_admission_end_turn(struct node *node)
     if (node_space_owes_much(node)) {
         settle_copies(node);
     }
-    admit_end_turn(admit);
+    admit_end_iteration(admit);
 }
 
 void node_admission_end_second(struct node *node)

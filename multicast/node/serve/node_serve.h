@@ -34,7 +34,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
 /* Have the waiting requests of changed users sent again. `change` may be NULL. */
 void node_serve_recall(struct node *node, const struct node_users_change *change);
 
-/* ---- The steps of a turn, in this order ---- */
+/* ---- The steps of an iteration, in this order ---- */
 
 /* Return whether requests wait in the queue. */
 bool node_admission_has_backlog(const struct node *node);
@@ -67,10 +67,11 @@ void node_watch_turn(struct node *node);
 
 void node_admission_end_turn(struct node *node);
 
-/* Return whether the next turn can execute more. */
+/* Return whether the next iteration can execute more. */
 bool node_slices_continue(const struct node *node);
 
-/* These return when the next turn is due for the queue and for the watches, which may be now. */
+/* These return when the next iteration is due for the queue and for the watches, which may be
+ * now. */
 kv_instant node_admission_deadline(const struct node *node);
 kv_instant node_watch_deadline(const struct node *node);
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_slices: decides how much of the committed log each replica executes in a turn.
+/* node_slices: decides how much of the committed log each replica executes in an iteration.
  * [docs/internals/execution.md]
  *
  * 1. The order is shown committed entries one slice at a time, and only when their pages are in
  *    memory. Usually one slice takes all that a flush finds.
  * 2. The entries of a slice pay for an effect of their own size. Any more is taken from an
  *    allowance, without which the application lets commands wait.
- * 3. A replica that has entries or waiting commands left is *due*. At the end of each turn the due
- *    ones get a new allowance, if the write buffer has room, and slices until the time is up.
+ * 3. A replica that has entries or waiting commands left is *due*. At the end of each iteration the
+ *    due ones get a new allowance, if the write buffer has room, and slices until the time is up.
  *
  * Invariants. SL1 A replica that is behind is due.
  *             SL2 A due replica that does not wait for the write buffer keeps the loop awake.
@@ -23,14 +23,14 @@
 /* A slice also ends after so many entries whose pages are missing. */
 #define AWAITED_MAX 256
 
-/* These limits of one turn are multiples of settings.slice_bytes: the entries of the slices in
+/* These limits of one iteration are multiples of settings.slice_bytes: the entries of the slices in
  * flushes, the allowances of all replicas, and the answers to reads that have waited. */
 #define FLUSH_SLICES     4
 #define ALLOWANCE_SLICES 32
 #define ANSWER_SLICES    16
 
-/* A short key takes far longer than its bytes. The keys of a turn count for this much each, and
- * have the same limit as the entries in its flushes. */
+/* A short key takes far longer than its bytes. The keys of an iteration count for this much each,
+ * and have the same limit as the entries in its flushes. */
 #define KEY_BYTES 64
 
 /* The allowances together are also at most this part of the write buffer. */
@@ -40,8 +40,8 @@
  * Meanwhile reads of other keys are answered, and other groups get their votes. */
 #define LAG_SLICES 32
 
-/* The flushes of a turn wait for pages during this part of the election timeout. The slices at its
- * end take as long again. */
+/* The flushes of an iteration wait for pages during this part of the election timeout. The slices
+ * at its end take as long again. */
 #define TIME_PARTS 40
 
 static uint64_t time_us(const struct node *node)
@@ -123,7 +123,7 @@ void node_slices_flush(struct node *node, struct node_member *member)
     }
 }
 
-/* ---- The end of a turn ---- */
+/* ---- The end of an iteration ---- */
 
 static void renew_allowance(const struct node *node, struct node_member *member)
 {
@@ -135,7 +135,7 @@ static void renew_allowance(const struct node *node, struct node_member *member)
     }
 }
 
-/* Return whether the replica may be able to go on in this turn. */
+/* Return whether the replica may be able to go on in this iteration. */
 static bool run_slice(struct node *node, struct node_member *member, kv_instant until)
 {
     if (member->slice.lag > 0 && member->slice.work_left > 0) {
@@ -151,7 +151,7 @@ static bool run_slice(struct node *node, struct node_member *member, kv_instant 
     return node->failure == STATUS_OK;
 }
 
-/* The next turn begins with the replica after the last one that has had a slice. */
+/* The next iteration begins with the replica after the last one that has had a slice. */
 static void run_slices(struct node *node)
 {
     const kv_instant until = kv_instant_add(node_clock(), time_us(node));

@@ -42,8 +42,8 @@ bool node_backup_files_make_room(struct node *node, kv_group_id group, kv_timest
 /* Take over the file's handle and begin its lease. There must be room. */
 void node_backup_files_add(struct node *node, struct node_backup_file file);
 
-/* Find a snapshot by the clock of its cut, or return NULL. The result is valid during this turn's
- * requests. */
+/* Find a snapshot by the clock of its cut, or return NULL. The result is valid during this
+ * iteration's requests. */
 struct node_backup_file *node_backup_files_find(struct node *node, kv_group_id group, uint64_t cut);
 
 /* Answer a READ, and renew the lease. The reply borrows node->storage->piece. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_catch_up: a leader's part in another replica's catching up. [docs/operations/recovery.md]
  *
- * It reads the kept log (node_keep.h) when Raft asks for it, a bounded amount in each turn, and
- * measures each replica's progress for the status. node_transfer.h sends the snapshots. */
+ * It reads the kept log (node_keep.h) when Raft asks for it, a bounded amount in each iteration,
+ * and measures each replica's progress for the status. node_transfer.h sends the snapshots. */
 #ifndef KV_NODE_CATCH_UP_H
 #define KV_NODE_CATCH_UP_H
 
@@ -29,9 +29,9 @@ struct node_catch_up {
 /* The node has this state once. Zero-initialise it. */
 struct node_replay {
     struct log_browser *browser; /* NULL while nothing is being read */
-    uint32_t reads;              /* reads in this turn */
+    uint32_t reads;              /* reads in this iteration */
     bool used;                   /* the browser has been used since the last tick */
-    kv_group_set continues;      /* groups with more to send, which the next turn flushes */
+    kv_group_set continues;      /* groups with more to send, which the next iteration flushes */
 };
 
 /* Return what a FLUSH tells Raft of this replica's disk. */

@@ -112,7 +112,7 @@ void node_keep_tick(struct node *node);
  * transfer of a snapshot, or none. */
 kv_node_id node_keep_restarted_transfer(const struct node_member *member);
 
-/* Give up the segments that nobody needs any more. Call this once in a turn. */
+/* Give up the segments that nobody needs any more. Call this once in an iteration. */
 void node_keep_prune(struct node *node);
 
 /* ---- Disk space ---- */
@@ -143,7 +143,7 @@ bool node_space_takes_request(struct node *node, uint64_t bytes);
 
 /* ---- Checkpoints and backups ---- */
 
-/* End the writer's job if it is done, and begin the next. Call this at the end of a turn. */
+/* End the writer's job if it is done, and begin the next. Call this at the end of an iteration. */
 void node_jobs_turn(struct node *node);
 
 /* Have this replica write a checkpoint, unless its last one has all that it has delivered. */
@@ -215,7 +215,7 @@ void node_catch_up_flush(struct node *node, struct node_member *member);
 bool node_catch_up_carry_out(struct node *node, struct node_member *member,
                              const struct raft_effects *effects);
 
-/* If Raft has more to send, the next turn is due at once. node_catch_up_turn then has it
+/* If Raft has more to send, the next iteration is due at once. node_catch_up_turn then has it
  * flushed. */
 bool node_catch_up_continues(const struct node *node);
 void node_catch_up_turn(struct node *node);

@@ -60,7 +60,7 @@ struct node_storage {
     struct kv_buffer record, piece; /* These are scratch for a log record and a snapshot's piece. */
 };
 
-/* Return whether the writer has no job and no result. Each turn asks that a dozen times. */
+/* Return whether the writer has no job and no result. Each iteration asks that a dozen times. */
 static inline bool node_writer_is_free(const struct node *node)
 {
     struct node_writer *writer = node->storage->writer;

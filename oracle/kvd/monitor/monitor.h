@@ -58,7 +58,7 @@ KV_MUST_CHECK enum status monitor_new(const struct monitor_settings *settings, s
 /* For node_settings. One monitor serves all lives of a node. */
 struct node_observer *monitor_observer(struct monitor *monitor);
 
-/* The node has been closed: until the first turn of its next life it counts as starting. */
+/* The node has been closed: until the first iteration of its next life it counts as starting. */
 void monitor_on_closed(struct monitor *monitor);
 
 void monitor_destroy(struct monitor **monitor);

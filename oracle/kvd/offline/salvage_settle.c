@@ -164,7 +164,7 @@ static void run_batches(struct settling *settling)
     }
 }
 
-static void turn(struct settling *settling, uint32_t g)
+static void iterate(struct settling *settling, uint32_t g)
 {
     const struct raft *raft = order_raft(settling->salvage->members[g].order);
     step_raft(settling, g, (struct raft_event){.kind = RAFT_EVENT_TICK});
@@ -250,7 +250,7 @@ enum status salvage_settle(struct salvage *salvage)
         settling->now.us += ROUND_US;
         hand_out(settling);
         for (uint32_t g = 0; g < salvage->group_count; g++) {
-            turn(settling, g);
+            iterate(settling, g);
         }
         run_batches(settling);
     }

@@ -49,7 +49,7 @@ void engine_obstacle_look(struct engine *engine, const struct engine_run *run);
 /* After a step: forget an obstacle that is gone, or that is in the way of no wanted move. */
 void engine_obstacle_review(struct engine *engine, const struct wire_directory *directory);
 
-/* The commands that have had their turn here and lack a vote of one of `groups`. The slices are
+/* The commands that have been granted here and lack a vote of one of `groups`. The slices are
  * valid until the next step. */
 struct engine_waiters {
     uint32_t count;

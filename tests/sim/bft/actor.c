@@ -260,7 +260,7 @@ static bool maybe_propose(struct world *world, struct actor *actor)
     return lives;
 }
 
-void actor_turn(struct world *world, struct actor *actor)
+void actor_iterate(struct world *world, struct actor *actor)
 {
     for (bool more = true; more && world->failure == NULL;) {
         execute(world, actor);
@@ -291,6 +291,6 @@ void actor_hear(struct world *world, struct actor *actor, const struct letter *l
                    &world->actors[letter->from]);
     }
     if (!chance(world, 100)) {
-        actor_turn(world, actor);
+        actor_iterate(world, actor);
     }
 }

@@ -243,7 +243,7 @@ static void wake(struct world *world, struct actor *actor, uint64_t request)
         actor_offer(world, actor, &giver->saved);
     }
     actor->waiting |= request;
-    actor_turn(world, actor);
+    actor_iterate(world, actor);
     shared_vote(world, actor);
 }
 

@@ -121,7 +121,7 @@ void world_note(struct world *world, const struct actor *actor, struct attestati
 void actor_start(struct world *world, struct actor *actor);
 void actor_crash(struct world *world, struct actor *actor);
 void actor_hear(struct world *world, struct actor *actor, const struct letter *letter);
-void actor_turn(struct world *world, struct actor *actor);
+void actor_iterate(struct world *world, struct actor *actor);
 void actor_offer(struct world *world, struct actor *actor, const struct bft_certificate *image);
 
 /* shared.c: settings and the clock. Appending gives the operator's settings, false: there are none;

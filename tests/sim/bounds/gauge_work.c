@@ -17,7 +17,7 @@
 
 /* In virtual time, an allocation stands for the instructions around it. */
 #define ALLOCATION_NS 200
-#define TURN_US       2
+#define ITERATION_US  2
 
 /* Compilers differ in which of the smaller copies they inline. */
 #define COPY_BYTES_MIN 1024
@@ -104,7 +104,7 @@ static void sleep_for_work(struct os_meter *meter)
 {
     const uint64_t ns = meter->hashed_bytes / BYTES_PER_NS + meter->rows * ROW_NS +
                         meter->allocations * ALLOCATION_NS;
-    const uint64_t owed_us = TURN_US + ns / 1000 - meter->slept_us;
+    const uint64_t owed_us = ITERATION_US + ns / 1000 - meter->slept_us;
     if (owed_us > 0) {
         meter->slept_us += owed_us;
         os_sleep(owed_us);

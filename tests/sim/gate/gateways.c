@@ -247,7 +247,7 @@ static int run_gateway(void *context)
     gateway->server = server;
     os_wake(gateway, os.now);
     while (!os.self->told_to_stop) {
-        loop_turn(loop);
+        loop_iterate(loop);
     }
     gateway->server = NULL;
     gate.stopping = true;

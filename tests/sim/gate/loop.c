@@ -16,7 +16,7 @@
 #define SETS_MAX     4096
 
 /* An iteration takes at most this long, excluding its calls. */
-#define TURN_US_MAX 50
+#define ITERATION_US_MAX 50
 
 struct entry {
     ev_watcher *watcher;
@@ -228,13 +228,13 @@ static void call_pending(struct ev_loop *loop)
     }
 }
 
-void loop_turn(struct ev_loop *loop)
+void loop_iterate(struct ev_loop *loop)
 {
     for (struct entry *entry = loop->entries; entry < loop->entries + loop->count; entry++) {
         entry->pending = entry->kind == EV_PREPARE ? EV_PREPARE : 0;
     }
     call_pending(loop);
-    os_sleep(os_jitter(1, TURN_US_MAX));
+    os_sleep(os_jitter(1, ITERATION_US_MAX));
     await_event(loop);
     ev_now_update(loop);
     call_pending(loop);

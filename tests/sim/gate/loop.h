@@ -9,6 +9,6 @@
 struct ev_loop *loop_new(void);
 
 /* One iteration in the running process: prepare, wait, and call back. SIGTERM ends the wait. */
-void loop_turn(struct ev_loop *loop);
+void loop_iterate(struct ev_loop *loop);
 
 #endif

@@ -210,9 +210,10 @@ OS_WRAP(engine_on_deliver, void, (struct engine * engine, const struct engine_ev
         os_count(COUNT_SLOW_TICKS);
     }
     if (!kv_message_id_is_own(event->entry->id)) {
-        /* For the engine, a delivery is at the start of the node's turn. A slow sync may follow. */
-        const int64_t at_turn_us = lead_us + (int64_t)(os_monotonic_us() - engine->now.us);
-        time->lead_us = time->has_command ? MIN(time->lead_us, at_turn_us) : at_turn_us;
+        /* For the engine, a delivery is at the start of the node's iteration. A slow sync may
+         * follow. */
+        const int64_t at_iteration_us = lead_us + (int64_t)(os_monotonic_us() - engine->now.us);
+        time->lead_us = time->has_command ? MIN(time->lead_us, at_iteration_us) : at_iteration_us;
         time->has_command = true;
     } else if (time->has_command && lead_us - time->lead_us > 2 * MACHINE_TIME_COUNTED_US_MAX) {
         os_fail("aging", "the time of group %u has gained %" PRId64 " ms since a command",

@@ -206,10 +206,10 @@ OS_WRAP(replica_answer_again, bool, (struct replica * replica, kv_slice packet, 
     return is_handled;
 }
 
-OS_WRAP(replica_disk_turn, void, (struct replica * replica), (replica))
+OS_WRAP(replica_disk_iterate, void, (struct replica * replica), (replica))
 {
     if (!is_still_verifying(bft_host_of(hosts_own()), replica)) {
-        __real_replica_disk_turn(replica);
+        __real_replica_disk_iterate(replica);
     }
     bft_host_of(hosts_own())->saved_index = replica->saved.at.index;
 }

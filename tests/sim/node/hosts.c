@@ -17,7 +17,7 @@ enum { EXIT_BAD_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_BAD_CONFIG = 78 };
 #define RESTART_US_MAX (2 * OS_SECOND)
 
 /* An iteration of the event loop takes at most this long, excluding its calls. */
-#define TURN_US_MAX 100
+#define ITERATION_US_MAX 100
 
 /* Several times what a node takes to hand its leaderships over, even on a slow disk. */
 #define STOP_US_MAX (120 * OS_SECOND)
@@ -76,7 +76,7 @@ OS_WRAP(node_close, void, (struct node * *node), (node))
 
 OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
-    os_sleep(os_jitter(1, TURN_US_MAX));
+    os_sleep(os_jitter(1, ITERATION_US_MAX));
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         if (node_is_suspended(member)) {

@@ -45,9 +45,9 @@ OS_WRAP(admit_window_init, void, (struct admit_window * window, uint64_t least, 
     __real_admit_window_init(window, least, window_work != 0 ? 4 * least : most);
 }
 
-OS_WRAP(admit_end_turn, void, (struct admit * admit), (admit))
+OS_WRAP(admit_end_iteration, void, (struct admit * admit), (admit))
 {
-    __real_admit_end_turn(admit);
+    __real_admit_end_iteration(admit);
     admit_check(admit);
 }
 

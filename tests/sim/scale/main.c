@@ -69,14 +69,14 @@ static void report(int64_t ms)
     fprintf(out, " user %.2f kernel %.2f busiest %.2f load %.2f", each[METER_USER_US],
             each[METER_KERNEL_US], busiest_us / (double)done, busiest_us / seconds / 1e6);
     fprintf(out, " frames %.2f bytes %.0f turns %.3f syncs %.3f entries %.2f log_bytes %.0f",
-            each[METER_FRAMES], each[METER_BYTES], each[METER_TURNS], each[METER_SYNCS],
+            each[METER_FRAMES], each[METER_BYTES], each[METER_ITERATIONS], each[METER_SYNCS],
             each[METER_RECORDS], each[METER_LOG_BYTES]);
     uint32_t *latencies = (uint32_t *)(void *)load_totals.latencies_us.data;
     qsort(latencies, done, sizeof *latencies, by_size);
     fprintf(out, " p50_us %u p99_us %u", latencies[done / 2], latencies[done * 99 / 100]);
     fprintf(out, " doubted %" PRIu64 " executed %.2f elections %" PRIu64 " turn_us %" PRIu64,
             load_totals.doubted, (double)meter_totals.executed / (double)done,
-            meter_totals.elections, meter_totals.longest_turn_us);
+            meter_totals.elections, meter_totals.longest_iteration_us);
     if (scale.light) {
         fprintf(out, " light_done %" PRIu64 " light_failed %" PRIu64 " light_us %" PRIu64,
                 load_totals.light_done, load_totals.light_failed, load_totals.light_us);

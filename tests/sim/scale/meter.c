@@ -15,7 +15,7 @@
 #define CALLGRIND_START_INSTRUMENTATION ((void)0)
 #endif
 
-#define TURN_US             2
+#define ITERATION_US        2
 #define COPIED_BYTES_PER_US 4000
 
 /* As in scaling.sh. The periods of two nodes begin at different times. */
@@ -132,13 +132,13 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
 {
     struct os_meter *meter = &meters[os.self->machine->number];
     meter->sums = own_sums();
-    meter->sums[METER_TURNS]++;
+    meter->sums[METER_ITERATIONS]++;
     const uint64_t began = os.now;
     os_meter_resume(meter);
     const bool busy = __real_node_turn(node);
-    pay(os_meter_pause(), TURN_US);
-    if (os.now - began > meter_totals.longest_turn_us) {
-        meter_totals.longest_turn_us = os.now - began;
+    pay(os_meter_pause(), ITERATION_US);
+    if (os.now - began > meter_totals.longest_iteration_us) {
+        meter_totals.longest_iteration_us = os.now - began;
     }
     note_progress(node);
     return busy;
@@ -169,7 +169,8 @@ OS_WRAP(link_send, bool, (struct link * link, enum net_lane lane, kv_slice bytes
     return sent;
 }
 
-/* As with epoll, a turn takes only what had arrived when it began, so nothing is slept here. */
+/* As with epoll, an iteration takes only what had arrived when it began, so nothing is slept
+ * here. */
 OS_WRAP(link_set_receive, struct link *, (struct link_set * set, kv_slice *ret), (set, ret))
 {
     struct os_meter *meter = os_meter_pause();

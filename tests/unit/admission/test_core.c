@@ -6,11 +6,11 @@
 #include "multicast/base/prng.h"
 #include "tests/support/cases.h"
 
-#define GROUPS 3
-#define KEYS   3 /* Locks and lines have this many keys. */
-#define SEEDS  20
-#define TURNS  400
-#define MS     UINT64_C(1000)
+#define GROUPS     3
+#define KEYS       3 /* Locks and lines have this many keys. */
+#define SEEDS      20
+#define ITERATIONS 400
+#define MS         UINT64_C(1000)
 
 static struct admit *admit;
 static struct kv_prng prng;
@@ -129,7 +129,7 @@ static void serve(struct admit_request *queued)
     admit_finish(admit, queued, ADMIT_REQUEST_WORK, now);
 }
 
-static void turn_group(kv_group_id id)
+static void iterate_group(kv_group_id id)
 {
     struct admit_group_facts group = {.id = id, .is_behind = one_in(5)};
     group.is_paced = one_in(5);
@@ -144,7 +144,7 @@ static void turn_group(kv_group_id id)
     }
 }
 
-static void turn(void)
+static void iterate(void)
 {
     const bool has_ended[ADMIT_LARGE_MAX] = {!one_in(2)};
     struct admit_request *queued;
@@ -158,7 +158,7 @@ static void turn(void)
         admit_lines_end_offer(admit, /* was_lost */ false, now);
     }
     for (uint16_t g = 0; g < GROUPS; g++) {
-        turn_group((kv_group_id){g});
+        iterate_group((kv_group_id){g});
     }
     admit_begin_reads(admit);
     while ((queued = admit_next_read(admit, now)) != NULL) {
@@ -167,7 +167,7 @@ static void turn(void)
     while ((queued = admit_next_expired(admit, now)) != NULL) {
         give_up(queued);
     }
-    admit_end_turn(admit);
+    admit_end_iteration(admit);
     admit_check(admit);
     assert_true(unanswered == 0 || admit_deadline(admit, false, now).us <= now.us + 10 * MS);
     now.us += below(20 * MS);
@@ -179,7 +179,7 @@ CASE(every_copy_is_begun_or_refused_once)
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         kv_prng_init(&prng, seed);
         open_core();
-        for (uint32_t i = 0; i < TURNS; i++) {
+        for (uint32_t i = 0; i < ITERATIONS; i++) {
             for (uint32_t left = below(10); left > 0; left--) {
                 const uint8_t client = (uint8_t)below(6);
                 const uint32_t budget_ms = 100 * below(8);
@@ -188,12 +188,12 @@ CASE(every_copy_is_begun_or_refused_once)
             if (one_in(100)) {
                 admit_recall(admit, (const bool[WIRE_USER_NUMBERS]){true});
             }
-            turn();
+            iterate();
         }
         is_calm = true;
         for (uint32_t i = 0; admit_counts(admit)->bytes > 0; i++) {
-            assert_in_range(i, 0, TURNS);
-            turn();
+            assert_in_range(i, 0, ITERATIONS);
+            iterate();
         }
         assert_int_equal(unanswered, 0);
         admit_destroy(&admit);

@@ -171,7 +171,7 @@ CASE(a_snapshot_arrives_whole_wherever_its_last_piece_ends)
             assert_true(gives(pair->request.piece));
             assert_true(takes(pair->answer.piece));
             assert_false(takes(pair->answer.piece));
-            replica_image_turn(&pair->taker);
+            replica_image_iterate(&pair->taker);
         }
         assert_int_equal(file_load(NULL, pair->taker.taken.path.text, TOTAL_MAX, &file, NULL),
                          STATUS_OK);
@@ -222,10 +222,10 @@ CASE(a_slow_sender_is_left_for_the_next_one)
     assert_true(takes(pair->answer.piece));
     pair->arrives = true;
     pair->taker.now = pair->taker.taken.busy_until;
-    replica_image_turn(&pair->taker);
+    replica_image_iterate(&pair->taker);
     assert_int_equal(pair->taker.giver, 0);
     pair->taker.now.us *= 2;
-    replica_image_turn(&pair->taker);
+    replica_image_iterate(&pair->taker);
     assert_int_equal(pair->taker.giver, 1);
     assert_int_equal(pair->request.piece.index, 0);
     assert_int_equal(pair->request.piece.offset, 0);
@@ -234,7 +234,7 @@ CASE(a_slow_sender_is_left_for_the_next_one)
 static uint32_t giver_at(uint64_t seconds)
 {
     pair->taker.now.us = seconds * 1000000;
-    replica_image_turn(&pair->taker);
+    replica_image_iterate(&pair->taker);
     return pair->taker.giver;
 }
 

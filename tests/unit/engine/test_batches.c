@@ -323,7 +323,7 @@ static void meet_unseen_lock(kv_group_id lender, kv_slice locked)
     (void)order_lock(together, command_id(++sequence, 1), locked, leader->group.value);
     const kv_message_id id = borrow(key_at(lender), lender);
     skip_call(last(together));
-    apply_all(together, follower); /* The SETTLE arrives before the call's turn. */
+    apply_all(together, follower); /* The SETTLE arrives before the call's grant. */
     run_for(together, 10000);
     end_all(leader);
     end_all(follower);

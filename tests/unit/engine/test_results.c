@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The result of a first run is applied only if it holds at its turn. Otherwise its call runs from
+/* The result of a first run is applied only if it holds at its grant. Otherwise its call runs from
  * the log, at every replica alike (protocol/first-runs.md, FR1 to FR3). */
 #include "partition/calls/calls_result.h"
 #include "partition/calls/calls_table.h"

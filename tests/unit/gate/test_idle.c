@@ -52,7 +52,7 @@ static bool is_closed(struct server_connection *connection)
     static struct server server;
     server = (struct server){.gate = &gate};
     LIST_INSERT_HEAD(&server.connections, connection, in_server);
-    server_closing_turn(&server);
+    server_closing_iterate(&server);
     return connection->stream.socket < 0;
 }
 

@@ -178,7 +178,7 @@ static void run_rounds(uint32_t count, const char *report)
     facts.report = report;
     for (uint32_t i = 0; i < count; i++) {
         facts.now_us += ROUND_US;
-        server_switches_turn(fake.switches);
+        server_switches_iterate(fake.switches);
     }
 }
 

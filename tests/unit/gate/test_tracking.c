@@ -158,10 +158,10 @@ static void run(const char *words, bool is_job, const char *expected)
     kv_buffer_close(&text);
 }
 
-static void turn(bool ticks)
+static void iterate(bool ticks)
 {
     fake.tracking_tick_us = !ticks;
-    server_tracking_turn(&fake);
+    server_tracking_iterate(&fake);
     server_tracking_send(&own);
 }
 
@@ -192,9 +192,9 @@ CASE(a_cache_that_cannot_be_kept_correct_is_invalidated)
         run(ON, true, "+OK");
         facts = rows[i].facts;
         facts.changes = 1;
-        turn(false);
+        iterate(false);
         expect_output(rows[i].at_change);
-        turn(true);
+        iterate(true);
         expect_output(rows[i].at_tick);
         assert_int_equal(facts.has_ended, rows[i].ends);
         assert_int_equal(fake.tracking_feed.watch == NULL, rows[i].closes_feed);
@@ -206,16 +206,16 @@ CASE(a_flood_takes_many_turns_and_a_slow_reader_keeps_no_backlog)
     enum { FLOOD = 400000, MIB = 1 << 20 };
     run(ON, true, "+OK");
     facts.changes = FLOOD;
-    turn(false);
+    iterate(false);
     assert_in_range(FLOOD - facts.changes, 1, 1000);
     while (facts.changes > 0) {
-        turn(false);
+        iterate(false);
     }
     assert_in_range(own.output.size, MIB, 2 * MIB);
     assert_in_range(server_tracking_bytes(&own), 0, MIB / 16);
     assert_true(facts.has_logged);
     kv_buffer_clear(&own.output);
-    turn(false);
+    iterate(false);
     assert_memory_equal(own.output.data + own.output.size - strlen(ALL), ALL, strlen(ALL));
 }
 
@@ -228,7 +228,7 @@ CASE(resp2_carries_invalidations_only_to_a_subscriber_that_was_named)
         own.subscription_count = other.subscription_count = subscribes;
         run(redirects ? ON " redirect 2" : ON, true, "+OK");
         facts.changes = 1;
-        turn(false);
+        iterate(false);
         expect_output("");
         assert_int_equal(other.output.size > 0, redirects && subscribes);
     }
@@ -274,7 +274,7 @@ static void reply(struct gate_task *task)
 static void change(const char *expected)
 {
     facts.changes = 1;
-    turn(false);
+    iterate(false);
     expect_output(expected);
 }
 
@@ -284,10 +284,10 @@ CASE(a_change_that_overtakes_the_reply_to_a_read_is_not_lost)
     struct gate_task *read = request(REDIS_WAY_READ, "k");
     change("");
     reply(read);
-    turn(false);
+    iterate(false);
     expect_output(KEY);
     reply(request(REDIS_WAY_READ, "k"));
-    turn(false);
+    iterate(false);
     expect_output("");
     change(KEY);
     change("");
@@ -310,10 +310,10 @@ CASE(the_table_of_read_keys_invalidates_what_it_evicts)
     facts.table_bytes = 2 * fake.read_keys.bytes;
     reply(request(REDIS_WAY_READ, "l"));
     reply(request(REDIS_WAY_READ, "l"));
-    turn(false);
+    iterate(false);
     expect_output("");
     reply(request(REDIS_WAY_READ, "m"));
-    turn(false);
+    iterate(false);
     expect_output(KEY);
     assert_int_equal(fake.read_keys.bytes, facts.table_bytes);
     assert_true(facts.has_logged);

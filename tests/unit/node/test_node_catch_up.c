@@ -150,7 +150,7 @@ CASE(a_read_ends_early_among_other_groups_but_never_empty)
     assert_int_equal(catch_up_from(0), 2);
 }
 
-CASE(a_turn_has_few_reads_and_then_sends_heartbeats)
+CASE(an_iteration_has_few_reads_and_then_sends_heartbeats)
 {
     const uint32_t wishes = 16;
     append(FAKE_GROUP, 1, 1, 1, 1);

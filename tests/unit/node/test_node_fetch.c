@@ -132,7 +132,7 @@ static void ask(uint8_t client, uint32_t number)
 }
 
 /* As if the time between two looks at the disk had passed. */
-static void turn(void)
+static void iterate(void)
 {
     rig.node->serve->admit->disk_at = (kv_instant){0};
     (void)node_turn(rig.node);
@@ -158,12 +158,12 @@ static void a_cached_request_passes_those_that_wait_for_the_disk(void **state)
     for (uint32_t i = 0; i <= COLD; i++) {
         ask(1, i);
     }
-    turn();
+    iterate();
     assert_int_equal(reads[COLD], SERVED);
     assert_int_equal(served, 1);
     assert_true(node_deadline(rig.node).us < rig.node->now.us + 1000);
     assert_int_equal(complete(), COLD); /* all at once */
-    turn();
+    iterate();
     assert_int_equal(served, COLD + 1);
 }
 
@@ -173,18 +173,18 @@ static void a_write_waits_for_the_cold_writes_of_its_own_client_only(void **stat
     first_session = 1;
     reads[1] = reads[3] = reads[4] = CACHED;
     ask(1, 0);
-    turn();
+    iterate();
     ask(1, 1);
     ask(1, 2);
     ask(2, 3);
     first_session = 7;
     ask(1, 4);
-    turn();
+    iterate();
     assert_int_equal(reads[4], CACHED);
     assert_int_equal(reads[1], CACHED);
     assert_int_equal(reads[3], SERVED);
     assert_int_equal(complete(), 2);
-    turn();
+    iterate();
     assert_int_equal(served, 5);
 }
 
@@ -195,12 +195,12 @@ static void clients_take_turns_at_a_busy_disk(void **state)
     for (uint32_t i = 0; i < READS; i++) {
         ask(i < READS / 2 ? 1 : 2, i);
         if (i + 1 == READS / 2) {
-            turn(); /* the first client has the disk to itself */
+            iterate(); /* the first client has the disk to itself */
         }
     }
     while (served < READS / 2) {
         assert_in_range(complete(), 1, READS / 4);
-        turn();
+        iterate();
     }
     for (uint32_t i = READS / 2; i < READS; i++) {
         of_second += reads[i] == SERVED;
@@ -208,7 +208,7 @@ static void clients_take_turns_at_a_busy_disk(void **state)
     assert_in_range(of_second, served / 4, served / 2);
     while (served < READS) {
         (void)complete();
-        turn();
+        iterate();
     }
 }
 
@@ -218,16 +218,16 @@ static void a_request_waits_while_its_client_takes_no_answers(void **state)
     (void)state;
     ask(1, 0);
     ask(2, 1);
-    turn();
+    iterate();
     is_backed_up = true;
     assert_int_equal(complete(), 2);
-    turn();
-    turn(); /* a read needs a second one for its confirmation */
+    iterate();
+    iterate(); /* a read needs a second one for its confirmation */
     assert_int_equal(reads[0], CACHED);
     assert_int_equal(reads[1], SERVED);
     assert_in_range(node_deadline(rig.node).us - rig.node->now.us, 0, 1000);
     is_backed_up = false;
-    turn();
+    iterate();
     assert_int_equal(reads[0], SERVED);
 }
 
@@ -239,12 +239,12 @@ static void a_stalled_client_does_not_keep_an_idle_group_refusing(void **state)
     reads[0] = reads[1] = CACHED;
     is_backed_up = true;
     ask(1, 0);
-    turn();
+    iterate();
     budget_ms = 60000;
     window->lag_us = UINT64_C(2000) * budget_ms;
     window->sheds_until = KV_INSTANT_NEVER;
     ask(2, 1);
-    turn();
+    iterate();
     assert_int_equal(reads[0], CACHED);
     assert_int_equal(reads[1], SERVED);
 }
@@ -253,9 +253,9 @@ static void a_read_is_served_although_its_pages_never_come(void **state)
 {
     (void)state;
     ask(1, 0);
-    for (uint32_t turns = 0; served == 0; turns++) {
-        assert_in_range(turns, 0, 10000);
-        turn();
+    for (uint32_t iterations = 0; served == 0; iterations++) {
+        assert_in_range(iterations, 0, 10000);
+        iterate();
     }
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node begins only so many heavy commands. No turn runs during a test, so nothing is executed and
- * the clock stands still. */
+/* A node begins only so many heavy commands. No iteration runs during a test, so nothing is
+ * executed and the clock stands still. */
 #include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes wait in lines until their application has room, or apart for a lock or a pause. No turn
- * runs during a test, so only the test moves the clock. [calls.md, CW5 to CW7; admission.md, A6] */
+/* Writes wait in lines until their application has room, or apart for a lock or a pause. No
+ * iteration runs during a test, so only the test moves the clock. [calls.md, CW5 to CW7;
+ * admission.md, A6] */
 #include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
@@ -211,7 +212,8 @@ CASE_WITH(the_writes_of_a_line_too_many_are_refused, open_node, close_node)
     assert_int_equal(rig.node->serve->admit->refusals, 1);
 }
 
-/* [A6, LW6] A wait ends late in a turn, and the next turn begins with the peers' messages. */
+/* [A6, LW6] A wait ends late in an iteration, and the next iteration begins with the peers'
+ * messages. */
 CASE_WITH(writes_whose_wait_has_ended_precede_the_next_proposal, open_node, close_node)
 {
     static const struct node_verdict holds[] = {

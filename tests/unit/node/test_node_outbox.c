@@ -91,7 +91,7 @@ CASE(appends_of_a_group_never_overtake_each_other)
     assert_sent("p");
 }
 
-CASE(a_long_turn_is_cut_into_frames)
+CASE(a_long_iteration_is_cut_into_frames)
 {
     for (int i = 0; i < 12; i++) {
         append(1, MIDDLE);

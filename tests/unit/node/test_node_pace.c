@@ -5,23 +5,23 @@
 
 #define READS 20000
 
-/* Reads come from the connections in turn. Returns how many turns take them. */
+/* Reads come from the connections in turn. Returns how many iterations take them. */
 static uint32_t turns_for(struct node_pace *pace, kv_instant *now, uint32_t connections,
                           uint64_t apart_us)
 {
     kv_instant paused_until = *now;
-    uint32_t turns = 0;
+    uint32_t iterations = 0;
     for (uint32_t i = 0; i < READS; i++) {
         *now = kv_instant_add(*now, apart_us);
         node_pace_on_reads(pace,
                            &(struct net_route){.size = 1, .bytes = {(uint8_t)(i % connections)}});
         if (kv_instant_reached(paused_until, *now)) {
             paused_until = node_pace_pause(pace, *now);
-            assert_in_range(paused_until.us - now->us, 0, NODE_PACE_TURN_US);
-            turns++;
+            assert_in_range(paused_until.us - now->us, 0, NODE_PACE_ITERATION_US);
+            iterations++;
         }
     }
-    return turns;
+    return iterations;
 }
 
 CASE(only_a_crowd_is_paced)

@@ -114,31 +114,31 @@ static void commit_all(void)
 /* Until all is executed, the loop must not sleep, and no write is admitted. */
 static uint32_t turns_to_finish(void)
 {
-    uint32_t turns = 0;
-    for (; delivered < COMMANDS; turns++) {
-        assert_in_range(turns, 0, TURNS_MAX);
+    uint32_t iterations = 0;
+    for (; delivered < COMMANDS; iterations++) {
+        assert_in_range(iterations, 0, TURNS_MAX);
         assert_false(
             admit_has_room(rig.node->serve->admit, node_admission_group(rig.node, member)));
         assert_true(node_turn(rig.node) || delivered == COMMANDS);
     }
     assert_true(admit_has_room(rig.node->serve->admit, node_admission_group(rig.node, member)));
-    return turns;
+    return iterations;
 }
 
-CASE(one_turn_executes_a_small_backlog)
+CASE(one_iteration_executes_a_small_backlog)
 {
     commit_all();
     assert_int_equal(delivered, COMMANDS);
 }
 
-CASE(a_backlog_of_many_slices_takes_many_turns)
+CASE(a_backlog_of_many_slices_takes_many_iterations)
 {
     rig.node->settings.slice_bytes = 1;
     commit_all();
     assert_true(turns_to_finish() >= COMMANDS / 2);
 }
 
-CASE(a_missing_page_ends_the_slice_and_the_turn)
+CASE(a_missing_page_ends_the_slice_and_the_iteration)
 {
     enum { COLD = 7 };
     (void)state;

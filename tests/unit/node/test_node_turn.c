@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A real node acts on a proposal or a clock in the turn in which it hears of it. */
+/* A real node acts on a proposal or a clock in the iteration in which it hears of it. */
 #include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"

@@ -58,7 +58,7 @@ static void hear(struct leader *leader, uint32_t sets, uint32_t size)
 }
 
 /* Calls the driver once, and advances the time to when it wants the next call. */
-static void turn(struct leader *leader)
+static void iterate(struct leader *leader)
 {
     struct oracle_machine *oracle = leader->oracle;
     struct machine_errand errand = {.number = 1};
@@ -75,19 +75,19 @@ static void turn(struct leader *leader)
     }
 }
 
-static void turn_with_shops(struct leader *leader)
+static void iterate_with_shops(struct leader *leader)
 {
     for (int i = 0; i < 25 && leader->oracle->drive.phase == ORACLE_DRIVE_TRYING; i++) {
         hear(leader, SHOPS, SHOP_KEYS);
     }
-    turn(leader);
+    iterate(leader);
 }
 
 static void run_until(struct leader *leader, enum oracle_drive_phase phase)
 {
-    for (uint32_t turns = 0; leader->oracle->drive.phase != phase; turns++) {
-        assert_in_range(turns, 0, TURNS_MAX);
-        turn_with_shops(leader);
+    for (uint32_t iterations = 0; leader->oracle->drive.phase != phase; iterations++) {
+        assert_in_range(iterations, 0, TURNS_MAX);
+        iterate_with_shops(leader);
     }
 }
 
@@ -122,7 +122,7 @@ CASE(full_tables_grow_and_are_planned_in_many_slices)
     }
     assert_int_equal(drive->planner.key_count, ORACLE_PLANNER_KEYS_MIN);
     do {
-        turn(leader);
+        iterate(leader);
         hear(leader, SHOPS, SHOP_KEYS);
         slices++;
     } while (drive->phase == ORACLE_DRIVE_PLANNING);
@@ -131,11 +131,11 @@ CASE(full_tables_grow_and_are_planned_in_many_slices)
     assert_int_equal(drive->planner.key_capacity, 2 * ORACLE_PLANNER_KEYS_MIN);
     assert_int_equal(drive->planner.pair_capacity, 2 * ORACLE_PLANNER_PAIRS_MIN);
     for (int i = 0; i < 3; i++) { /* Without samples, there is no further plan. */
-        turn(leader);
+        iterate(leader);
         assert_int_equal(drive->phase, ORACLE_DRIVE_TRYING);
     }
     leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
-    turn(leader);
+    iterate(leader);
     print_message("%u slices, longest stall %.1f ms\n", slices, (double)leader->stall_us / 1000);
 }
 
@@ -153,7 +153,7 @@ CASE(a_leader_can_step_down_after_any_slice)
             drive->planner.keys[i]->samples = 1;
         }
         for (uint32_t i = 0; i < slices && planning; i++) {
-            turn(leader);
+            iterate(leader);
             planning = drive->phase == ORACLE_DRIVE_PLANNING;
         }
         assert_true(planning || slices > 1);
@@ -187,10 +187,10 @@ CASE(rebalance_off_drops_the_plan_while_a_partition_is_emptied)
     oracle->places.counts[PARTITIONS] = 1;
     oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
     leader->moves = 0;
-    turn(leader);
+    iterate(leader);
     oracle->directory.wanted.rebalance = WIRE_REBALANCE_ON;
     for (int i = 0; i < 10; i++) {
-        turn(leader);
+        iterate(leader);
     }
     assert_int_equal(leader->moves, 0);
 }
@@ -202,7 +202,7 @@ static uint64_t pause_after_move_us(struct leader *leader)
     const kv_instant end = kv_instant_add(pace->since, 10000);
     placement_pace_end(pace, pace->number);
     leader->now = end;
-    turn(leader);
+    iterate(leader);
     return leader->now.us - end.us;
 }
 
@@ -212,7 +212,7 @@ CASE(moves_take_an_eighth_of_the_time_unless_a_partition_waits_to_retire)
     leader->oracle->directory.wanted.retired = kv_group_set_of((kv_group_id){PARTITIONS});
     run_until(leader, ORACLE_DRIVE_MOVING);
     assert_int_equal(pause_after_move_us(leader), 70000);
-    turn(leader);
+    iterate(leader);
     leader->oracle->places.counts[PARTITIONS] = 1;
     assert_int_equal(pause_after_move_us(leader), 30000);
 }
@@ -224,7 +224,7 @@ CASE(a_plan_that_is_only_shown_keeps_the_counts)
     const struct oracle_drive *drive = &leader->oracle->drive;
     leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_DRY;
     while (drive->told.trials < 12) {
-        turn_with_shops(leader);
+        iterate_with_shops(leader);
         assert_false(drive->planner.outdated);
     }
     assert_true(drive->told.crossing_after < drive->told.crossing / 10);
@@ -238,7 +238,8 @@ static bool plan_with_receipts(struct leader *leader, uint32_t puts_per_transact
     struct placement_sampler sampler = {0};
     struct kv_buffer hint = {0};
     placement_sampler_take(&sampler, &hint);
-    for (int turns = 0; turns < 400 && leader->oracle->drive.told.trials < 8; turns++) {
+    for (int iterations = 0; iterations < 400 && leader->oracle->drive.told.trials < 8;
+         iterations++) {
         for (int i = 0; i < 2000 && leader->oracle->drive.phase == ORACLE_DRIVE_TRYING; i++) {
             const uint32_t tenant = (uint32_t)kv_prng_below(&leader->prng, SHOPS);
             const bool is_put = !kv_prng_chance(&leader->prng, 1, 1 + puts_per_transaction);
@@ -261,7 +262,7 @@ static bool plan_with_receipts(struct leader *leader, uint32_t puts_per_transact
                 oracle_drive_hear(leader->oracle, kv_buffer_slice(&hint));
             }
         }
-        turn(leader);
+        iterate(leader);
     }
     placement_sampler_close(&sampler);
     kv_buffer_close(&hint);
@@ -306,13 +307,13 @@ CASE(the_status_has_all_commands_and_retries_and_keeps_the_moves_after_off)
     struct oracle_drive *drive = &leader->oracle->drive;
     hear_busy_partition(leader);
     hear(leader, SHOPS, SHOP_KEYS); /* as an older node, whose samples have no weight */
-    turn(leader);
+    iterate(leader);
     assert_int_equal(drive->told.commands, 400 + HINT_SAMPLES);
     assert_int_equal(drive->told.retries, 30);
     drive->told.moved = 7;
     leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
-    turn(leader);
-    turn(leader);
+    iterate(leader);
+    iterate(leader);
     assert_true(drive->told.moved == 7 && drive->told.trials == 0 && drive->told.commands == 0);
 }
 

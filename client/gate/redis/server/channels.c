@@ -507,7 +507,7 @@ static void end_subscribers(struct server_tenant *tenant)
     }
 }
 
-void server_channels_turn(struct server_tenant *tenant)
+void server_channels_iterate(struct server_tenant *tenant)
 {
     follow_rights(tenant);
     for (enum server_feed_kind kind = 0; kind < SERVER_FEEDS; kind++) {

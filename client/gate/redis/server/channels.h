@@ -23,7 +23,7 @@ void server_feed_adopt(struct server *server, struct server_feed *place,
 void server_feed_close(struct server *server, struct server_feed *feed);
 
 /* Pass on what the tenant's watches have seen; close them when nobody listens. */
-void server_channels_turn(struct server_tenant *tenant);
+void server_channels_iterate(struct server_tenant *tenant);
 void server_channels_leave(struct server_connection *connection);
 
 /* The store has answered a task that is counted in server->publishing_count. */

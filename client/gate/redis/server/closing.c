@@ -199,7 +199,7 @@ static bool is_waiting(const struct server_connection *connection)
            connection->output.size > 0;
 }
 
-void server_closing_turn(struct server *server)
+void server_closing_iterate(struct server *server)
 {
     const uint64_t timeout_ms = server->gate->idle_timeout_ms;
     struct server_connection *connection;

@@ -16,6 +16,6 @@ void server_closing_kill(struct redis_call *call);
 void server_closing_maybe_look_up(struct redis_call *call);
 
 /* Close the idle connections, if there is a timeout and a search is due. */
-void server_closing_turn(struct server *server);
+void server_closing_iterate(struct server *server);
 
 #endif

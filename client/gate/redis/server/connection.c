@@ -392,7 +392,7 @@ static void await(struct server_connection *connection)
     }
 }
 
-void server_connection_turn(struct server_connection *connection)
+void server_connection_iterate(struct server_connection *connection)
 {
     /* [R72] Libraries log in only when they connect, so NOAUTH would be their answer for good. */
     const struct gate_account *account = connection->tenant->account;

@@ -149,7 +149,7 @@ void server_procedures_check(struct server_connection *connection)
     }
 }
 
-void server_procedures_turn(struct server_tenant *tenant)
+void server_procedures_iterate(struct server_tenant *tenant)
 {
     struct gate_task *next = TAILQ_FIRST(&tenant->held_calls);
     const uint64_t now_us = next == NULL ? 0 : kv_now_us();

@@ -148,7 +148,7 @@ static struct name read_name(struct wire_reader *reader)
     return name;
 }
 
-void server_pubsub_turn(struct server_pubsub *pubsub)
+void server_pubsub_iterate(struct server_pubsub *pubsub)
 {
     const ev_tstamp now = ev_now(pubsub->server->loop);
     struct kv_buffer buffer = {0};

@@ -13,6 +13,6 @@ void server_pubsub_destroy(struct server_pubsub **pubsub);
 void server_pubsub_note(struct server_pubsub *pubsub);
 
 /* Write the list of subscriptions if that is due. */
-void server_pubsub_turn(struct server_pubsub *pubsub);
+void server_pubsub_iterate(struct server_pubsub *pubsub);
 
 #endif

@@ -125,7 +125,7 @@ static void on_probed(struct server_job *job)
     }
 }
 
-void server_sentinel_turn(struct server *server)
+void server_sentinel_iterate(struct server *server)
 {
     struct server_sentinel *sentinel = &server->sentinel;
     const bool is_in_use =

@@ -46,7 +46,7 @@ struct server_sentinel {
 extern const struct redis_command server_sentinel_commands[];
 
 /* Probe the cluster if that is due. */
-void server_sentinel_turn(struct server *server);
+void server_sentinel_iterate(struct server *server);
 
 /* Set the master's names, and return their number. */
 uint32_t server_sentinel_names(const struct server *server,

@@ -154,7 +154,7 @@ struct server_connection {
     struct gate_task *waiting_call;     /* a KV.CALL with WAIT that is in flight, or NULL */
 
     int64_t id;
-    ev_tstamp opened_at, asked_at, active_at; /* active: its last turn */
+    ev_tstamp opened_at, asked_at, active_at; /* active: its last iteration */
     const struct redis_command *last_command; /* NULL: none, or an unknown one */
     bool resp3, has_logged_in;
     struct kv_buffer name, library, library_version;
@@ -174,8 +174,8 @@ struct server {
     struct ev_loop *loop;
     ev_io listener;
     ev_timer listener_pause;
-    ev_timer look; /* makes a turn, in which revoked accounts are noticed */
-    ev_prepare turn;
+    ev_timer look; /* makes an iteration, in which revoked accounts are noticed */
+    ev_prepare iteration;
     ev_idle again;
     LIST_HEAD(, server_connection) connections, backlog;
     STAILQ_HEAD(server_touched, server_connection) touched;
@@ -250,7 +250,7 @@ void server_connection_open(struct server *server, int socket);
 
 /* Read requests, start commands and send replies as far as possible. This may free the
  * connection. */
-void server_connection_turn(struct server_connection *connection);
+void server_connection_iterate(struct server_connection *connection);
 
 /* Let one of the tenant's paused connections go on, if there is room for that. */
 void server_connection_resume_next(struct server_tenant *tenant);
@@ -277,7 +277,7 @@ void server_keyspace_count(struct gate_task *task);
 bool server_info_has_section(const struct redis_call *call, const char *name);
 
 /* ---- procedures.c: start the held calls that have room or are late. ---- */
-void server_procedures_turn(struct server_tenant *tenant);
+void server_procedures_iterate(struct server_tenant *tenant);
 
 bool server_is_procedure_command(const struct redis_command *command);
 void server_procedures_check(struct server_connection *connection); /* as server_waiters_check */
@@ -294,6 +294,6 @@ void server_maybe_widen(struct redis_call *call);
 bool server_scripts_begin(struct gate_task *task);
 bool server_scripts_store(struct gate_task *task);
 
-void server_scripts_turn(struct server *server);
+void server_scripts_iterate(struct server *server);
 
 #endif

@@ -45,7 +45,7 @@ void server_switches_note(struct server_switches *switches,
                           const struct server_connection *connection);
 
 /* Renew the entry and read the others, if that is due. */
-void server_switches_turn(struct server_switches *switches);
+void server_switches_iterate(struct server_switches *switches);
 
 /* Return the address of a candidate that has this master name, or NULL after the last. Rank 0 is
  * the master. The text lasts until the next round ends. A gateway that does not agree knows no

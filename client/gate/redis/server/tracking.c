@@ -288,7 +288,7 @@ static void tick(struct server *server)
     }
 }
 
-void server_tracking_turn(struct server *server)
+void server_tracking_iterate(struct server *server)
 {
     struct server_feed *feed = &server->tracking_feed;
     kv_change change;

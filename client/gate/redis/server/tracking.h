@@ -51,7 +51,7 @@ int64_t server_tracking_redirect(const struct server_connection *connection);
 size_t server_tracking_bytes(const struct server_connection *connection);
 
 /* Take the feed's changes, and close it when nobody tracks. */
-void server_tracking_turn(struct server *server);
+void server_tracking_iterate(struct server *server);
 
 /* Send the connection's invalidations that are due. */
 void server_tracking_send(struct server_connection *connection);

@@ -25,6 +25,6 @@ bool server_connection_is_deserted(const struct server_connection *connection);
 void server_waiters_check(struct server_connection *connection);
 
 /* Give the waiters of keys that have changed to their queues. */
-void server_waiters_turn(struct server_waiters *waiters);
+void server_waiters_iterate(struct server_waiters *waiters);
 
 #endif
