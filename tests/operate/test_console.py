@@ -10,7 +10,7 @@ import urllib.parse
 import urllib.request
 
 from browser import CONTROL, SHIFT, Browser
-from rig import SOURCE, Case, ask, fetch, kvctl, metrics, run, until
+from rig import SOURCE, Case, ask, fetch, fetch_json, kill, kvctl, metrics, restart, run, until
 
 MARKUP = '<img src=x onerror="document.title=1"><script>alert(1)</script>&amp;'
 
@@ -447,6 +447,39 @@ class Truth(Console):
         page.shows("#key dl", "Expires\nnever")
         self.holds("k", b"again")
 
+    def test_a_ttl_is_not_set_on_another_writer_s_equal_value(self):
+        self.begin()
+        kvctl("put", "leader", "yes")
+        page = self.open("leader")
+        page.click("Set TTL")
+        page.type("1h")
+        kvctl("put", "leader", "yes", "--lease", kvctl("session", "open", "--ttl", "2h", "-q").stdout.strip())
+        page.press("Enter")
+        page.shows("#key", "Nothing was changed. The key has changed")
+        page.shows("#key dl", "with its lease")
+
+    def test_a_history_that_has_the_last_change_is_not_called_outdated(self):
+        self.begin()
+        kvctl("keep-history", "k", "--for", "1h")
+        kvctl("put", "k", "old")
+        page = self.open("k")
+        page.shows("#key pre", "old")
+        page.value("""{
+            const send = fetch;
+            window.fetch = async (url, options) => {
+                if (url.pathname.endsWith('/key')) await window.released;
+                return send(url, options);
+            };
+        }""")
+        for change, label, rows, shown in (("put", "k", "newer"), "Show history", 2, "5 bytes"), (("delete", "k"), "Reload history", 3, "does not exist"):
+            page.value("void (window.released = new Promise((resolve) => window.release = resolve))")
+            kvctl(*change)
+            page.click(label)
+            until(lambda: page.value("document.querySelectorAll('.changes tbody tr').length") == rows, "the change")
+            page.value("release()")
+            page.shows("#key dl" if rows == 2 else "#key", shown)
+            self.assertNotIn("has changed since", page.text(".history"))
+
     def test_different_names_look_different(self):
         self.begin()
         names = {" ": r"\x20", " a": r"\x20a", "a  b": r"a\x20\x20b", "a b": "a b", "a\u00a0b": r"a\xc2\xa0b", "e\u0301": r"e\xcc\x81",
@@ -601,6 +634,18 @@ class Access(Console):
         self.assertEqual((page.field("#key input"), page.field("textarea")), ("", ""))
         self.assertNotIn("secret", page.value("document.body.innerHTML"))
 
+    def test_the_first_password_is_explained(self):
+        self.begin()
+        kvctl("put", "k", "open")
+        page = self.open("k")
+        page.shows("#names ul", "k")
+        kvctl("user", "add", "ann", "--role", "reader", "--password", "--yes", input="password of ann\n")
+        page.shows("#refusal", "The gateway now requires a login")
+        page.call("Page.reload")
+        until(lambda: page.focus() == "user" and page.text("#refusal") == "", "a login without a reason")
+        self.log_in(page, "ann", "password of ann")
+        page.shows("#key", "You may read this key, but not change it")
+
     def test_it_works_under_a_sub_path_and_repeats_a_save_safely(self):
         self.begin()
         kvctl("put", "k", "old")
@@ -658,6 +703,15 @@ class Routes(Case):
         tokens = [self.lock(key) for key in ("a", "ab")]
         listed = fetch(self.gate["http"] + "/v1/locks?key=a")[1]
         self.assertEqual([token in listed for token in tokens], [True, False])
+
+    def test_a_gateway_tells_no_rights_before_it_knows_them(self):
+        self.assertEqual(fetch_json(self.gate["http"] + "/v1/user"), {"name": "", "role": "admin", "prefixes": []})
+        kvctl("user", "add", "ann", "--role", "reader", "--password", "--yes", input="password of ann\n")
+        kill(1)
+        url = self.spawn("kvgate", "--http", "127.0.0.1:0").stdout.readline().split()[1] + "/v1/user"
+        self.assertEqual(fetch(url)[0], 503)
+        restart(1)
+        until(lambda: fetch(url)[0] == 401, "the demand for a login")
 
     def test_only_the_console_s_own_origin_may_write(self):
         kvctl("put", "k", 0)

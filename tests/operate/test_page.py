@@ -23,6 +23,8 @@ class Page(Case):
         markup = "<b>grüße</b> &amp; " + "x" * 300
         self.lock(markup)
         page.shows("#locks", markup)
+        self.lock(" a b ")
+        page.shows("#locks", r"\x20a b\x20")
         page.look(375, "light")
         kill(3)
         page.shows("#problems", "node 3 does not answer")

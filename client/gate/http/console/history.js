@@ -11,7 +11,9 @@ import {box, differenceOf, viewOf} from './value.js';
 const CHANGES_MAX = 200;
 const BYTES_MAX = 32 * 1024 * 1024;
 
-/** @typedef {{time: string, what: string, value: Uint8Array | null}} Change */
+/** @typedef {import('./api.js').Entry} Entry */
+
+/** @typedef {{time: string, what: string, value: Uint8Array | null, version?: string}} Change */
 
 /** @param {Change} change */
 const valueOf = (change) => change.value || new Uint8Array();
@@ -24,9 +26,9 @@ async function fetchChanges(key, signal) {
   /** @type {Change[]} */
   const changes = [];
   let [bytes, dropped, isWhole] = [0, 0, false];
-  /** @param {string} time @param {string} what @param {any} json */
-  function add(time, what, json) {
-    changes.unshift({time, what, value: json === undefined ? null : fromJson(json)});
+  /** @param {string} time @param {string} what @param {any} json @param {string} [version] */
+  function add(time, what, json, version) {
+    changes.unshift({time, what, version, value: json === undefined ? null : fromJson(json)});
     bytes += valueOf(changes[0]).length;
     for (; changes.length > CHANGES_MAX || bytes > BYTES_MAX; dropped++) {
       bytes -= valueOf(changes.splice(-1)[0]).length;
@@ -37,7 +39,7 @@ async function fetchChanges(key, signal) {
     for (const change of (event && event.changes) || []) {
       if (changes.length === 0 && change.previous) add('Earlier', 'put', change.previous.value);
       const what = change.expired ? 'expired' : change.event;
-      add(new Date(event.time).toLocaleString(), what, change.value);
+      add(new Date(event.time).toLocaleString(), what, change.value, event.etag);
     }
   });
   return {changes, dropped, isWhole};
@@ -106,6 +108,10 @@ export class HistoryView {
     this.key = key;
     this.restore = restore;
     this.isShown = false;
+    /** @type {Change[] | null} is null until they have been read */
+    this.changes = null;
+    /** @type {Entry | null | undefined} is the key's state, if it has changed since `load` began */
+    this.latest = undefined;
     this.loading = new AbortController();
     this.errors = errorLine();
     this.outdated = notice();
@@ -119,11 +125,24 @@ export class HistoryView {
   clear() {
     this.loading.abort();
     this.isShown = false;
+    this.changes = null;
+    this.latest = undefined;
     for (const each of [this.errors, this.outdated, this.body]) each.replaceChildren();
   }
 
-  onChange() {
-    if (this.isShown) this.outdated.textContent = 'The key has changed since. Reload the history.';
+  /** @param {Entry | null} entry */
+  onChange(entry) {
+    this.latest = entry;
+    this.markOutdated();
+  }
+
+  // The history may have learnt of a change before the key's view did.
+  markOutdated() {
+    const {changes, latest} = this;
+    if (changes === null || latest === undefined) return;
+    const isListed = latest ? changes.some((change) => change.version === latest.version)
+      : changes[0]?.value === null;
+    if (!isListed) this.outdated.textContent = 'The key has changed since. Reload the history.';
   }
 
   async load() {
@@ -139,6 +158,8 @@ export class HistoryView {
       if (dropped > 0) body.append(faint(`${dropped} older ones are left out; use kvctl history.`));
       if (!isWhole) body.prepend(notice('The history broke off, so later changes may be missing.'));
       this.loader.textContent = 'Reload history';
+      this.changes = changes;
+      this.markOutdated();
     } catch (error) {
       if (signal.aborted) return;
       this.clear();

@@ -172,7 +172,7 @@ export class KeyView {
       if (drafts.has(toHex(this.key))) this.edit();
       else this.view();
     } else if (before?.version !== entry?.version) {
-      this.history.onChange();
+      this.history.onChange(entry);
       if (this.phase === 'viewing') this.view();
     }
   }

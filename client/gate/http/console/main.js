@@ -51,13 +51,14 @@ function draw() {
 // Nothing that the last user has seen stays in the page.
 function askForLogin() {
   if (byId('main').hidden) return;
+  const demand = names.shown && 'The gateway now requires a login.';
   logOut();
   viewing.abort();
   names.clear();
   for (const id of ['key', 'account']) byId(id).replaceChildren();
   document.title = 'kv console';
-  byId('refusal').textContent = owner &&
-    'Your login has ended, because the password was changed or the user removed. Log in again.';
+  byId('refusal').textContent = owner === '' ? demand
+    : 'Your login has ended, because the password was changed or the user removed. Log in again.';
   byId('main').hidden = byId('outcomes').hidden = true;
   byId('login').hidden = false;
   byId('user').focus();

@@ -18,8 +18,11 @@ export const pending = new Map();
 /** @type {Map<string, HTMLElement>} has the lines of the last failures, likewise */
 const failures = new Map();
 
-/** @type {Set<string>} has the keys whose last save may have been executed */
-const doubted = new Set();
+/**
+ * The keys whose last save may have been executed, with the version that it was to replace.
+ * @type {Map<string, string>}
+ */
+const doubted = new Map();
 
 export class Conflict extends Error {
   /** @param {Entry | null} base @param {Entry | null} stored is what is in the way */
@@ -37,18 +40,20 @@ export class Conflict extends Error {
  * @param {string | null} ttl as for `replace`
  */
 export async function save(key, base, value, ttl) {
-  const id = toHex(key);
+  const [id, version] = [toHex(key), base ? base.version : ''];
   try {
     if (!await replace(key, base, value, ttl)) {
       const stored = await read(key, /* stale */ false);
       const isEqual = stored && value ? compare(stored.value, value) === 0 : !stored && !value;
-      if (!isEqual || !(base || doubted.has(id))) throw new Conflict(base, stored);
-      // An equal value does not show that the key has got this TTL.
-      if (ttl !== null) await save(key, stored, value, ttl);
+      // An equal value does not show that the key has got this TTL. Unless this is a repeat, it is
+      // another writer's, whose TTL or lease must stay.
+      const isDone = isEqual && (ttl === null ||
+        (doubted.get(id) === version && await replace(key, stored, value, ttl)));
+      if (!isDone) throw new Conflict(base, stored);
     }
     doubted.delete(id);
   } catch (error) {
-    if (error instanceof Failure && error.isInDoubt) doubted.add(id);
+    if (error instanceof Failure && error.isInDoubt) doubted.set(id, version);
     throw error;
   }
 }
