@@ -6,7 +6,7 @@ set -euo pipefail
 bin="$(realpath "${1:-build/bin}")" work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")"
 unset KV_ENDPOINTS KV_IDENTITY KV_LOCK_TOKEN KVGATE_OPTIONS
 export PATH="$bin:$PATH" KV_CLUSTER="$work/cluster"
-trap 'jobs -p | xargs -r kill; wait; kvctl cluster destroy -q; rm -rf "$work"' EXIT
+trap 'jobs -p | xargs -r kill || :; wait; kvctl cluster destroy -q; rm -rf "$work"' EXIT
 
 accounts=10000
 script='local has = tonumber(redis.call("get", KEYS[1]) or 0)
