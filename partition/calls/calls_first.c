@@ -4,7 +4,8 @@
  *
  * FR4 A call's time is fixed before it runs, and nothing holds its rows meanwhile. If its batch has
  *     read a row that was written later, a call that has used its time gets no result. It would
- *     have seen its own future.
+ *     have seen its own future. Nor does such a call get one if it has read or put a borrowed key,
+ *     because its turn cannot tell whether a call of that key's tag has used a later time.
  *
  * Tests. tests/sim/node/scripts.c, tests/gate/test_first_runs.py */
 #include "partition/calls/calls_internal.h"
@@ -71,13 +72,25 @@ static void write_reads(const struct calls_task *task, struct kv_buffer *ret)
     }
 }
 
+static bool depends_on_loans(const struct calls_task *task)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    for (const struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
+        if (!kv_slice_equal(wire_tag_of(key_of(touch)), batch->tag) &&
+            (touch->is_read || (touch->changed && !touch->is_sum))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void calls_first_end(struct calls_task *task)
 {
     const struct calls_batch *batch = task->attempt->batch;
     struct calls_first *first = batch->first;
     struct calls_first_end *end = &first->ends[task - task->attempt->tasks];
     if (task->is_unfit || task->verdict == CALLS_PARKED ||
-        (task->uses_time && first->has_seen_later)) { /* [FR4] */
+        (task->uses_time && (first->has_seen_later || depends_on_loans(task)))) { /* [FR4] */
         end->kind = CALLS_FIRST_UNFIT;
         return;
     }
@@ -97,6 +110,7 @@ void calls_first_end(struct calls_task *task)
     end->answer_bytes = task->text.size;
     end->read_cost = task->read_cost;
     end->has_offended = task->has_offended;
+    end->uses_time = task->uses_time;
 }
 
 void calls_first_prune(struct calls_row **rows, uint64_t kept_from)

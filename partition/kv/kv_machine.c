@@ -212,7 +212,7 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
             kv_tags_begin(machine);
             prune(machine);
         }
-    } else if (wire_command_borrows(&machine->command) && kv_borrow_runs_here(machine)) {
+    } else if (wire_command_borrows(&machine->command)) {
         kv_borrow_execute(machine, votes, count, ret);
     } else if (op == WIRE_OP_PRUNE) {
         prune(machine);

@@ -30,6 +30,13 @@ function transfer(a)
   kv.put("count", count)
   return count
 end
+function open(ms) kv.put("deadline", kv.now_ms() + ms) kv.put("high", "ann") end
+function bid()
+  if kv.now_ms() >= kv.get("{a}deadline") then kv.refuse("closed") end
+  for _ = 1, 2e7 do end
+  kv.put("{a}high", "bob")
+end
+function winner() if kv.now_ms() >= kv.get("{a}deadline") then return kv.get("{a}high") end end
 function count_all()
   local count, after = 0, nil
   repeat
@@ -107,6 +114,19 @@ class Entries(FirstRuns):
     def test_a_call_that_reads_too_much_for_a_result_runs_from_the_log(self) -> None:
         kvctl("pipe", input="".join('{"op":"put","key":"{a}many/%d","value":"1"}\n' % i for i in range(4000)))
         self.assertEqual([self.call(0, "count_all", None, fields)[2] for fields in (None, READ)], ["4000", "4000"])
+
+    def test_no_slow_bid_lands_after_a_call_has_seen_the_auction_closed(self) -> None:
+        loans = {"borrow": ["{a}deadline", "{a}high"]}
+        other, near = {"tag": "{b}", **loans}, {"tag": "{near}", **loans}
+        kvctl("move", "--tag", "{near}", "--to", 1, "--timeout=60s")
+        for bidder, looker in (other, None), (near, None), (None, other), (None, near), (None, READ):
+            self.call(0, "open", 40)
+            with ThreadPoolExecutor(1) as pool:
+                bid = pool.submit(self.call, 0, "bid", None, bidder)
+                while (winner := self.call(0, "winner", None, looker)[2]) == "null":
+                    pass
+                self.assertIn(bid.result()[2], ("null", "DECLINED"))
+            self.assertEqual(kvctl("get", "{a}high"), winner, (bidder, looker))
 
     def test_the_first_call_after_a_load_may_borrow(self) -> None:
         for number in range(5):

@@ -14,8 +14,9 @@
  *     all calls that way while calls keep coming that need it, and for a while if no result has
  *     held between two rests. A borrowing call on that way waits in the lane for slow calls before
  *     it, so that its lenders do not.
- * FR7 A call that came as a read is answered if its tag is idle and its result holds. Otherwise it
- *     gets DEFERRED, and its client has it ordered.
+ * FR7 A call that came as a read is answered if its tag is idle, its result holds, and it has not
+ *     used its time, which only an entry can put into the tag's mark. Otherwise it gets DEFERRED,
+ *     and its client has it ordered.
  * FR8 A first run may see a state that never was. So one that meets a limit counts as an offence
  *     (LP11) only if its result holds at once. Otherwise the call takes the logged way.
  *

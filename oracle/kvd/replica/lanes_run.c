@@ -119,12 +119,13 @@ static kv_slice result_of(struct application *application, const struct calls_ba
                           uint32_t i)
 {
     const struct calls_first_end *end = &batch->first->ends[i];
-    if (end->kind != CALLS_FIRST_DONE) {
+    const struct lane *lane = batch->first->owner;
+    if (end->kind != CALLS_FIRST_DONE || (lane->reads && end->uses_time)) { /* [FR7] */
         return (kv_slice){0};
     }
     const kv_slice result = kv_slice_of(batch->first->results.data + end->at, end->size);
     if (end->has_offended) { /* [FR8] */
-        if (batch->loans != NULL || !holds_now(application, batch->first->owner, result)) {
+        if (batch->loans != NULL || !holds_now(application, lane, result)) {
             return (kv_slice){0};
         }
         calls_host_note_limit(application->call_queue.host, batch->calls[i].asked.procedure,

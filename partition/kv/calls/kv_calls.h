@@ -73,6 +73,7 @@ bool kv_borrow_find_lent(const struct kv_machine *machine, kv_slice key, struct 
 bool kv_result_holds(struct kv_machine *machine, bool takes_effect, struct calls_outcome *ret);
 /* [FR3] The open batch has this outcome; the open command is about to unbind this tagged key. */
 void kv_result_note_batch(struct kv_machine *machine, const struct calls_outcome *outcome);
+void kv_result_note_loans(struct kv_machine *machine); /* The command must hold its keys. */
 void kv_result_note_removal(struct kv_machine *machine, kv_slice key);
 
 /* kv_tags.c: the vote on TAGS; and tags count from now on. */

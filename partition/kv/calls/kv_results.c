@@ -8,8 +8,8 @@
  *     the log. Nothing else that the leader has assumed matters for safety.
  * FR2 A call that has used its time must not contradict it. So its result also misses if a row of
  *     its reads has expired between that time and its turn. The removal of an expired row raises
- *     the tag's mark to its date. The call does not hold the mark of another tag, so it misses if
- *     it has found a borrowed key absent.
+ *     the tag's mark to its date, and a loan raises the mark of the lent key's tag to its
+ *     timestamp.
  *
  * Tests. tests/unit/engine/test_results.c, tests/sim/node/scripts.c; the planted bugs fr1_* */
 #include "partition/kv/calls/kv_results.h"
@@ -58,11 +58,8 @@ static bool row_holds(const struct check *check, const struct calls_read *read)
     if (!find_row(check, read->key, &row)) {
         return false;
     }
-    if (row.present) {
-        return read->print == calls_result_print(check->result.secret.data, row.value);
-    }
-    return read->print == 0 && /* [FR2] */
-           (!check->result.uses_time || kv_slice_equal(wire_tag_of(read->key), check->tag));
+    return read->print ==
+           (row.present ? calls_result_print(check->result.secret.data, row.value) : 0);
 }
 
 static void await_range(struct kv_machine *machine, const struct calls_read *read)
@@ -213,6 +210,20 @@ void kv_result_note_batch(struct kv_machine *machine, const struct calls_outcome
     if (machine->context.level >= WIRE_LEVEL_FIRST_RUNS) {
         calls_marks_raise(&machine->calls.table.marks, machine->calls.footprint.tag,
                           (struct calls_use){at.clock, outcome->version, kv_unix_ms(at)});
+    }
+}
+
+void kv_result_note_loans(struct kv_machine *machine)
+{
+    const struct wire_command *command = &machine->command;
+    const struct calls_use use = {.time_ms = kv_unix_ms(machine->context.timestamp)};
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        const kv_slice tag = wire_tag_of(command->keys[i]);
+        if (machine->context.level >= WIRE_LEVEL_FIRST_RUNS &&
+            (command->owner_count == 0 || command->owners[i] == machine->group.value) &&
+            !kv_slice_equal(tag, wire_command_called_tag(command))) {
+            calls_marks_raise(&machine->calls.table.marks, tag, use);
+        }
     }
 }
 

@@ -585,8 +585,8 @@ mutate(partition/kv/calls/kv_borrow.c
 
 # First runs.
 mutate(partition/kv/calls/kv_results.c
-  "return read->print == calls_result_print("
-  "return PLANTED(FR1_ROW_UNCHECKED) || read->print == calls_result_print(")
+  "return read->print =="
+  "return (PLANTED(FR1_ROW_UNCHECKED) && row.present) || read->print ==")
 mutate(partition/kv/calls/kv_results.c
   "return digest == read->print;"
   "return PLANTED(FR1_RANGE_UNCHECKED) || digest == read->print;")
