@@ -258,7 +258,11 @@ static bool serve_lua(struct calls_host *host, struct job *job)
     host->lua_threads--;
     host->offending_threads -= was_offending;
     const uint64_t now_ns = kv_monotonic_ns();
-    if (now_ns - began_ns > REST_NS_MIN && calls_offender(host, batch)) {
+    bool has_offended = false; /* [FR8] The node notes that only later. */
+    for (uint32_t i = 0; batch->first != NULL && i < batch->plan.count; i++) {
+        has_offended |= batch->first->ends[i].has_offended;
+    }
+    if (now_ns - began_ns > REST_NS_MIN && (has_offended || calls_offender(host, batch))) {
         host->offenders_rest_until_ns =
             MAX(host->offenders_rest_until_ns, now_ns + (now_ns - began_ns));
     }

@@ -19,8 +19,8 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/little_endian.h"
 
-/* A call may take a second of CPU time, and a batch of them a little more. */
-#define CALLS_MARK_US UINT64_C(2000000)
+/* A call may take a second of CPU time, which lasts several seconds on a busy node. */
+#define CALLS_MARK_US UINT64_C(5000000)
 
 struct engine;
 

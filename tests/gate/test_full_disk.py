@@ -279,6 +279,18 @@ class ScriptCursors(FullCase):
 
 
 # These free many MiB in the background, so each has a disk of its own.
+class Calls(FullCase):
+    def test_a_read_only_call_needs_no_space_also_if_it_is_ordered(self):
+        kvctl("procedures", "tags")
+        with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
+            print("function get(name) return kv.get(name) end function now() return kv.now_ms() > 0 end", file=file, flush=True)
+            kvctl("procedures", "load", file.name, "--name=p")
+        kvctl("put", "{b}x", 7)
+        self.leave(FULL)
+        for call, result in (("{b}", "p.get", '"x"'), b"$7"), (("{b}", "p.now"), b"$true"), (("{a}", "p.get", '"{b}x"', "borrowread", "{b}x"), b"$7"):
+            self.assertEqual(self.wire("kv.call_ro", *call), result)
+
+
 class LargeRemoval(FullCase):
     def test_a_removal_that_rewrites_more_pages_than_one_transaction_holds(self):
         for _ in range(4):

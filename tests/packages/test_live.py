@@ -171,6 +171,8 @@ class BesideLuaCalls(BesideBorrowingCalls):
                 taker.kill()
             kvctl("call", "{teller}", "jobs.give", loads, "--timeout=60s")
             lost += kvctl(*take, check=False) != str(loads)
+            shifts = int(kvctl("get", "{teller}shifts", "--timeout=60s", check=False) or 0)
+            self.assertGreaterEqual(int(kvctl("call", "{teller}", "teller.shifts", "--read-only", "--timeout=60s")), shifts)
             loads += bool(self.install(loads + 1, check=False))  # A load may meet a fault.
         self.assertGreater(loads, 2 * app.node_faults)
         self.assertLessEqual(lost, app.node_faults)

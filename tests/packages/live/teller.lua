@@ -8,7 +8,8 @@ end
 return {
   shift = function(keys)
     add(keys[1], -1)
-    add(keys[2], 1)
+    kv.add(keys[2], 1)
     return add("shifts", 1)
   end,
+  shifts = function() return kv.get("shifts") or 0 end,
 }
