@@ -331,7 +331,10 @@ void calls_inside_add(struct calls_task *task, const char *key, int64_t amount)
         calls_inside_leave(task, WIRE_VERDICT_DECLINED,
                            kv_text_of("the sum of kv.add does not fit into 64 bits"));
     }
-    if (touch->is_sum && __builtin_add_overflow(touch->amount, amount, &touch->amount)) {
+    /* With both signs, the total may fit where a sum on the way would not. */
+    const bool turns_back = touch->amount != 0 && (touch->amount < 0) != (amount < 0);
+    if (touch->is_sum &&
+        (turns_back || __builtin_add_overflow(touch->amount, amount, &touch->amount))) {
         note_read(task, touch);
     }
     touch->value = calls_inside_keep(task, (kv_text){text, kv_number_format(sum, text)});

@@ -44,7 +44,7 @@ struct wire_borrowing_plan {
     struct wire_plan batch;    /* only its files and programs count */
     struct wire_spared spared; /* `keys` has room for KV_BATCH_KEYS_MAX */
     bool hides_expired;        /* A lent key is absent after its date. Older plans end before it. */
-    kv_slice result;           /* what the call's first run gave (calls_result.h); may be empty */
+    kv_slice result; /* the result of the call's first run (calls_result.h); may be empty */
 };
 void wire_borrowing_plan_encode(const struct wire_borrowing_plan *plan, struct kv_buffer *ret);
 /* Bytes that are no plan give the verdict STALE. */

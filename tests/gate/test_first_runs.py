@@ -1,7 +1,6 @@
 """A Lua call takes one log entry, and a read-only call none. Their results are those of a serial order."""
 import json
 import random
-import subprocess
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -37,6 +36,7 @@ function bid()
   kv.put("{a}high", "bob")
 end
 function winner() if kv.now_ms() >= kv.get("{a}deadline") then return kv.get("{a}high") end end
+function slow() for _ = 1, 6e7 do end end
 function count_all()
   local count, after = 0, nil
   repeat
@@ -128,6 +128,16 @@ class Entries(FirstRuns):
                 self.assertIn(bid.result()[2], ("null", "DECLINED"))
             self.assertEqual(kvctl("get", "{a}high"), winner, (bidder, looker))
 
+    def test_a_slow_read_runs_once_although_its_client_resends_it(self) -> None:
+        def reads() -> float:
+            return float(partition_metric("kv_group_call_reads_total"))
+
+        before = reads()
+        kvctl("call", "{a}", "p.slow", "--read-only", "--timeout=60s")
+        kvctl("call", "{a}", "p.get", '"none"', "--read-only", "--timeout=60s")  # A copy would run before this.
+        until(lambda: reads() >= before + 2)
+        self.assertEqual(reads(), before + 2)
+
     def test_the_first_call_after_a_load_may_borrow(self) -> None:
         for number in range(5):
             with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
@@ -159,7 +169,7 @@ class Mixed(FirstRuns):
                 for words in ("multi",), ("incrby", "{a}account/1", 7), ("decrby", "{a}account/2", 7), ("exec",):
                     wire(*words)
             self.expect(200, "DELETE", "/v1/locks/" + self.lock("{a}unused"))
-            kvctl("leader", "transfer", draw.randint(1, 2), draw.randint(1, 3), check=False, stderr=subprocess.DEVNULL)
+            kvctl("leader", "transfer", draw.randint(1, 2), "--to", draw.randint(1, 3), "--timeout=60s")
 
     def test_each_call_takes_effect_once_in_a_serial_order(self) -> None:
         ends = threading.Event()

@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from rig import Gate, Wire, kvctl, pack, until
@@ -280,15 +281,19 @@ class ScriptCursors(FullCase):
 
 # These free many MiB in the background, so each has a disk of its own.
 class Calls(FullCase):
-    def test_a_read_only_call_needs_no_space_also_if_it_is_ordered(self):
+    def test_a_read_only_call_needs_no_space_and_one_that_writes_hears_of_the_disk(self):
         kvctl("procedures", "tags")
         with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
-            print("function get(name) return kv.get(name) end function now() return kv.now_ms() > 0 end", file=file, flush=True)
+            print("function get(name) return kv.get(name) end function now() return kv.now_ms() > 0 end", file=file)
+            print("function slow() for _ = 1, 2e7 do end kv.put('y', 1) end", file=file, flush=True)
             kvctl("procedures", "load", file.name, "--name=p")
         kvctl("put", "{b}x", 7)
         self.leave(FULL)
         for call, result in (("{b}", "p.get", '"x"'), b"$7"), (("{b}", "p.now"), b"$true"), (("{a}", "p.get", '"{b}x"', "borrowread", "{b}x"), b"$7"):
             self.assertEqual(self.wire("kv.call_ro", *call), result)
+        with ThreadPoolExecutor(4) as pool:  # If each resend ran again, they would wait for their runs, and end in doubt.
+            replies = list(pool.map(lambda _: self.connect()("kv.call", "{b}", "p.slow"), range(4)))
+        self.assertEqual([reply for reply in replies if not reply.startswith(b"-TRYAGAIN") or b"disk" not in reply], [])
 
 
 class LargeRemoval(FullCase):

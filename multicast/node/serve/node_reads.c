@@ -254,6 +254,19 @@ void node_port_refuse_read(const struct node_port *port, uint64_t token)
     end_read(member, read);
 }
 
+bool node_port_drop_copy(const struct node_port *port, uint64_t token, uint64_t first)
+{
+    struct node_read *read = running_read(port->member, token);
+    const struct node_read *other = running_read(port->member, first);
+    const bool is_copy = kv_message_id_equal(read->id, other->id) &&
+                         kv_slice_equal(kv_slice_of(read->route.bytes, read->route.size),
+                                        kv_slice_of(other->route.bytes, other->route.size));
+    if (is_copy) {
+        end_read(port->member, read);
+    }
+    return is_copy;
+}
+
 void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why)
 {
     struct node_read *read = running_read(port->member, token);

@@ -260,6 +260,13 @@ enum node_admission lanes_admit(struct application *application, const struct wi
     if (call != NULL) {
         return admit_again(lanes, call, ret_wait);
     }
+    if (application->call_queue.lacks_space && !command->is_read_only) {
+        const struct kv_message_key key = kv_message_key_of(request->id);
+        const uint32_t hash = kv_message_key_hash(&key);
+        if (lanes->needs_space[hash % LANES_REFUSED] == hash) {
+            return NODE_ADMIT; /* The node refuses this resend, without another run. */
+        }
+    }
     struct lane *lane = find_lane(lanes, tag, /* reads */ false);
     const struct kv_tag_facts facts = facts_of(application, tag);
     const bool borrows = wire_command_borrows(command);
@@ -294,6 +301,21 @@ void lane_defer_read(struct application *application, const struct node_port *po
     node_port_answer_read(port, &(struct node_read_answer){.token = token, .body = body});
 }
 
+/* A client resends a read that takes long. The answer to its first copy will do. */
+static bool drop_copy(const struct node_port *port, const struct lane *lane, uint64_t token)
+{
+    const struct lane_call *call;
+    for (enum lane_phase phase = 0; lane != NULL && phase < LANE_PHASES; phase++) {
+        TAILQ_FOREACH(call, &lane->of[phase].calls, link)
+        {
+            if (!call->is_dropped && node_port_drop_copy(port, token, call->id.sequence)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 void lanes_read(struct application *application, const struct node_port *port, uint64_t token,
                 kv_slice body)
 {
@@ -310,6 +332,9 @@ void lanes_read(struct application *application, const struct node_port *port, u
         kv_machine_set_programs(&application->partition, port->programs);
     }
     struct lane *lane = find_lane(lanes, tag, /* reads */ true);
+    if (drop_copy(port, lane, token)) {
+        return;
+    }
     const enum calls_room room = calls_window_room(
         &kv_machine_closer(&application->partition)->window,
         kv_machine_calls(&application->partition), /* tag */ NULL, command->values[0]);

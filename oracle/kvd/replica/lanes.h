@@ -46,6 +46,8 @@ struct lanes_offer {
 
 TAILQ_HEAD(lane_list, lane);
 
+#define LANES_REFUSED 1024
+
 struct lanes {
     struct lane *by_tag[2];  /* uthash; those of reads are the second */
     struct lane_call *calls; /* uthash, by id or token */
@@ -55,9 +57,10 @@ struct lanes {
     uint64_t last_number;
     size_t result_bytes; /* the results of the ready calls */
     uint8_t secret[CALLS_SECRET_BYTES];
-    const struct lanes_offer
-        *offered;               /* what the request that was admitted last offers; may be NULL */
-    struct wire_answer *answer; /* scratch; may be NULL */
+    /* Hashes of the ids of calls that have run on a full disk, and did not only remove rows. */
+    uint32_t needs_space[LANES_REFUSED];
+    const struct lanes_offer *offered; /* the last admitted request's; may be NULL */
+    struct wire_answer *answer;        /* scratch; may be NULL */
     uint64_t answered_reads, deferred_reads;
 };
 

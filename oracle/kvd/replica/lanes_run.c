@@ -7,8 +7,9 @@
 #include "partition/command/footprint.h"
 #include "partition/kv/calls/kv_calls.h"
 
-/* [FR7] A read whose result has missed this often is ordered. */
+/* [FR7] A read whose result has missed this often, or in so slow a batch, is ordered. */
 #define READ_RUNS_MAX 2
+#define READ_SLOW_NS  UINT64_C(5000000)
 
 /* No client or lender can push a call's time further ahead of the group's. */
 #define AHEAD_US_MAX 500000
@@ -142,7 +143,7 @@ static bool end_read(struct application *application, const struct node_port *po
     struct lanes *lanes = &application->lanes;
     if (!engine_tag_is_idle(application->engine, lane_tag(call->lane)) ||
         !holds_now(application, call->lane, result)) {
-        if (result.size > 0 && call->runs < READ_RUNS_MAX) {
+        if (result.size > 0 && call->runs < READ_RUNS_MAX && call->lane->took_ns < READ_SLOW_NS) {
             return false;
         }
         lane_defer_read(application, port, call->id.sequence);
@@ -166,6 +167,10 @@ static void end_write(struct application *application, const struct node_port *p
                                        .answer_bytes = end->answer_bytes,
                                        .read_cost = end->read_cost,
                                        .only_removes = end->only_removes};
+    if (application->call_queue.lacks_space && !end->only_removes) {
+        const uint32_t hash = kv_message_key_hash(&call->key);
+        application->lanes.needs_space[hash % LANES_REFUSED] = hash;
+    }
     if (!call->lane->rests) { /* Otherwise it has read writes that will not be applied. */
         kv_buffer_append(&call->offer.result, result.data, result.size);
     }

@@ -133,14 +133,14 @@ CASE(an_outcome_that_is_not_delivered_is_ordered_again_ever_more_rarely)
 {
     (void)call_procedure(slow_tag, LUA);
     const uint32_t before = logged();
+    const uint32_t submits = together->submits;
     compute(leader, ROW, "first");
     for (uint32_t tenths = 0; tenths < 20; tenths++) {
         together->now.us += SLOW_US;
         together_tick(together, leader);
     }
-    assert_int_equal(logged() - before, 4);
-    struct wire_entry *const *entries = together->logs[leader->group.value].entries + before;
-    assert_true(kv_message_id_equal(entries[0]->id, entries[3]->id)); /* An order keeps only one. */
+    assert_int_equal(together->submits - submits, 4);
+    assert_int_equal(logged() - before, 1); /* The repeats have the id of the first. */
     deliver();
     assert_members_agree(leader->group);
 }
