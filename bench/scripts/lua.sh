@@ -17,6 +17,9 @@ return has - 1'
 
 gate="$(kvctl cluster start --nodes 3 --partitions 1 --tags | sed -n 's/^redis .*://p')"
 kvctl procedures load "$(dirname "$0")/../../docs/examples/bank.lua" >/dev/null
+# In this copy, a row's name is no string of the argument.
+sed 's/kv\.\(get\|put\)(\(a\.from\|account\)/&:sub(2)/' "$(dirname "$0")/../../docs/examples/bank.lua" >"$work/computed.lua"
+kvctl procedures load "$work/computed.lua" >/dev/null
 until peer=$((RANDOM % 10000 + 10000)) && ! (: <>"/dev/tcp/127.0.0.1/$peer") 2>/dev/null; do :; done
 "${SERVER:-redis-server}" --port "$peer" --bind 127.0.0.1 --dir "$work" --save '' \
     --appendonly yes --appendfsync always >/dev/null &
@@ -32,8 +35,8 @@ rate() {
         tail -n 1 | rev | cut -d '"' -f 14 | rev || { cat "$work/errors" >&2; return 1; }
 }
 
-echo '| connections | Lua procedure, calls/s | EVAL at the gateway | the server | procedure, relative to the server |'
-echo '|---|---|---|---|---|'
+echo '| connections | Lua procedure, calls/s | EVAL at the gateway | the server | procedure, relative to the server | with computed names |'
+echo '|---|---|---|---|---|---|'
 for connections in 1 64; do
     requests=$((connections == 1 ? 4000 : 50000))
     for _ in $(seq "${ROUNDS:-3}"); do
@@ -41,8 +44,9 @@ for connections in 1 64; do
         for port in "$gate" "$peer"; do
             rate "$port" evalsha "$hash" 2 '{bank}__rand_int__' '{bank}__rand_int__'
         done
+        rate "$gate" kv.call '{bank}' computed.transfer '{"from":"x__rand_int__","to":"x__rand_int__","amount":1}'
     done | jq -rs --arg connections "$connections" '
         def spread(unit): map(. * unit | round / unit) | sort | "\(.[length / 2 | floor]) (\(.[0])..\(.[-1]))";
-        [range(0; length; 3) as $i | .[$i:$i + 3]] |
-        "| \($connections) | \(map(.[0]) | spread(1)) | \(map(.[1]) | spread(1)) | \(map(.[2]) | spread(1)) | \(map(.[0] / .[2]) | spread(100)) |"'
+        [range(0; length; 4) as $i | .[$i:$i + 4]] |
+        "| \($connections) | \(map(.[0]) | spread(1)) | \(map(.[1]) | spread(1)) | \(map(.[2]) | spread(1)) | \(map(.[0] / .[2]) | spread(100)) | \(map(.[3] / .[2]) | spread(100)) |"'
 done
