@@ -70,7 +70,7 @@ def spread(values: list[float], digits: int) -> str:
 
 def measure(port: int, rounds: int, seconds: float) -> None:
     rows: list[tuple[str, int, Load, Load]] = [
-        ("200 callers on one row; `SET`", 200, lambda _: [["kv.call", "{row}", "p.count"]], lambda _: [["set", "{row}m", "1"]]),
+        ("200 callers on one row; `SET` of 200 keys", 200, lambda _: [["kv.call", "{row}", "p.count"]], lambda own: [["set", f"{{row}}{own}", "1"]]),
         ("16 shops, `kv.get` and `kv.put` of the fee; `MULTI`", 16, sale("p.sell"), sale_by_txn),
         ("16 shops, `kv.add` to the fee; `MULTI`", 16, sale("p.sell_add"), sale_by_txn)]
     print("| load; what it is compared with | calls a second | the other, a second | ratio |\n|---|---|---|---|")
