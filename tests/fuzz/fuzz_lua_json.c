@@ -12,6 +12,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static bool is_json(kv_slice text)
 {
     json_error_t error;
+    if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) {
+        text = kv_slice_of(text.data + 3, text.size - 3);
+    }
     json_t *value =
         json_loadb((const char *)text.data, text.size, JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
     const bool is_valid = value != NULL || json_error_code(&error) == json_error_null_byte_in_key;

@@ -63,8 +63,8 @@ lua_State *heap_restore(uint64_t id);
 
 /* Compile a program and run its top level, or end the call. */
 lua_State *program_compile(kv_slice name, kv_slice source);
-/* End the check with the names of its procedures. */
-_Noreturn void program_describe(lua_State *lua, kv_slice name);
+/* Compile a new file, and end the check with the names of its procedures. */
+_Noreturn void program_check(kv_slice name, kv_slice source);
 _Noreturn void program_call(lua_State *lua, const struct child_request *request);
 
 /* ---- lua_kv.c ---- */

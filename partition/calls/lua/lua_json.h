@@ -3,8 +3,8 @@
  * between would double the time of a call.
  *
  * LP20 No value becomes another in silence. An integer keeps its 64 bits, a float stays a float,
- *      and an empty object stays an object. What the other side cannot express is an error. The one
- *      exception is null, which is nil outside of an array.
+ *      and an empty object stays an object. What the other side cannot express is an error, also a
+ *      number that a float would round. The one exception is null, which is nil outside of an array.
  *
  * Errors. Bad input gives false and a reason, and leaves the stack as it was. A lack of memory is
  * raised as a Lua error. No metamethod is called.
@@ -31,7 +31,7 @@ struct lua_json_error {
 /* Prepare an interpreter for the functions below. */
 void lua_json_open(lua_State *lua);
 
-/* Push the value of a JSON text. */
+/* Push the value of a JSON text, which may have a byte order mark. */
 bool lua_json_push(lua_State *lua, kv_slice text, struct lua_json_error *error);
 
 /* Write a value as at most KV_VALUE_BYTES_MAX of JSON, with the keys of objects in ascending order.
@@ -43,6 +43,9 @@ void lua_json_push_null(lua_State *lua);
 void lua_json_push_object(lua_State *lua);
 /* Return whether a table came from an object, or from lua_json_push_object. */
 bool lua_json_is_object(lua_State *lua, int index);
+
+/* Return whether a table seems to have values that only its metatable gives. */
+bool lua_json_hides_values(lua_State *lua, int index);
 
 /* Return the size of the UTF-8 character that some bytes begin with, or 0 if it is invalid. */
 size_t lua_json_character_size(const uint8_t *at, const uint8_t *end);

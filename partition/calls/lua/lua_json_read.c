@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lua_json_read: a strict parser of RFC 8259 that builds Lua values. See lua_json.h. */
+#include <float.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +21,7 @@ static const char object_mark;
 
 static const char large_integer[] = "an integer has more than 64 bits";
 static const char large_float[] = "a number is too large";
+static const char long_float[] = "a number has more digits than a float keeps";
 
 struct parser {
     lua_State *lua;
@@ -139,6 +141,39 @@ static bool push_integer(struct parser *parser, const uint8_t *first)
     return true;
 }
 
+/* Reduce a number's text to its significant digits, and return their count. */
+static int keep_digits(char *text)
+{
+    int count = 0;
+    int significant = 0;
+    for (const char *at = text; *at != '\0' && *at != 'e' && *at != 'E'; at++) {
+        if (*at > '0' || (*at == '0' && count > 0)) {
+            significant = *at == '0' ? significant : count + 1;
+            text[count++] = *at;
+        }
+    }
+    text[significant] = '\0';
+    return significant;
+}
+
+/* [LP20] Return whether a float has all digits of the text that it was read from, which this
+ * overwrites. Many programs print 0.1 as 0.10000000000000001, so that counts as the same number. */
+static bool has_all_digits(double number, char *text)
+{
+    char printed[NUMBER_BYTES_MAX + sizeof "-.e-308"];
+    const int digits = keep_digits(text);
+    if (digits == 0 || (digits <= DBL_DIG && isnormal(number))) {
+        return true;
+    }
+    snprintf(printed, sizeof printed, "%.*e", digits - 1, number);
+    /* The shortest text of a power of two, such as 2^-44, need not be the nearest. */
+    if (islessgreater(strtod(printed, NULL), number)) {
+        return true;
+    }
+    (void)keep_digits(printed);
+    return strcmp(printed, text) == 0;
+}
+
 static bool push_float(struct parser *parser, const uint8_t *first)
 {
     char text[NUMBER_BYTES_MAX + 1];
@@ -148,9 +183,9 @@ static bool push_float(struct parser *parser, const uint8_t *first)
         *(char *)mempcpy(text, first, size) = '\0';
         number = strtod(text, NULL);
     }
-    if (!isfinite(number)) {
+    if (!isfinite(number) || !has_all_digits(number, text)) {
         parser->at = first;
-        return refuse(parser, large_float);
+        return refuse(parser, isfinite(number) ? long_float : large_float);
     }
     lua_pushnumber(parser->lua, number);
     return true;
@@ -337,15 +372,20 @@ bool lua_json_push(lua_State *lua, kv_slice text, struct lua_json_error *error)
     struct parser parser = {lua, first, first + text.size, NULL};
     const int top = lua_gettop(lua);
     luaL_checkstack(lua, LEVEL_SLOTS, NULL);
-    if (push_value(&parser, 0)) {
+    (void)take_word(&parser, "\xef\xbb\xbf");
+    if (take_word(&parser, "\xff\xfe") || take_word(&parser, "\xfe\xff")) {
+        parser.at = first;
+        parser.why = "it has the mark of UTF-16, and not UTF-8,";
+    } else if (push_value(&parser, 0)) {
         skip_blanks(&parser);
         if (parser.at == parser.end) {
             return true;
         }
     }
     lua_settop(lua, top);
-    *error = (struct lua_json_error){"it ends too early",
-                                     parser.why == large_integer || parser.why == large_float};
+    *error = (struct lua_json_error){"it ends too early", parser.why == large_integer ||
+                                                              parser.why == large_float ||
+                                                              parser.why == long_float};
     /* The text may be a row that the caller is not meant to see, so it is not quoted. */
     if (parser.why != NULL || parser.at < parser.end) {
         snprintf(error->text, sizeof error->text, "%s at byte %td",

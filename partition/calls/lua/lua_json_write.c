@@ -13,6 +13,8 @@
 #define LEVEL_SLOTS 8
 /* The keys of an object with more are sorted in Lua's heap. */
 #define FEW_KEYS 32
+/* A chain of __index may be a circle. */
+#define BASES_MAX 16
 
 struct writer {
     lua_State *lua;
@@ -135,6 +137,49 @@ static int compare_keys(const void *left, const void *right)
     return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
 }
 
+/* The stack ends with a table's __index, and perhaps has more above it afterwards. */
+static bool inherits_values(lua_State *lua, int table, bool is_empty)
+{
+    const int base = lua_gettop(lua);
+    bool has_values = false;
+    for (int depth = 0; depth < BASES_MAX && lua_istable(lua, base); depth++) {
+        for (lua_pushnil(lua); lua_next(lua, base) != 0; lua_settop(lua, base + 1)) {
+            if (lua_isfunction(lua, -1) && !is_empty) {
+                return false; /* An object's state is its own fields, and not those of its class. */
+            }
+            if (!lua_isfunction(lua, -1) && (lua_type(lua, -2) != LUA_TSTRING ||
+                                             strncmp(lua_tostring(lua, -2), "__", 2) != 0)) {
+                lua_pushvalue(lua, -2);
+                has_values |= lua_rawget(lua, table) == LUA_TNIL;
+            }
+        }
+        if (luaL_getmetafield(lua, base, "__index") == LUA_TNIL) {
+            break;
+        }
+        lua_replace(lua, base);
+    }
+    return has_values || (is_empty && lua_isfunction(lua, base));
+}
+
+/* A function may give anything, so it counts only for a proxy, which has no field of its own. */
+bool lua_json_hides_values(lua_State *lua, int index)
+{
+    const int top = lua_gettop(lua);
+    const int table = lua_absindex(lua, index);
+    luaL_checkstack(lua, LEVEL_SLOTS, NULL);
+    if (!lua_getmetatable(lua, table) || lua_json_is_object(lua, table)) {
+        lua_settop(lua, top);
+        return false;
+    }
+    lua_pushnil(lua);
+    const bool is_empty = lua_next(lua, table) == 0;
+    const bool hides = (is_empty && luaL_getmetafield(lua, table, "__pairs") != LUA_TNIL) ||
+                       (luaL_getmetafield(lua, table, "__index") != LUA_TNIL &&
+                        inherits_values(lua, table, is_empty));
+    lua_settop(lua, top);
+    return hides;
+}
+
 /* NOLINTBEGIN(misc-no-recursion): LUA_JSON_DEPTH_MAX bounds it */
 static bool add_value(struct writer *writer, int depth);
 
@@ -198,6 +243,10 @@ static bool add_table(struct writer *writer, int depth)
     if (depth == LUA_JSON_DEPTH_MAX) {
         return refuse(writer, "tables nested more than 100 deep",
                       "look for one that contains itself");
+    }
+    if (lua_json_hides_values(lua, table)) {
+        return refuse(writer, "a table with values behind its metatable",
+                      "copy them into a plain table");
     }
     luaL_checkstack(lua, LEVEL_SLOTS, NULL);
     for (lua_pushnil(lua); lua_next(lua, table) != 0; lua_pop(lua, 1)) {

@@ -109,9 +109,9 @@ static void push_value(lua_State *lua, const char *name, kv_slice bytes, enum fo
         push_slice(lua, bytes);
     } else if (!lua_json_push(lua, bytes, &error)) {
         luaL_error(lua,
-                   "the row '%s' is not valid JSON: %s; read it with kv.get_bytes, or list it with "
-                   "{bytes = true}",
-                   name, error.text);
+                   "the row '%s' %s: %s; read it with kv.get_bytes, or list it with {bytes = true}",
+                   name, error.is_too_large ? "does not fit Lua's numbers" : "is not valid JSON",
+                   error.text);
     }
 }
 
@@ -530,8 +530,12 @@ static int on_print(lua_State *lua)
     return 0;
 }
 
+/* The top level may test for a function. */
 static int on_unknown_field(lua_State *lua)
 {
+    if (!call.runs) {
+        return 0;
+    }
     return luaL_error(lua, "'kv.%s' is not defined; for rows, use get, put, add, remove and list",
                       luaL_tolstring(lua, 2, NULL));
 }
@@ -569,6 +573,10 @@ static int on_function(lua_State *lua)
                           "'kv:', remove the rest, or put parentheses around a call with several "
                           "results, as in (s:gsub(...))",
                           function->name, function->takes, lua_gettop(lua));
+    }
+    for (int i = 1; i <= lua_gettop(lua); i++) {
+        luaL_argcheck(lua, !lua_istable(lua, i) || !lua_json_hides_values(lua, i), i,
+                      "the table has values behind its metatable; copy them into a plain table");
     }
     return function->run(lua);
 }

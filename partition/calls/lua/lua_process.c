@@ -428,7 +428,7 @@ static _Noreturn void serve(void)
     child.ticks = 0;
     set_talking(false);
     if (program->kind == LUA_FRAME_CHECK) {
-        program_describe(program_compile(program->first, program->second), program->first);
+        program_check(program->first, program->second);
     }
     KV_ASSERT(program->kind == LUA_FRAME_PROGRAM);
     const struct lua_frame *call = next_call();

@@ -8,6 +8,7 @@
  * Tests. tests/unit/calls/test_lua_calls.c, tests/unit/calls/test_lua_host.c */
 #include <ctype.h>
 #include <lualib.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -22,6 +23,11 @@
 #define FIRST_PAUSE 1000
 #define USUAL_PAUSE 200
 #define WHY_BYTES   256
+/* An error with its callers takes so many bytes at most, and names so many functions. */
+#define ERROR_BYTES 2048
+#define TRACE_DEPTH 5
+#define WHY_WITHHELD                                                                               \
+    "'%s' is not available; a program is one file, and has kv, string, table, math and utf8"
 #define WHY_MEMORY                                                                                 \
     "a call may use at most 64 MiB of memory, and temporary values can count too; look for "       \
     "endless recursion, or use less data"
@@ -42,10 +48,7 @@ static int on_unknown_global(lua_State *lua)
     const char *name = luaL_tolstring(lua, 2, NULL);
     for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
         if (strcmp(name, withheld[i]) == 0) {
-            return luaL_error(lua,
-                              "'%s' is not available; a program is one file, and has kv, string, "
-                              "table, math and utf8",
-                              name);
+            return luaL_error(lua, WHY_WITHHELD, name);
         }
     }
     return luaL_error(lua, "'%s' is not defined", name);
@@ -69,6 +72,22 @@ static int on_setmetatable(lua_State *lua)
         lua_pop(lua, 1);
     }
     return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+}
+
+/* The seed of the call that runs, and how often math.randomseed has derived another from it. */
+static struct {
+    lua_Integer seed, uses;
+} chance;
+
+/* Lua's own choice of a seed is the second and an address, which many calls share. Lua's function
+ * is the second upvalue, and finds its state in the first. */
+static int on_randomseed(lua_State *lua)
+{
+    if (lua_gettop(lua) == 0) {
+        lua_pushinteger(lua, chance.seed);
+        lua_pushinteger(lua, ++chance.uses);
+    }
+    return lua_tocfunction(lua, lua_upvalueindex(2))(lua);
 }
 
 /* Pop a value, and make it a metamethod of a table. */
@@ -110,13 +129,16 @@ static void open_libraries(lua_State *lua)
     lua_newtable(lua);
     lua_pushvalue(lua, GLOBALS);
     lua_setglobal(lua, LUA_GNAME);
-    lua_pushcfunction(lua, on_unknown_global);
-    set_metamethod(lua, LIBRARY, "__index");
     lua_pushvalue(lua, LIBRARY);
     set_metamethod(lua, GLOBALS, "__index");
     lua_getglobal(lua, LUA_MATHLIBNAME);
     lua_getfield(lua, -1, "randomseed");
+    (void)lua_getupvalue(lua, -1, 1);
+    lua_pushvalue(lua, -2);
+    lua_pushcclosure(lua, on_randomseed, 2);
+    lua_setfield(lua, -3, "randomseed");
     lua_remove(lua, -2);
+    chance.seed = chance.uses = 0;
 }
 
 /* ---- Running ---- */
@@ -130,12 +152,83 @@ static const char *text_of_error(lua_State *thread)
         return lua_tostring(thread, -1);
     }
     luaL_checkstack(thread, 2, NULL);
-    /* JSON would not show what such an object means, and its method cannot run any more. */
-    if (luaL_getmetafield(thread, -1, "__tostring") == LUA_TNIL && lua_istable(thread, -1) &&
-        lua_json_write(thread, -1, &json, &error)) {
+    if (luaL_getmetafield(thread, -1, "__tostring") != LUA_TNIL) {
+        int results = 0;
+        lua_State *other = lua_newthread(thread); /* A thread that has failed runs nothing. */
+        lua_rotate(thread, -3, 1);
+        lua_insert(thread, -2);
+        lua_xmove(thread, other, 2);
+        if (lua_resume(other, NULL, 1, &results) == LUA_OK && results > 0 &&
+            lua_isstring(other, -results)) {
+            return lua_tostring(other, -results);
+        }
+    } else if (lua_istable(thread, -1) && lua_json_write(thread, -1, &json, &error)) {
         return lua_pushlstring(thread, (const char *)json.data, json.size);
     }
     return "the procedure has raised an error that cannot be shown; give 'error' a string";
+}
+
+/* Lua ends such an error with "a nil value (global 'os')", or with "upvalue" for a copy. Return
+ * the name if it is withheld, or else NULL. */
+static const char *withheld_in(const char *error)
+{
+    const char *nil = strstr(error, " a nil value (");
+    const char *quote = nil == NULL ? NULL : strchr(nil, '\'');
+    if (quote == NULL || (strstr(nil, "(global '") == NULL && strstr(nil, "(upvalue '") == NULL)) {
+        return NULL;
+    }
+    for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
+        const size_t size = strlen(withheld[i]);
+        if (strncmp(quote + 1, withheld[i], size) == 0 && quote[1 + size] == '\'') {
+            return withheld[i];
+        }
+    }
+    return NULL;
+}
+
+__attribute__((format(printf, 2, 3))) static void append(char text[ERROR_BYTES], const char *format,
+                                                         ...)
+{
+    const size_t size = strlen(text);
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text + size, ERROR_BYTES - size, format, arguments);
+    va_end(arguments);
+}
+
+/* Append " (in check, from line 5 in pay, from line 9)" if the error arose in a helper. One line
+ * suits logs, and the errors of Redis. */
+static void append_callers(char text[ERROR_BYTES], lua_State *thread)
+{
+    lua_Debug places[TRACE_DEPTH + 1];
+    int count = 0;
+    for (int level = 0; count <= TRACE_DEPTH && lua_getstack(thread, level, &places[count]);
+         level++) {
+        count += lua_getinfo(thread, "nl", &places[count]) && places[count].currentline > 0;
+    }
+    if (count < 2) {
+        return;
+    }
+    append(text, " (in %.64s", places[0].name != NULL ? places[0].name : "a function");
+    for (int i = 1; i < MIN(count, TRACE_DEPTH); i++) {
+        append(text, ", from line %d", places[i].currentline);
+        if (places[i].name != NULL) {
+            append(text, " in %.64s", places[i].name);
+        }
+    }
+    append(text, "%s", count > TRACE_DEPTH ? ", ...)" : ")");
+}
+
+static _Noreturn void fail_with_error(lua_State *thread)
+{
+    char text[ERROR_BYTES] = "";
+    append(text, "%s", text_of_error(thread));
+    const char *name = withheld_in(text);
+    if (name != NULL) {
+        append(text, ": " WHY_WITHHELD, name);
+    }
+    append_callers(text, thread);
+    child_fail(LUA_FRAME_ERROR, text);
 }
 
 /* Run the function that is on the thread's stack, or end the call. */
@@ -147,7 +240,7 @@ static void resume(lua_State *thread, int arguments)
         child_fail(LUA_FRAME_LIMIT, WHY_MEMORY);
     }
     if (status != LUA_OK) {
-        child_fail(LUA_FRAME_ERROR, text_of_error(thread));
+        fail_with_error(thread);
     }
 }
 
@@ -179,6 +272,25 @@ static bool is_utf16(kv_slice source)
     return source.size >= 2 &&
            (memcmp(source.data, "\xff\xfe", 2) == 0 || memcmp(source.data, "\xfe\xff", 2) == 0 ||
             memchr(source.data, 0, 2) != NULL);
+}
+
+/* A string in another encoding would never equal one from JSON. */
+static void check_encoding(kv_slice source)
+{
+    uint32_t line = 1;
+    if (is_utf16(source)) {
+        child_fail(LUA_FRAME_ERROR, "the file seems to be UTF-16; save it as UTF-8");
+    }
+    for (size_t at = 0; at < source.size;) {
+        const size_t step = lua_json_character_size(source.data + at, source.data + source.size);
+        if (step == 0) {
+            child_watch(NULL, line);
+            child_fail(LUA_FRAME_ERROR, "this line is not UTF-8; save the file as UTF-8, or write "
+                                        "a raw byte as in \"\\xfc\"");
+        }
+        line += source.data[at] == '\n';
+        at += step;
+    }
 }
 
 /* Return the line at which the function on top of the stack is defined, or 0. */
@@ -224,7 +336,8 @@ static void push_functions(lua_State *lua, int table)
     }
 }
 
-/* Move the program's globals behind its empty table. */
+/* Move the program's globals behind its empty table. An unknown one is an error only from now on,
+ * because the top level of a portable library tests for features, as in `os and os.clock`. */
 static void freeze_globals(lua_State *lua)
 {
     for (lua_pushnil(lua); lua_next(lua, GLOBALS) != 0;) {
@@ -241,15 +354,14 @@ static void freeze_globals(lua_State *lua)
     set_metamethod(lua, GLOBALS, "__index");
     lua_pushcfunction(lua, on_set_global);
     set_metamethod(lua, GLOBALS, "__newindex");
+    lua_pushcfunction(lua, on_unknown_global);
+    set_metamethod(lua, LIBRARY, "__index");
 }
 
 lua_State *program_compile(kv_slice name, kv_slice source)
 {
     char file[WIRE_PROGRAM_NAME_BYTES_MAX + sizeof "@.lua"];
     const kv_slice code = code_of(source);
-    if (is_utf16(source)) {
-        child_fail(LUA_FRAME_ERROR, "the file seems to be UTF-16; save it as UTF-8");
-    }
     lua_State *lua = heap_begin();
     lua_atpanic(lua, on_panic);
     open_libraries(lua);
@@ -306,12 +418,14 @@ static int compare_names(const void *left, const void *right)
     return strcmp(*(const char *const *)left, *(const char *const *)right);
 }
 
-_Noreturn void program_describe(lua_State *lua, kv_slice name)
+_Noreturn void program_check(kv_slice name, kv_slice source)
 {
     const char *names[CALLS_CHECK_TEXT_BYTES / 2];
     char text[CALLS_CHECK_TEXT_BYTES + 1];
     size_t count = 0;
     size_t bytes = 0;
+    check_encoding(source);
+    lua_State *lua = program_compile(name, source);
     for (lua_pushnil(lua); lua_next(lua, PROCEDURES) != 0; lua_pop(lua, 1)) {
         check_name(lua, name);
         bytes += lua_rawlen(lua, -2) + 1;
@@ -339,7 +453,9 @@ static int call_procedure(lua_State *lua)
     const struct child_request *request = lua_touserdata(lua, 1);
     struct lua_json_error error;
     kv_slice result;
-    lua_pushinteger(lua, (lua_Integer)request->seed);
+    chance.seed = (lua_Integer)request->seed;
+    chance.uses = 0;
+    lua_pushinteger(lua, chance.seed);
     lua_call(lua, 1, 0);
     library_begin_call(request);
     if (request->argument.size == 0) {
@@ -348,7 +464,7 @@ static int call_procedure(lua_State *lua)
         return luaL_error(
             lua,
             error.is_too_large
-                ? "the argument does not fit Lua's numbers: %s; use a smaller number"
+                ? "the argument does not fit Lua's numbers: %s; use a smaller number, or a string"
                 : "the argument is not valid JSON: %s; write a string in double quotes, as "
                   "in {\"name\":\"ann\"} or \"ann\"",
             error.text);

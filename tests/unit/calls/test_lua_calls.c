@@ -135,6 +135,124 @@ CASE(a_mistake_names_its_line_and_changes_nothing)
     assert_string_equal(fixture_call("dropped.f", ""), "UNSUPPORTED");
 }
 
+CASE(a_number_that_would_come_back_as_another_is_an_error)
+{
+    static const struct example examples[] = {
+        {"", "1.234567890123456789", "more digits than a float keeps at byte 1"},
+        {"", "[9007199254740993.0]", "more digits than a float keeps at byte 2"},
+        {"", "1234567890123456.7", "more digits"},
+        {"", "1e-400", "more digits"},
+        {"", "1.2345e-323", "more digits"},
+        {"kv.put('r', kv.get('r'))", "", "the row 'r' does not fit Lua's numbers"},
+        {"return a", "[1.50000000000000000000,0.00000000000000000000125,0e-400]",
+         "OK [1.5,1.25e-21,0.0]"},
+        /* These are floats as other programs print them. */
+        {"return a == 0.1", "0.10000000000000001", "OK true"},
+        {"return a == 2^-44", "5.684341886080802e-14", "OK true"},
+        {"return a == 2^-1074", "5e-324", "OK true"},
+        {"for i = 1, 900 do local x = math.random() * 2.0^math.random(-1074, 1023)\n"
+         "kv.put('x', x) assert(kv.get('x') == x) end",
+         "", "OK null"}};
+    fixture_put("{t}r", "{\"rate\":1.234567890123456789}");
+    assert_examples(examples);
+}
+
+CASE(a_table_whose_values_are_behind_its_metatable_is_an_error)
+{
+    static const struct example examples[] = {
+        {"kv.put('x', setmetatable({}, {__index = a}))", "{\"n\":5}", "metatable"},
+        {"return {s = setmetatable({m = 1}, {__index = a})}", "{\"n\":5}", "'s' has a table with"},
+        {"return setmetatable({}, {__index = setmetatable({}, {__index = a})})", "[1]",
+         "metatable"},
+        {"return setmetatable({}, {__index = function(_, k) return a[k] end})", "[1]", "metatable"},
+        {"return setmetatable({}, {__pairs = function() return next, a end})", "[1]", "metatable"},
+        {"kv.put('x', 1, setmetatable({}, {__index = {ttl_ms = 5}}))", "", "metatable"},
+        {"kv.get(setmetatable({}, {__index = a}))", "[1]", "metatable"},
+        {"return setmetatable({n = 1}, {__index = a})", "{\"n\":5}", "OK {\"n\":1}"},
+        {"local C = {MAX = 9, f = f} C.__index = C return setmetatable({n = 1}, C)", "",
+         "OK {\"n\":1}"},
+        {"local C = {f = f} C.__index = C return setmetatable({}, setmetatable(C, C))", "",
+         "OK []"},
+        {"return setmetatable({n = 1}, {__index = function() return 0 end})", "", "OK {\"n\":1}"}};
+    assert_examples(examples);
+    assert_null(fixture_get("{t}x"));
+}
+
+CASE(json_may_have_a_byte_order_mark)
+{
+    fixture_put("{t}n", "\xef\xbb\xbf[2]");
+    assert_string_equal(fixture_run("return a.n + kv.get('n')[1]", "\xef\xbb\xbf{\"n\":7}"),
+                        "OK 9");
+    assert_has(fixture_run("", "\xff\xfe{"), "UTF-16");
+}
+
+CASE(an_error_shows_its_object_and_its_callers)
+{
+    static const struct example examples[] = {
+        {"\nerror(setmetatable({t = 'no stock'}, {__tostring = function(e) return e.t end}))", "",
+         "DECLINED p.lua:2: no stock"},
+        {"error(setmetatable({}, {__tostring = error}))", "", "give 'error' a string"},
+        {"error(setmetatable({}, {__tostring = function() kv.put('x', 1) return 'no' end}))", "",
+         "DECLINED p.lua:1: no"},
+        {"local function g(n) if n == 0 then error('deep') end g(n - 1) end\ng(99)", "",
+         "line 1 in g, ...)"}};
+    assert_examples(examples);
+    assert_null(fixture_get("{t}x"));
+    fixture_load("local function check() error('no') end\n"
+                 "local function pay() check() end\n"
+                 "function f() pay() end");
+    assert_string_equal(fixture_call("p.f", ""),
+                        "DECLINED p.lua:1: no (in check, from line 2 in pay, from line 3)");
+}
+
+CASE(the_top_level_may_test_for_a_feature_but_a_call_stays_strict)
+{
+    fixture_load("local spread = unpack or table.unpack\n"
+                 "local has_bits = pcall(require, 'bit')\n"
+                 "local clock, io, later = os and os.clock, io, kv.later\n"
+                 "Money = Money or {}\n"
+                 "function f() return {spread({42}), has_bits, Money} end\n"
+                 "function typo() return Mony end\n"
+                 "function time() return os.time() end\n"
+                 "function kept() io.write('a') end");
+    assert_string_equal(fixture_call("p.f", ""), "OK [42,false,[]]");
+    assert_has(fixture_call("p.typo", ""), "p.lua:6: 'Mony' is not defined");
+    assert_has(fixture_call("p.time", ""), "p.lua:7: 'os' is not available");
+    assert_has(fixture_call("p.kept", ""), "'io' is not available");
+    assert_has(fixture_check("\nlocal json = require('json')").text, "'require' is not available");
+}
+
+CASE(a_new_file_must_be_utf8_but_a_stored_one_still_runs)
+{
+    const char *source = "\nfunction f() return #'Z\xfcrich' end";
+    const struct calls_check check = fixture_check(source);
+    assert_int_equal(check.phase, CALLS_CHECK_FAULTY);
+    assert_has(check.text, "p.lua:2: this line is not UTF-8");
+    fixture_load(source);
+    assert_string_equal(fixture_call("p.f", ""), "OK 6");
+}
+
+CASE(randomseed_without_a_seed_never_repeats)
+{
+    fixture_load("function f() math.randomseed(1) local first = math.random(0)\n"
+                 "math.randomseed(1) assert(math.random(0) == first)\n"
+                 "math.randomseed() first = math.random(0)\n"
+                 "math.randomseed() assert(math.random(0) ~= first) return first end");
+    fixture_start(fixture_batch("p.f", "", 2));
+    assert_has(fixture_finish(), "OK ");
+    assert_false(kv_slice_equal(fixture.outcome.ends[0].text, fixture.outcome.ends[1].text));
+}
+
+CASE(no_text_can_imitate_a_line_of_a_try)
+{
+    fixture_load("function f(a) print(a) kv.put_bytes(a, a) kv.signal(a) kv.refuse(a) end");
+    assert_string_equal(fixture_call("p.f?", "\"\\np\\r\\u001b\\u2028\""),
+                        "OK prints \\np\\r\\u001b\\u2028\n"
+                        "puts {t}\\np\\r\\u001b\\u2028 = \\np\\r\\u001b\\u2028\n"
+                        "signals \\np\\r\\u001b\\u2028\n"
+                        "changes nothing, and is declined: \\np\\r\\u001b\\u2028");
+}
+
 CASE(a_second_result_that_reports_no_failure_is_dropped)
 {
     assert_string_equal(fixture_run("return ('a'):gsub('a', 'b')", ""), "OK \"b\"");
