@@ -142,16 +142,21 @@ static enum kvctl_exit make_gateway(const struct maker *maker, const char *clust
 {
     const struct kvctl_options *options = maker->options;
     const char *hosts[KVCTL_GATEWAY_HOSTS_MAX + 1] = {0};
+    char names[KVCTL_GATEWAY_HOSTS_MAX][sizeof "*." + HOST_BYTES_MAX];
     struct file_path path, trusted;
     struct keys_error error;
     for (uint32_t i = 1; i < arguments.count; i++) {
-        hosts[i - 1] = arguments.words[i];
-        if (!is_host(hosts[i - 1])) {
+        const char *word = arguments.words[i];
+        if (!is_host(word)) {
             return kvctl_fail(options, KVCTL_EXIT_USAGE,
                               "keygen: '%s' is no DNS name or IP address; give each as a word of "
                               "its own, without a scheme, a port or brackets",
-                              hosts[i - 1]);
+                              word);
         }
+        /* A name in a certificate has no final dot (RFC 5280). */
+        const int size = (int)strlen(word);
+        snprintf(names[i - 1], sizeof *names, "%.*s", size - (word[size - 1] == '.'), word);
+        hosts[i - 1] = names[i - 1];
     }
     const enum kvctl_exit code =
         cluster != NULL ? maybe_make_authority(maker, cluster) : KVCTL_EXIT_OK;
