@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 
 import openapi
-from harness import ROOT, kvclient, run
+from harness import ROOT, Relay, kvclient, run
 from rig import PATIENCE_S, kvctl, place
 from web import WebCase, add_user
 
@@ -110,9 +110,13 @@ class Http(Programs):
 class Packages(Programs):
     def setUp(self) -> None:
         kvctl("procedures", "tags")
+        # The answer to each test's first load is lost.
+        self.relay = self.enterContext(Relay(self.gate.http))
+        self.addCleanup(self.relay.shutdown)
+        self.relay.on("PUT /v1/programs/", lambda forward: forward() and None)
 
     def test_python(self) -> None:
-        kv = self.enterContext(kvclient.Client(self.gate.http))
+        kv = self.enterContext(kvclient.Client(self.relay.http))
         self.assertEqual(kv.load_program("py", SOURCE), [])
         self.assertRaises(kvclient.Invalid, kv.load_program, "py", "function (")
         self.assertEqual(kv.show_program("py"), SOURCE.encode())
@@ -127,14 +131,19 @@ class Packages(Programs):
         self.assertEqual(kv.drop_program("py"), [])
         self.assertRaises(kvclient.Conflict, kv.drop_program, "py")
         self.assertIsNone(kv.show_program("py"))
+        # A later refusal says nothing about the lost copy, and a drop is not repeated.
+        self.relay.on("PUT /v1/programs/", lambda forward: forward() and None, lambda _: (403, b"{}", {}))
+        self.assertRaises(kvclient.InDoubt, kv.load_program, "py", SOURCE)
+        self.relay.on("DELETE /v1/programs/", lambda forward: forward() and None)
+        self.assertRaises(kvclient.InDoubt, kv.drop_program, "py")
 
     def test_javascript(self) -> None:
-        subprocess.run(["node", "--input-type=module", "-e", JAVASCRIPT, self.gate.http, SOURCE], check=True, timeout=PATIENCE_S)
+        subprocess.run(["node", "--input-type=module", "-e", JAVASCRIPT, self.relay.http, SOURCE], check=True, timeout=PATIENCE_S)
 
     def test_go(self) -> None:
         work, module = pathlib.Path(self.work), "kv.example/kv.git/client/go"
         (work / "main.go").write_text(GO)
         (work / "go.mod").write_text(f'module programs\ngo 1.19\nrequire {module} v0.0.0\nreplace {module} => "{ROOT}/client/go"\n')
         run("go", "build", "-buildvcs=false", cwd=work)
-        said = subprocess.check_output([work / "programs", self.gate.http, SOURCE], text=True, timeout=PATIENCE_S)
+        said = subprocess.check_output([work / "programs", self.relay.http, SOURCE], text=True, timeout=PATIENCE_S)
         self.assertEqual(said.splitlines(), ["[] <nil>", "true true 16", f"{LARGE + 1} <nil>", "true", "[] <nil>", "true true"])
