@@ -20,11 +20,11 @@ class Runs(contextlib.ExitStack):
         super().__init__()
         self.app, self.prefix, self.stopping = app, app.prefix + "runs/", threading.Event()
         self.acknowledged, self.seen, self.shared, self.listed = {}, {}, 0, 0
-        events = app.store.watch(self.prefix, timeout=PATIENCE_S)
+        events = app.store.watch(self.prefix)  # A timeout would count the whole run of the application.
         next(events)
         threads = self.enter_context(concurrent.futures.ThreadPoolExecutor(2))
         self.callback(self.check_values)
-        self.callback(threads.submit(self.follow, events).result)
+        self.callback(threads.submit(self.follow, events).result, PATIENCE_S)
         self.callback(app.store.put, self.prefix + "end", "")
         self.callback(threads.submit(self.work).result)
         self.callback(self.stopping.set)
