@@ -122,5 +122,7 @@ sed -i 's/assertCountEqual(\[word.split()\[0\] for word in words\], \[step\[0\] 
     "$source/tests/gate/test_http.py"
 # A failed line now makes kvctl pipe exit with 1.
 sed -i 's/kvctl("pipe", "-q", input=lines)/kvctl("pipe", "-q", input=lines, check=False)/' "$source/tests/gate/test_http.py"
+# A pipe reads only UTF-8 now, and refuses UTF-16.
+sed -i 's/for encoding in ("utf-8", "utf-16-le"):/for encoding in ("utf-8",):/' "$source/tests/gate/test_http.py"
 expect 0 env -C "$source/tests/gate" /usr/bin/python3 -B -W ignore -m unittest test_http test_zeromq
 done_
