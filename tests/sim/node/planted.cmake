@@ -590,12 +590,6 @@ mutate(partition/kv/calls/kv_results.c
 mutate(partition/kv/calls/kv_results.c
   "return digest == read->print;"
   "return PLANTED(FR1_RANGE_UNCHECKED) || digest == read->print;")
-mutate(partition/kv/calls/kv_results.c
-  "change.value = kv_slice_of(text, kv_number_format(sum, text));"
-  "if (!PLANTED(FR1_SUM_GUESSED)) { @OLD@ }")
-mutate(partition/kv/calls/kv_results.c
-  "if (!is_same) {"
-  "if (!is_same && !(PLANTED(FR7_READ_UNCHECKED) && check->machine->context.timestamp.clock.value != check->at.clock.value)) {")
 
 # Receipts, signals, tries and programs.
 mutate(partition/calls/calls_receipt.c

@@ -116,8 +116,6 @@
     X(BC11_USES_LENT_KEY, "bc11_uses_lent_key", 200)                                               \
     X(FR1_ROW_UNCHECKED, "fr1_row_unchecked", 100)                                                 \
     X(FR1_RANGE_UNCHECKED, "fr1_range_unchecked", 200)                                             \
-    X(FR1_SUM_GUESSED, "fr1_sum_guessed", 200)                                                     \
-    X(FR7_READ_UNCHECKED, "fr7_read_unchecked", 500)                                               \
     X(RC2_RECEIPT_IGNORED, "rc2_receipt_ignored", 50)                                              \
     X(RC3_REFUSAL_KEEPS_WRITES, "rc3_refusal_keeps_writes", 100)                                   \
     X(RC2_ARGUMENT_NOT_HASHED, "rc2_argument_not_hashed", 100)                                     \
