@@ -6,7 +6,6 @@ import subprocess
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from rig import Gate, Wire, kvctl, pack, until

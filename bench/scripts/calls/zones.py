@@ -83,7 +83,8 @@ def measure(port: int, rounds: int, seconds: float) -> None:
 def main() -> None:
     rounds, seconds = int((sys.argv[2:] or [3])[0]), float((sys.argv[3:] or [3])[0])
     with tempfile.TemporaryDirectory(prefix="kv-bench-") as work:
-        os.environ.pop("KV_ENDPOINTS", None)
+        for name in "KV_ENDPOINTS", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS":
+            os.environ.pop(name, None)
         os.environ["KV_CLUSTER"] = work + "/cluster"
         try:
             started = kvctl("cluster", "start", "--tags", "--zones=a,b,c", "--delay=20ms", "--timeout=60s")

@@ -22,8 +22,7 @@
  *
  * Threads. The node's.
  *
- * Tests. tests/gate/test_first_runs.py, tests/sim/node/scripts.c; the planted bug
- * fr7_read_unchecked */
+ * Tests. tests/gate/test_first_runs.py, tests/sim/node/scripts.c */
 #ifndef ORACLE_KVD_REPLICA_LANES_H
 #define ORACLE_KVD_REPLICA_LANES_H
 
