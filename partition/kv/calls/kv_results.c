@@ -275,19 +275,20 @@ bool kv_machine_peek(const struct machine *machine, struct wire_row *row, kv_clo
 }
 
 struct kv_tag_facts kv_machine_tag_facts(const struct machine *machine, const struct engine *engine,
-                                         const struct wire_directory *directory, kv_slice name)
+                                         const struct wire_directory *directory, kv_slice tag)
 {
     const struct kv_machine *own = machine->state;
-    const struct calls_tag *tag = find_tag(own, name);
-    const bool has_calls =
-        tag != NULL && (tag->open > 0 || tag->closing.expected > 0 || tag->closing.batches > 0);
+    const struct calls_tag *known = find_tag(own, tag);
+    const bool has_calls = known != NULL && (known->open > 0 || known->closing.expected > 0 ||
+                                             known->closing.batches > 0);
     return (struct kv_tag_facts){
         .may_run = directory != NULL && engine_level(engine).number >= WIRE_LEVEL_FIRST_RUNS &&
-                   kv_calls_judge(own, name) == WIRE_VERDICT_OK &&
-                   !kv_calls_verifies(&directory->wanted.procedures, name) &&
-                   !engine_tag_has_locks(engine, name),
-        .uses_log = has_calls || engine_tag_is_running(engine, name),
-        .is_slow = has_calls && MAX(tag->closing.call_ns, tag->closing.pace.took_ns) >= SLOW_NS};
+                   kv_calls_judge(own, tag) == WIRE_VERDICT_OK &&
+                   !kv_calls_verifies(&directory->wanted.procedures, tag) &&
+                   !engine_tag_has_locks(engine, tag),
+        .uses_log = has_calls || engine_tag_is_running(engine, tag),
+        .is_slow =
+            has_calls && MAX(known->closing.call_ns, known->closing.pace.took_ns) >= SLOW_NS};
 }
 
 const struct wire_command *kv_machine_opened(const struct machine *machine)
