@@ -105,6 +105,7 @@
 {"part_leaves_unnoted", 1}, /* 4 of 4 */
 {"prune_ahead", 2}, /* 4 of 4 */
 {"prune_kept", 2}, /* 3 of 4 */
+{"q3_keep_ignores_batch", 6}, /* 4 of 4 */
 {"q3_reads_expired", 6}, /* 1 of 4 */
 {"q3_row_keeps_date", 3}, /* 4 of 4 */
 {"q3_row_keeps_version", 1}, /* 4 of 4 */
@@ -130,7 +131,7 @@
 {"r55_condition_unguarded", 1}, /* 4 of 4 */
 {"r7_absent_unguarded", 1}, /* 4 of 4 */
 {"r7_reads_unguarded", 4}, /* 4 of 4 */
-{"ra7_lists_ahead", 2}, /* 4 of 4 */
+{"ra7_lists_ahead", 26}, /* 4 of 4 */
 {"ra7_lists_expired", 16}, /* 3 of 4 */
 {"read_not_confirmed_again", 18}, /* 2 of 4 */
 {"read_once", 6}, /* 2 of 4 */

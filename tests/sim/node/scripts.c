@@ -505,6 +505,7 @@ static void run_together(kv_client *client)
     bool has_kept = false;
     const bool calls_lender = borrows && os_one_in(2);
     const uint64_t first = os_between(0, CALLS_AT_ONCE_MAX - 1 - calls_lender);
+    (void)kv_client_keep_order(client, false); /* In order, the calls would never share a batch. */
     for (uint64_t c = first; c < CALLS_AT_ONCE_MAX; c++) {
         struct call *call = &calls[c];
         if (calls_lender && c == first + 1) {
@@ -527,6 +528,7 @@ static void run_together(kv_client *client)
         }
     }
     await_answers(client);
+    (void)kv_client_keep_order(client, true);
     if (has_kept) {
         contenders_stat(client);
     }
