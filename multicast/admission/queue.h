@@ -27,10 +27,9 @@
  *     - A write that is held for a lock is refused only after its deadline, and does not count as
  *       overload.
  *     - Writes that come from a pause or a first run go first only while the group has room,
- *       and then take their
- *       connections' turns again, as in A25. Pauses take a tenth of the time at most, so they
- *       cannot starve those writes. Their client's later writes stay behind them, even after a wait
- *       for a lock.
+ *       and then take their connections' turns again, as in A25. Pauses take a tenth of the time
+ *       at most, so they cannot starve those writes. Their client's later writes stay behind them,
+ *       even after a wait for a lock.
  * A10 Each group's writes have a lane, and all reads share one. In a lane, users take turns, and
  *     then each user's connections. A turn is ADMIT_QUANTUM_WORK, and an excess is deducted from
  *     later turns. The callers of one gateway who are one user share a connection.
