@@ -10,6 +10,7 @@
 #include "bench/apps/strict_order.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
+#include "multicast/base/grow.h"
 
 struct operation {
     enum bank_kind kind;
@@ -26,14 +27,6 @@ struct bank_ledger {
     uint64_t entry_count, entry_capacity;
     uint64_t unknown;
 };
-
-#define GROW(array, count, more, capacity)                                                         \
-    do {                                                                                           \
-        if ((count) + (more) > (capacity)) {                                                       \
-            (capacity) = 2 * (capacity) + (more) + 1024;                                           \
-            (array) = kv_realloc((array), (capacity) * sizeof((array)[0]));                        \
-        }                                                                                          \
-    } while (0)
 
 struct bank_ledger *bank_ledger_new(uint32_t accounts)
 {
@@ -53,8 +46,8 @@ void bank_ledger_close(struct bank_ledger **ledger)
 void bank_ledger_add(struct bank_ledger *ledger, enum bank_kind kind, uint64_t asked,
                      uint64_t answered, const struct bank_entry *entries, uint32_t count)
 {
-    GROW(ledger->operations, ledger->operation_count, 1, ledger->operation_capacity);
-    GROW(ledger->entries, ledger->entry_count, count, ledger->entry_capacity);
+    KV_GROW(ledger->operations, ledger->operation_count, ledger->operation_capacity);
+    KV_GROW(ledger->entries, ledger->entry_count + count, ledger->entry_capacity);
     ledger->operations[ledger->operation_count++] = (struct operation){.kind = kind,
                                                                        .asked = asked,
                                                                        .answered = answered,

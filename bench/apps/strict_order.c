@@ -7,6 +7,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
+#include "multicast/base/grow.h"
 
 struct command {
     uint64_t asked, answered;
@@ -33,14 +34,6 @@ struct strict_order {
     uint32_t key_count;
 };
 
-#define GROW(array, count, capacity)                                                               \
-    do {                                                                                           \
-        if ((count) == (capacity)) {                                                               \
-            (capacity) = (capacity) == 0 ? 64 : 2 * (capacity);                                    \
-            (array) = kv_realloc((array), (capacity) * sizeof((array)[0]));                        \
-        }                                                                                          \
-    } while (0)
-
 struct strict_order *strict_order_new(void)
 {
     return kv_alloc_zero(1, sizeof(struct strict_order));
@@ -60,7 +53,7 @@ void strict_order_close(struct strict_order **check)
 
 uint32_t strict_order_add(struct strict_order *check, uint64_t asked, uint64_t answered)
 {
-    GROW(check->commands, check->command_count, check->command_capacity);
+    KV_GROW(check->commands, check->command_count, check->command_capacity);
     check->commands[check->command_count] = (struct command){asked, answered};
     return check->command_count++;
 }
@@ -70,7 +63,7 @@ static void add_edge(struct strict_order *check, uint32_t from, uint32_t to)
     if (from == to) {
         return;
     }
-    GROW(check->edges, check->edge_count, check->edge_capacity);
+    KV_GROW(check->edges, check->edge_count, check->edge_capacity);
     check->edges[check->edge_count++] = (struct edge){from, to};
 }
 
@@ -89,7 +82,7 @@ void strict_order_access(struct strict_order *check, uint32_t command, uint32_t 
         add_edge(check, accessed->writer, command);
     }
     if (!write) {
-        GROW(accessed->readers, accessed->reader_count, accessed->reader_capacity);
+        KV_GROW(accessed->readers, accessed->reader_count, accessed->reader_capacity);
         accessed->readers[accessed->reader_count++] = command;
         return;
     }

@@ -9,6 +9,7 @@
 #include "bench/load/parse.h"
 #include "bench/load/ycsb.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/decimal.h"
 #include "multicast/base/limits.h"
 
 static const struct bench_option_text option_texts[BENCH_OPTIONS] = {
@@ -341,9 +342,10 @@ static bool is_http_address(const char *text)
     if (colon == NULL || colon == host || host + strcspn(host, ",/") < colon) {
         return false;
     }
-    char *end;
-    const unsigned long port = strtoul(colon + 1, &end, 10);
-    return port > 0 && port <= UINT16_MAX && (*end == '\0' || strcmp(end, "/") == 0);
+    const char *end = colon + 1;
+    uint64_t port = 0;
+    return kv_decimal_take(&end, UINT16_MAX, &port) && port > 0 &&
+           (*end == '\0' || strcmp(end, "/") == 0);
 }
 
 /* What another system than this one does not have. */

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/base/decimal.h"
+
 #define HOUR_US UINT64_C(3600000000)
 
 bool bench_parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *ret)
@@ -23,10 +25,9 @@ bool bench_parse_number(const char *text, uint64_t low, uint64_t high, uint64_t 
 /* A duration of at most an hour. Only a latency may be as short as "800us". */
 static bool parse_us(const char *text, uint64_t *ret_us)
 {
-    char *end;
-    uint64_t ms = 0;
-    const uint64_t number = strtoull(text, &end, 10);
-    const bool is_us = isdigit((unsigned char)text[0]) && strcmp(end, "us") == 0;
+    const char *end = text;
+    uint64_t ms = 0, number = 0;
+    const bool is_us = kv_decimal_take(&end, UINT64_MAX, &number) && strcmp(end, "us") == 0;
 
     *ret_us = is_us ? number : format_time_parse(text, &ms) ? 1000 * ms : 0;
     return *ret_us > 0 && *ret_us <= HOUR_US;

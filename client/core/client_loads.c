@@ -5,6 +5,7 @@
  * 2. Between two questions the client adds what it creates itself, so that a burst spreads.
  * 3. Counts may be old, and the choice unlucky: the key is found wherever it is. */
 #include "client/core/client_internal.h"
+#include "multicast/base/decimal.h"
 
 void client_fix_target(struct client *client, struct client_operation *operation,
                        kv_group_id target)
@@ -64,20 +65,6 @@ bool client_loads_choose(struct client *client, struct client_operation *operati
     return true;
 }
 
-/* A decimal number without sign or blanks. False: it is none, or too large for us. */
-static bool client_read_number(kv_slice text, uint64_t *ret)
-{
-    uint64_t number = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || number > (UINT64_MAX - 9) / 10) {
-            return false;
-        }
-        number = number * 10 + (uint64_t)(text.data[i] - '0');
-    }
-    *ret = number;
-    return text.size > 0;
-}
-
 /* The rows of the answer. A partition without one has no placed keys. */
 static bool client_read_loads(const struct client *client, struct client_loads *ret)
 {
@@ -86,8 +73,8 @@ static bool client_read_loads(const struct client *client, struct client_loads *
     for (uint32_t i = 0; i < answer->row_count; i++) {
         uint64_t group;
         uint64_t count;
-        if (!client_read_number(answer->rows[i].key, &group) ||
-            !client_read_number(answer->rows[i].value, &count) || group < 1 ||
+        if (!kv_decimal_parse(answer->rows[i].key, UINT64_MAX, &group) ||
+            !kv_decimal_parse(answer->rows[i].value, UINT64_MAX, &count) || group < 1 ||
             group > (client->directory.size > 0 ? KV_GROUPS_MAX - 1 : client->partitions)) {
             return false;
         }

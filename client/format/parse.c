@@ -3,41 +3,19 @@
 #include "client/format/parse.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "multicast/base/decimal.h"
 #include "multicast/base/limits.h"
 
 bool format_number_parse(const char *text, uint64_t max, uint64_t *ret)
 {
-    if (!isdigit((unsigned char)text[0])) {
-        return false;
-    }
-    char *end;
-    errno = 0;
-    const unsigned long long number = strtoull(text, &end, 10);
-    if (errno != 0 || *end != '\0' || number > max) {
-        return false;
-    }
-    *ret = number;
-    return true;
+    return kv_decimal_parse(kv_slice_of_text(text), max, ret);
 }
 
 bool format_integer_parse(const char *text, int64_t *ret)
 {
-    const bool sign = text[0] == '-' || text[0] == '+';
-    if (!isdigit((unsigned char)text[sign ? 1 : 0])) {
-        return false;
-    }
-    char *end;
-    errno = 0;
-    const long long number = strtoll(text, &end, 10);
-    if (errno != 0 || *end != '\0') {
-        return false;
-    }
-    *ret = number;
-    return true;
+    return kv_decimal_parse_signed(kv_slice_of_text(text), ret);
 }
 
 static const struct format_unit units[] = {
@@ -97,10 +75,7 @@ static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
     uint64_t sum_ms = 0;
     uint64_t last_unit_ms = UINT64_MAX;
     text += strspn(text, FORMAT_SPACES);
-    while (isdigit((unsigned char)*text)) {
-        char *end;
-        const uint64_t number = strtoull(text, &end, 10);
-        text = end;
+    for (uint64_t number = 0; kv_decimal_take(&text, UINT64_MAX, &number);) {
         const uint64_t thousandths = take_thousandths(&text);
         const uint64_t unit_ms = take_unit(&text);
         if (unit_ms == 0 || unit_ms >= last_unit_ms || number > (max_ms - sum_ms) / unit_ms) {
@@ -149,16 +124,9 @@ bool format_life_parse(const char *text, int64_t *ret_ms)
 
 bool format_token_parse(const char *text, kv_token *ret)
 {
-    char clock[32];
     uint64_t group;
-    const char *point = strchr(text, '.');
-    if (point == NULL || (size_t)(point - text) >= sizeof(clock)) {
-        return false;
-    }
-    memcpy(clock, text, (size_t)(point - text));
-    clock[point - text] = '\0';
-    if (!format_number_parse(clock, UINT64_MAX, &ret->clock) || ret->clock == 0 ||
-        !format_number_parse(point + 1, KV_GROUPS_MAX - 1, &group)) {
+    if (!kv_decimal_take(&text, UINT64_MAX, &ret->clock) || ret->clock == 0 || *text != '.' ||
+        !format_number_parse(text + 1, KV_GROUPS_MAX - 1, &group)) {
         return false;
     }
     ret->group = (uint32_t)group;

@@ -8,6 +8,7 @@
 
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_internal.h"
+#include "multicast/base/grow.h"
 #include "multicast/base/note.h"
 
 /* Pause before a hand-over is asked for again: a leader that is being elected needs about that
@@ -133,11 +134,7 @@ static const char *kv_role_name(enum wire_role role)
 static void kv_add_member(kv_cluster_status *status, uint32_t node,
                           const struct wire_member_status *member)
 {
-    if (status->member_count == status->member_capacity) {
-        status->member_capacity = 2 * status->member_capacity + 16;
-        status->members =
-            kv_realloc(status->members, status->member_capacity * sizeof *status->members);
-    }
+    KV_GROW(status->members, status->member_count, status->member_capacity);
     status->members[status->member_count++] = (kv_member_status){
         .node = node,
         .group = member->group.value,

@@ -10,6 +10,7 @@
 
 #include "client/collections/names.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/decimal.h"
 
 /* The state and six numbers, with their spaces, fit into this size. */
 #define HEAD_BYTES    160
@@ -65,9 +66,7 @@ void mirror_position_write(const struct mirror_position *position, struct kv_buf
 static bool take_number(char **rest, uint64_t *ret)
 {
     const char *word = strsep(rest, " ");
-    char *end = NULL;
-    *ret = word == NULL ? 0 : strtoull(word, &end, 10);
-    return end != word && *end == '\0';
+    return word != NULL && kv_decimal_parse(kv_slice_of_text(word), UINT64_MAX, ret);
 }
 
 static bool take_state(char **rest, enum mirror_state *ret)

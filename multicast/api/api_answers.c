@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/grow.h"
 #include "multicast/base/hash_table.h"
 
 struct session_key {
@@ -122,11 +123,7 @@ void api_answers_add(struct api_answers *answers, kv_message_id id, uint64_t flo
     if (session->count == API_ANSWERS_MAX) {
         raise_floor(session, session->answers[0].sequence);
     }
-    if (session->count == session->capacity) {
-        session->capacity = session->capacity == 0 ? 2 : session->capacity * 2;
-        session->answers =
-            kv_realloc(session->answers, session->capacity * sizeof *session->answers);
-    }
+    KV_GROW(session->answers, session->count, session->capacity);
     uint32_t at = session->count++;
     while (at > 0 && session->answers[at - 1].sequence > id.sequence) {
         session->answers[at] = session->answers[at - 1];

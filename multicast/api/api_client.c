@@ -11,6 +11,7 @@
 #include <sys/random.h>
 
 #include "multicast/api/api_client.h"
+#include "multicast/base/address.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
 
@@ -43,11 +44,10 @@ static multicast_status add_seeds(struct multicast_client *client, const char *e
     char endpoint[WIRE_ENDPOINT_BYTES_MAX];
     for (const char *at = endpoints; *at != '\0';) {
         size_t size = strcspn(at, ",");
-        bool has_scheme = strncmp(at, "tcp://", 6) == 0;
-        if (size == 0 || size + 7 > sizeof endpoint || client->seed_count == API_SEEDS_MAX) {
+        if (size == 0 || client->seed_count == API_SEEDS_MAX ||
+            !kv_address_with_scheme(kv_slice_of(at, size), endpoint, sizeof endpoint)) {
             return MULTICAST_INVALID;
         }
-        snprintf(endpoint, sizeof endpoint, "%s%.*s", has_scheme ? "" : "tcp://", (int)size, at);
         enum status status =
             net_client_connect(client->net, KV_NODES_MAX + client->seed_count, endpoint);
         if (status != STATUS_OK) {

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "multicast/base/decimal.h"
+
 static enum kv_port_form parse_port(kv_slice text, uint16_t *ret)
 {
     if (text.size == 1 && text.data[0] == '*') {
@@ -18,15 +20,11 @@ static enum kv_port_form parse_port(kv_slice text, uint16_t *ret)
         at++;
     }
     uint64_t number = 0;
-    for (size_t i = at; i < text.size; i++) {
-        const unsigned digit = text.data[i] - (unsigned)'0';
-        if (digit > 9 || number > (UINT64_MAX - digit) / 10) {
-            return KV_PORT_INVALID;
-        }
-        number = number * 10 + digit;
+    if (!kv_decimal_parse(kv_slice_of(text.data + at, text.size - at), UINT64_MAX, &number)) {
+        return KV_PORT_INVALID;
     }
     number = negated ? 0 - number : number;
-    if (at == text.size || number > UINT16_MAX) {
+    if (number > UINT16_MAX) {
         return KV_PORT_INVALID;
     }
     *ret = (uint16_t)number;
@@ -53,6 +51,20 @@ struct kv_address kv_address_parse(kv_slice text)
         address.form = parse_port(address.port_text, &address.port);
     }
     return address;
+}
+
+bool kv_address_with_scheme(kv_slice text, char *ret, size_t size)
+{
+    const size_t scheme = sizeof KV_ADDRESS_SCHEME - 1;
+    const kv_slice rest = kv_address_parse(text).text;
+    if (scheme + rest.size >= size) {
+        ret[0] = '\0';
+        return false;
+    }
+    memcpy(ret, KV_ADDRESS_SCHEME, scheme);
+    memcpy(ret + scheme, rest.data, rest.size);
+    ret[scheme + rest.size] = '\0';
+    return true;
 }
 
 kv_slice kv_address_unbracket(kv_slice host)

@@ -32,6 +32,10 @@ struct kv_address {
 /* text.data is not NULL. */
 struct kv_address kv_address_parse(kv_slice text);
 
+/* Write an address with the scheme in front, if it has none, and a final NUL. False: that does not
+ * fit into `size` bytes, and `ret` is empty. */
+bool kv_address_with_scheme(kv_slice text, char *ret, size_t size);
+
 /* A host without the brackets of an IPv6 address; unchanged if it is not in brackets. */
 kv_slice kv_address_unbracket(kv_slice host);
 

@@ -11,6 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "multicast/base/decimal.h"
+
 /* The longest delay: longer than any time-out of the program. */
 #define FAILPOINT_DELAY_MS_MAX 600000
 
@@ -69,14 +71,10 @@ static bool take(const char **text, const char *word)
 
 static bool take_number(const char **text, uint32_t max, uint32_t *ret)
 {
-    char *end;
-    if (**text < '0' || **text > '9') {
-        return false;
-    }
-    const unsigned long number = strtoul(*text, &end, 10);
-    *text = end;
+    uint64_t number = 0;
+    const bool good = kv_decimal_take(text, max, &number);
     *ret = (uint32_t)number;
-    return number <= max;
+    return good;
 }
 
 /* The point whose name the text begins with, up to its '='; FAILPOINT_COUNT: none. */

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "multicast/base/address.h"
+#include "multicast/base/decimal.h"
 #include "multicast/config/config_yaml.h"
 #include "multicast/file/file.h"
 
@@ -60,16 +61,13 @@ static enum status read_number(struct reader *reader, const yaml_node_t *node, c
     if (node == NULL) {
         return STATUS_OK;
     }
-    const char *text = config_yaml_text(node);
-    char *end = NULL;
-    errno = 0;
-    unsigned long long value = strtoull(text, &end, 10);
-    if (*text < '0' || *text > '9' || *end != '\0' || errno != 0) {
+    uint64_t value = 0;
+    if (!kv_decimal_parse(kv_slice_of_text(config_yaml_text(node)), UINT64_MAX, &value)) {
         return fail(reader, node, "%s must be a number", what);
     }
     if (value < low || value > high) {
-        return fail(reader, node, "%s must be %" PRIu64 "..%" PRIu64 ", not %llu", what, low, high,
-                    value);
+        return fail(reader, node, "%s must be %" PRIu64 "..%" PRIu64 ", not %" PRIu64, what, low,
+                    high, value);
     }
     *ret = value;
     return STATUS_OK;

@@ -12,6 +12,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "multicast/base/decimal.h"
+
 /* Version 1 writes "no limit" as -1, or as nearly 2^63. */
 #define LIMIT_MAX (UINT64_C(1) << 62)
 
@@ -101,9 +103,9 @@ static void read_own(void)
     own = resources_read(root == NULL || root[0] == '\0' ? "/sys/fs/cgroup" : root,
                          "/proc/self/cgroup");
     const char *share = secure_getenv(RESOURCES_MEMORY_VARIABLE);
-    char *end = NULL;
-    const uint64_t mib = share == NULL ? 0 : strtoull(share, &end, 10);
-    if (mib != 0 && *end == '\0' && mib < LIMIT_MAX >> 20) {
+    uint64_t mib = 0;
+    if (share != NULL && kv_decimal_parse(kv_slice_of_text(share), (LIMIT_MAX >> 20) - 1, &mib) &&
+        mib != 0) {
         lower(&own.memory_bytes, mib << 20);
     }
 }

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/base/decimal.h"
 #include "multicast/file/file_facts.h"
 #include "multicast/log/log_internal.h"
 
@@ -50,18 +51,8 @@ static bool has_ending(const char *name, const char *ending)
 
 static bool parse_segment_name(const char *name, uint64_t *ret)
 {
-    uint64_t number = 0;
-    if (strlen(name) != META_SEGMENT_DIGITS + strlen(segment_ending)) {
-        return false;
-    }
-    for (size_t i = 0; i < META_SEGMENT_DIGITS; i++) {
-        if (name[i] < '0' || name[i] > '9') {
-            return false;
-        }
-        number = number * 10 + (uint64_t)(name[i] - '0');
-    }
-    *ret = number;
-    return true;
+    return strlen(name) == META_SEGMENT_DIGITS + strlen(segment_ending) &&
+           kv_decimal_parse(kv_slice_of(name, META_SEGMENT_DIGITS), UINT64_MAX, ret);
 }
 
 static int compare_numbers(const void *a, const void *b)

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "multicast/base/decimal.h"
 #include "multicast/base/limits.h"
 #include "multicast/file/file_stamp.h"
 #include "multicast/net/keys_internal.h"
@@ -74,7 +75,7 @@ struct keys_who keys_who_of(gnutls_x509_crt_t certificate)
     struct keys_who who = {.begins_s = gnutls_x509_crt_get_activation_time(certificate),
                            .ends_s = gnutls_x509_crt_get_expiration_time(certificate)};
     char unit[KEYS_NAME_BYTES];
-    char *end = NULL;
+    uint64_t id = 0;
     gnutls_datum_t issuer;
     who.made_us = made_us_of(certificate, who.begins_s);
     if (gnutls_x509_crt_get_raw_issuer_dn(certificate, &issuer) == 0) {
@@ -85,13 +86,13 @@ struct keys_who keys_who_of(gnutls_x509_crt_t certificate)
     read_name(certificate, GNUTLS_OID_X520_ORGANIZATIONAL_UNIT_NAME, unit);
     read_name(certificate, GNUTLS_OID_X520_COMMON_NAME, who.name);
     read_uri(certificate, who.uri);
-    const unsigned long id = strtoul(who.name, &end, 10);
     if (who.cluster[0] == '\0' || who.name[0] == '\0') {
         return who;
     }
     if (strcmp(unit, "user") == 0) {
         who.kind = KEYS_USER;
-    } else if (strcmp(unit, "node") == 0 && *end == '\0' && id >= 1 && id <= KV_NODES_MAX) {
+    } else if (strcmp(unit, "node") == 0 &&
+               kv_decimal_parse(kv_slice_of_text(who.name), KV_NODES_MAX, &id) && id >= 1) {
         who.kind = KEYS_NODE;
         who.node.value = (uint16_t)id;
     }

@@ -11,6 +11,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "multicast/base/grow.h"
 #include "multicast/net/link_internal.h"
 
 /* Unsent bytes in the kernel: no prompt frame can overtake them. */
@@ -79,10 +80,7 @@ void link_set_state(struct link *link, enum link_state state, uint64_t time_us)
 static struct link *unused_link(struct link_set *set)
 {
     if (TAILQ_EMPTY(&set->unused)) {
-        if (set->link_count == set->link_capacity) {
-            set->link_capacity = 2 * set->link_capacity + 1;
-            set->links = kv_realloc(set->links, set->link_capacity * sizeof(struct link *));
-        }
+        KV_GROW(set->links, set->link_count, set->link_capacity);
         struct link *link = kv_alloc(sizeof *link);
         *link = (struct link){.set = set, .place = set->link_count, .generation = 1, .fd = -1};
         set->links[set->link_count++] = link;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/base/decimal.h"
 #include "multicast/net/net_internal.h"
 
 #define PERMILLE 1000
@@ -56,10 +57,10 @@ static bool read_number(kv_slice word, const char *name, uint32_t max, uint32_t 
     if (word.size <= size || strncmp(text, name, size) != 0) {
         return false;
     }
-    char *end = NULL;
-    const unsigned long long number = strtoull(text + size, &end, 10);
+    uint64_t number = 0;
+    const bool good = kv_decimal_parse(kv_slice_of(text + size, word.size - size), max, &number);
     *ret = (uint32_t)number;
-    return end == text + word.size && number <= max;
+    return good;
 }
 
 static bool read_flag(kv_slice word, const char *name, bool *flag)

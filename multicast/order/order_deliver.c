@@ -6,20 +6,13 @@
  * bounds of final timestamps, and everything behind the prefix is above F, so nothing smaller can ever come.
  *
  * An offer counts as final once it is placed, and order_pass.c may deliver others ahead of it. */
+#include "multicast/base/grow.h"
 #include "multicast/order/order_internal.h"
 #include "multicast/wire/release.h"
 
-#define DELIVERIES_FIRST 64
-
 void order_emit_delivery(struct order_effects *effects, const struct order_delivery *delivery)
 {
-    if (effects->delivery_count == effects->delivery_capacity) {
-        uint32_t capacity =
-            effects->delivery_capacity == 0 ? DELIVERIES_FIRST : effects->delivery_capacity * 2;
-        effects->deliveries =
-            kv_realloc(effects->deliveries, capacity * sizeof *effects->deliveries);
-        effects->delivery_capacity = capacity;
-    }
+    KV_GROW(effects->deliveries, effects->delivery_count, effects->delivery_capacity);
     effects->deliveries[effects->delivery_count++] = *delivery;
 }
 

@@ -1,27 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* order_effects: deliveries, remote votes and order's own sends beside raft's effects. */
+#include "multicast/base/grow.h"
 #include "multicast/order/order_internal.h"
-
-#define REMOTES_FIRST 64
 
 void order_emit_remote(struct order_effects *effects, struct wire_entry *entry)
 {
-    if (effects->remote_count == effects->remote_capacity) {
-        effects->remote_capacity =
-            effects->remote_capacity == 0 ? REMOTES_FIRST : effects->remote_capacity * 2;
-        effects->remotes =
-            kv_realloc(effects->remotes, effects->remote_capacity * sizeof(struct wire_entry *));
-    }
+    KV_GROW(effects->remotes, effects->remote_count, effects->remote_capacity);
     effects->remotes[effects->remote_count++] = entry;
 }
 
 void order_emit_resolution(struct order_effects *effects, struct order_resolution resolution)
 {
-    if (effects->resolution_count == effects->resolution_capacity) {
-        effects->resolution_capacity = 2 * effects->resolution_capacity + 1;
-        effects->resolutions =
-            kv_realloc(effects->resolutions, effects->resolution_capacity * sizeof resolution);
-    }
+    KV_GROW(effects->resolutions, effects->resolution_count, effects->resolution_capacity);
     effects->resolutions[effects->resolution_count++] = resolution;
 }
 

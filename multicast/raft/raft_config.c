@@ -11,6 +11,7 @@
  *    correction to the thesis by Ongaro, raft-dev 2015). */
 #include <string.h>
 
+#include "multicast/base/grow.h"
 #include "multicast/raft/raft_internal.h"
 #include "multicast/wire/codec.h"
 
@@ -76,10 +77,7 @@ void raft_config_apply(struct raft *raft)
 
 void raft_config_push(struct raft *raft, kv_index index, const struct wire_config *config)
 {
-    if (raft->config_count == raft->config_capacity) {
-        raft->config_capacity = raft->config_capacity == 0 ? 4 : raft->config_capacity * 2;
-        raft->configs = kv_realloc(raft->configs, raft->config_capacity * sizeof *raft->configs);
-    }
+    KV_GROW(raft->configs, raft->config_count, raft->config_capacity);
     raft->configs[raft->config_count++] = (struct raft_config_point){index, *config};
     raft_config_apply(raft);
 }

@@ -8,6 +8,7 @@
  *    is kept too. */
 #include <string.h>
 
+#include "multicast/base/grow.h"
 #include "multicast/raft/raft_internal.h"
 
 struct raft_entry_block {
@@ -60,21 +61,10 @@ void raft_effects_close(struct raft_effects *effects)
     *effects = (struct raft_effects){0};
 }
 
-/* Room for one more element; returns the array. */
-static void *raft_effects_grow(void *array, uint32_t count, uint32_t *capacity, size_t size)
-{
-    if (count < *capacity) {
-        return array;
-    }
-    *capacity = *capacity == 0 ? 8 : *capacity * 2;
-    return kv_realloc(array, *capacity * size);
-}
-
 static struct raft_persist *raft_emit_persist(struct raft *raft, enum raft_persist_kind kind)
 {
     struct raft_effects *effects = raft->effects;
-    effects->persists = raft_effects_grow(effects->persists, effects->persist_count,
-                                          &effects->persist_capacity, sizeof *effects->persists);
+    KV_GROW(effects->persists, effects->persist_count, effects->persist_capacity);
     struct raft_persist *persist = &effects->persists[effects->persist_count++];
     *persist = (struct raft_persist){.kind = kind};
     raft->sequence++;
@@ -118,8 +108,7 @@ struct wire_message *raft_emit_message(struct raft *raft, enum wire_message_kind
 {
     struct raft_effects *effects = raft->effects;
     raft_emit_hard_state(raft);
-    effects->sends = raft_effects_grow(effects->sends, effects->send_count, &effects->send_capacity,
-                                       sizeof *effects->sends);
+    KV_GROW(effects->sends, effects->send_count, effects->send_capacity);
     struct raft_send *send = &effects->sends[effects->send_count++];
     KV_ASSERT(after <= raft->sequence);
     send->after = after <= raft->durable_sequence ? 0 : after;
@@ -133,9 +122,7 @@ struct wire_message *raft_emit_message(struct raft *raft, enum wire_message_kind
 struct wire_message *raft_emit_chunk_wanted(struct raft *raft, kv_node_id to)
 {
     struct raft_effects *effects = raft->effects;
-    effects->chunks_wanted =
-        raft_effects_grow(effects->chunks_wanted, effects->chunk_wanted_count,
-                          &effects->chunk_wanted_capacity, sizeof *effects->chunks_wanted);
+    KV_GROW(effects->chunks_wanted, effects->chunk_wanted_count, effects->chunk_wanted_capacity);
     struct wire_message *message = &effects->chunks_wanted[effects->chunk_wanted_count++].message;
     message->kind = WIRE_MESSAGE_SNAPSHOT_CHUNK;
     message->group = raft->settings.group;
@@ -147,8 +134,7 @@ struct wire_message *raft_emit_chunk_wanted(struct raft *raft, kv_node_id to)
 void raft_emit_read(struct raft *raft, struct raft_read read)
 {
     struct raft_effects *effects = raft->effects;
-    effects->reads = raft_effects_grow(effects->reads, effects->read_count, &effects->read_capacity,
-                                       sizeof *effects->reads);
+    KV_GROW(effects->reads, effects->read_count, effects->read_capacity);
     effects->reads[effects->read_count++] = read;
 }
 

@@ -5,6 +5,7 @@
  * receiving core. What is judged here is what would make the struct itself untrue: entries that do
  * not follow each other, a piece of a snapshot that lies outside of it, a list above its limit. */
 #include "multicast/base/assert.h"
+#include "multicast/base/grow.h"
 #include "multicast/wire/codec_internal.h"
 
 void wire_pack_vote_request(struct kv_buffer *packer, const struct wire_vote_request *message)
@@ -69,11 +70,7 @@ void wire_pack_append(struct kv_buffer *packer, const struct wire_append *messag
 /* The array grows with what has been read, never with what was announced. */
 static void keep_entry(struct wire_frame_reader *frame, struct wire_entry *entry)
 {
-    if (frame->entry_count == frame->entry_capacity) {
-        uint32_t capacity = frame->entry_capacity == 0 ? 16 : 2 * frame->entry_capacity;
-        frame->entries = kv_realloc(frame->entries, capacity * sizeof(struct wire_entry *));
-        frame->entry_capacity = capacity;
-    }
+    KV_GROW(frame->entries, frame->entry_count, frame->entry_capacity);
     frame->entries[frame->entry_count] = entry;
     frame->entry_count++;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/lib/admin/kv_directory.h"
+#include "multicast/base/address.h"
 #include "multicast/net/names.h"
 #include "multicast/node/membership/node_directory.h"
 #include "multicast/wire/codec.h"
@@ -100,7 +101,7 @@ static bool overhear(const struct join_settings *settings, struct wire_directory
     struct keys_error trouble;
     const char *why = NULL;
     bool found = false;
-    (void)snprintf(endpoint, sizeof endpoint, "tcp://%.121s", settings->listen);
+    (void)kv_address_with_scheme(kv_slice_of_text(settings->listen), endpoint, sizeof endpoint);
     const bool listens =
         (settings->identity == NULL ||
          keys_load(settings->identity, &keys, &trouble) == STATUS_OK) &&
@@ -127,9 +128,11 @@ static void listen_at(struct node_config_node *self, const struct join_settings 
     struct names_endpoint parsed;
     const struct node_config *file = settings->file;
     if (settings->listen != NULL) {
-        (void)snprintf(self->listen, sizeof self->listen, "tcp://%.121s", settings->listen);
+        (void)kv_address_with_scheme(kv_slice_of_text(settings->listen), self->listen,
+                                     sizeof self->listen);
         if (file == NULL && names_parse(self->listen, &parsed) && !names_is_wildcard(&parsed)) {
-            (void)snprintf(self->endpoint, sizeof self->endpoint, "tcp://%.121s", settings->listen);
+            (void)kv_address_with_scheme(kv_slice_of_text(settings->listen), self->endpoint,
+                                         sizeof self->endpoint);
         }
     } else if (file != NULL && names_parse(file->nodes[0].listen, &parsed) &&
                names_is_wildcard(&parsed)) {

@@ -1,17 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_effects: arrays that grow. Answers are copied into one buffer, which may move until the step is over. */
+#include "multicast/base/grow.h"
 #include "partition/engine/engine_internal.h"
-
-/* Elements that one step is likely to have; more is fine. */
-#define ENGINE_EFFECTS_FIRST 8
-
-#define ENGINE_GROW(array, count, capacity)                                                        \
-    do {                                                                                           \
-        if ((count) == (capacity)) {                                                               \
-            (capacity) = (capacity) == 0 ? ENGINE_EFFECTS_FIRST : 2 * (capacity);                  \
-            (array) = kv_realloc((array), (capacity) * sizeof(*(array)));                          \
-        }                                                                                          \
-    } while (0)
 
 void engine_append_body(const struct engine_append *append, struct kv_buffer *ret)
 {
@@ -69,7 +59,7 @@ void engine_effects_settle(struct engine_effects *effects)
 void engine_emit_reply(struct engine *engine, const struct engine_reply *reply)
 {
     struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->replies, effects->reply_count, effects->reply_capacity);
+    KV_GROW(effects->replies, effects->reply_count, effects->reply_capacity);
     struct engine_reply *emitted = &effects->replies[effects->reply_count++];
     *emitted = *reply;
     emitted->id = kv_message_id_of_client(reply->id);
@@ -80,7 +70,7 @@ void engine_emit_read(struct engine *engine, uint64_t token, kv_timestamp timest
                       kv_slice answer)
 {
     struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->reads, effects->read_count, effects->read_capacity);
+    KV_GROW(effects->reads, effects->read_count, effects->read_capacity);
     effects->reads[effects->read_count++] = (struct engine_read_answer){
         .token = token,
         .timestamp = timestamp,
@@ -93,7 +83,7 @@ void engine_emit_read(struct engine *engine, uint64_t token, kv_timestamp timest
 struct engine_send *engine_emit_send(struct engine *engine)
 {
     struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->sends, effects->send_count, effects->send_capacity);
+    KV_GROW(effects->sends, effects->send_count, effects->send_capacity);
     struct engine_send *send = &effects->sends[effects->send_count++];
     *send = (struct engine_send){0};
     return send;
@@ -102,27 +92,27 @@ struct engine_send *engine_emit_send(struct engine *engine)
 struct engine_append *engine_emit_append(struct engine *engine)
 {
     struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->appends, effects->append_count, effects->append_capacity);
+    KV_GROW(effects->appends, effects->append_count, effects->append_capacity);
     return &effects->appends[effects->append_count++];
 }
 
 struct machine_dispatch *engine_emit_submit(struct engine *engine)
 {
     struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->submits, effects->submit_count, effects->submit_capacity);
+    KV_GROW(effects->submits, effects->submit_count, effects->submit_capacity);
     return &effects->submits[effects->submit_count++];
 }
 
 void engine_emit_batch(struct engine *engine, struct calls_batch *batch)
 {
     struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->batches, effects->batch_count, effects->batch_capacity);
+    KV_GROW(effects->batches, effects->batch_count, effects->batch_capacity);
     effects->batches[effects->batch_count++] = batch;
 }
 
 void engine_emit_wake(struct engine *engine, kv_timestamp token)
 {
     struct engine_effects *effects = engine->effects;
-    ENGINE_GROW(effects->wakes, effects->wake_count, effects->wake_capacity);
+    KV_GROW(effects->wakes, effects->wake_count, effects->wake_capacity);
     effects->wakes[effects->wake_count++] = token;
 }

@@ -26,7 +26,7 @@
 /* Watches leave so many descriptors to everything else, or half of them if that is less. */
 #define SPARE_DESCRIPTORS 8192
 
-/* Resident memory of a watch that has caught up (docs/bench/gateway.md). */
+/* Resident memory of a watch that has caught up. */
 #define WATCH_BYTES     ((size_t)7000)
 #define TLS_WATCH_BYTES ((size_t)155000)
 

@@ -22,6 +22,7 @@
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
 #include "client/survey/survey.h"
+#include "multicast/base/address.h"
 #include "multicast/file/file.h"
 #include "multicast/net/keys.h"
 
@@ -159,8 +160,7 @@ static bool is_plain_name(const char *name)
 
 static uint16_t port_of(const char *address)
 {
-    const char *colon = strrchr(address, ':');
-    return colon == NULL ? 0 : (uint16_t)strtoul(colon + 1, NULL, 10);
+    return kv_address_parse(kv_slice_of_text(address)).port;
 }
 
 uint16_t kvctl_cluster_free_port(const struct kvctl_cluster *cluster, uint16_t previous)

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/format/parse.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/local/cluster_file.h"
@@ -28,9 +29,8 @@ struct layout {
 /* 0: it is no number from 1 to `most`. */
 static uint32_t number_of(const char *text, uint32_t most)
 {
-    char *end = NULL;
-    const unsigned long number = strtoul(text, &end, 10);
-    return isdigit((unsigned char)text[0]) && *end == '\0' && number <= most ? (uint32_t)number : 0;
+    uint64_t number = 0;
+    return format_number_parse(text, most, &number) ? (uint32_t)number : 0;
 }
 
 /* A host in lower case. An IPv6 address loses its brackets, and has dashes for colons. */

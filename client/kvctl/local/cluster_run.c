@@ -18,6 +18,7 @@
 #include "client/kvctl/local/cluster_gate.h"
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
+#include "multicast/base/address.h"
 #include "multicast/file/file_stamp.h"
 #include "multicast/file/resources.h"
 #include "multicast/net/keys.h"
@@ -104,7 +105,7 @@ static enum kvctl_exit write_cluster_file(const struct run *run)
     struct names_endpoint parsed;
     struct file_error error;
     const char *given = run->addresses[ADDRESS_NODE];
-    if (snprintf(listen, sizeof listen, "tcp://%s", given) >= (int)sizeof listen ||
+    if (!kv_address_with_scheme(kv_slice_of_text(given), listen, sizeof listen) ||
         strpbrk(given, "'/ \n") != NULL || !names_parse(listen, &parsed) || parsed.port == 0) {
         return kvctl_fail(
             run->cluster->options, KVCTL_EXIT_USAGE,

@@ -12,6 +12,7 @@
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/service/service_backup.h"
 #include "client/lib/kv_backup.h"
+#include "multicast/base/address.h"
 
 bool service_await(struct service *service, uint32_t id, uint64_t until_us)
 {
@@ -118,8 +119,8 @@ static bool write_cluster(struct service *service)
     config->node_count = service->count;
     for (uint32_t i = 0; i < service->count; i++) {
         config->nodes[i].node.value = (uint16_t)(i + 1);
-        snprintf(config->nodes[i].endpoint, sizeof config->nodes[i].endpoint, "tcp://%s",
-                 service->places[i].addresses[0]);
+        (void)kv_address_with_scheme(kv_slice_of_text(service->places[i].addresses[0]),
+                                     config->nodes[i].endpoint, sizeof config->nodes[i].endpoint);
     }
     kvctl_cluster_file_place(config, service->count);
     const bool good =

@@ -5,6 +5,7 @@
 #include "client/lib/admin/kv_directory.h"
 #include "client/kvctl/service/service.h"
 #include "client/survey/recovery.h"
+#include "multicast/base/address.h"
 
 #define STATUS_MS 1000
 
@@ -240,7 +241,8 @@ static bool add_node(struct service *service, struct cluster *cluster, struct se
                             "another change came first; run the command again");
     }
     node->state = WIRE_NODE_IN;
-    snprintf(node->endpoint, sizeof node->endpoint, "tcp://%s", next->address);
+    (void)kv_address_with_scheme(kv_slice_of_text(next->address), node->endpoint,
+                                 sizeof node->endpoint);
     return want(service, cluster) && read_directory(service, cluster);
 }
 

@@ -13,6 +13,7 @@
 
 #include "client/kvctl/local/process.h"
 #include "client/kvctl/service/service.h"
+#include "multicast/base/address.h"
 #include "multicast/net/names.h"
 
 /* A script may wait a minute for another one, and its bytes may travel at 1 Mbit/s. */
@@ -273,7 +274,7 @@ static struct names_endpoint endpoint_of(const struct service_place *place)
 {
     struct names_endpoint endpoint = {.port = 0};
     char text[NAMES_ENDPOINT_BYTES];
-    snprintf(text, sizeof text, "tcp://%s", place->addresses[0]);
+    (void)kv_address_with_scheme(kv_slice_of_text(place->addresses[0]), text, sizeof text);
     (void)names_parse(text, &endpoint); /* the file's reader has checked it */
     return endpoint;
 }

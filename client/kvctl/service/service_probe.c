@@ -4,6 +4,7 @@
 
 #include <sodium.h>
 
+#include "multicast/base/address.h"
 #include "partition/bft/bft_fact.h"
 
 #define RESEND_US 200000
@@ -50,7 +51,7 @@ void service_probe_add(struct service_probe *probe, const char *addresses)
          at += *at == ',') {
         const size_t size = strcspn(at, ",");
         char endpoint[NAMES_ENDPOINT_BYTES];
-        snprintf(endpoint, sizeof endpoint, "tcp://%.*s", (int)size, at);
+        (void)kv_address_with_scheme(kv_slice_of(at, size), endpoint, sizeof endpoint);
         const bool is_new = slot_of(probe, kv_slice_of(at, size)) == probe->count;
         if (is_new && net_client_connect(probe->net, probe->count, endpoint) == STATUS_OK) {
             probe->count++;

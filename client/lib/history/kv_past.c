@@ -8,6 +8,7 @@
 
 #include "client/lib/kv_internal.h"
 #include "multicast/base/clock.h"
+#include "multicast/base/grow.h"
 
 /* Each window costs a pass over the history. The first is small, since its reader may want only one
  * page. */
@@ -115,10 +116,7 @@ static void take_answer(kv_client *client, void *context)
     struct kv_past *past = intake->past;
     const kv_result *result = intake->answer.result;
     (void)client;
-    if (past->count + result->count > past->capacity) {
-        past->capacity = 2 * (past->count + result->count);
-        past->changed = kv_realloc(past->changed, past->capacity * sizeof(struct kv_changed *));
-    }
+    KV_GROW(past->changed, past->count + result->count, past->capacity);
     for (uint32_t i = 1; i < result->count; i++) {
         const struct wire_row *row = &result->rows[i];
         struct kv_changed changed = {.has_old = row->present, .key = row->key, .old = row->value};

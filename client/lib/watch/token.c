@@ -8,6 +8,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "multicast/base/decimal.h"
 #include "multicast/wire/message_watch.h"
 
 #define HEAD_BYTES      (sizeof "t0000-" - 1)
@@ -51,12 +52,8 @@ void token_append_exceptions(const struct token *token, struct kv_buffer *ret)
 /* Read this character and a number after it, and advance *text if both are there. */
 static bool take_number(const char **text, char before, uint64_t max, uint64_t *ret)
 {
-    char *end = NULL;
-    if ((*text)[0] != before || (*text)[1] < '0' || (*text)[1] > '9') {
-        return false;
-    }
-    *ret = strtoull(*text + 1, &end, 10);
-    if (*ret > max) {
+    const char *end = *text + 1;
+    if (**text != before || !kv_decimal_take(&end, max, ret)) {
         return false;
     }
     *text = end;

@@ -5,14 +5,12 @@
  *    always show what its counter has attested.
  * 2. An entry is taken only if it is the next missing one of an attested position in the window.
  *    That limits what a Byzantine replica can make us keep. */
+#include "multicast/base/grow.h"
 #include "multicast/bft/core/bft_internal.h"
 
 static void shelve(struct bft_shelf *shelf, struct bft_entry *entry)
 {
-    if (shelf->count == shelf->capacity) {
-        shelf->capacity = 2 * shelf->capacity + BFT_WINDOW_MAX;
-        shelf->at = kv_realloc(shelf->at, shelf->capacity * sizeof(struct bft_entry *));
-    }
+    KV_GROW(shelf->at, shelf->count, shelf->capacity);
     shelf->at[shelf->count++] = entry;
 }
 

@@ -3,6 +3,7 @@
  * goes back on the link of its request. */
 #include <errno.h>
 
+#include "multicast/base/address.h"
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/replica/replica_internal.h"
 
@@ -15,7 +16,7 @@
 static bool endpoint_of(const char *address, struct names_endpoint *ret)
 {
     char text[NAMES_ENDPOINT_BYTES];
-    snprintf(text, sizeof text, "tcp://%s", address);
+    (void)kv_address_with_scheme(kv_slice_of_text(address), text, sizeof text);
     return names_parse(text, ret) && ret->port != 0;
 }
 

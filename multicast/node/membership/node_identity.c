@@ -9,6 +9,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "multicast/base/decimal.h"
 #include "multicast/file/file.h"
 #include "multicast/log/log.h"
 #include "multicast/wire/codec.h"
@@ -119,14 +120,14 @@ static bool read_members(const char *value, struct wire_config *ret)
 {
     *ret = (struct wire_config){.count = 0};
     while (*value != '\0') {
-        char *end;
-        const unsigned long node = strtoul(value, &end, 10);
-        if (end == value || node == 0 || node > KV_NODES_MAX || ret->count == KV_MEMBERS_MAX) {
+        uint64_t node = 0;
+        if (!kv_decimal_take(&value, KV_NODES_MAX, &node) || node == 0 ||
+            ret->count == KV_MEMBERS_MAX) {
             return false;
         }
         ret->members[ret->count++] =
             (struct wire_config_member){.node = {(uint16_t)node}, .voter = true};
-        value = end + strspn(end, " ");
+        value += strspn(value, " ");
     }
     return ret->count > 0;
 }

@@ -5,18 +5,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
-
-/* A new replica has room for this many marks and terms. */
-#define CAPACITY_FIRST 8
-
-static void *make_room(void *array, uint32_t count, uint32_t *capacity, size_t size)
-{
-    if (count < *capacity) {
-        return array;
-    }
-    *capacity = 2 * *capacity + CAPACITY_FIRST;
-    return kv_realloc(array, *capacity * size);
-}
+#include "multicast/base/grow.h"
 
 void node_kept_reset(struct node_kept *kept, kv_index index, kv_term term)
 {
@@ -57,14 +46,12 @@ void node_kept_add(struct node_kept *kept, const struct node_kept_entry *entry, 
         remove_from(kept, index);
     }
     if (needs_mark(kept, entry->place, spacing)) {
-        kept->marks =
-            make_room(kept->marks, kept->mark_count, &kept->mark_capacity, sizeof *kept->marks);
+        KV_GROW(kept->marks, kept->mark_count, kept->mark_capacity);
         kept->marks[kept->mark_count++] = (struct node_kept_mark){index, entry->place, kept->bytes};
     }
     if (kept->term_count == 0 ||
         kept->terms[kept->term_count - 1].term.value != entry->term.value) {
-        kept->terms =
-            make_room(kept->terms, kept->term_count, &kept->term_capacity, sizeof *kept->terms);
+        KV_GROW(kept->terms, kept->term_count, kept->term_capacity);
         kept->terms[kept->term_count++] = (struct node_kept_term){index, entry->term};
     }
     kept->last = index;

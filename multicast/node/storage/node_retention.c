@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/grow.h"
 
 void node_retention_entry(struct node_retention *retention, uint64_t segment, kv_index index)
 {
@@ -12,11 +13,7 @@ void node_retention_entry(struct node_retention *retention, uint64_t segment, kv
         retention->count == 0 ? NULL : &retention->segments[retention->count - 1];
     KV_ASSERT(last == NULL || last->number <= segment);
     if (last == NULL || last->number < segment) {
-        if (retention->count == retention->capacity) {
-            retention->capacity = 2 * retention->capacity + 8;
-            retention->segments =
-                kv_realloc(retention->segments, retention->capacity * sizeof(*retention->segments));
-        }
+        KV_GROW(retention->segments, retention->count, retention->capacity);
         last = &retention->segments[retention->count++];
         *last = (struct node_segment){.number = segment};
     }

@@ -5,9 +5,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
-
-/* Room for entries of a member that is new. */
-#define STAGING_ENTRIES_MIN 256
+#include "multicast/base/grow.h"
 
 /* Entries in so many last segments are never dropped. A log that is no longer than that may still
  * have all of them, and can then rebuild a damaged checkpoint. */
@@ -40,11 +38,7 @@ static enum status add_entry(struct node_staging *staging, struct wire_entry *en
     if (staging->count == 0) {
         staging->first = index;
     }
-    if (staging->count == staging->capacity) {
-        staging->capacity = staging->capacity == 0 ? STAGING_ENTRIES_MIN : 2 * staging->capacity;
-        staging->entries =
-            kv_realloc(staging->entries, staging->capacity * sizeof(*staging->entries));
-    }
+    KV_GROW(staging->entries, staging->count, staging->capacity);
     staging->entries[staging->count++] = wire_entry_keep(entry);
     return STATUS_OK;
 }

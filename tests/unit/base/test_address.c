@@ -72,4 +72,15 @@ CASE(an_item_of_a_list_needs_no_terminator)
     assert_int_equal(address.port, 12);
 }
 
+CASE(the_scheme_is_added_once_and_nothing_is_cut_off)
+{
+    char text[sizeof "tcp://a:1"];
+    assert_true(kv_address_with_scheme(kv_slice_of_text("a:1"), text, sizeof text));
+    assert_string_equal(text, "tcp://a:1");
+    assert_true(kv_address_with_scheme(kv_slice_of_text("tcp://b:1"), text, sizeof text));
+    assert_string_equal(text, "tcp://b:1");
+    assert_false(kv_address_with_scheme(kv_slice_of_text("a:12"), text, sizeof text));
+    assert_string_equal(text, "");
+}
+
 CASES_MAIN(NULL, NULL)

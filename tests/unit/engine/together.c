@@ -7,18 +7,11 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/grow.h"
 #include "partition/command/footprint.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/engine/engine_internal.h"
 #include "partition/kv/kv_machine.h"
-
-#define GROW(array, count, capacity)                                                               \
-    do {                                                                                           \
-        if ((count) == (capacity)) {                                                               \
-            (capacity) = (capacity) == 0 ? 16 : 2 * (capacity);                                    \
-            (array) = kv_realloc((array), (capacity) * sizeof((array)[0]));                        \
-        }                                                                                          \
-    } while (0)
 
 #define SETTLE_ROUNDS_MAX 2000
 
@@ -117,7 +110,7 @@ void together_close(struct together **closed)
 static void append(struct together *together, unsigned group, struct wire_entry *entry)
 {
     struct together_log *log = &together->logs[group];
-    GROW(log->entries, log->count, log->capacity);
+    KV_GROW(log->entries, log->count, log->capacity);
     log->entries[log->count++] = entry;
 }
 
@@ -149,7 +142,7 @@ static struct wire_entry *order_body(struct together *together, kv_message_id id
     }
     together->clock++;
     struct wire_entry *message = new_message(together, id, destinations, floor, body);
-    GROW(together->messages, together->message_count, together->message_capacity);
+    KV_GROW(together->messages, together->message_count, together->message_capacity);
     together->messages[together->message_count++] = message;
     for (unsigned g = 0; g < TOGETHER_GROUPS; g++) {
         if (kv_group_set_has(destinations, group_of(g))) {
@@ -231,7 +224,7 @@ static void keep_answer(struct together *together, const struct together_member 
                                                       : reference_same(&known, &again));
         return;
     }
-    GROW(together->answers, together->answer_count, together->answer_capacity);
+    KV_GROW(together->answers, together->answer_count, together->answer_capacity);
     struct together_answer *answer = &together->answers[together->answer_count++];
     *answer = (struct together_answer){
         .id = reply->id, .group = member->group, .complete = reply->complete};
@@ -241,7 +234,7 @@ static void keep_answer(struct together *together, const struct together_member 
 static void send_to(struct together *together, const struct together_member *from,
                     struct together_member *to, const struct wire_message *message)
 {
-    GROW(together->packets, together->packet_count, together->packet_capacity);
+    KV_GROW(together->packets, together->packet_count, together->packet_capacity);
     struct together_packet *packet = &together->packets[together->packet_count++];
     *packet = (struct together_packet){.message = *message, .to = to};
     packet->message.from = node_of(from);
@@ -496,7 +489,7 @@ void together_restart(struct together *together, struct together_member *member)
 
 uint32_t together_read(struct together *together, kv_group_id group)
 {
-    GROW(together->reads, together->read_count, together->read_capacity);
+    KV_GROW(together->reads, together->read_count, together->read_capacity);
     const uint32_t number = together->read_count++;
     struct together_read *read = &together->reads[number];
     *read = (struct together_read){.group = group, .at = together_leader(together, group.value)};

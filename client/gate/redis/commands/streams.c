@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/base/decimal.h"
 #include "multicast/wire/packer.h"
 
 #define ID_TEXT_BYTES_MAX 128
@@ -77,27 +78,21 @@ bool stream_find(struct redis_collection *stream, stream_id id, size_t *ret_at)
            stream_id_compare(stream_id_at_rank(stream, *ret_at), id) == 0;
 }
 
-static bool number_parse(const char *text, uint64_t *ret, const char **ret_end)
-{
-    char *end;
-    errno = 0;
-    *ret = strtoull(text, &end, 10);
-    *ret_end = end;
-    return text[0] >= '0' && text[0] <= '9' && errno == 0;
-}
-
 bool stream_id_parse(kv_slice word, uint64_t missing, bool *ret_open, stream_id *ret)
 {
-    const char *at;
+    const char *at = (const char *)word.data;
     *ret = (stream_id){0, missing};
-    if (word.size >= ID_TEXT_BYTES_MAX || !number_parse((const char *)word.data, &ret->ms, &at)) {
+    if (word.size >= ID_TEXT_BYTES_MAX || !kv_decimal_take(&at, UINT64_MAX, &ret->ms)) {
         return false;
     }
     if (ret_open != NULL && strcmp(at, "-*") == 0) {
         *ret_open = true;
         at += strlen("-*");
-    } else if (at[0] == '-' && !number_parse(at + 1, &ret->sequence, &at)) {
-        return false;
+    } else if (at[0] == '-') {
+        at++;
+        if (!kv_decimal_take(&at, UINT64_MAX, &ret->sequence)) {
+            return false;
+        }
     }
     return at == (const char *)word.data + word.size;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "multicast/base/grow.h"
 #include "multicast/base/limits.h"
 
 /* So few entries are searched without a hash table. */
@@ -35,10 +36,7 @@ uint8_t *redis_value_grow(struct redis_value *value, size_t size)
 
 struct redis_entry *redis_view_add(struct redis_view *view, kv_slice key, const kv_slice *stored)
 {
-    if (view->count == view->capacity) {
-        view->capacity = 2 * view->capacity + 1;
-        view->entries = kv_realloc(view->entries, view->capacity * sizeof *view->entries);
-    }
+    KV_GROW(view->entries, view->count, view->capacity);
     struct redis_entry *entry = &view->entries[view->count++];
     *entry = (struct redis_entry){.key = key};
     if (stored != NULL) {
