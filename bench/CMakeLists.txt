@@ -34,7 +34,7 @@ target_compile_definitions(kv_bench_model PUBLIC BENCH_VERSION="${PROJECT_VERSIO
 kv_library(kv_strict_order apps/strict_order.c LIBS kv_base)
 
 # The bank: its ledger and what is read from it.
-kv_library(kv_bank_model apps/bank_ledger.c apps/bank_options.c apps/bank_report.c LIBS kv_strict_order kv_bench_model)
+kv_library(kv_bank_model apps/bank_ledger.c LIBS kv_strict_order kv_bench_model)
 
 # What the counter and chirper check.
 kv_library(kv_service_model apps/chirper_graph.c apps/chirper_timeline.c apps/counter_check.c apps/service_options.c apps/service_report.c

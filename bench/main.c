@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "bench/apps/bank.h"
 #include "bench/apps/placement.h"
 #include "bench/load/driver.h"
 #include "bench/load/value.h"
@@ -227,44 +226,6 @@ static int run(struct bench_settings *settings)
     return fflush(stdout) == 0 ? (int)end : EXIT_FAILURE;
 }
 
-static int run_bank(int argc, char **argv)
-{
-    static struct bank_result result;
-    struct bank_settings settings;
-    struct kv_endpoints endpoints;
-    struct kv_endpoints_error endpoints_error;
-    char error[BENCH_RUN_ERROR_BYTES] = "", wrong[BENCH_ERROR_BYTES];
-    bool help = false;
-    enum bench_end end;
-
-    if (!bank_options_parse(argc, argv, &settings, &help, wrong)) {
-        fprintf(stderr, "kvbench: %s\n", wrong);
-        return BENCH_END_USAGE;
-    }
-    if (help) {
-        bank_options_help(stdout);
-        return EXIT_SUCCESS;
-    }
-    struct kv_endpoints_options options = {.list = settings.endpoints, .path = settings.cluster};
-    if (find_cluster(&options, &endpoints, &endpoints_error) != STATUS_OK) {
-        fprintf(stderr, "kvbench: %s\n", endpoints_error.text);
-        return BENCH_END_USAGE;
-    }
-    end = bank_run(&settings, endpoints.list, endpoints.cluster, bench_catch_signals(), &result,
-                   error);
-    if (error[0] != '\0') {
-        fprintf(stderr, "kvbench: %s\n", error);
-    }
-    if (end != BENCH_END_UNAVAILABLE) {
-        bank_report(stdout, &settings, &result);
-    }
-    if (end == BENCH_END_FAILURES) {
-        fprintf(stderr, "kvbench: the answers are inconsistent: %s\n", result.verdict.text);
-    }
-    kv_endpoints_close(&endpoints);
-    return fflush(stdout) == 0 ? (int)end : EXIT_FAILURE;
-}
-
 static int run_service(enum service_kind kind, int argc, char **argv)
 {
     static struct service_settings settings;
@@ -319,7 +280,7 @@ int main(int argc, char **argv)
     char error[BENCH_ERROR_BYTES];
 
     if (argc > 1 && strcmp(argv[1], "bank") == 0) {
-        return run_bank(argc - 1, argv + 1);
+        return run_service(SERVICE_BANK, argc - 1, argv + 1);
     }
     if (argc > 1 && strcmp(argv[1], "placement") == 0) {
         return placement_main(argc - 1, argv + 1);

@@ -1,40 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The closed loop of the bank's virtual clients, and of the one that moves accounts. */
-#include "bench/apps/bank.h"
-
+/* kvbench bank: money that moves between accounts on all partitions, while accounts move between
+ * partitions.
+ *
+ * 1. Accounts begin with BANK_BALANCE each. A transfer takes from one account, if it has enough,
+ *    and gives to another, in one transaction. An audit reads all accounts in one command. In the
+ *    background accounts are moved to random partitions.
+ * 2. An account is one decimal number, balance * BANK_UNIT + version: each transfer adds 1 to the
+ *    version of both accounts. So one addition changes both, and every answer tells where it stands
+ *    among all that was done to the account.
+ * 3. Every answer is written into a ledger (bank_ledger.h), which is checked at the end: the total
+ *    of every audit, the chain of versions of each account, and whether one order of everything
+ *    agrees with all of it and with real time.
+ *
+ * Each interactive client blocks, so it has a thread and a kv_client of its own. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "bench/load/interrupt.h"
+#include "bench/apps/bank_ledger.h"
+#include "bench/apps/service.h"
 #include "bench/load/usage.h"
-#include "multicast/base/assert.h"
-#include "multicast/base/bytes.h"
-#include "multicast/base/prng.h"
+#include "multicast/base/decimal.h"
 #include "multicast/file/file.h"
 
-/* Longest stay in the library before the clock is looked at. */
-#define TURN_MS 10
-
 /* Accounts that one operation moves, at most. */
-#define MOVE_KEYS_MAX 4
-
-/* How long the end waits for a clean last audit. */
-#define FINAL_AUDIT_US    (60 * UINT64_C(1000000))
+#define MOVE_KEYS_MAX     4
 
 #define STATUS_TIMEOUT_MS 2000
 
-struct bank;
+/* The last two are the first two of the interactive clients. */
+enum { TRANSFER, AUDIT, TRANSACTION, SNAPSHOT };
 
-struct player {
-    struct bank *bank;
-    bool busy;
-    bool audits;
+static const char *const op_names[] = {"transfers", "audits", "transactions", "snapshots", NULL};
+
+/* What a virtual client transfers. */
+struct asked {
     uint32_t from, to;
     int64_t amount;
-    uint64_t begun_us;
 };
 
 /* An interactive client. */
@@ -43,133 +45,102 @@ struct teller {
     pthread_t thread;
     kv_client *client;
     struct kv_prng prng;
-    struct bank_entry entries[BANK_ACCOUNTS_MAX];
+    struct bank_entry entries[SERVICE_COUNTERS_MAX];
     uint32_t count; /* of the entries */
 };
 
 struct bank {
-    const struct bank_settings *settings;
-    kv_client *client;
-    struct kv_prng prng;
+    const struct service_settings *settings;
     struct bank_ledger *ledger;
-    struct bank_result *result;
-    uint32_t partitions;
-    char (*names)[BANK_PREFIX_BYTES_MAX + 8];
-    kv_bytes *keys;
-    struct bank_entry *entries; /* scratch of an audit */
-    struct player *players;
-    struct teller *tellers;
+    char names[SERVICE_COUNTERS_MAX][SERVICE_PREFIX_BYTES_MAX + 8];
+    kv_bytes keys[SERVICE_COUNTERS_MAX];
+    struct bank_entry entries[SERVICE_COUNTERS_MAX]; /* scratch of an audit */
+    struct asked asked[SERVICE_CLIENTS_MAX];         /* by player */
+    struct teller tellers[SERVICE_INTERACTIVE_MAX];
+    uint32_t teller_count;                       /* those whose thread runs */
+    struct bench_series transactions, snapshots; /* of the tellers */
     pthread_mutex_t lock; /* of the ledger and the tellers' series, while there are tellers */
     atomic_bool closing;
     bool moving;
-    uint64_t next_move_us;
+    uint64_t next_move_us, moved, move_failures;
+    uint64_t refused;          /* transfers of accounts that had not enough */
+    uint64_t oracle_transfers; /* in which the oracle took part */
+    struct bench_usage before, after;
 };
-
-/* A decimal number of 64 bits; false: it is none. */
-static bool read_number(kv_bytes text, int64_t *ret)
-{
-    char copy[24], *end = NULL;
-    if (text.size == 0 || text.size >= sizeof copy) {
-        return false;
-    }
-    memcpy(copy, text.data, text.size);
-    copy[text.size] = '\0';
-    *ret = strtoll(copy, &end, 10);
-    return *end == '\0';
-}
 
 /* ---- Answers ---- */
 
-static void note_transfer(struct player *player, const kv_result *result, uint64_t now)
+static bool note_transfer(struct bank *bank, const struct service_player *player,
+                          const kv_result *result)
 {
-    struct bank *bank = player->bank;
+    const struct asked *asked = &bank->asked[player->number];
     struct bank_entry entries[2] = {
-        {.account = player->from, .changed = true, .added = -player->amount},
-        {.account = player->to, .changed = true, .added = player->amount}};
+        {.account = asked->from, .changed = true, .added = -asked->amount},
+        {.account = asked->to, .changed = true, .added = asked->amount}};
     const bool done = kv_result_number(result) == 1;
     const uint32_t count = done ? 2 : 1;
     bool good = kv_result_count(result) == count;
     for (uint32_t i = 0; i < count && good; i++) {
-        good = read_number(kv_result_value(result, i), &entries[i].number);
+        good = service_number(result, i, &entries[i].number);
     }
-    bank->result->partitions_touched += kv_result_partitions(result);
-    bank->result->oracle_transfers += kv_result_via_oracle(result) ? 1 : 0;
-    bank->result->refused += done ? 0 : 1;
+    bank->oracle_transfers += kv_result_via_oracle(result) ? 1 : 0;
+    bank->refused += done ? 0 : 1;
     entries[0].changed = done;
     if (good) {
-        bank_ledger_add(bank->ledger, done ? BANK_TRANSFER : BANK_REFUSED, player->begun_us, now,
-                        entries, count);
+        bank_ledger_add(bank->ledger, done ? BANK_TRANSFER : BANK_REFUSED, player->begun_us,
+                        kv_now_us(), entries, count);
     }
-    bench_series_add(&bank->result->transfers, good ? BENCH_OUTCOME_OK : BENCH_OUTCOME_CORRUPT,
-                     now - player->begun_us);
+    return good;
 }
 
-static bool note_audit(struct bank *bank, const kv_result *result, uint64_t begun, uint64_t now)
+static bool note_audit(struct bank *bank, const kv_result *result, uint64_t begun)
 {
     const uint32_t accounts = bank->settings->accounts;
     bool good = kv_result_count(result) == accounts;
     for (uint32_t i = 0; i < accounts && good; i++) {
         bank->entries[i] = (struct bank_entry){.account = i};
-        good = kv_result_present(result, i) &&
-               read_number(kv_result_value(result, i), &bank->entries[i].number);
+        good = kv_result_present(result, i) && service_number(result, i, &bank->entries[i].number);
     }
     if (good) {
-        bank_ledger_add(bank->ledger, BANK_AUDIT, begun, now, bank->entries, accounts);
+        bank_ledger_add(bank->ledger, BANK_AUDIT, begun, kv_now_us(), bank->entries, accounts);
     }
     return good;
 }
 
-static void note_answer(struct player *player, kv_status status, const kv_result *result)
+static enum bench_outcome judge(struct service_player *player, kv_status status, kv_result *result)
 {
-    struct bank *bank = player->bank;
-    const uint64_t now = kv_now_us();
-    player->busy = false;
-    if (player->audits) {
-        const bool good = status == KV_OK && note_audit(bank, result, player->begun_us, now);
-        bench_series_add(&bank->result->audits,
-                         status == KV_OK && !good ? BENCH_OUTCOME_CORRUPT
-                                                  : bench_outcome_of(status),
-                         now - player->begun_us);
-        return;
-    }
+    struct bank *bank = player->service->data;
+    bool good = true;
+    pthread_mutex_lock(&bank->lock);
     if (status == KV_OK) {
-        note_transfer(player, result, now);
-        return;
-    }
-    if (kv_status_in_doubt(status)) {
+        good = player->op == AUDIT ? note_audit(bank, result, player->begun_us)
+                                   : note_transfer(bank, player, result);
+    } else if (player->op == TRANSFER && kv_status_in_doubt(status)) {
         bank_ledger_add_unknown(bank->ledger);
     }
-    bench_series_add(&bank->result->transfers, bench_outcome_of(status), now - player->begun_us);
-}
-
-static void on_done(void *context, kv_status status, kv_result *result)
-{
-    struct player *player = context;
-    pthread_mutex_lock(&player->bank->lock);
-    note_answer(player, status, result);
-    pthread_mutex_unlock(&player->bank->lock);
+    pthread_mutex_unlock(&bank->lock);
+    return good ? bench_outcome_of(status) : BENCH_OUTCOME_CORRUPT;
 }
 
 static void on_moved(void *context, kv_status status, kv_result *result)
 {
     struct bank *bank = context;
     bank->moving = false;
-    bank->result->moves++;
-    bank->result->move_failures += status == KV_OK ? 0 : 1;
+    bank->move_failures += status == KV_OK ? 0 : 1;
     for (uint32_t i = 0; i < kv_result_places(result); i++) {
-        bank->result->moved += kv_result_place(result, i).status == KV_OK ? 1 : 0;
+        bank->moved += kv_result_place(result, i).status == KV_OK ? 1 : 0;
     }
 }
 
 /* ---- Questions ---- */
 
-static kv_status submit_transfer(struct player *player)
+static kv_status submit_transfer(struct service_player *player, const struct asked *asked)
 {
-    struct bank *bank = player->bank;
-    const kv_bytes from = bank->keys[player->from], to = bank->keys[player->to];
-    const kv_step guards[] = {kv_step_number(KV_GUARD_AT_LEAST, from, player->amount * BANK_UNIT)};
-    const kv_step steps[] = {kv_step_number(KV_STEP_INCR, from, 1 - player->amount * BANK_UNIT),
-                             kv_step_number(KV_STEP_INCR, to, 1 + player->amount * BANK_UNIT)};
+    const struct bank *bank = player->service->data;
+    const kv_bytes from = bank->keys[asked->from], to = bank->keys[asked->to];
+    const kv_step guards[] = {kv_step_number(KV_GUARD_AT_LEAST, from, asked->amount * BANK_UNIT)};
+    const kv_step steps[] = {kv_step_number(KV_STEP_INCR, from, 1 - asked->amount * BANK_UNIT),
+                             kv_step_number(KV_STEP_INCR, to, 1 + asked->amount * BANK_UNIT)};
     const kv_step otherwise[] = {kv_step_of(KV_STEP_GET, from, kv_bytes_of(NULL, 0))};
     const kv_op op = {.code = KV_OP_TXN,
                       .guards = guards,
@@ -177,67 +148,74 @@ static kv_status submit_transfer(struct player *player)
                       .steps = steps,
                       .step_count = 2,
                       .otherwise = otherwise,
-                      .otherwise_count = 1,
-                      .policy = bank->settings->policy};
-    return kv_submit(bank->client, &op, on_done, player);
+                      .otherwise_count = 1};
+    return kv_submit(player->service->client, &op, service_on_done, player);
 }
 
-static void choose_accounts(struct player *player, uint32_t number)
+static void choose_accounts(struct service *service, uint32_t number, struct asked *asked)
 {
-    struct bank *bank = player->bank;
-    const uint32_t accounts = bank->settings->accounts;
-    if (bank->settings->pairs) {
-        player->from = 2 * number % accounts;
-        player->to = (player->from + 1) % accounts;
-        if (kv_prng_chance(&bank->prng, 1, 2)) {
-            const uint32_t other = player->from;
-            player->from = player->to;
-            player->to = other;
+    const uint32_t accounts = service->settings->accounts;
+    if (service->settings->pairs) {
+        asked->from = 2 * number % accounts;
+        asked->to = (asked->from + 1) % accounts;
+        if (kv_prng_chance(&service->prng, 1, 2)) {
+            const uint32_t other = asked->from;
+            asked->from = asked->to;
+            asked->to = other;
         }
         return;
     }
-    player->from = (uint32_t)kv_prng_below(&bank->prng, accounts);
-    player->to = (uint32_t)kv_prng_below(&bank->prng, accounts - 1);
-    player->to += player->to >= player->from ? 1 : 0;
+    asked->from = (uint32_t)kv_prng_below(&service->prng, accounts);
+    asked->to = (uint32_t)kv_prng_below(&service->prng, accounts - 1);
+    asked->to += asked->to >= asked->from ? 1 : 0;
 }
 
-static void begin(struct player *player, uint32_t number, uint64_t now)
+/* --policy is for the transfers alone. */
+static kv_op op_on_all(const struct bank *bank, kv_op_code code)
 {
-    struct bank *bank = player->bank;
-    kv_status status;
-    player->begun_us = now;
-    player->audits = kv_prng_chance(&bank->prng, bank->settings->audits_percent, 100);
-    if (player->audits) {
-        const kv_op op = {
-            .code = KV_OP_MGET, .keys = bank->keys, .count = bank->settings->accounts};
-        status = kv_submit(bank->client, &op, on_done, player);
-    } else {
-        choose_accounts(player, number);
-        player->amount = (int64_t)kv_prng_between(&bank->prng, 1, 100);
-        status = submit_transfer(player);
+    return (kv_op){.code = code,
+                   .keys = bank->keys,
+                   .count = bank->settings->accounts,
+                   .policy = KV_POLICY_EXCHANGE};
+}
+
+static kv_status begin(struct service_player *player)
+{
+    struct service *service = player->service;
+    struct bank *bank = service->data;
+    struct asked *asked = &bank->asked[player->number];
+    player->op =
+        kv_prng_chance(&service->prng, service->settings->audits_percent, 100) ? AUDIT : TRANSFER;
+    if (player->op == AUDIT) {
+        const kv_op op = op_on_all(bank, KV_OP_MGET);
+        return kv_submit(service->client, &op, service_on_done, player);
     }
-    player->busy = status == KV_OK;
+    choose_accounts(service, player->number, asked);
+    asked->amount = (int64_t)kv_prng_between(&service->prng, 1, 100);
+    return submit_transfer(player, asked);
 }
 
-static void maybe_move(struct bank *bank, uint64_t now)
+static void maybe_move(struct service *service, uint64_t now)
 {
+    struct bank *bank = service->data;
     kv_bytes keys[MOVE_KEYS_MAX];
     const uint32_t accounts = bank->settings->accounts;
     if (bank->moving || bank->settings->moves_per_second == 0 || now < bank->next_move_us) {
         return;
     }
     const uint32_t most = accounts < MOVE_KEYS_MAX ? accounts : MOVE_KEYS_MAX;
-    const uint32_t count = (uint32_t)kv_prng_between(&bank->prng, 1, most);
-    const uint32_t first = (uint32_t)kv_prng_below(&bank->prng, accounts);
+    const uint32_t count = (uint32_t)kv_prng_between(&service->prng, 1, most);
+    const uint32_t first = (uint32_t)kv_prng_below(&service->prng, accounts);
     for (uint32_t i = 0; i < count; i++) {
         keys[i] = bank->keys[(first + i) % accounts];
     }
     const kv_op op = {.code = KV_OP_MOVE,
                       .keys = keys,
                       .count = count,
-                      .partition = (uint32_t)kv_prng_between(&bank->prng, 1, bank->partitions)};
+                      .partition =
+                          (uint32_t)kv_prng_between(&service->prng, 1, service->partitions)};
     bank->next_move_us = now + count * UINT64_C(1000000) / bank->settings->moves_per_second;
-    bank->moving = kv_submit(bank->client, &op, on_moved, bank) == KV_OK;
+    bank->moving = kv_submit(service->client, &op, on_moved, bank) == KV_OK;
 }
 
 /* ---- Interactive clients ---- */
@@ -253,7 +231,7 @@ static kv_status transfer(kv_tx *tx, void *context)
     kv_status status =
         kv_tx_execute(tx, &(kv_op){.code = KV_OP_MGET, .keys = keys, .count = 2}, &result);
     for (uint32_t i = 0; i < 2 && status == KV_OK; i++) {
-        status = read_number(kv_result_value(result, i), &entries[i].number) ? KV_OK : KV_PROTOCOL;
+        status = service_number(result, i, &entries[i].number) ? KV_OK : KV_PROTOCOL;
     }
     kv_result_free(result);
     entries[0].changed = entries[1].changed = bank_balance(entries[0].number) >= entries[1].added;
@@ -303,7 +281,7 @@ static kv_status audit_by_snapshot(struct teller *teller)
         for (uint32_t i = 0; i < rows && status == KV_OK; i++, teller->count++) {
             struct bank_entry *entry = &teller->entries[teller->count];
             *entry = (struct bank_entry){.account = teller->count};
-            status = read_number(kv_result_value(page, i), &entry->number) ? KV_OK : KV_PROTOCOL;
+            status = service_number(page, i, &entry->number) ? KV_OK : KV_PROTOCOL;
         }
         kv_result_free(page);
     }
@@ -329,7 +307,7 @@ static void *serve(void *context)
         } else if (!audits && kv_status_in_doubt(status)) {
             bank_ledger_add_unknown(bank->ledger);
         }
-        bench_series_add(audits ? &bank->result->snapshots : &bank->result->transactions,
+        bench_series_add(audits ? &bank->snapshots : &bank->transactions,
                          status == KV_PROTOCOL ? BENCH_OUTCOME_CORRUPT : bench_outcome_of(status),
                          now - begun);
         pthread_mutex_unlock(&bank->lock);
@@ -339,141 +317,71 @@ static void *serve(void *context)
 
 /* ---- Beginning and end ---- */
 
-static kv_status open_accounts(struct bank *bank)
+static kv_status open_tellers(const struct service *service, struct bank *bank)
 {
+    kv_client_options options = service->options;
+    kv_status status = KV_OK;
+    options.policy = KV_POLICY_DEFAULT;
+    for (uint32_t i = 0; i < bank->settings->interactive && status == KV_OK; i++) {
+        struct teller *teller = &bank->tellers[i];
+        teller->bank = bank;
+        kv_prng_init(&teller->prng, bank->settings->seed + 1 + i);
+        status = kv_client_open(service->endpoints, &options, &teller->client);
+        if (status == KV_OK && pthread_create(&teller->thread, NULL, serve, teller) != 0) {
+            status = KV_UNAVAILABLE;
+        }
+        bank->teller_count += status == KV_OK;
+    }
+    return status;
+}
+
+static kv_status open_bank(struct service *service)
+{
+    struct bank *bank = kv_alloc_zero(1, sizeof *bank);
+    kv_bytes values[SERVICE_COUNTERS_MAX];
     char value[24];
     const int size = snprintf(value, sizeof value, "%" PRId64, BANK_BALANCE * BANK_UNIT);
-    const uint32_t accounts = bank->settings->accounts;
-    kv_bytes *values = kv_alloc_zero(accounts, sizeof *values);
-    for (uint32_t i = 0; i < accounts; i++) {
+    service->data = bank;
+    bank->settings = service->settings;
+    bank->ledger = bank_ledger_new(bank->settings->accounts);
+    pthread_mutex_init(&bank->lock, NULL);
+    for (uint32_t i = 0; i < bank->settings->accounts; i++) {
         const int named =
             snprintf(bank->names[i], sizeof bank->names[i], "%s%06u", bank->settings->prefix, i);
         bank->keys[i] = kv_bytes_of(bank->names[i], (size_t)named);
         values[i] = kv_bytes_of(value, (size_t)size);
     }
-    const kv_status status = kv_mput(bank->client, bank->keys, values, accounts);
-    kv_free(values);
-    return status;
+    kv_op op = op_on_all(bank, KV_OP_MPUT);
+    op.values = values;
+    kv_status status = kv_execute(service->client, &op, NULL);
+    if (status == KV_OK) {
+        status = bench_usage_read(service->client, STATUS_TIMEOUT_MS, &bank->before);
+    }
+    return status == KV_OK ? open_tellers(service, bank) : status;
 }
 
-/* After everything else: until it succeeds, so that it is the state that stays. */
-static bool final_audit(struct bank *bank)
+static void stop_tellers(struct bank *bank)
 {
-    const uint64_t until = kv_now_us() + FINAL_AUDIT_US;
-    bool good = false;
-    while (!good && kv_now_us() < until) {
-        kv_result *result = NULL;
-        const uint64_t begun = kv_now_us();
-        const kv_status status =
-            kv_mget(bank->client, bank->keys, bank->settings->accounts, &result);
-        good = status == KV_OK && note_audit(bank, result, begun, kv_now_us());
-        kv_result_free(result);
-    }
-    return good;
-}
-
-static void show_progress(const struct bank *bank, uint64_t begun, uint64_t now)
-{
-    fprintf(stderr,
-            "bank: %" PRIu64 " s, %" PRIu64 " transfers, %" PRIu64 " audits, %" PRIu64
-            " accounts moved, %" PRIu64 " failed\n",
-            (now - begun) / 1000000, bank->result->transfers.ok.count,
-            bank->result->audits.ok.count, bank->result->moved,
-            bank->result->transfers.failed.count + bank->result->audits.failed.count);
-}
-
-static bool is_playing(const struct bank *bank)
-{
-    bool playing = bank->moving;
-    for (uint32_t i = 0; i < bank->settings->clients; i++) {
-        playing = playing || bank->players[i].busy;
-    }
-    return playing;
-}
-
-static void play(struct bank *bank, const volatile sig_atomic_t *interrupt)
-{
-    const uint64_t begun = kv_now_us(), end = begun + bank->settings->seconds * 1000000;
-    uint64_t shown = begun, now = begun;
-    bool stop = false;
-    uint32_t tellers = 0;
-    while (tellers < bank->settings->interactive &&
-           pthread_create(&bank->tellers[tellers].thread, NULL, serve, &bank->tellers[tellers]) ==
-               0) {
-        tellers++;
-    }
-    while (!stop || is_playing(bank)) {
-        now = kv_now_us();
-        stop = stop || now >= end || *interrupt != 0;
-        for (uint32_t i = 0; i < bank->settings->clients && !stop; i++) {
-            if (!bank->players[i].busy) {
-                begin(&bank->players[i], i, now);
-            }
-        }
-        if (!stop) {
-            maybe_move(bank, now);
-        }
-        if (bank->settings->progress && now - shown >= 1000000) {
-            shown = now;
-            show_progress(bank, begun, now);
-        }
-        kv_client_run(bank->client, TURN_MS);
-    }
-    bank->result->runtime_us = kv_now_us() - begun;
     atomic_store(&bank->closing, true);
-    while (tellers > 0) {
-        pthread_join(bank->tellers[--tellers].thread, NULL);
+    while (bank->teller_count > 0) {
+        pthread_join(bank->tellers[--bank->teller_count].thread, NULL);
     }
 }
 
-static void take_usage(struct bank *bank, const struct bench_usage *before)
+static void close_bank(struct service *service)
 {
-    static struct bench_usage after;
-    uint64_t bytes;
-    if (bench_usage_read(bank->client, STATUS_TIMEOUT_MS, &after) != KV_OK ||
-        !bench_usage_between(before, &after, &bank->result->syncs, &bytes)) {
+    struct bank *bank = service->data;
+    if (bank == NULL) {
         return;
     }
-    bank->result->messages = bench_usage_messages(before, &after);
-}
-
-static kv_status open_bank(struct bank *bank, const char *endpoints, const char *cluster)
-{
-    const struct bank_settings *settings = bank->settings;
-    const kv_client_options options = {
-        .struct_size = sizeof options, .timeout_ms = settings->timeout_ms, .cluster_name = cluster};
-    bank->names = kv_alloc_zero(settings->accounts, sizeof *bank->names);
-    bank->keys = kv_alloc_zero(settings->accounts, sizeof *bank->keys);
-    bank->entries = kv_alloc_zero(settings->accounts, sizeof *bank->entries);
-    bank->players = kv_alloc_zero(settings->clients, sizeof *bank->players);
-    bank->ledger = bank_ledger_new(settings->accounts);
-    for (uint32_t i = 0; i < settings->clients; i++) {
-        bank->players[i].bank = bank;
-    }
-    kv_prng_init(&bank->prng, settings->seed);
-    bank->tellers = kv_alloc_zero(settings->interactive + 1, sizeof *bank->tellers);
-    kv_status status = kv_client_open(endpoints, &options, &bank->client);
-    (void)kv_client_keep_order(bank->client, false); /* The callers are unrelated. */
-    for (uint32_t i = 0; i < settings->interactive && status == KV_OK; i++) {
-        bank->tellers[i].bank = bank;
-        kv_prng_init(&bank->tellers[i].prng, settings->seed + 1 + i);
-        status = kv_client_open(endpoints, &options, &bank->tellers[i].client);
-    }
-    return status == KV_OK ? open_accounts(bank) : status;
-}
-
-static void close_bank(struct bank *bank)
-{
-    kv_client_close(&bank->client);
+    stop_tellers(bank);
     for (uint32_t i = 0; i < bank->settings->interactive; i++) {
         kv_client_close(&bank->tellers[i].client);
     }
-    kv_free(bank->tellers);
     bank_ledger_close(&bank->ledger);
-    kv_free(bank->names);
-    kv_free(bank->keys);
-    kv_free(bank->entries);
-    kv_free(bank->players);
+    pthread_mutex_destroy(&bank->lock);
+    kv_free(bank);
+    service->data = NULL;
 }
 
 static bool write_history(const struct bank *bank, char error[BENCH_RUN_ERROR_BYTES])
@@ -496,37 +404,68 @@ static bool write_history(const struct bank *bank, char error[BENCH_RUN_ERROR_BY
     return true;
 }
 
-enum bench_end bank_run(const struct bank_settings *settings, const char *endpoints,
-                        const char *cluster, const volatile sig_atomic_t *interrupt,
-                        struct bank_result *ret, char error[BENCH_RUN_ERROR_BYTES])
+/* The nodes' messages and syncs are 0 if a node did not answer or has restarted. */
+static json_t *fields_of(struct service *service, const struct bank_verdict *verdict)
 {
-    static struct bench_usage before;
-    struct bank bank = {.settings = settings, .result = ret, .lock = PTHREAD_MUTEX_INITIALIZER};
-    enum bench_end end = BENCH_END_OK;
-    const kv_status status = open_bank(&bank, endpoints, cluster);
-    if (status != KV_OK || bench_usage_read(bank.client, STATUS_TIMEOUT_MS, &before) != KV_OK) {
-        snprintf(error, BENCH_RUN_ERROR_BYTES, "the accounts cannot be created: %s",
-                 kv_client_error(bank.client));
-        close_bank(&bank);
-        return BENCH_END_UNAVAILABLE;
+    static const char *const policies[] = {[KV_POLICY_DEFAULT] = "exchange",
+                                           [KV_POLICY_EXCHANGE] = "exchange",
+                                           [KV_POLICY_MOVE] = "move",
+                                           [KV_POLICY_BORROW] = "borrow"};
+    struct bank *bank = service->data;
+    const struct service_result *result = service->result;
+    const uint64_t transfers = result->series[TRANSFER].ok.count;
+    const uint64_t answers = transfers + result->series[AUDIT].ok.count;
+    uint64_t messages = 0, syncs = 0, bytes = 0;
+    if (bench_usage_read(service->client, STATUS_TIMEOUT_MS, &bank->after) == KV_OK &&
+        bench_usage_between(&bank->before, &bank->after, &syncs, &bytes)) {
+        messages = bench_usage_messages(&bank->before, &bank->after);
     }
-    bank.partitions = before.partitions;
-    bench_end_setup();
-    play(&bank, interrupt);
-    take_usage(&bank, &before);
-    if (!final_audit(&bank)) {
-        snprintf(error, BENCH_RUN_ERROR_BYTES, "the final audit got no answer: %s",
-                 kv_client_error(bank.client));
-        end = BENCH_END_UNAVAILABLE;
-    }
-    bank_ledger_check(bank.ledger, &ret->verdict);
-    snprintf(ret->stats, sizeof ret->stats, "%s", kv_client_stats_json(bank.client));
-    if (!write_history(&bank, error)) {
-        end = BENCH_END_UNAVAILABLE;
-    }
-    close_bank(&bank);
-    if (end == BENCH_END_OK && ret->verdict.wrong) {
-        end = BENCH_END_FAILURES;
-    }
-    return end == BENCH_END_OK && *interrupt != 0 ? BENCH_END_INTERRUPTED : end;
+    return json_pack(
+        "{ss sI sI sI sI sf sf sf sf sI sI sI}", "policy", policies[bank->settings->policy],
+        "accounts", (json_int_t)bank->settings->accounts, "refused", (json_int_t)bank->refused,
+        "moved", (json_int_t)bank->moved, "move_failures", (json_int_t)bank->move_failures,
+        "partitions_per_transfer", service_per(result->partitions[TRANSFER], transfers),
+        "oracles_per_transfer", service_per(bank->oracle_transfers, transfers),
+        "messages_per_answer", service_per(messages, answers), "syncs_per_answer",
+        service_per(syncs, answers), "ledger_operations", (json_int_t)verdict->operations,
+        "unknown", (json_int_t)verdict->unknown, "unknown_versions",
+        (json_int_t)verdict->unknown_versions);
 }
+
+/* The last audit comes after everything else, so that it sees the state that stays. */
+static kv_status finish(struct service *service)
+{
+    struct bank *bank = service->data;
+    struct service_result *all = service->result;
+    const kv_op op = op_on_all(bank, KV_OP_MGET);
+    struct bank_verdict verdict;
+    kv_result *result = NULL;
+    stop_tellers(bank);
+    all->series[TRANSACTION] = bank->transactions;
+    all->series[SNAPSHOT] = bank->snapshots;
+    while (bank->moving) {
+        kv_client_run(service->client, STATUS_TIMEOUT_MS);
+    }
+    const uint64_t begun = kv_now_us();
+    const kv_status status = service_insist(service, &op, &result);
+    if (status == KV_OK && !note_audit(bank, result, begun)) {
+        service_complain(service, "in the end, an account is missing or is not a number");
+    }
+    kv_result_free(result);
+    bank_ledger_check(bank->ledger, &verdict);
+    if (verdict.wrong) {
+        service_complain(service, "%s", verdict.text);
+    } else if (!all->wrong) {
+        snprintf(all->verdict, sizeof all->verdict, "strictly serializable, the total is right");
+    }
+    all->fields = fields_of(service, &verdict);
+    return write_history(bank, service->error) ? status : KV_INVALID;
+}
+
+const struct service_application service_bank = {.op_names = op_names,
+                                                 .open = open_bank,
+                                                 .close = close_bank,
+                                                 .begin = begin,
+                                                 .beside = maybe_move,
+                                                 .judge = judge,
+                                                 .finish = finish};

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kvbench counter: virtual clients count counters, one or two at a time. kvbench shops: three of one shop. */
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "bench/apps/counter_check.h"
@@ -124,27 +122,13 @@ static kv_status begin_sale(struct service_player *player)
     return submit(player, asked);
 }
 
-/* A decimal number of 64 bits; false: it is none. */
-static bool read_number(kv_bytes text, int64_t *ret)
-{
-    char copy[24], *end = NULL;
-
-    if (text.size == 0 || text.size >= sizeof copy) {
-        return false;
-    }
-    memcpy(copy, text.data, text.size);
-    copy[text.size] = '\0';
-    *ret = strtoll(copy, &end, 10);
-    return *end == '\0';
-}
-
 static bool sum_of(const struct asked *asked, const kv_result *result, uint32_t i, int64_t *ret)
 {
     if (asked->count == 1) {
         *ret = kv_result_number(result);
         return true;
     }
-    return kv_result_count(result) == asked->count && read_number(kv_result_value(result, i), ret);
+    return kv_result_count(result) == asked->count && service_number(result, i, ret);
 }
 
 static enum bench_outcome judge(struct service_player *player, kv_status status, kv_result *result)
@@ -193,7 +177,7 @@ static kv_status finish(struct service *service)
             }
         }
         int64_t sum = 0;
-        const char *wrong = read_number(kv_result_value(result, i % SERVICE_COUNTERS_MAX), &sum)
+        const char *wrong = service_number(result, i % SERVICE_COUNTERS_MAX, &sum)
                                 ? counter_check_end(&data->checks[i], sum)
                                 : "is not a number";
 

@@ -13,8 +13,16 @@
 #include "bench/load/series.h"
 #include "multicast/base/prng.h"
 
-/* X(NAME, "name", short or 0, "ARGUMENT" or NULL, applications, "text") applications: COUNTER, CHIRPER, SHOPS or ALL */
+/* X(NAME, "name", short or 0, "ARGUMENT" or NULL, applications, "text") applications: BANK, COUNTER, CHIRPER, SHOPS or ALL */
 #define SERVICE_OPTION_MAP(X)                                                                      \
+    X(ACCOUNTS, "accounts", 'a', "N", BANK, "number of accounts; default: 64, at most 1000")       \
+    X(AUDITS, "audits", 0, "PERCENT", BANK,                                                        \
+      "percentage of operations that are audits; default: 5")                                      \
+    X(INTERACTIVE, "interactive", 0, "N", BANK,                                                    \
+      "further clients that audit by snapshots and transfer by kv_transact; default: 0")           \
+    X(MOVES, "moves", 0, "N", BANK, "accounts moved per second; default: 10")                      \
+    X(PAIRS, "pairs", 0, NULL, BANK, "each client transfers only between its own two accounts")    \
+    X(HISTORY, "history", 0, "FILE", BANK, "write every operation as a line of JSON")              \
     X(COUNTERS, "counters", 0, "N", COUNTER, "counters; default: 64, at most 1000")                \
     X(SHOPS, "shops", 0, "N", SHOPS, "shops of 20 keys; default: 200, at most 5000")               \
     X(SCATTER, "scatter", 0, NULL, CHIRPER, "use key names that are unrelated to partitions")      \
@@ -38,7 +46,8 @@
       "inject a fault in the local cluster, such as --at 10s kill 1; may be repeated")             \
     X(POLICY, "policy", 0, "NAME", ALL,                                                            \
       "policy for transactions: exchange (default), move or borrow")                               \
-    X(PREFIX, "prefix", 0, "TEXT", ALL, "key prefix; default: counter:, chirper: or shops:")       \
+    X(PREFIX, "prefix", 0, "TEXT", ALL,                                                            \
+      "key prefix; default: account:, counter:, chirper: or shops:")                               \
     X(SEED, "seed", 0, "N", ALL, "random seed; default: 1")                                        \
     X(TIMEOUT, "timeout", 0, "TIME", ALL, "timeout of one operation; default: 5s")                 \
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", ALL,                                             \
@@ -52,6 +61,7 @@ enum service_kind {
     SERVICE_COUNTER = 1,
     SERVICE_CHIRPER = 2,
     SERVICE_SHOPS = 4,
+    SERVICE_BANK = 8,
 };
 
 #define SERVICE_COUNTERS_MAX     1000 /* one command writes or reads so many */
@@ -62,10 +72,14 @@ enum service_kind {
 #define SERVICE_SKEW_MAX         1000
 #define SERVICE_REGROUP_MS_MIN   1000 /* drawing a graph holds up all clients */
 #define SERVICE_CLIENTS_MAX      1000
+#define SERVICE_INTERACTIVE_MAX  64
 #define SERVICE_PREFIX_BYTES_MAX 40
 
 struct service_settings {
     enum service_kind kind;
+    uint32_t accounts, audits_percent, interactive, moves_per_second;
+    bool pairs;
+    const char *history; /* borrowed from argv; NULL: none */
     uint32_t counters;
     uint32_t users, follows;
     uint32_t communities; /* 0: one per partition */
@@ -124,6 +138,7 @@ struct service_result {
     uint64_t in_doubt; /* operations whose outcome nobody was told */
     bool wrong;
     char verdict[SERVICE_VERDICT_BYTES];
+    json_t *fields;   /* further figures of the application, for the report; may be NULL */
     char stats[2048]; /* of the library, as JSON */
 };
 
@@ -142,6 +157,9 @@ struct service {
     const struct service_settings *settings;
     const struct service_application *application;
     void *data; /* the application's */
+    const char *endpoints;
+    kv_client_options options;
+    char *error; /* BENCH_RUN_ERROR_BYTES for the cause of a failure that is not the cluster's */
     kv_client *client;
     kv_client *observing_client; /* for another thread */
     struct kv_prng prng;
@@ -161,6 +179,9 @@ struct service_application {
     /* Choose an operation, set player->op and submit it with service_on_done and the player. */
     kv_status (*begin)(struct service_player *player);
 
+    /* Submit work that belongs to no virtual client, in each iteration of the loop. May be NULL. */
+    void (*beside)(struct service *service, uint64_t now);
+
     /* What an answer is worth; the verdict is set if it cannot be true. result is NULL without an answer. */
     enum bench_outcome (*judge)(struct service_player *player, kv_status status, kv_result *result);
 
@@ -168,11 +189,18 @@ struct service_application {
     kv_status (*finish)(struct service *service);
 };
 
+extern const struct service_application service_bank;
 extern const struct service_application service_counter;
 extern const struct service_application service_chirper;
 extern const struct service_application service_shops;
 
 void service_on_done(void *context, kv_status status, kv_result *result);
+
+/* Read a row's value as a decimal number. False: it is none. */
+bool service_number(const kv_result *result, uint32_t row, int64_t *ret);
+
+/* The quotient, or 0 if `whole` is 0. */
+double service_per(uint64_t part, uint64_t whole);
 
 /* Something cannot be true. The first text stays. */
 __attribute__((format(printf, 2, 3))) void service_complain(struct service *service,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The command lines of kvbench counter, chirper and shops. */
+/* The command lines of kvbench bank, counter, chirper and shops. */
 #include <string.h>
 
 #include "bench/load/option_table.h"
@@ -7,10 +7,11 @@
 #include "bench/apps/service.h"
 #include "multicast/base/assert.h"
 
+#define BANK    SERVICE_BANK
 #define COUNTER SERVICE_COUNTER
 #define CHIRPER SERVICE_CHIRPER
 #define SHOPS   SERVICE_SHOPS
-#define ALL     (SERVICE_COUNTER | SERVICE_CHIRPER | SERVICE_SHOPS)
+#define ALL     (SERVICE_BANK | SERVICE_COUNTER | SERVICE_CHIRPER | SERVICE_SHOPS)
 
 enum service_option {
 #define X(NAME, name, letter, argument, kinds, text) SERVICE_OPTION_##NAME,
@@ -39,6 +40,14 @@ static const char *set_shops(const char *text, struct service_settings *settings
     return sound ? NULL : "a number from 1 to 5000";
 }
 
+static const char *add_fault(const char *text, struct service_settings *settings)
+{
+    return settings->fault_count < BENCH_FAULTS_MAX &&
+                   bench_fault_parse(text, &settings->faults[settings->fault_count++])
+               ? NULL
+               : "a time, an action and a node: 10s kill 1 (or restart, pause, resume)";
+}
+
 static const char *set_output(const char *text, struct service_settings *settings)
 {
     settings->json = strcmp(text, "json") == 0;
@@ -51,6 +60,10 @@ static const char *set_output(const char *text, struct service_settings *setting
 static const char *set_graph(enum service_option option, const char *text,
                              struct service_settings *settings)
 {
+    if (option == SERVICE_OPTION_SCATTER || option == SERVICE_OPTION_WARM) {
+        *(option == SERVICE_OPTION_WARM ? &settings->warm : &settings->scatter) = true;
+        return NULL;
+    }
     if (option == SERVICE_OPTION_USERS) {
         return bench_option_u32(text, 2, SERVICE_USERS_MAX, &settings->users)
                    ? NULL
@@ -83,12 +96,50 @@ static const char *set_graph(enum service_option option, const char *text,
     return bench_parse_percent(text, percent) ? NULL : "a percentage: 0 to 100";
 }
 
+static const char *set_bank(enum service_option option, const char *text,
+                            struct service_settings *settings)
+{
+    if (option == SERVICE_OPTION_ACCOUNTS) {
+        return bench_option_u32(text, 2, SERVICE_COUNTERS_MAX, &settings->accounts)
+                   ? NULL
+                   : "a number from 2 to 1000";
+    }
+    if (option == SERVICE_OPTION_AUDITS) {
+        return bench_option_u32(text, 0, 100, &settings->audits_percent) ? NULL
+                                                                         : "a number up to 100";
+    }
+    if (option == SERVICE_OPTION_INTERACTIVE) {
+        return bench_option_u32(text, 0, SERVICE_INTERACTIVE_MAX, &settings->interactive)
+                   ? NULL
+                   : "a number up to 64";
+    }
+    if (option == SERVICE_OPTION_MOVES) {
+        return bench_option_u32(text, 0, 1000000, &settings->moves_per_second)
+                   ? NULL
+                   : "a number up to 1000000";
+    }
+    if (option == SERVICE_OPTION_PAIRS) {
+        settings->pairs = true;
+    } else {
+        KV_ASSERT(option == SERVICE_OPTION_HISTORY);
+        settings->history = text;
+    }
+    return NULL;
+}
+
 static const char *set(void *context, int option, const char *text)
 {
     struct parsing *parsing = context;
     struct service_settings *settings = &parsing->settings;
 
     switch ((enum service_option)option) {
+    case SERVICE_OPTION_ACCOUNTS:
+    case SERVICE_OPTION_AUDITS:
+    case SERVICE_OPTION_INTERACTIVE:
+    case SERVICE_OPTION_MOVES:
+    case SERVICE_OPTION_PAIRS:
+    case SERVICE_OPTION_HISTORY:
+        return set_bank((enum service_option)option, text, settings);
     case SERVICE_OPTION_COUNTERS:
         return bench_option_u32(text, 2, SERVICE_COUNTERS_MAX, &settings->counters)
                    ? NULL
@@ -96,11 +147,7 @@ static const char *set(void *context, int option, const char *text)
     case SERVICE_OPTION_SHOPS:
         return set_shops(text, settings);
     case SERVICE_OPTION_SCATTER:
-        settings->scatter = true;
-        return NULL;
     case SERVICE_OPTION_WARM:
-        settings->warm = true;
-        return NULL;
     case SERVICE_OPTION_USERS:
     case SERVICE_OPTION_FOLLOWS:
     case SERVICE_OPTION_LOCALITY:
@@ -121,10 +168,7 @@ static const char *set(void *context, int option, const char *text)
                    ? NULL
                    : "a number from 1 to 1000";
     case SERVICE_OPTION_AT:
-        return settings->fault_count < BENCH_FAULTS_MAX &&
-                       bench_fault_parse(text, &settings->faults[settings->fault_count++])
-                   ? NULL
-                   : "a time, an action and a node: 10s kill 1 (or restart, pause, resume)";
+        return add_fault(text, settings);
     case SERVICE_OPTION_POLICY:
         return format_policy_parse(text, &settings->policy) ? NULL : "exchange, move or borrow";
     case SERVICE_OPTION_PREFIX:
@@ -166,6 +210,9 @@ bool service_options_parse(enum service_kind kind, int argc, char *const *argv,
 {
     const struct bench_option_table table = table_of(kind);
     struct parsing parsing = {.settings = {.kind = kind,
+                                           .accounts = 64,
+                                           .audits_percent = 5,
+                                           .moves_per_second = 10,
                                            .counters = kind == SHOPS ? 200 * SERVICE_SHOP_KEYS : 64,
                                            .users = 1000,
                                            .follows = 8,
@@ -174,9 +221,10 @@ bool service_options_parse(enum service_kind kind, int argc, char *const *argv,
                                            .multi_percent = 10,
                                            .seconds = 10,
                                            .clients = 16,
-                                           .prefix = kind == COUNTER ? "counter:"
-                                                     : kind == SHOPS ? "shops:"
-                                                                     : "chirper:",
+                                           .prefix = kind == BANK      ? "account:"
+                                                     : kind == COUNTER ? "counter:"
+                                                     : kind == SHOPS   ? "shops:"
+                                                                       : "chirper:",
                                            .seed = 1,
                                            .timeout_ms = 5000}};
 
@@ -191,7 +239,13 @@ bool service_options_parse(enum service_kind kind, int argc, char *const *argv,
 
 void service_options_help(enum service_kind kind, FILE *out)
 {
-    fputs(kind == SERVICE_COUNTER
+    fputs(kind == SERVICE_BANK
+              ? "usage: kvbench bank [options]\n"
+                "\n"
+                "Transfers money between accounts on all partitions while moving the accounts,\n"
+                "and checks that the answers are strictly serializable.\n"
+                "\n"
+          : kind == SERVICE_COUNTER
               ? "usage: kvbench counter [options]\n"
                 "\n"
                 "Increments counters, and checks that each acknowledged increment happened "

@@ -6,7 +6,7 @@
 #include "bench/apps/service.h"
 #include "multicast/base/bytes.h"
 
-static double per(uint64_t part, uint64_t whole)
+double service_per(uint64_t part, uint64_t whole)
 {
     return whole == 0 ? 0 : (double)part / (double)whole;
 }
@@ -25,11 +25,14 @@ static void report_plain(FILE *out, const struct service_settings *settings,
         }
         fprintf(out,
                 "%-10s %10" PRIu64 " ok, p50 %" PRIu64 " us, p99 %" PRIu64 " us, p99.9 %" PRIu64
-                " us, max %" PRIu64 " us, %.2f partitions\n",
+                " us, max %" PRIu64 " us",
                 result->op_names[i], series->ok.count, bench_histogram_quantile(&series->ok, 5000),
                 bench_histogram_quantile(&series->ok, 9900),
-                bench_histogram_quantile(&series->ok, 9990), series->ok.max,
-                per(result->partitions[i], series->ok.count));
+                bench_histogram_quantile(&series->ok, 9990), series->ok.max);
+        if (result->partitions[i] > 0) {
+            fprintf(out, ", %.2f partitions", service_per(result->partitions[i], series->ok.count));
+        }
+        fputc('\n', out);
         for (int outcome = 0; outcome < BENCH_OUTCOMES; outcome++) {
             if (outcome != BENCH_OUTCOME_OK && series->outcomes[outcome] > 0) {
                 fprintf(out, "%-10s %10" PRIu64 " %s\n", "", series->outcomes[outcome],
@@ -38,7 +41,7 @@ static void report_plain(FILE *out, const struct service_settings *settings,
         }
     }
     fprintf(out, "%-10s %10.0f operations/s of %u clients, for %.1f s\n", "together",
-            1e6 * per(done, result->runtime_us), settings->clients,
+            1e6 * service_per(done, result->runtime_us), settings->clients,
             (double)result->runtime_us / 1e6);
     for (uint32_t i = 0; i < settings->fault_count; i++) {
         const struct bench_fault *fault = &settings->faults[i];
@@ -48,6 +51,17 @@ static void report_plain(FILE *out, const struct service_settings *settings,
                 !result->faults[i].done         ? "the run had ended"
                 : result->faults[i].status == 0 ? "done"
                                                 : "failed");
+    }
+    const char *name;
+    json_t *value;
+    json_object_foreach(result->fields, name, value)
+    {
+        if (json_is_string(value)) {
+            fprintf(out, "%-24s %s\n", name, json_string_value(value));
+        } else {
+            fprintf(out, "%-24s %.*f\n", name, json_is_real(value) ? 2 : 0,
+                    json_number_value(value));
+        }
     }
     fprintf(out, "%-10s %s\n", "verdict", result->verdict);
 }
@@ -74,8 +88,8 @@ static json_t *series_json(const struct bench_series *series, uint64_t partition
     set(json, "p99_9_us", integer(bench_histogram_quantile(&series->ok, 9990)));
     set(json, "p99_99_us", integer(bench_histogram_quantile(&series->ok, 9999)));
     set(json, "max_us", integer(series->ok.max));
-    set(json, "partitions", json_real(per(partitions, series->ok.count)));
-    set(json, "several_percent", json_real(100 * per(several, series->ok.count)));
+    set(json, "partitions", json_real(service_per(partitions, series->ok.count)));
+    set(json, "several_percent", json_real(100 * service_per(several, series->ok.count)));
     for (int outcome = 0; outcome < BENCH_OUTCOMES; outcome++) {
         if (outcome != BENCH_OUTCOME_OK && series->outcomes[outcome] > 0) {
             set(json, bench_outcome_name((enum bench_outcome)outcome),
@@ -95,11 +109,12 @@ static void set_partitions(json_t *json, const char *const *op_names,
     for (uint32_t i = 0; op_names[i] != NULL; i++) {
         ok += interval->ok[i];
         if (interval->ok[i] > 0) {
-            set(partitions, op_names[i], json_real(per(interval->partitions[i], interval->ok[i])));
+            set(partitions, op_names[i],
+                json_real(service_per(interval->partitions[i], interval->ok[i])));
         }
     }
     set(json, "several_percent",
-        ok > 0 ? json_real(100 * per(interval->several, ok)) : json_null());
+        ok > 0 ? json_real(100 * service_per(interval->several, ok)) : json_null());
     set(json, "partitions", partitions);
 }
 
@@ -175,15 +190,16 @@ json_t *service_result_json(const struct service_settings *settings,
     bool sells = settings->kind == SERVICE_SHOPS;
 
     set(json, "tool",
-        json_string(counts  ? "kvbench counter"
-                    : sells ? "kvbench shops"
-                            : "kvbench chirper"));
+        json_string(settings->kind == SERVICE_BANK ? "kvbench bank"
+                    : counts                       ? "kvbench counter"
+                    : sells                        ? "kvbench shops"
+                                                   : "kvbench chirper"));
     if (sells) {
         set(json, "shops", json_integer(settings->counters / SERVICE_SHOP_KEYS));
     } else if (counts) {
         set(json, "counters", json_integer(settings->counters));
         set(json, "multi_percent", json_real(settings->multi_percent));
-    } else {
+    } else if (settings->kind == SERVICE_CHIRPER) {
         set(json, "users", json_integer(settings->users));
         set(json, "locality_percent", json_real(settings->locality_percent));
         set(json, "communities",
@@ -201,7 +217,11 @@ json_t *service_result_json(const struct service_settings *settings,
         set(operations, result->op_names[i],
             series_json(&result->series[i], result->partitions[i], result->several[i]));
     }
-    set(json, "throughput", json_real(1e6 * per(done, result->runtime_us)));
+    if (settings->kind == SERVICE_BANK) {
+        (void)json_object_update(json, operations);
+        (void)json_object_update(json, result->fields);
+    }
+    set(json, "throughput", json_real(1e6 * service_per(done, result->runtime_us)));
     set(json, "by_operation", operations);
     set(json, "timeline", timeline_json(settings, result));
     set(json, "events", events_json(settings, result));
@@ -231,4 +251,6 @@ void service_report(FILE *out, const struct service_settings *settings,
 void service_result_close(struct service_result *result)
 {
     bench_timeline_close(&result->timeline);
+    json_decref(result->fields);
+    result->fields = NULL;
 }

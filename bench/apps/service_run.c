@@ -12,6 +12,7 @@
 #include "bench/load/usage.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
+#include "multicast/base/decimal.h"
 
 /* Longest stay in the library before the clock is looked at. */
 #define TURN_MS 10
@@ -36,6 +37,13 @@ void service_complain(struct service *service, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(service->result->verdict, sizeof service->result->verdict, format, arguments);
     va_end(arguments);
+}
+
+bool service_number(const kv_result *result, uint32_t row, int64_t *ret)
+{
+    const kv_bytes value = kv_result_value(result, row);
+
+    return kv_decimal_parse_signed(kv_slice_of(value.data, value.size), ret);
 }
 
 kv_status service_insist(struct service *service, const kv_op *op, kv_result **ret)
@@ -124,6 +132,9 @@ static void begin_all(struct service *service, uint64_t now)
             player->busy = service->application->begin(player) == KV_OK;
         }
     }
+    if (service->application->beside != NULL) {
+        service->application->beside(service, now);
+    }
 }
 
 /* A thread with a client of its own counts the keys that have moved, because the virtual clients
@@ -193,13 +204,9 @@ static void play(struct service *service, const volatile sig_atomic_t *interrupt
     }
 }
 
-static kv_status open_service(struct service *service, const char *endpoints, const char *cluster)
+static kv_status open_service(struct service *service)
 {
     const struct service_settings *settings = service->settings;
-    const kv_client_options options = {.struct_size = sizeof options,
-                                       .timeout_ms = settings->timeout_ms,
-                                       .cluster_name = cluster,
-                                       .policy = settings->policy};
     static struct bench_usage usage;
     kv_status status;
 
@@ -208,7 +215,7 @@ static kv_status open_service(struct service *service, const char *endpoints, co
     for (uint32_t i = 0; i < settings->clients; i++) {
         service->players[i] = (struct service_player){.service = service, .number = i};
     }
-    status = kv_client_open(endpoints, &options, &service->client);
+    status = kv_client_open(service->endpoints, &service->options, &service->client);
     (void)kv_client_keep_order(service->client, false); /* The callers are unrelated. */
     if (status == KV_OK) {
         status = bench_usage_read(service->client, STATUS_TIMEOUT_MS, &usage);
@@ -216,7 +223,7 @@ static kv_status open_service(struct service *service, const char *endpoints, co
         service->result->partition_count = usage.partitions;
     }
     if (status == KV_OK) {
-        status = kv_client_open(endpoints, &options, &service->observing_client);
+        status = kv_client_open(service->endpoints, &service->options, &service->observing_client);
     }
     return status == KV_OK ? service->application->open(service) : status;
 }
@@ -226,24 +233,34 @@ enum bench_end service_run(const struct service_settings *settings, const char *
                            struct service_result *ret, char error[BENCH_RUN_ERROR_BYTES])
 {
     struct service service = {.settings = settings,
-                              .application = settings->kind == SERVICE_COUNTER ? &service_counter
-                                             : settings->kind == SERVICE_SHOPS ? &service_shops
-                                                                               : &service_chirper,
+                              .application = settings->kind == SERVICE_BANK      ? &service_bank
+                                             : settings->kind == SERVICE_COUNTER ? &service_counter
+                                             : settings->kind == SERVICE_SHOPS   ? &service_shops
+                                                                                 : &service_chirper,
+                              .endpoints = endpoints,
+                              .options = {.struct_size = sizeof service.options,
+                                          .timeout_ms = settings->timeout_ms,
+                                          .cluster_name = cluster,
+                                          .policy = settings->policy},
+                              .error = error,
                               .result = ret};
     enum bench_end end = BENCH_END_OK;
     kv_status status;
 
+    error[0] = '\0';
     *ret = (struct service_result){.op_names = service.application->op_names};
     for (uint32_t i = 0; i < BENCH_TIMELINE_MAX; i++) {
         ret->keys_away[i] = -1;
     }
-    status = open_service(&service, endpoints, cluster);
+    status = open_service(&service);
     if (status == KV_OK) {
         bench_end_setup();
         play(&service, interrupt);
         status = ret->wrong ? KV_OK : service.application->finish(&service);
     }
-    if (status != KV_OK) {
+    if (error[0] != '\0') {
+        end = BENCH_END_UNAVAILABLE;
+    } else if (status != KV_OK) {
         snprintf(error, BENCH_RUN_ERROR_BYTES, "the keys cannot be used: %s: %s",
                  kv_status_text(status),
                  service.client == NULL ? "" : kv_client_error(service.client));

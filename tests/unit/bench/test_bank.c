@@ -7,7 +7,8 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "bench/apps/bank.h"
+#include "bench/apps/bank_ledger.h"
+#include "bench/apps/service.h"
 
 #define ACCOUNTS 3
 
@@ -171,16 +172,17 @@ static void an_audit_that_sees_a_half_of_a_transfer_is_found(void **state)
     assert_true(is_wrong(books));
 }
 
-static bool parses(int argc, const char *const *argv, struct bank_settings *ret)
+static bool parses(int argc, const char *const *argv, struct service_settings *ret)
 {
     char error[BENCH_ERROR_BYTES] = "";
     bool help;
-    return bank_options_parse(argc, (char *const *)(uintptr_t)argv, ret, &help, error);
+    return service_options_parse(SERVICE_BANK, argc, (char *const *)(uintptr_t)argv, ret, &help,
+                                 error);
 }
 
 static void options_have_defaults_and_bounds(void **state)
 {
-    struct bank_settings settings;
+    struct service_settings settings;
     (void)state;
     assert_true(parses(1, (const char *[]){"bank"}, &settings));
     assert_int_equal(settings.accounts, 64);
