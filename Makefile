@@ -172,16 +172,14 @@ LAST_RELEASE := 0.12
 RELEASE_BUILD = $(BUILD)/optimized-$(LAST_RELEASE)
 NAME :=
 ARGS :=
-BENCH_SCRIPT = $(firstword $(wildcard bench/scripts/$(NAME).sh bench/scripts/$(NAME).py))
+BENCH_SCRIPT = $(shell find bench/scripts -type f -perm -u+x -name '$(NAME).*')
 
-bench: everything ## gets, puts and wide commands beside the last release; or NAME=x ARGS="..." for a script of bench/scripts
+bench: everything ## gets and puts beside the last release; or NAME=x ARGS="..." for a script of bench/scripts
 ifneq ($(NAME),)
-	$(if $(BENCH_SCRIPT),,$(error there is no benchmark "$(NAME)"; NAME is a script of bench/scripts, without .sh or .py))
+	$(if $(BENCH_SCRIPT),,$(error there is no benchmark "$(NAME)"; docs/bench names them))
 	$(if $(filter %.svg,$(ARGS)),@cmake/install-dependencies.sh --scaling-curves)
 	@$(BENCH_SCRIPT) $(BUILD)/bin $(ARGS)
 else
 	@bash tests/compat/build_released.sh $(LAST_RELEASE) $(RELEASE_BUILD) "-O2 -g" || [ $$? = 77 ]
-	@OTHER="$${OTHER:-$$(ls -d $(RELEASE_BUILD)/bin 2>/dev/null)}" bench/scripts/run.sh $(BUILD)/bin
-	@bench/scripts/cross.sh $(BUILD)/bin
-	@bench/scripts/partitions.sh $(BUILD)/bin
+	@bench/scripts/builds.py $(BUILD)/bin $$([ ! -d $(RELEASE_BUILD)/bin ] || echo --other $(RELEASE_BUILD)/bin) $(ARGS)
 endif

@@ -33,7 +33,7 @@ target_compile_definitions(kv_bench_model PUBLIC BENCH_VERSION="${PROJECT_VERSIO
 # A checker of histories, for the bank and for the simulator.
 kv_library(kv_strict_order apps/strict_order.c LIBS kv_base)
 
-# The bank: its ledger and what is read from it.
+# The bank's ledger.
 kv_library(kv_bank_model apps/bank_ledger.c LIBS kv_strict_order kv_bench_model)
 
 # What the counter and chirper check.
@@ -88,11 +88,6 @@ install(TARGETS procedures_tpcc LIBRARY DESTINATION lib/kv/procedures) # where k
 
 kv_program(kvbench main.c apps/bank.c apps/chirper.c apps/counter.c apps/placement.c apps/service_run.c LIBS kv_tpcc kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
 install(TARGETS kvbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-
-kv_program(kvbare micro/bare.c)
-kv_program(kvsnapshots micro/snapshots.c LIBS kv_client Threads::Threads)
-kv_program(kvlocks micro/locks.c LIBS kv_client Threads::Threads)
-kv_program(kvsize micro/size.c LIBS kv_client kv_base)
 
 # The scripts preload this to imitate many machines.
 add_library(slow_cores MODULE scripts/slow_cores.c)

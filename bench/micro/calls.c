@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kvcalls: closed loops of calls on a cluster, with one tag for each mode, in interleaved rounds.
- * bench/scripts/calls.sh prepares the cluster, and a second one for comparison. */
+ * bench/scripts/calls.py prepares the cluster. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -51,13 +51,16 @@ static const struct load computing[] = {
     {0},
 };
 
-/* The last way is `auto` on the other cluster. Only these modes get the names of the rows. */
+/*  Only these modes get the names of the rows. */
 static const struct way {
     const char *tag;
     bool declares;
-} ways[] = {{"{order}", false}, {"{declared}", true}, {"{turns}", false},
-            {"{verify}", true}, {"{auto}", false},    {"{auto}", false}};
-enum { ORDER, AUTO = 4, OTHER, WAYS };
+} ways[] = {{"{order}", false},
+            {"{declared}", true},
+            {"{turns}", false},
+            {"{verify}", true},
+            {"{auto}", false}};
+enum { ORDER, WAYS = sizeof ways / sizeof ways[0] };
 
 struct loop {
     kv_client *client;
@@ -180,14 +183,12 @@ static void print_cell(const double *rates, const double *below, uint32_t rounds
            values[rounds - 1]);
 }
 
-static void measure(struct loop *loop, kv_client *const clients[2], uint32_t rounds, uint64_t us)
+static void measure(struct loop *loop, uint32_t rounds, uint64_t us)
 {
     static double rates[WAYS][ROUNDS_MAX];
-    const uint32_t way_count = clients[1] == NULL ? OTHER : WAYS;
-    for (uint32_t i = 0; i < rounds * way_count; i++) {
-        const uint32_t round = i / way_count;
-        const uint32_t way = round % 2 == 0 ? i % way_count : way_count - 1 - i % way_count;
-        loop->client = clients[way == OTHER];
+    for (uint32_t i = 0; i < rounds * WAYS; i++) {
+        const uint32_t round = i / WAYS;
+        const uint32_t way = round % 2 == 0 ? i % WAYS : WAYS - 1 - i % WAYS;
         loop->way = &ways[way];
         rates[way][round] = run_round(loop, round, us);
         if (loop->failure != KV_OK) {
@@ -195,42 +196,33 @@ static void measure(struct loop *loop, kv_client *const clients[2], uint32_t rou
         }
     }
     printf("| %s |", loop->load->name);
-    for (uint32_t way = 0; way < OTHER; way++) {
+    for (uint32_t way = 0; way < WAYS; way++) {
         print_cell(rates[way], way == ORDER ? NULL : rates[ORDER], rounds);
-    }
-    if (clients[1] != NULL) {
-        print_cell(rates[AUTO], rates[OTHER], rounds);
     }
     puts("");
 }
 
 int main(int count, char **words)
 {
-    const bool is_whole = count == 5 || count == 6;
+    const bool is_whole = count == 5;
     const unsigned long rounds = is_whole ? strtoul(words[2], NULL, 10) : 0;
     struct loop loop = {.sleeps = is_whole && strcmp(words[1], "sleep") == 0};
-    kv_client *clients[2] = {NULL, NULL};
     if (rounds == 0 || rounds > ROUNDS_MAX || (!loop.sleeps && strcmp(words[1], "compute") != 0)) {
-        fprintf(stderr, "usage: kvcalls sleep|compute ROUNDS MS ENDPOINTS [OTHER_ENDPOINTS]\n");
+        fprintf(stderr, "usage: kvcalls sleep|compute ROUNDS MS ENDPOINTS \n");
         return 2;
     }
     const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = TIMEOUT_MS};
-    for (int i = 4; i < count && loop.failure == KV_OK; i++) {
-        loop.failure = kv_client_open(words[i], &options, &clients[i - 4]);
-        (void)kv_client_keep_order(clients[i - 4], false); /* The callers are unrelated. */
-    }
+    loop.failure = kv_client_open(words[4], &options, &loop.client);
+    (void)kv_client_keep_order(loop.client, false); /* The callers are unrelated. */
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    printf("| load | order, calls/s | declared | turns | verify | auto |%s\n"
-           "|---|---|---|---|---|---|%s\n",
-           count == 6 ? " auto, to the other's |" : "", count == 6 ? "---|" : "");
+    puts("| load | order, calls/s | declared | turns | verify | auto |\n|---|---|---|---|---|---|");
     for (loop.load = loop.sleeps ? sleeping : computing;
          loop.load->name != NULL && loop.failure == KV_OK; loop.load++) {
-        measure(&loop, clients, (uint32_t)rounds, strtoull(words[3], NULL, 10) * 1000);
+        measure(&loop, (uint32_t)rounds, strtoull(words[3], NULL, 10) * 1000);
     }
     if (loop.failure != KV_OK) {
         fprintf(stderr, "kvcalls: %s\n", kv_status_text(loop.failure));
     }
-    kv_client_close(&clients[0]);
-    kv_client_close(&clients[1]);
+    kv_client_close(&loop.client);
     return loop.failure != KV_OK;
 }

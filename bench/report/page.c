@@ -10,12 +10,9 @@
 #include "bench/load/run.h"
 #include "multicast/base/bytes.h"
 
-#define FACET_BYTES 64
-
 /* Runs that are repetitions of each other. */
 struct group {
     char name[PLOT_NAME_BYTES];
-    char facet[FACET_BYTES]; /* groups of one facet are drawn together */
     json_t *results[PAGE_RESULTS_MAX];
     size_t count;
     double partitions; /* 0: unknown */
@@ -57,33 +54,14 @@ static double throughput_of(const json_t *result)
     return number_at(result, "run.throughput");
 }
 
-/* NULL: the result does not say. */
-static const json_t *partitions_of(const json_t *result)
-{
-    const json_t *scaled = value_at(result, "scaling.partitions");
-
-    return scaled != NULL ? scaled : value_at(result, "cluster.partitions");
-}
-
 /* ---- Groups ---- */
 
 static void name_result(const json_t *result, const char *file, struct group *ret)
 {
     const char *slash = strrchr(file, '/');
 
-    ret->partitions = json_number_value(partitions_of(result));
-    if (value_at(result, "scaling") != NULL) {
-        snprintf(ret->facet, sizeof ret->facet, "scaling");
-        snprintf(ret->name, sizeof ret->name, "%.0f partitions, %.3g %% on two",
-                 number_at(result, "scaling.partitions"), number_at(result, "scaling.share"));
-    } else if (value_at(result, "compare") != NULL) {
-        snprintf(ret->facet, sizeof ret->facet, "%s", text_at(result, "compare.case"));
-        snprintf(ret->name, sizeof ret->name, "%.40s: %.40s", text_at(result, "compare.case"),
-                 text_at(result, "compare.system"));
-    } else {
-        ret->facet[0] = '\0';
-        snprintf(ret->name, sizeof ret->name, "%s", slash != NULL ? slash + 1 : file);
-    }
+    ret->partitions = number_at(result, "cluster.partitions");
+    snprintf(ret->name, sizeof ret->name, "%s", slash != NULL ? slash + 1 : file);
 }
 
 static struct group *find_group(struct page *page, const struct group *like)
@@ -109,17 +87,9 @@ static int compare_results(const void *a, const void *b)
 static int compare_groups(const void *a, const void *b)
 {
     const struct group *left = a, *right = b;
-    const double by_partitions = left->partitions - right->partitions;
-    const double by_share =
-        number_at(left->middle, "scaling.share") - number_at(right->middle, "scaling.share");
-    const int by_facet = strcmp(left->facet, right->facet);
 
-    if (by_facet != 0) {
-        return by_facet;
-    }
-    if (by_partitions != 0 || by_share != 0) {
-        return by_partitions != 0 ? (by_partitions > 0) - (by_partitions < 0)
-                                  : (by_share > 0) - (by_share < 0);
+    if (left->partitions != right->partitions) {
+        return left->partitions > right->partitions ? 1 : -1;
     }
     return strcmp(left->name, right->name);
 }
@@ -147,7 +117,7 @@ static void group_results(struct page *page, json_t *const *results, const char 
     qsort(page->groups, page->count, sizeof *page->groups, compare_groups);
 }
 
-/* ---- Plots: each of the groups from `first` on that are of one facet ---- */
+/* ---- Plots ---- */
 
 static void draw_curves(FILE *out, const struct group *groups, size_t count, const char *title)
 {
@@ -276,10 +246,7 @@ static void name_load(const json_t *result, char ret[PLOT_NAME_BYTES])
     const json_t *locality = value_at(result, "settings.locality_percent");
     const char *workload = text_at(result, "settings.workload");
 
-    if (value_at(result, "scaling") != NULL) {
-        snprintf(ret, PLOT_NAME_BYTES, "%.3g %% on two partitions",
-                 number_at(result, "scaling.share"));
-    } else if (json_number_value(multi) > 0) {
+    if (json_number_value(multi) > 0) {
         snprintf(ret, PLOT_NAME_BYTES, "%.40s, %.3g %% on several partitions", workload,
                  json_number_value(multi));
     } else if (locality != NULL) {
@@ -353,11 +320,9 @@ static bool has_moves(const struct group *groups, size_t count)
     return false;
 }
 
-static void draw_facet(FILE *out, const struct group *groups, size_t count)
+static void draw_plots(FILE *out, const struct group *groups, size_t count)
 {
-    fputs("<section><h2>", out);
-    plot_write_text(out, groups->facet[0] != '\0' ? groups->facet : "Runs");
-    fputs("</h2>\n", out);
+    fputs("<section><h2>Runs</h2>\n", out);
     draw_scaling(out, groups, count);
     draw_curves(out, groups, count, "Latency by percentile");
     draw_timeline(out, groups, count, "Throughput over time", "operations", "operations/s",
@@ -413,7 +378,7 @@ static void write_table(FILE *out, const struct page *page)
             fprintf(out, ", %.0f/s", rate);
         }
         fputs("</td>", out);
-        write_cell(out, partitions_of(result));
+        write_cell(out, value_at(result, "cluster.partitions"));
         write_cell(out, value_at(result, "settings.clients"));
         fprintf(out, "<td>%.0f</td><td>%.0f..%.0f (%zu)</td>", throughput_of(result), group->low,
                 group->high, group->count);
@@ -428,8 +393,7 @@ static void write_table(FILE *out, const struct page *page)
 /* Configuration and host of each run. */
 static void write_manifest(FILE *out, const struct page *page)
 {
-    static const char *const parts[] = {"version", "host",    "settings", "cluster",
-                                        "compare", "scaling", "faults",   "log"};
+    static const char *const parts[] = {"version", "host", "settings", "cluster", "faults", "log"};
 
     fputs("<section><h2>Manifest</h2>\n", out);
     for (size_t i = 0; i < page->count; i++) {
@@ -478,12 +442,8 @@ void page_write(FILE *out, json_t *const *results, const char *const *names, siz
     group_results(&page, results, names, count);
     fputs(head, out);
     write_table(out, &page);
-    for (size_t first = 0, next; first < page.count; first = next) {
-        for (next = first;
-             next < page.count && strcmp(page.groups[next].facet, page.groups[first].facet) == 0;
-             next++) {
-        }
-        draw_facet(out, &page.groups[first], next - first);
+    if (page.count > 0) {
+        draw_plots(out, page.groups, page.count);
     }
     write_manifest(out, &page);
     fputs("</body></html>\n", out);
@@ -536,7 +496,7 @@ int page_main(int argc, char **argv)
     if (argc < 2 || argc - 1 > PAGE_RESULTS_MAX || argv[1][0] == '-') {
         fputs("usage: kvbench report FILE... >PAGE.html\n"
               "Writes one HTML page with plots from up to 1000 results of kvbench run -o json,\n"
-              "or of kvbench chirper, shops or counter -o json.\n",
+              "or of kvbench bank, chirper, shops or counter -o json.\n",
               stderr);
         return BENCH_END_USAGE;
     }

@@ -1,47 +1,41 @@
-#!/usr/bin/env python3
-"""What moving keys together gains on kvbench chirper, on imitated machines (docs/bench/placement.md).
+#!/usr/bin/env -S python3 -B
+"""What moving keys together gains on kvbench chirper, on imitated machines (docs/bench/scaling.md).
 
-usage: chirper.py time|partitions BIN PICTURE.svg [CHIRPER OPTION...]
-environment: PARTITIONS="8 4 2 1" LOCALITIES="90 100" POLICIES="move borrow" PLAN_SECONDS=120 ROUNDS=3
-
-It prints a table, and plots it. "time" follows the planner's work, for the first number of
-partitions and the first locality. "partitions" plans at full speed, and then compares the
-placements. It measures the policies only on the first number of partitions.
+It plans at full speed, and then compares the placements. The policies are measured only on the
+first number of partitions. --over-time instead follows the planner's work, for the first number of
+partitions and the first locality.
 """
-import os
-import pathlib
-import shutil
 import signal
-import statistics
 import subprocess
-import sys
+from argparse import Namespace
+from collections.abc import Iterator
 
-sys.dont_write_bytecode = True
-from slow_cores import Cluster  # noqa: E402
+import harness
+from slow_cores import Cluster
 
-PARTITIONS = [int(word) for word in os.environ.get("PARTITIONS", "8 4 2 1").split()]
-LOCALITIES = os.environ.get("LOCALITIES", "90 100").split()
-POLICIES = os.environ.get("POLICIES", "move borrow").split()
-PLAN_SECONDS = int(os.environ.get("PLAN_SECONDS", 120))
-ROUNDS = int(os.environ.get("ROUNDS", 3))
 INTERVAL_S = 5
 BASELINE_S = 10
 CLIENTS_PER_PARTITION, CLIENTS_MAX = 125, 1000
 PLACEMENTS = ["hashed", "planned", "ideal"]
+POLICIES = ["move", "borrow"]
 
-Rates = dict[str, list[int]]  # by placement or policy, and round
+# The rates and the failures by round, for each locality, number of partitions and placement.
+Results = dict[tuple[int, int], dict[str, list[tuple[float, ...]]]]
 
 
 class Chirper:
     """A running kvbench. Each placement has its own keys, which stay where an earlier run left them."""
 
-    def __init__(self, cluster: Cluster, placement: str, locality: str, is_measured: bool = True) -> None:
+    def __init__(self, options: Namespace, cluster: Cluster, placement: str, locality: int,
+                 is_measured: bool = True) -> None:
         clients = min(CLIENTS_PER_PARTITION * (len(cluster.groups) - 1), CLIENTS_MAX)
-        options = f"--users 10000 --communities 8 --locality {locality} --prefix {placement[0]}: --seconds 86400 --timeout 60s --progress"
-        options += f" --warm --clients {clients}" if is_measured else f" --clients {CLIENTS_PER_PARTITION}"
-        options += "" if placement == "ideal" else " --scatter"
-        options += f" --policy {placement}" if placement in POLICIES else ""
-        self.process = cluster.start("kvbench", "chirper", *options.split(), *sys.argv[4:], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        words = f"--users {options.users} --communities 8 --locality {locality} --progress"
+        words += f" --prefix {placement[0]}: --seconds 86400 --timeout 60s"
+        words += f" --warm -c {clients}" if is_measured else f" -c {CLIENTS_PER_PARTITION}"
+        words += "" if placement == "ideal" else " --scatter"
+        words += f" --policy {placement}" if placement in POLICIES else ""
+        self.process = cluster.start("kvbench", "chirper", *words.split(), stdout=subprocess.PIPE,
+                                     stderr=subprocess.PIPE)
         self.failed = 0
         self.rate(1)  # The first second has too many reads, which end sooner than writes.
 
@@ -73,114 +67,92 @@ def slow_down(cluster: Cluster) -> None:
     cluster.slow_down(cpu_factor=2 * partitions, clock_factor=partitions)
 
 
-def settle(cluster: Cluster, placement: str, locality: str, seconds: int) -> None:
-    chirper = Chirper(cluster, placement, locality, is_measured=False)
-    chirper.rate(seconds)
-    chirper.finish()
-
-
-def watch_planner(cluster: Cluster, locality: str) -> str:
-    """Returns a line for each interval: its end, its rate, and the keys moved so far."""
-    chirper = Chirper(cluster, "planned", locality)
-    lines = ""
-    print("| seconds | operations/s | failed | spanning, % | keys moved | again | the oracle's load, % |\n" + "|---" * 7 + "|")
-    for begin in range(-BASELINE_S, PLAN_SECONDS, INTERVAL_S):
+def watch_planner(options: Namespace, cluster: Cluster) -> Iterator[list[int]]:
+    chirper = Chirper(options, cluster, "planned", options.localities[0])
+    for begin in range(-BASELINE_S, options.plan_seconds, INTERVAL_S):
         if begin == 0:
             cluster.kvctl("rebalance", "on")
-        before = cluster.busy_seconds()[0]
+        before = cluster.busy_seconds()
         rate = chirper.rate(INTERVAL_S)
-        load = max(new - old for old, new in zip(before, cluster.busy_seconds()[0])) / INTERVAL_S
+        load = cluster.busiest_since(before)[0] / INTERVAL_S
         status = cluster.kvctl("rebalance", "status")
-        row = begin + INTERVAL_S, rate, chirper.failed, round(status["crossing_percent"]), status["moved"], status["moved_again"], round(100 * load)
-        print("|", " | ".join(map(str, row)), "|", flush=True)
-        lines += f"{begin + INTERVAL_S} {rate} {status['moved']}\n"
+        yield [begin + INTERVAL_S, rate, status["moved"], status["moved_again"], chirper.failed,
+               round(status["crossing_percent"]), round(100 * load)]
     chirper.finish()
-    return lines
 
 
-def compare(cluster: Cluster, placements: list[str], locality: str) -> Rates:
-    """The planner samples only in the turns of its own keys, which are too short for another plan."""
-    rates: Rates = {placement: [] for placement in placements}
-    failed = dict.fromkeys(placements, 0)
-    for number in range(ROUNDS):
-        for placement in placements[::-1 if number % 2 else 1]:
-            cluster.kvctl("rebalance", "on" if placement == "planned" else "off")
-            chirper = Chirper(cluster, placement, locality)
-            rates[placement].append(chirper.rate(1))
-            failed[placement] += chirper.failed
-            chirper.finish()
-    for placement in placements:
-        ratios = [figure([a / b for a, b in zip(rates[placement], rates[other])]) for other in ("hashed", "ideal")]
-        row = locality, len(cluster.groups) - 1, placement, round(statistics.median(rates[placement])), *ratios, failed[placement]
-        print("|", " | ".join(map(str, row)), "|", flush=True)
-    return rates
-
-
-def figure(values: list[float]) -> str:
-    return f"{statistics.median(values):.2f} ({min(values):.2f}..{max(values):.2f})"
-
-
-def plot(commands: str) -> None:
-    style = """set terminal svg size 860,340 font "sans-serif,13" background "white"
-        set ylabel "thousand operations/s"; set yrange [0:*]; set grid\n"""
-    picture = subprocess.check_output(["gnuplot"], input=style + commands, text=True)
-    pathlib.Path(sys.argv[3]).write_text(picture)
-
-
-def plot_over_time(lines: str) -> None:
-    plot(f"""$data << END\n{lines}END
-        set title "IMITATED MACHINES: Chirper on {PARTITIONS[0]} partitions, locality {LOCALITIES[0]}"
+def over_time(options: Namespace) -> None:
+    with Cluster(options.bin, options.partitions[0]) as cluster:
+        slow_down(cluster)
+        rows = list(watch_planner(options, cluster))
+    harness.table(["seconds", "operations/s", "keys moved", "again", "failed", "spanning, %",
+                   "the oracle's load, %"], rows)
+    lines = "".join(" ".join(map(str, row)) + "\n" for row in rows)
+    harness.plot(options.picture, "860,340", f"""$data << END\n{lines}END
+        set title "IMITATED MACHINES: Chirper on {options.partitions[0]} partitions"
         set xlabel "seconds since 'kvctl rebalance on'"; set key below
-        set y2label "thousand keys"; set y2range [0:60]; set y2tics; set ytics nomirror
+        set ylabel "thousand operations/s"; set ytics nomirror
+        set y2label "thousand keys"; set y2range [0:60]; set y2tics
         plot $data using 1:($2 / 1000) with linespoints linewidth 2 title "throughput", \\
             $data using 1:($3 / 1000) axes x1y2 with lines linewidth 2 title "keys moved"\n""")
 
 
-def plot_by_partitions(results: dict[tuple[str, int], Rates]) -> None:
-    top = max(max(rounds) for rates in results.values() for rounds in rates.values())
-    commands = f"""set multiplot layout 1,{len(LOCALITIES)} title "IMITATED MACHINES: Chirper; each partition has three nodes"
-        set xlabel "partitions"; set xtics ({", ".join(map(str, PARTITIONS))}); set xrange [0.5:{max(PARTITIONS) + 0.5}]
-        set yrange [0:{top / 950}]; set key top left reverse Left\n"""
-    for locality in LOCALITIES:
-        curves = (f'"-" with yerrorlines linewidth 2 title "{placement}"' for placement in PLACEMENTS)
-        commands += f'set title "locality {locality}"\nplot {", ".join(curves)}\n'
-        for placement in PLACEMENTS:
-            for partitions in sorted(PARTITIONS):
-                rounds = [rate / 1000 for rate in results[locality, partitions][placement]]
-                commands += f"{partitions} {statistics.median(rounds)} {min(rounds)} {max(rounds)}\n"
-            commands += "e\n"
-    plot(commands + "unset multiplot\n")
+def compare(options: Namespace, locality: int, count: int) -> dict[str, list[tuple[float, ...]]]:
+    def settle(placement: str, seconds: int) -> None:
+        chirper = Chirper(options, cluster, placement, locality, is_measured=False)
+        chirper.rate(seconds)
+        chirper.finish()
 
+    def measure(placement: str) -> tuple[int, int]:
+        """The planner samples only in the runs on its keys, which are too short for a plan."""
+        cluster.kvctl("rebalance", "on" if placement == "planned" else "off")
+        chirper = Chirper(options, cluster, placement, locality)
+        rate = chirper.rate(1)
+        chirper.finish()
+        return rate, chirper.failed
 
-def measure(programs: pathlib.Path, locality: str, partitions: int) -> Rates:
-    placements = PLACEMENTS + (POLICIES if partitions == PARTITIONS[0] else [])
-    with Cluster(programs, partitions) as cluster:
+    placements = PLACEMENTS + POLICIES * (count == options.partitions[0])
+    with Cluster(options.bin, count) as cluster:
         if "move" in placements:
-            settle(cluster, "move", locality, PLAN_SECONDS // 2)
-        if partitions > 1:
+            settle("move", options.plan_seconds // 2)
+        if count > 1:
             cluster.kvctl("rebalance", "on")
-            settle(cluster, "planned", locality, PLAN_SECONDS)
+            settle("planned", options.plan_seconds)
         slow_down(cluster)
-        rates = compare(cluster, placements, locality)
-    return rates
+        samples = harness.interleaved(options.rounds, placements, measure)
+    return {placement: list(zip(*rounds)) for placement, rounds in samples.items()}
+
+
+def by_partitions(options: Namespace) -> None:
+    results: Results = {(locality, count): compare(options, locality, count)
+                        for locality in options.localities for count in options.partitions}
+    harness.table(["locality", "partitions", "placement", "operations/s", "to hashed", "to ideal",
+                   "failed"],
+                  ([*case, placement, rates, harness.ratios(rates, result["hashed"][0]),
+                    harness.ratios(rates, result["ideal"][0]), sum(failed)]
+                   for case, result in results.items()
+                   for placement, (rates, failed) in result.items()))
+    top = max(max(rates) for result in results.values() for rates, _ in result.values())
+    commands = f"""set multiplot layout 1,{len(options.localities)} \\
+            title "IMITATED MACHINES: Chirper; each partition has three nodes"
+        set xlabel "partitions"; set xtics ({", ".join(map(str, options.partitions))})
+        set xrange [0.5:{max(options.partitions) + 0.5}]; set key top left reverse Left
+        set ylabel "operations/s"; set yrange [0:{1.05 * top}]\n"""
+    for locality in options.localities:
+        commands += f'set title "locality {locality}"\n' + harness.error_lines(
+            {placement: {count: results[locality, count][placement][0]
+                         for count in options.partitions} for placement in PLACEMENTS})
+    harness.plot(options.picture, "860,340", commands + "unset multiplot\n")
 
 
 def main() -> None:
-    if len(sys.argv) < 4 or sys.argv[1] not in ("time", "partitions"):
-        raise SystemExit(__doc__)
-    if shutil.which("gnuplot") is None:
-        raise SystemExit("gnuplot is missing; install the package gnuplot-nox")
-    programs = pathlib.Path(sys.argv[2])
-    pathlib.Path(sys.argv[3]).touch()  # A wrong path must not cost a whole run.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    if sys.argv[1] == "time":
-        with Cluster(programs, PARTITIONS[0]) as cluster:
-            slow_down(cluster)
-            plot_over_time(watch_planner(cluster, LOCALITIES[0]))
-    else:
-        print("| locality | partitions | placement | operations/s | to hashed | to ideal | failed |\n" + "|---" * 7 + "|")
-        plot_by_partitions({(locality, count): measure(programs, locality, count) for locality in LOCALITIES for count in PARTITIONS})
+    parser = harness.parser(__doc__, rounds=3, users=10000, plan_seconds=120,
+                            partitions=[8, 4, 2, 1], localities=[90, 100])
+    parser.add_argument("--over-time", action="store_true")
+    parser.add_argument("--picture", type=harness.picture, metavar="FILE.svg")
+    options = parser.parse_args()
+    (over_time if options.over_time else by_partitions)(options)
 
 
 if __name__ == "__main__":
-    main()
+    harness.main(main)

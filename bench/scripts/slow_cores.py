@@ -79,3 +79,7 @@ class Cluster(contextlib.ExitStack):
         """Returns, by group and replica, the imitated time that the node has worked since slow_down."""
         scale = self.control[CPU_FACTOR] / max(self.control[CLOCK_FACTOR], 1) / 1e9
         return [[self.control[USED_NS + node] * scale for node in group] for group in self.groups]
+
+    def busiest_since(self, before: list[list[float]]) -> list[float]:
+        """Returns, by group, the most that a replica has worked since that busy_seconds."""
+        return [max(new - old for old, new in zip(*pair)) for pair in zip(before, self.busy_seconds())]

@@ -57,7 +57,7 @@ describe() {
 move_away() {
     local place=${places[$1 - 1]}
     [ -w /dev/net/tun ] || skip "it needs /dev/net/tun and a network of its own"
-    python3 "$root/bench/scripts/delay_link.py" "near$1" far "$2" 100000000 >"delay$1" &
+    python3 "$root/tests/support/delay_link.py" "near$1" far "$2" 100000000 >"delay$1" &
     await 60 grep ready "delay$1"
     ip link delete "to-$place"
     ip link set far netns "$place"

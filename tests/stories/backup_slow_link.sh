@@ -10,7 +10,7 @@ head -c 800000 /dev/urandom >"$work/value"
 expect 0 kvctl put --read-files large @"$work/value" --timeout 30s
 
 # The client's namespace has no loopback device, so it reaches 127.0.0.1 through the link.
-python3 "$(dirname "$0")/../../bench/scripts/delay_link.py" near far 5 80000 >"$work/link" &
+python3 "$(dirname "$0")/../support/delay_link.py" near far 5 80000 >"$work/link" &
 link=$!
 unshare -n sh -c 'echo ready; exec tail -f /dev/null' >"$work/namespace" &
 namespace=$!

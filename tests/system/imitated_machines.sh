@@ -7,10 +7,10 @@
 scripts="$(dirname "$0")/../../bench/scripts"
 command -v gnuplot >/dev/null || { echo "skipped: gnuplot is not installed"; exit 77; }
 
-export PARTITIONS="2 1" LOCALITIES=100 PLAN_SECONDS=5 ROUNDS=1
-for part in time partitions; do
-    expect 0 "$scripts/chirper.py" $part "$KV_BIN" "$work/$part.svg" --users 200
-    has "the picture's title" "IMITATED MACHINES" "$(cat "$work/$part.svg")"
+small=(--partitions 2 1 --localities 100 --plan-seconds 5 --rounds 1 --users 200)
+for part in --over-time ""; do
+    expect 0 "$scripts/chirper.py" "$KV_BIN" "${small[@]}" ${part:+"$part"} --picture "$work/picture$part.svg"
+    has "the picture's title" "IMITATED MACHINES" "$(cat "$work/picture$part.svg")"
 done
 same "rows with a rate and without failures" 8 "$(grep -cE '^\| 100 \| [12] \| [a-z]+ \| [1-9].* \| 0 \|$' <<<"$out")"
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The simulated cluster keeps serving under overload, as docs/bench/overload.md says.
+# The simulated cluster keeps serving under overload, as docs/operations/overload.md says.
 # usage: overload.sh KVSIM_SCALE MILLISECONDS
 set -euo pipefail
 shopt -s inherit_errexit

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Days of `kvctl partition even --every 20m`, on 2 to 16 partitions. Each round's load meets the
  * homes that the rounds before it have chosen, and is compared with the homes of the start.
- * More KV_SEEDS make more clusters. With KV_FIGURES, this prints the table of
- * docs/bench/placement.md. */
+ * More KV_SEEDS make more clusters. With KV_FIGURES, this prints a table of the peaks. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>

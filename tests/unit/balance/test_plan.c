@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Properties of balance_plan, on seeded clusters of tenants whose sizes follow Zipf's law.
  * KV_SEEDS sets the number of clusters for each property. With KV_FIGURES, the first test prints
- * the table of docs/bench/placement.md. */
+ * the peaks. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>

@@ -98,13 +98,12 @@ static void a_run_has_curves_and_timelines_and_a_manifest(void **state)
 
 static void of_repeated_runs_the_middle_one_is_shown_with_the_range(void **state)
 {
-    static const char more[] = "\"compare\":{\"case\":\"put-1\",\"system\":\"redis\",\"round\":1},";
-    const char *const names[] = {"a", "b", "c"};
-    json_t *results[] = {result_of(3000, more), result_of(1000, more), result_of(2000, more)};
+    const char *const names[] = {"1/put", "2/put", "3/put"};
+    json_t *results[] = {result_of(3000, ""), result_of(1000, ""), result_of(2000, "")};
     char *text = page_of(results, names, 3);
 
     (void)state;
-    assert_int_equal(count_of(text, "<td>put-1: redis</td>"), 1);
+    assert_int_equal(count_of(text, "<td>put</td>"), 1);
     assert_non_null(strstr(text, "<td>2000</td><td>1000..3000 (3)</td>"));
     free(text);
 }
@@ -112,17 +111,18 @@ static void of_repeated_runs_the_middle_one_is_shown_with_the_range(void **state
 static void partitions_are_drawn_with_what_would_be_linear(void **state)
 {
     const char *const names[] = {"a", "b", "c"};
-    json_t *results[] = {result_of(1900, "\"scaling\":{\"partitions\":2,\"share\":0},"),
-                         result_of(1000, "\"scaling\":{\"partitions\":1,\"share\":0},"),
-                         result_of(1500, "\"scaling\":{\"partitions\":2,\"share\":10},")};
+    json_t *results[] = {result_of(1900, "\"cluster\":{\"partitions\":2},"),
+                         result_of(1000, "\"cluster\":{\"partitions\":1},"),
+                         result_of(1500, "\"cluster\":{\"partitions\":2},")};
+    json_object_set_new(json_object_get(results[2], "settings"), "multi_percent", json_real(10));
     char *text = page_of(results, names, 3);
-    const char *one = strstr(text, "<td>1 partitions, 0 % on two</td>");
-    const char *two = strstr(text, "<td>2 partitions, 0 % on two</td>");
+    const char *one = strstr(text, "<td>b</td>");
+    const char *two = strstr(text, "<td>a</td>");
 
     (void)state;
     assert_int_equal(count_of(text, "<svg"), 4);
     assert_non_null(strstr(text, "<title>linear</title>"));
-    assert_non_null(strstr(text, "<title>10 % on two partitions</title>"));
+    assert_non_null(strstr(text, "<title>a, 10 % on several partitions</title>"));
     assert_true(one != NULL && two != NULL && one < two);
     free(text);
 }
