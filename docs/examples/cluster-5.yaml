@@ -1,7 +1,7 @@
 # Five machines with a replica of every group on each: the cluster tolerates two failures.
 # Without `groups`, each group has three replicas, which is faster but tolerates only one.
 cluster: main
-partitions: 4
+partitions: 1 # add more later with `kvctl partition add`
 security: keys
 nodes:
   - {id: 1, endpoint: "tcp://db1:7400", listen: "tcp://*:7400"}
@@ -11,7 +11,4 @@ nodes:
   - {id: 5, endpoint: "tcp://db5:7400", listen: "tcp://*:7400"}
 groups:
   - {id: 0, members: [1, 2, 3, 4, 5]}
-  - {id: 1, members: [2, 3, 4, 5, 1]}
-  - {id: 2, members: [3, 4, 5, 1, 2]}
-  - {id: 3, members: [4, 5, 1, 2, 3]}
-  - {id: 4, members: [5, 1, 2, 3, 4]}
+  - {id: 1, members: [1, 2, 3, 4, 5]}

@@ -30,9 +30,11 @@ services:
       - sh
       - -ec
       - |
+        # An existing cluster keeps its first number of partitions; see `kvctl partition add`.
+        partitions=$$(grep -s '^partitions:' cluster.yaml || echo 'partitions: 1')
         cat >cluster.yaml <<END
         cluster: kv
-        partitions: 3
+        $$partitions
         security: keys
         nodes:
           - {id: 1, endpoint: "tcp://db1:7400", listen: "tcp://*:7400"}

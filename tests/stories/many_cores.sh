@@ -21,6 +21,8 @@ for machines in 1 2 3 4 5 7 12; do
         same "monitors of a machine" "$share" "$(sort -u "$work/$machines-$share"/db1/kvd-*.env | wc -l)"
     done
 done
+same "partitions of 3 and 9 nodes" "1 3" "$(awk '$1 == "partitions:" { print $2 }' "$work"/3-[13]/cluster.yaml | xargs)"
+same "machines of the groups' first nodes" 3 "$(for id in 1 4 7; do dirname "$work"/3-3/*/kvd-$id.env; done | sort -u | wc -l)"
 expect 0 kvctl cluster layout "$work/forms" 2 DB1.example:9000 '[fd00::2]' '[fd00::3]:9000' -o json
 same "nodes" 6 "$(jq .nodes <<<"$out")"
 KV_CLUSTER="$work/forms" expect 0 kvctl keygen

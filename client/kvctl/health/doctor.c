@@ -147,8 +147,9 @@ static void check_cores(struct doctor *doctor, const struct patient *patient)
     const double idle = json_number_value(machine_field(patient, "idle_cores"));
     if (used >= LOOP_CORES_MAX && idle >= IDLE_CORES_LEAST) {
         find(doctor, PROBLEM_LOOP_SATURATED,
-             "a node uses one core; run more nodes on each machine ('kvctl node add'), and add "
-             "partitions for them (docs/operations/scaling.md)",
+             "a node uses one core; if most commands have one key, add partitions, up to one for "
+             "each node ('kvctl partition add'); otherwise, or after that, run more nodes on each "
+             "machine (docs/operations/scaling.md)",
              "node %u: its event loop is saturated (%.0f %% of a core), while its machine has %.1f "
              "idle cores",
              patient->node.node, 100 * used, idle);

@@ -292,8 +292,9 @@ void kvctl_health_print(const kv_cluster_status *status, const struct health *he
                         const char *dir_option, FILE *file)
 {
     const char *name = kv_cluster_status_name(status);
-    fprintf(file, "cluster %s: %u nodes, %u partitions, %s\n\n", name == NULL ? "?" : name,
-            kv_cluster_status_nodes(status), health->group_count - 1, state_of(health));
+    fprintf(file, "cluster %s: %u nodes, %u partition%s, %s\n\n", name == NULL ? "?" : name,
+            kv_cluster_status_nodes(status), health->group_count - 1,
+            health->group_count == 2 ? "" : "s", state_of(health));
     print_nodes(status, file);
     fputc('\n', file);
     print_members(status, health, file);

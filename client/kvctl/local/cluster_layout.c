@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "client/format/parse.h"
@@ -48,6 +49,12 @@ static bool label_of(const char *host, size_t size, char ret[WIRE_MACHINE_BYTES_
     return ret[0] != '.' && wire_is_machine(ret);
 }
 
+static uint32_t replicas_of(const struct layout *layout)
+{
+    return layout->options->replicas != 0 ? layout->options->replicas
+                                          : MIN(layout->machines, NODE_CONFIG_MEMBERS_DEFAULT);
+}
+
 static enum kvctl_exit add_machine(struct layout *layout, uint32_t machine, const char *word)
 {
     const char *colon = strrchr(word, ':');
@@ -71,8 +78,10 @@ static enum kvctl_exit add_machine(struct layout *layout, uint32_t machine, cons
     /* A machine often resolves its own name to a loopback address. */
     struct in_addr address;
     const bool is_name = word[0] != '[' && inet_pton(AF_INET, label, &address) != 1;
+    /* A group's first node leads it. If each group has all machines, those take turns at that. */
+    const uint32_t step = replicas_of(layout) == layout->machines ? layout->machines - 1 : 0;
     for (uint32_t i = 0; i < layout->share; i++) {
-        const uint32_t place = i * layout->machines + machine;
+        const uint32_t place = i * layout->machines + (machine + i * step) % layout->machines;
         struct node_config_node *node = &layout->config.nodes[place];
         layout->ports[place] = port + i;
         node->node.value = (uint16_t)(place + 1);
@@ -93,16 +102,16 @@ static enum kvctl_exit place_groups(struct layout *layout)
     const struct kvctl_options *options = layout->options;
     struct node_config *config = &layout->config;
     const bool few = layout->machines < NODE_CONFIG_MEMBERS_DEFAULT;
-    const uint32_t usual = few ? layout->machines : NODE_CONFIG_MEMBERS_DEFAULT;
-    const uint32_t replicas = options->replicas != 0 ? options->replicas : usual;
+    const uint32_t replicas = replicas_of(layout);
     if (replicas > layout->machines) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "%u replicas need %u machines; name more machines, or lower --replicas",
                           replicas, replicas);
     }
-    config->partitions = options->partitions != 0 ? options->partitions : config->node_count;
+    /* Further partitions on the same nodes would only slow the commands that span them. */
+    const uint32_t sets = (config->node_count + replicas - 1) / replicas;
     config->partitions =
-        config->partitions < KV_GROUPS_MAX ? config->partitions : KV_GROUPS_MAX - 1;
+        MIN(options->partitions != 0 ? options->partitions : sets, KV_GROUPS_MAX - 1);
     config->group_count = config->partitions + 1;
     if (config->group_count * replicas < config->node_count) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -172,9 +181,10 @@ static void report(const struct layout *layout)
                                            "replicas", config->groups[0].count));
     }
     kvctl_note(layout->options,
-               "wrote %s/cluster.yaml (%u nodes, %u partitions), and a directory for each "
+               "wrote %s/cluster.yaml (%u nodes, %u partition%s), and a directory for each "
                "machine; next, run 'kvctl keygen' in %s",
-               layout->directory, config->node_count, config->partitions, layout->directory);
+               layout->directory, config->node_count, config->partitions,
+               config->partitions == 1 ? "" : "s", layout->directory);
 }
 
 static enum kvctl_exit lay_out(struct layout *layout, struct kvctl_arguments arguments)

@@ -60,7 +60,8 @@ static const struct kvctl_command commands[] = {
      "ports "
      "from PORT (7400) upwards, and no two of them have a replica of the same group. The cluster "
      "requires "
-     "mutual TLS. Here the default name is 'main', and there is a partition for each node.\n"
+     "mutual TLS. Here the default name is 'main', and there is a partition for each three nodes "
+     "(or --replicas).\n"
      "\n"
      "  kvctl cluster layout main 4 db1 db2 db3\n"},
     {"cluster secure", "", 0, 0, KVCTL_SET(KVCTL_WITH_LOCAL), 0, kvctl_run_cluster_secure,

@@ -7,7 +7,7 @@ imagePullSecrets: []
 replicas: 3
 
 # These five are fixed by the first installation.
-partitions: 3 # add more later with `kvctl partition add`
+partitions: "" # empty: 1, or that of an existing release; add more with `kvctl partition add`
 security: keys # mutual TLS; or none
 clusterDomain: cluster.local
 storage: 10Gi # for each node

@@ -85,6 +85,12 @@ def main():
             container.process.terminate()
             container.process.wait()
 
+    file = Path("volumes/ca/cluster.yaml")
+    assert "partitions: 1\n" in file.read_text()
+    file.write_text(file.read_text().replace("partitions: 1", "partitions: 3"))  # as an earlier release has left it
+    keys.start()
+    assert keys.process.wait() == 0 and "partitions: 3\n" in Path("volumes/db1-config/cluster.yaml").read_text()
+
     for name, container in containers.items():
         found = [file.name for mount in container.spec["volumes"] for file in Path("volumes", mount["source"]).rglob("*.pem")]
         assert found == ["user-admin.pem" if name == "gate" else f"node-{name[-1]}.pem"], f"{name} can read {found}"

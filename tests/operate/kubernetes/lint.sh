@@ -38,7 +38,7 @@ refused my.kv replicas=3 "host names"
 
 # The refusal names the last of these values.
 for values in stopWaitSeconds=5m stopWaitSeconds=-1 minReadySeconds=0.5m podMonitor.enabled=false podMonitor=yes \
-    gateway.replicas=two partitions=64 levelMax=latest backup.schedule=@daily,backup.keep=all \
+    gateway.replicas=two partitions=64 partitions=0 levelMax=latest backup.schedule=@daily,backup.keep=all \
     'options=--log-format json' 'options[0]=--log-format json' certManagerIssuer=ca balance.every=often \
     balance.enabled=true replicaCount=5 gateway.enabled=true security=none,keysSecret=mine memory=512m \
     gateway.replicas=1,gateway.plaintext=true,gateway.tlsSecret=mine; do
@@ -47,6 +47,7 @@ for values in stopWaitSeconds=5m stopWaitSeconds=-1 minReadySeconds=0.5m podMoni
 done
 [[ "$(render --set backup.uploader.image=up)" == *"# WARNING: backup.uploader"* ]] || fail "an unused value gets no warning"
 [[ "$(render)" != *kv-balance* && "$(render --set balance=null)" != *kv-balance* ]] || fail "a balancer runs unasked"
+[[ "$(render)" == *"partitions: 1"$'\n'* && "$(render --set partitions=6)" == *"partitions: 6"* ]] || fail "the partitions are wrong"
 [[ "$(render --set balance.every=1h30m)" == *'even, "--every=1h30m"'* ]] || fail "no balancer runs"
 [[ "$(render --set minReadySeconds=40)" == *"initialDelaySeconds: 40"* ]] || fail "an update does not pause"
 [ "$(render --set gateway.replicas=2,podMonitor=true | grep -cE '^kind: Pod(Monitor|DisruptionBudget)')" = 4 ] ||

@@ -303,6 +303,7 @@ def upgrade_from_the_previous_release():
         deploy(image="kv", levelMax=44, minReadySeconds=pause)
         same(eventually(level), "44")
         sh("kvctl upgrade --timeout 1m")
+    same(sh("kubectl get configmap last -o yaml | grep -o 'partitions: .*'"), "partitions: 3")  # the default of that chart
     assert int(eventually(level)) > 44
     created = sh(f"kubectl get pods {NODES} -o json | jq -r '.items[].metadata.creationTimestamp'").split()
     times = sorted(datetime.datetime.fromisoformat(text).timestamp() for text in created)

@@ -23,7 +23,9 @@ collects those that are merely unused in .Values._warnings.
 {{- include "kv.known" (list $ $backup "backup." "schedule keep storage storageClass accessMode keySecret uploader downloader") }}
 
 {{- include "kv.number" (list $ $values "replicas" 1 192 (int $values.replicas)) }}
-{{- include "kv.number" (list $ $values "partitions" 1 63 3) }}
+{{- if ne (toString $values.partitions) "" }}
+{{- include "kv.number" (list $ $values "partitions" 1 63 "") }}
+{{- end }}
 {{- include "kv.number" (list $ $gateway "gateway.replicas" 0 10000 0) }}
 {{- include "kv.number" (list $ $backup "backup.keep" 1 4294967295 24) }}
 {{- if $values.levelMax }}

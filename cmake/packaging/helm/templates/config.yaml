@@ -23,9 +23,10 @@ nodes:
 {{- end }}
 {{- end }}
 
+{{- $installed := dig "data" "cluster.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name) | fromYaml }}
+{{- $_ := set .Values "partitions" (.Values.partitions | default $installed.partitions | default 1) }}
 {{- $file := include "kv.clusterFile" . }}
-{{- $installed := dig "data" "cluster.yaml" $file (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name) }}
-{{- if not (deepEqual (fromYaml $installed) (fromYaml $file)) }}
+{{- if and $installed (not (deepEqual $installed (fromYaml $file))) }}
 {{- fail "partitions, security and clusterDomain cannot change, nor can replicas to or from 1; restore a backup into a new release instead" }}
 {{- end }}
 {{- range .Values._warnings }}
