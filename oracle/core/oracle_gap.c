@@ -9,8 +9,8 @@
 #define REFUSALS_MIN 3
 #define STARVED_US   5000000
 
-/* [LG3] A gap lasts at most this long. The next one waits this many times as long as it has lasted,
- * and twice as long again for each earlier gap in vain, up to a limit. */
+/* [LG3] A gap lasts this long at most, unless it is extended. The next one waits this many times as
+ * long as it has lasted, and twice as long again for each earlier gap in vain, up to a limit. */
 #define GAP_US_MAX   2000000
 #define REST_TIMES   4
 #define REST_US_MAX  60000000
@@ -18,6 +18,14 @@
 
 /* [LG2] A LOCK can wait for the end of a gap if it then has this time left. */
 #define ANSWER_US 1000000
+
+/* [LG6] A lock is awaited until it is this many times as old as the one that opened the gap. The
+ * limit is half a minute, and a little for a job to begin and end. */
+#define AGE_TIMES  2
+#define AGE_US_MAX 32000000
+
+/* Each extension offers all held LOCKs again, so it adds at least this time. */
+#define EXTENSION_US_MIN 200000
 
 static bool covers(const struct oracle_fence *fence, kv_slice key)
 {
@@ -33,9 +41,12 @@ static bool covers(const struct oracle_fence *fence, kv_slice key)
            fence->record;
 }
 
-bool oracle_gap_covers(const struct oracle_gap *gap, kv_slice key)
+/* [LG2, LG6] */
+bool oracle_gap_holds_waiter(const struct oracle_gap *gap, kv_slice key, uint64_t deadline)
 {
-    return gap->is_open && covers(&gap->fence, key);
+    const bool is_extended = gap->closes_at > gap->opened_at + GAP_US_MAX;
+    return gap->is_open && covers(&gap->fence, key) &&
+           (!is_extended || deadline >= gap->closes_at + ANSWER_US);
 }
 
 static bool is_open_for(const struct oracle_gap *gap, const struct oracle_fence *fence)
@@ -43,9 +54,10 @@ static bool is_open_for(const struct oracle_gap *gap, const struct oracle_fence 
     return gap->is_open && memcmp(&gap->fence, fence, sizeof *fence) == 0;
 }
 
-bool oracle_machine_has_gap(const struct machine *machine)
+uint64_t oracle_machine_gap_end(const struct machine *machine)
 {
-    return ((const struct oracle_machine *)machine->state)->line.gap.is_open;
+    const struct oracle_gap *gap = &((const struct oracle_machine *)machine->state)->line.gap;
+    return gap->is_open ? gap->closes_at : 0;
 }
 
 /* Return whether a lock that is held or awaited conflicts with this LOCK. */
@@ -71,7 +83,7 @@ static bool meets_lock(const struct oracle_line *line, const struct wire_command
 static bool outlasts_gap(const struct oracle_machine *machine, uint32_t budget_ms)
 {
     return budget_ms == 0 || machine->leases.now + UINT64_C(1000) * budget_ms >=
-                                 machine->line.gap.opened_at + GAP_US_MAX + ANSWER_US;
+                                 machine->line.gap.closes_at + ANSWER_US;
 }
 
 /* [LG2, LG5] */
@@ -81,8 +93,9 @@ bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_c
     const struct oracle_machine *oracle = machine->state;
     const struct oracle_gap *gap = &oracle->line.gap;
     bool is_covered = false;
-    for (uint32_t i = 0; command->op == WIRE_OP_LOCK && i < command->key_count; i++) {
-        is_covered = is_covered || oracle_gap_covers(gap, command->keys[i]);
+    for (uint32_t i = 0; gap->is_open && command->op == WIRE_OP_LOCK && i < command->key_count;
+         i++) {
+        is_covered = is_covered || covers(&gap->fence, command->keys[i]);
     }
     if (!is_covered) {
         return false;
@@ -133,6 +146,17 @@ static struct oracle_lease *find_oldest(const struct oracle_line *line,
     return oldest;
 }
 
+/* [LG5, LG6] The fence of the open gap has been refused. `oldest` is the oldest lock on it. */
+static void await_lock(struct oracle_machine *machine, const struct oracle_lease *oldest)
+{
+    struct oracle_gap *gap = &machine->line.gap;
+    if (oldest->serial > gap->serial && !gap->is_strict) {
+        gap->is_strict = true;
+        gap->serial = machine->leases.serials;
+    }
+    gap->awaits_until = oldest->serial > gap->serial ? 0 : oldest->since + gap->age_us_max;
+}
+
 /* [LG1] Only the oldest lock opens a gap, so one that is held for good never delays the others. */
 static void on_refusal(struct oracle_machine *machine, const struct oracle_fence *fence)
 {
@@ -148,8 +172,8 @@ static void on_refusal(struct oracle_machine *machine, const struct oracle_fence
         record->refusals = 0;
         return;
     }
-    if (is_open_for(gap, fence) && oldest->serial > gap->serial) {
-        gap->is_strict = true; /* [LG5] */
+    if (is_open_for(gap, fence)) {
+        await_lock(machine, oldest);
     }
     unmark(gap, oldest);
     oldest->starved = kv_alloc(sizeof *fence);
@@ -173,6 +197,9 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
         gap->is_open = true;
         gap->fence = *lease->starved;
         gap->opened_at = now;
+        gap->closes_at = now + GAP_US_MAX;
+        gap->age_us_max = MIN(AGE_TIMES * (now - lease->since), AGE_US_MAX);
+        gap->awaits_until = 0;
         gap->serial = machine->leases.serials;
         gap->failures = now - gap->next_at < REST_US_MAX ? gap->failures : 0;
         gap->is_strict = gap->is_strict && gap->failures > 0;
@@ -180,26 +207,43 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
     unmark(gap, lease);
 }
 
+static void look_at_waiters(struct oracle_line *line)
+{
+    struct oracle_waiter *waiter;
+    TAILQ_FOREACH(waiter, &line->all, by_ticket)
+    {
+        oracle_line_look(line, waiter);
+    }
+}
+
+/* [LG6] Only a refusal extends the gap, so it soon closes when the fence stops coming. */
+static void maybe_extend(struct oracle_machine *machine)
+{
+    struct oracle_gap *gap = &machine->line.gap;
+    const uint64_t now = machine->leases.now;
+    const uint64_t closes_at = MIN(now, gap->opened_at + AGE_US_MAX) + GAP_US_MAX;
+    if (now < gap->awaits_until && closes_at >= gap->closes_at + EXTENSION_US_MIN) {
+        gap->closes_at = closes_at;
+        look_at_waiters(&machine->line);
+    }
+}
+
 /* [LG3] */
 static void close_gap(struct oracle_machine *machine, bool has_passed)
 {
     struct oracle_gap *gap = &machine->line.gap;
-    struct oracle_waiter *waiter;
     const uint64_t rest_us = REST_TIMES * (machine->leases.now - gap->opened_at);
     gap->is_open = false;
     gap->next_at =
         machine->leases.now + MIN(has_passed ? rest_us : rest_us << gap->failures, REST_US_MAX);
     gap->failures = has_passed ? 0 : MIN(gap->failures + 1, FAILURES_MAX);
-    TAILQ_FOREACH(waiter, &machine->line.all, by_ticket)
-    {
-        oracle_line_look(&machine->line, waiter);
-    }
+    look_at_waiters(&machine->line);
 }
 
 void oracle_gap_tick(struct oracle_machine *machine)
 {
     const struct oracle_gap *gap = &machine->line.gap;
-    if (gap->is_open && machine->leases.now - gap->opened_at >= GAP_US_MAX) {
+    if (gap->is_open && machine->leases.now >= gap->closes_at) {
         close_gap(machine, /* has_passed */ false);
     }
 }
@@ -225,6 +269,9 @@ static void on_keys(struct oracle_machine *machine, const struct oracle_fence *f
     struct oracle_gap *gap = &machine->line.gap;
     if (verdict == WIRE_VERDICT_LOCKED) {
         on_refusal(machine, fence);
+        if (is_open_for(gap, fence)) {
+            maybe_extend(machine);
+        }
     } else if (verdict == WIRE_VERDICT_OK) {
         gap->records[fence->record].refusals = 0;
         if (is_open_for(gap, fence)) {

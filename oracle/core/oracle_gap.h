@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_gap: a short time in which no lock begins on the keys of a fence that locks have starved.
- * [docs/internals/protocol/lock-waits.md, LG1 to LG3 and LG5]
+/* oracle_gap: a time in which no lock begins on the keys of a fence that locks have starved.
+ * [docs/internals/protocol/lock-waits.md, LG1 to LG3, LG5 and LG6]
  *
  * A fence is a command that needs many keys at once: a HANDOVER, TAGS, or a TXN that deletes a
  * range. A gap is the leader's own judgement. Nothing here is replicated, and no safety rule relies
@@ -45,8 +45,10 @@ struct oracle_fence_record {
 struct oracle_gap {
     bool is_open;
     struct oracle_fence fence; /* valid while the gap is open */
-    uint64_t opened_at, next_at;
-    uint64_t serial;   /* A lease with a higher one has begun since the gap opened. */
+    uint64_t opened_at, closes_at, next_at;
+    uint64_t age_us_max;   /* [LG6] The gap awaits a lock until that has this age, */
+    uint64_t awaits_until; /* which the oldest has at this time; 0: it is not awaited. */
+    uint64_t serial;   /* A lease with a higher one has begun since the gap opened or got strict. */
     bool is_strict;    /* Such leases have kept the fence from passing [LG5]. */
     uint32_t failures; /* the latest gaps in a row in which the fence has not passed */
     struct oracle_fence_record records[ORACLE_FENCE_RECORDS];
@@ -64,12 +66,14 @@ void oracle_gap_tick(struct oracle_machine *machine);
 /* Forget the gap, the refusals and the marks. The caller looks at the waiters again. */
 void oracle_gap_clear(struct oracle_machine *machine);
 
-/* Return whether a gap is open on this key. */
-bool oracle_gap_covers(const struct oracle_gap *gap, kv_slice key);
+/* Return whether a gap keeps a LOCK on this key in the line, if its caller leaves at `deadline`. */
+bool oracle_gap_holds_waiter(const struct oracle_gap *gap, kv_slice key, uint64_t deadline);
 
-/* Return whether a gap is open, and whether it keeps a leader from ordering a request whose caller
- * has this time left; 0 means no limit. */
-bool oracle_machine_has_gap(const struct machine *machine);
+/* Return when the gap closes unless it is extended, or 0 if none is open. */
+uint64_t oracle_machine_gap_end(const struct machine *machine);
+
+/* Return whether a gap keeps a leader from ordering a request whose caller has this time left; 0
+ * means no limit. Ask again whenever the gap's end changes. */
 bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command,
                               uint32_t budget_ms);
 

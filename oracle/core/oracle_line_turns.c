@@ -58,7 +58,8 @@ static bool is_held_back(const struct oracle_line *line, const struct oracle_cla
     const uint32_t *leases = claim->key->leases;
     return leases[true] > 0 || ((claim->kind & ORACLE_CLAIM_WRITES) != 0 && leases[false] > 0) ||
            ((claim->kind & ORACLE_CLAIM_LOCKS) != 0 &&
-            (is_behind(line, claim) || oracle_gap_covers(&line->gap, claim->key->name)));
+            (is_behind(line, claim) ||
+             oracle_gap_holds_waiter(&line->gap, claim->key->name, claim->waiter->deadline)));
 }
 
 /* [oracle_line.h, LN3] Return whether the waiter can be sent now: to be executed if its caller

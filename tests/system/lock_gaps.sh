@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Locks that follow each other leave a gap for a move, and one that is held for good opens none.
-# [lock-waits.md, LG1-LG3]
+# [lock-waits.md, LG1-LG3, LG6]
 . "$(dirname "$0")/lib.sh"
 
-# work KEY: takes the lock again and again, and notes each turn. A % in the key stands for a number.
+# work KEY: takes the lock again and again, for $hold seconds, and notes each turn. A % in the key
+# stands for a number.
 work() {
     while [ -e "$work/busy" ]; do
-        kvctl lock "${1/\%/$RANDOM}" --ttl 60s -- sleep 0.2 || echo "$1" >>"$work/failed"
+        kvctl lock "${1/\%/$RANDOM}" --ttl 60s -- sleep "${hold:-0.2}" || echo "$1" >>"$work/failed"
         echo >>"$work/turns"
     done
 }
@@ -17,8 +18,11 @@ has_turns() { [ "$(wc -l <"$work/turns")" -ge "$1" ]; }
 beside() {
     touch "$work/busy"
     : >"$work/turns"
-    for _ in $(seq "$2"); do work "$1" & done
-    await 60 has_turns 5
+    for _ in $(seq "$2"); do
+        work "$1" &
+        sleep "${apart:-0}"
+    done
+    await 90 has_turns 5
 }
 
 rest() {
@@ -63,6 +67,24 @@ rest
 
 say "a tag moves beside short locks that overlap"
 beside '{t}/lock%' 4
+move
+rest
+
+say "a tag moves beside long locks that overlap, and other locks do not wait for that"
+hold="${KV_HOLD:-6}" apart="$(jq -n "${KV_HOLD:-6} / 4")" beside '{t}/lock%' 4
+# try_beside MS ARGUMENT...: each such lock is granted within that time.
+try_beside() {
+    while [ -e "$work/busy" ]; do
+        local begin
+        begin="$(now_ms)"
+        kvctl lock "${@:2}" -- true || echo "$*" >>"$work/failed"
+        ! is_timed || (($(now_ms) - begin < $1)) || echo "slow: $*" >>"$work/failed"
+        sleep 0.5
+    done
+}
+try_beside 1000 '{other}/lock' --timeout 60s &
+try_beside 3000 '{t}/try' --no-wait --timeout 60s &
+try_beside 4500 '{t}/hasty' --timeout 4s &
 move
 rest
 

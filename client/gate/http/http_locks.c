@@ -17,6 +17,7 @@
 
 #include "client/gate/access/withdrawal.h"
 #include "client/gate/http/http_internal.h"
+#include "client/lib/kv_read.h"
 #include "client/request/request_lock.h"
 
 /* A caller that has neither acknowledged nor refused a response's head by then gets its grant. */
@@ -123,15 +124,13 @@ static void send_grant(struct http_request *request, const char *field,
     http_send(request, MHD_HTTP_CREATED, http_with(response, "Content-Type", "application/json"));
 }
 
-/* Return the time within which the caller expects an answer, or 0 if it has not said so. */
+/* Return the time within which the caller expects an answer. */
 static int64_t expected_ms(struct http_request *request, int64_t wait_ms)
 {
     uint64_t ms = UINT32_MAX;
     (void)http_queue_ms(request, &ms);
-    if (wait_ms > 0) {
-        ms = MIN(ms, (uint64_t)wait_ms);
-    }
-    return ms == UINT32_MAX ? 0 : (int64_t)MAX(ms, ANSWER_MS_MIN);
+    ms = MIN(ms, (uint64_t)(wait_ms > 0 ? wait_ms : KV_TRY_LOCK_MS));
+    return (int64_t)MAX(ms, ANSWER_MS_MIN);
 }
 
 /* The first attempt does not wait, which tells a locked key from a cluster that does not answer. A

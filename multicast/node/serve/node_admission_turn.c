@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_admission_turn: takes requests from the admission core, and begins or refuses them. */
+#include <sys/param.h>
+
 #include "multicast/node/serve/serve_internal.h"
 
 static bool leads(const struct node_member *member)
@@ -54,13 +56,29 @@ static void give_up(struct node *node, struct admit_request *queued)
 
 /* ---- One request ---- */
 
+/* [lock-waits.md, LG6] A pause may be extended, and the application then needs the time that is
+ * left. The budgets 0 and 1 have meanings of their own. */
+static uint32_t budget_ms_of(const struct node *node, const struct admit_request *queued)
+{
+    const uint32_t stated_ms = queued->arrival.request.budget_ms;
+    const kv_instant deadline = admit_deadline_of(&queued->arrival);
+    if (queued->last_reason != ADMIT_SNAPSHOT || deadline.us == KV_INSTANT_NEVER.us) {
+        return stated_ms;
+    }
+    const uint64_t left_ms = (deadline.us - MIN(deadline.us, node->now.us)) / 1000;
+    return (uint32_t)MIN(stated_ms, MAX(left_ms, 2));
+}
+
 /* Offer the copies of a write one after the other, until one is taken. */
 static struct node_fate offer_write(struct node *node, struct node_member *member,
-                                    struct admit_request *queued, const struct node_offer *offer)
+                                    struct admit_request *queued, struct node_offer offer)
 {
+    struct wire_request request = *offer.request;
     struct node_fate fate;
+    request.budget_ms = budget_ms_of(node, queued);
+    offer.request = &request;
     do {
-        fate = node_on_ordered(node, member, offer);
+        fate = node_on_ordered(node, member, &offer);
     } while (fate.kind == NODE_FATE_REFUSED && --queued->copies > 0);
     return fate;
 }
@@ -82,7 +100,7 @@ static struct node_fate offer_read(struct node *node, struct node_member *member
 static void begin(struct node *node, struct node_member *member, struct admit_request *queued)
 {
     const struct node_offer offer = offer_of(node, queued);
-    const struct node_fate fate = admit_is_write(queued) ? offer_write(node, member, queued, &offer)
+    const struct node_fate fate = admit_is_write(queued) ? offer_write(node, member, queued, offer)
                                                          : offer_read(node, member, &offer);
     if (fate.kind == NODE_FATE_PAUSED) {
         node_admission_hold(node, queued, fate.wait);
@@ -282,7 +300,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
         const struct node_offer offer = offer_of(node, queued);
         const struct node_fate fate = queued->copies == 0
                                           ? offer_kept(node, member, offer)
-                                          : offer_write(node, member, queued, &offer);
+                                          : offer_write(node, member, queued, offer);
         KV_ASSERT(fate.kind != NODE_FATE_PAUSED); /* AD3 */
         admit_remove(node->serve->admit, queued);
     }

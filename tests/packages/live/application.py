@@ -35,7 +35,7 @@ class Application:
     """The checks use `gate`, which must not be disturbed. Each language has `workers` threads, which rest for `rest_s` after each card.
 
     Under faults, give it a number of `decks`. Endless rivals could starve an optimistic transaction whose requests are delayed.
-    While `may_serve` is false, the services end and none begins. The locks of cards that gave up outlast a gap, and make gaps rare.
+    While `may_serve` is false, each service soon ends, and the next begins. Their locks overlap, and must leave a gap.
     """
 
     def __init__(self, drivers, gate, prefix="live/", workers=4, rest_s=0.05, decks=None, kept=None, gateway_options=()):
@@ -110,8 +110,7 @@ class Application:
 
     def serve(self, language):
         for number in itertools.takewhile(lambda _: not self.stopping.wait(self.rest_s), itertools.count()):
-            if self.may_serve:
-                Card(self, language, self.random(), f"{language}-{number}-service", set()).play("service")
+            Card(self, language, self.random(), f"{language}-{number}-service", set()).play("service")
 
     def cards(self):
         """Return how many cards the slowest worker has played. Raise the exception of one that has failed."""

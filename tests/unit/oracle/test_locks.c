@@ -203,7 +203,12 @@ static void locks_on_other_keys_are_not_read(void **state)
                      40000);
 }
 
-/* ---- Gaps [lock-waits.md, LG1 to LG3 and LG5] ---- */
+/* ---- Gaps [lock-waits.md, LG1 to LG3, LG5 and LG6] ---- */
+
+static bool has_gap(void)
+{
+    return oracle_machine_gap_end(&machine) != 0;
+}
 
 static void pass_us(uint64_t us)
 {
@@ -236,7 +241,7 @@ static struct oracle_lease *lock(uint32_t number)
 static bool opens_gap(struct oracle_lease *lease)
 {
     oracle_gap_on_lease_end(oracle, lease);
-    return oracle_machine_has_gap(&machine);
+    return has_gap();
 }
 
 static bool is_held_with(enum wire_op op, const char *key, uint32_t budget_ms)
@@ -306,9 +311,9 @@ static void gaps_in_vain_end_and_get_rarer(void **state)
             assert_int_equal(opens_gap(lease), s == rests_s[i]);
             pass_us(1000000);
         }
-        assert_true(oracle_machine_has_gap(&machine));
+        assert_true(has_gap());
         pass_us(1000000);
-        assert_false(oracle_machine_has_gap(&machine));
+        assert_false(has_gap());
     }
 }
 
@@ -389,6 +394,85 @@ static void a_strict_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout(void
     assert_true(is_try_held("10002", /* shared */ false, 2000));
 }
 
+/* Open a gap by the end of a lock of that age. A lock that has just begun is then the oldest. */
+static struct oracle_lease *open_gap_after(uint64_t age_s)
+{
+    struct oracle_lease *lease = lock(10000);
+    lease->since = oracle->leases.now;
+    pass_us(age_s * 1000000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    assert_true(opens_gap(lease));
+    lease->since = oracle->leases.now;
+    return lease;
+}
+
+/* Repeat the fence each second, and return for how many seconds the gap stays open. */
+static uint32_t seconds_of_gap(void)
+{
+    uint32_t seconds = 0;
+    for (; has_gap() && seconds < 100; seconds++) {
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+        pass_us(1000000);
+    }
+    return seconds;
+}
+
+static void a_gap_awaits_locks_of_twice_the_age_of_the_one_that_opened_it(void **state)
+{
+    (void)state;
+    (void)open_gap_after(6);
+    assert_int_equal(seconds_of_gap(), 13);
+}
+
+static void a_gap_awaits_no_lock_for_much_more_than_half_a_minute(void **state)
+{
+    (void)state;
+    (void)open_gap_after(3600);
+    assert_int_equal(seconds_of_gap(), 33);
+}
+
+static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
+{
+    (void)state;
+    (void)open_gap_after(30);
+    pass_us(1000000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+    pass_us(1000000);
+    assert_true(has_gap());
+    pass_us(1000000);
+    assert_false(has_gap());
+}
+
+static void a_gap_awaits_locks_that_made_it_strict_but_no_later_ones(void **state)
+{
+    (void)state;
+    struct oracle_lease *lease = open_gap_after(30);
+    for (int i = 0; i < 2; i++) {
+        oracle_gap_on_lease_end(oracle, lease);
+        lease->serial = ++oracle->leases.serials; /* The lease is now the next holder. */
+        pass_us(1000000);
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+    }
+    assert_int_equal(seconds_of_gap(), 1);
+}
+
+static void an_extended_gap_holds_no_waiter_beyond_its_deadline(void **state)
+{
+    (void)state;
+    const uint32_t free_key = 10001;
+    (void)open_gap_after(30);
+    add_waiter(&free_key, 1);
+    struct oracle_waiter *waiter = TAILQ_FIRST(&oracle->line.all);
+    oracle_line_greet(oracle, waiter);
+    waiter->caller = ORACLE_CALLER_WAITS;
+    waiter->deadline = oracle->leases.now + 8000000;
+    for (int second = 1; second <= 6; second++) {
+        pass_us(1000000);
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+        assert_int_equal(waiter->phase, second < 6 ? ORACLE_WAITER_WAITS : ORACLE_WAITER_READY);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -402,6 +486,11 @@ int main(void)
         TEST(a_gap_holds_only_locks_that_can_wait_for_its_end),
         TEST(gaps_stay_strict_until_the_fence_passes),
         TEST(a_strict_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout),
+        TEST(a_gap_awaits_locks_of_twice_the_age_of_the_one_that_opened_it),
+        TEST(a_gap_awaits_no_lock_for_much_more_than_half_a_minute),
+        TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
+        TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
+        TEST(an_extended_gap_holds_no_waiter_beyond_its_deadline),
 #undef TEST
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
