@@ -61,7 +61,11 @@ bool raft_is_sole_voter(const struct raft *raft)
 void raft_draw_patience(struct raft *raft)
 {
     /* [Raft thesis 3.4] Randomised between one and two timeouts, so that votes are rarely split. */
-    uint64_t timeout = raft->settings.election_timeout_us;
+    const struct raft_settings *settings = &raft->settings;
+    /* In term 0 there is no leader to wait for, and asking early disturbs nobody (pre-vote). */
+    const bool is_early =
+        raft->term.value == 0 && kv_node_equal(settings->first_leader, settings->self);
+    const uint64_t timeout = is_early ? settings->heartbeat_us : settings->election_timeout_us;
     raft->patience_us = timeout + kv_prng_below(&raft->prng, timeout);
     raft->election_at = kv_instant_add(raft->now, raft->patience_us);
 }

@@ -71,6 +71,19 @@ void wire_read_ping_tail(struct wire_reader *reader, struct wire_ping *ret)
     ret->wall_us = wire_read_u64(reader);
 }
 
+void wire_pack_load(struct kv_buffer *packer, struct wire_load load)
+{
+    KV_ASSERT(load.busy <= WIRE_BUSY_MAX);
+    wire_pack_uint(packer, load.busy);
+    wire_pack_bool(packer, load.is_saturated);
+}
+
+struct wire_load wire_read_load(struct wire_reader *reader)
+{
+    const uint16_t busy = (uint16_t)wire_read_uint(reader, WIRE_BUSY_MAX);
+    return (struct wire_load){busy, wire_read_bool(reader)};
+}
+
 void wire_pack_relay(struct kv_buffer *packer, const struct wire_relay *message)
 {
     KV_ASSERT(message->target.value != 0);

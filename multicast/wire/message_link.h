@@ -31,6 +31,14 @@ static inline void wire_node_set_add(struct wire_node_set *set, kv_node_id node)
 /* The phase of a node's shutdown (node_stop.h). */
 enum wire_stop { WIRE_STOP_NONE, WIRE_STOP_WAITS, WIRE_STOP_GOES };
 
+#define WIRE_BUSY_MAX 1000
+
+/* A node's load decides where leaders are [leaders.md]. */
+struct wire_load {
+    uint16_t busy;     /* thousandths of the time in which its loop neither sleeps nor syncs */
+    bool is_saturated; /* the node should lead no more than its share of the groups */
+};
+
 /* A PING is not answered. The addressee's next PING echoes it. */
 struct wire_ping {
     uint64_t started_us;          /* when the sender was started, by its clock */
@@ -41,6 +49,7 @@ struct wire_ping {
     struct wire_node_set reached; /* peers that echo the sender's PINGs */
     struct wire_node_set bad;     /* peers whose link has lately failed or lost packets */
 
+    struct wire_load load; /* from WIRE_LEVEL_LOADS on */
     enum wire_stop stop;
     kv_group_set serves; /* the groups in which the sender is a voter that is up to date */
     char zone[WIRE_MACHINE_BYTES_MAX + 1], machine[WIRE_MACHINE_BYTES_MAX + 1]; /* not checked */

@@ -136,6 +136,8 @@ def supervise(test, logs):
     logs.mkdir(parents=True)
     with tempfile.TemporaryDirectory(prefix="kv-test-", ignore_cleanup_errors=True) as home, open(logs / "output", "a") as output:
         environment = {**os.environ, "KV_TIMED": str(int(test.mode == "timed")), "KV_LOGS": home + "/logs", **test.environment}
+        if int(environment.get("KV_SEED") or 1) % 2:  # A test's load seldom spreads the leaders.
+            environment["KV_SPREAD_LEADERS"] = "1"
         user = as_ordinary_user(test, home, environment) if test.mode == "loaded" else {}
         try:
             code, deaths = execute(test, stdout=output, env=environment, **user)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# After every node has been restarted the leaders are even again, except where an operator has chosen.
+# After every node has been restarted spread leaders are even again, except where an operator has chosen.
 . "$(dirname "$0")/../system/lib.sh"
+export KV_SPREAD_LEADERS=1
 
 leaders='[.groups[].members[] | select(.role == "leader") | .node]'
 are_even() { status_is "$leaders == [1, 2, 3, 1, 2, 3, 1, 2, 3]"; }

@@ -42,7 +42,7 @@ kv_script(system turns turns.sh)
 foreach(test addresses backup backup_leases
     bank bench checkpoints cli_exit_codes cluster_lifecycle company copies damaged_state dev_store
     directories disk_full emptied_disk failpoints flipped_bytes forks full_buffer full_disks hostile_input interrupted_work keys link_faults lives lock_gaps locks
-    large_delete nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills thin_line typed_input unread_output users watch workers)
+    large_delete leaders nodes_down oracle_away own_directory pipe_shapes placement ranges slow_links survive_kills thin_line typed_input unread_output users watch workers)
   kv_script(system ${test} ${test}.sh)
 endforeach()
 foreach(test borrowing borrowing_faults elastic_bank elastic_nodes elastic_partitions elastic_planner procedure_bank procedure_faults procedures salvage salvage_fill service_bank)

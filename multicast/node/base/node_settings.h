@@ -74,6 +74,7 @@ struct node_settings {
      * still empty does so at once. */
     uint64_t *ret_restore_clock;
     bool balances_leaders; /* node_balance.h */
+    bool spreads_leaders;  /* for tests: the node always says that it is saturated */
     bool relays;           /* relay clients to the node's peers (net_server_relay) */
     /* Create the application of one hosted group. */
     struct node_application (*application)(kv_group_id group, void *context);

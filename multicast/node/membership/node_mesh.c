@@ -242,6 +242,16 @@ static const struct wire_ping *report_of(const struct node_mesh *mesh, kv_node_i
     return wire_node_set_has(&mesh->own.reached, node) ? &mesh->of[node.value].told : NULL;
 }
 
+/* A node that only others reach may be saturated in their eyes. It counts as busy, so that this
+ * node does not hand back the groups that they spread. */
+struct wire_load node_mesh_load(const struct node_mesh *mesh, kv_node_id node)
+{
+    const struct wire_ping *report = report_of(mesh, node);
+    const bool is_relayed = mesh->of[node.value].via.value != 0;
+    return report != NULL ? report->load
+                          : (struct wire_load){.busy = is_relayed ? WIRE_BUSY_MAX : 0};
+}
+
 /* One node's view would not do: if its own network is at fault, all its peers look unwell. */
 bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node)
 {

@@ -110,6 +110,9 @@ uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id id);
 enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id id);
 const char *node_link_state_name(enum node_link_state state);
 
+/* Return the load of a node, which may be this one. A node that is down has none. */
+struct wire_load node_mesh_load(const struct node_mesh *mesh, kv_node_id node);
+
 /* Return whether a node, which may be this one, is fit to lead: it is reached, and its links to at
  * least half of the nodes that report to this one are good. Return true while no PINGs are sent. */
 bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node);

@@ -15,17 +15,21 @@
 #define VOTE   1024
 #define FADING 16
 
+static uint64_t idle_us_of(const struct node_limit_sample *sample)
+{
+    return sample->slept_us + (sample->syncs_beside ? 0 : sample->sync_us);
+}
+
 /* A node that neither computes nor syncs waits for other nodes or for its clients. */
 enum node_limit node_limit_of(const struct node_limit_sample *sample)
 {
-    const uint64_t idle_us = sample->slept_us + (sample->syncs_beside ? 0 : sample->sync_us);
     if (sample->awaits_lines) {
         return NODE_LIMIT_PROCEDURES;
     }
     if (sample->awaits_disk) {
         return NODE_LIMIT_DISK;
     }
-    if (100 * idle_us <= (100 - CPU_PERCENT) * sample->period_us) {
+    if (100 * idle_us_of(sample) <= (100 - CPU_PERCENT) * sample->period_us) {
         return NODE_LIMIT_CPU;
     }
     return 100 * sample->sync_us >= SYNC_PERCENT * sample->period_us ? NODE_LIMIT_DISK
@@ -53,17 +57,13 @@ static uint64_t sync_total_us(const struct node *node)
     return MAX(node->meter.sync_us + running_us, node->serve->limit.sync_us);
 }
 
-static void vote(struct node *node)
+static void vote(struct node *node, struct node_limit_sample sample)
 {
     struct node_limit_watch *watch = &node->serve->limit;
     const struct admit_lines_backlog lines = admit_lines_backlog(node->serve->admit, node->now);
-    const enum node_limit limit = node_limit_of(
-        &(struct node_limit_sample){.period_us = node->now.us - watch->at.us,
-                                    .slept_us = node->load.slept_us - watch->slept_us,
-                                    .sync_us = sync_total_us(node) - watch->sync_us,
-                                    .syncs_beside = node_sync_is_beside(node),
-                                    .awaits_disk = awaits_disk(node),
-                                    .awaits_lines = 2 * lines.bytes > node->serve->queued->bytes});
+    sample.awaits_disk = awaits_disk(node);
+    sample.awaits_lines = 2 * lines.bytes > node->serve->queued->bytes;
+    const enum node_limit limit = node_limit_of(&sample);
     for (uint32_t i = 0; i < NODE_LIMITS; i++) {
         watch->votes[i] -= watch->votes[i] / FADING;
     }
@@ -72,13 +72,30 @@ static void vote(struct node *node)
     admit_note_delay(node->serve->admit, lines.waited_us);
 }
 
+/* Requests that wait for a lock or a pause would wait at any leader. */
+static bool has_overload_queue(const struct node *node)
+{
+    bool has = false;
+    for (uint32_t reason = 0; reason < ADMIT_REASONS; reason++) {
+        has = has ||
+              (admit_reasons[reason].is_overload && node->serve->queued->by_reason[reason] > 0);
+    }
+    return has;
+}
+
 void node_limit_tick(struct node *node)
 {
     struct node_limit_watch *watch = &node->serve->limit;
-    if (node_admission_has_backlog(node) ||
-        node->now.us < admit_figures(node->serve->admit).congested_until.us) {
-        vote(node);
+    const struct node_limit_sample sample = {.period_us = node->now.us - watch->at.us,
+                                             .slept_us = node->load.slept_us - watch->slept_us,
+                                             .sync_us = sync_total_us(node) - watch->sync_us,
+                                             .syncs_beside = node_sync_is_beside(node)};
+    const bool is_congested = node->now.us < admit_figures(node->serve->admit).congested_until.us;
+    if (node_admission_has_backlog(node) || is_congested) {
+        vote(node, sample);
     }
+    node_pings_note_load(node, idle_us_of(&sample), sample.period_us,
+                         has_overload_queue(node) || is_congested);
     watch->at = node->now;
     watch->slept_us = node->load.slept_us;
     watch->sync_us = sync_total_us(node);

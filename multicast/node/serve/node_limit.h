@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_limit: finds the resource that a node's queue waits for, for doctor and the metrics. Nothing
- * else depends on it.
+/* node_limit: finds the resource that a node's queue waits for, for doctor and the metrics. Its
+ * samples also give the load that places the leaders.
  *
  * Ten times a second, a sample votes for one resource. Older votes fade, so that the verdict
  * follows the last second or two.

@@ -365,7 +365,11 @@ static void start(struct host *host)
     host->kvd =
         os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
     level = world_format("KV_LEVEL_MAX=%u", (unsigned)WIRE_LEVEL_BASE);
-    host->kvd->environment[0] = host->level_held ? level.of : NULL;
+    const char **variable = host->kvd->environment;
+    if (os_between(1, 6) <= world.spreads_in_six) {
+        *variable++ = "KV_SPREAD_LEADERS=1";
+    }
+    *variable = host->level_held ? level.of : NULL;
     host->starts++;
     host->kvd->owner = host;
     host->kvd->on_line = on_line;

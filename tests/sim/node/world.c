@@ -254,6 +254,12 @@ static void draw_loans(void)
     world.procedures = world.procedures || world.queues_loans;
 }
 
+/* In half of the worlds the leaders stay spread. In a quarter, restarts move them to and fro. */
+static uint32_t draw_spreading(void)
+{
+    return os_one_in(2) ? 6 : (uint32_t)os_between(0, 1);
+}
+
 void world_run(void)
 {
     static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5};
@@ -293,6 +299,7 @@ void world_run(void)
     if (os_one_in(3)) {
         world.isolation = os_one_in(2) ? WORLD_ISOLATION_ON : WORLD_ISOLATION_MIXED;
     }
+    world.spreads_in_six = draw_spreading();
     network.distance_us = os_spread(10 * OS_MS, 100 * OS_MS);
     network.latency_us = os_spread(50, 10 * OS_MS);
     network.bloat = os_one_in(4) ? (uint32_t)os_spread(16, 512) : 1;

@@ -83,6 +83,9 @@ extern struct world {
     /* Unless it is the default, each start of a node draws its patience, and if it is mixed, also
      * whether the node offers. */
     enum { WORLD_ISOLATION_DEFAULT, WORLD_ISOLATION_ON, WORLD_ISOLATION_MIXED } isolation;
+    /* Each start of a node keeps the leaders spread with this chance, in sixths. Simulated work
+     * takes no time, so hardly any load would spread them. */
+    uint32_t spreads_in_six;
     bool zones;        /* nodes are labelled with the zones of network.h */
     uint64_t zones_us; /* the longest delay between two of them */
     bool secure;       /* all connections have certificates */

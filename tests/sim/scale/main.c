@@ -134,10 +134,12 @@ static int operate(void *unused)
                        "--monitor off --segment-mib 16 --slow-ms 60000 --workers 0%s%s",
                        i, scale.isolation ? "" : " --isolation off",
                        scale.calls ? " --procedures " PROCEDURES_DIRECTORY : "");
-        (void)os_exec(&machines[i], "node", kvd_main, line);
+        struct os_process *node = os_exec(&machines[i], "node", kvd_main, line);
+        node->environment[0] = scale.spread ? "KV_SPREAD_LEADERS=1" : NULL;
         os_sleep(100);
     }
-    const bool is_brief = (scale.apart || scale.partitions == 1) && scale.rate == 0;
+    const bool is_brief =
+        !scale.spread || ((scale.apart || scale.partitions == 1) && scale.rate == 0);
     os_sleep((is_brief ? 3 : 30) * OS_SECOND); /* leaders spread out */
     load_start(&machines[OS_MACHINES - 1]);
     if (scale.quota) {

@@ -3,24 +3,12 @@
 set -euo pipefail
 shopt -s inherit_errexit
 program="$1"
-missed=0
-
-# measure FIELD OPTION...
-measure() {
-    "$program" warm=100 ms=200 "${@:2}" | awk -v field="$1" '
-        { for (i = 1; i < NF; i += 2) of[$i] = $(i + 1) }
-        END { if (of["failed"] != 0) { print "commands have failed: " $0 >"/dev/stderr"; exit 1 } print of[field] }'
-}
+. "$(dirname "$0")/lib.sh"
 
 # mean FIELD OPTION...: with ten keys, the instructions of one seed are up to 2 % from this mean.
 mean() {
     local seed
     for seed in 1 2 3 4; do measure "$@" "seed=$seed"; done | awk '{ sum += $1 } END { print sum / NR }'
-}
-
-# expect WHAT EXPRESSION BOUND
-expect() {
-    awk "BEGIN { value = $2; printf \"%s: %.2f (must be $3)\\n\", \"$1\", value; exit !(value $3) }" || missed=1
 }
 
 # budget WHAT FOUND RECORDED: a figure that has fallen is recorded again, so that it cannot rise unseen.

@@ -23,6 +23,7 @@ kv_test(unit node_peer_record test_node_peer_record.c LIBS kv_node_peer_record)
 kv_test(unit node_outbox test_node_outbox.c
   LIBS kv_node -Wl,--wrap=net_server_send_peer,--wrap=net_server_waiting)
 kv_test(unit node_stop test_node_stop.c LIBS kv_node)
+kv_test(unit node_spread test_node_spread.c LIBS kv_node_mesh)
 kv_test(unit node_mesh test_node_mesh.c LIBS kv_node_mesh)
 set(faked order_raft raft_snapshot_index raft_commit raft_last raft_term raft_role raft_config
   raft_durable raft_follower node_step_raft node_outbox_add)

@@ -122,6 +122,23 @@ CASE(a_link_that_fails_in_one_direction_is_bypassed_in_both)
     assert_int_equal(state_of(2, 3), NODE_LINK_UNSTABLE);
 }
 
+CASE(a_load_is_forgotten_with_its_node_but_not_with_one_link)
+{
+    const kv_node_id peer = {3};
+    begin();
+    net.of[1].of[3].told.load = (struct wire_load){.busy = 900, .is_saturated = true};
+    assert_true(node_mesh_load(&net.of[1], peer).is_saturated);
+    net.stopped[3] = true;
+    run(6);
+    assert_false(node_mesh_load(&net.of[1], peer).is_saturated);
+    assert_int_equal(node_mesh_load(&net.of[1], peer).busy, 0);
+    start(3);
+    cut(1, 3, true);
+    run(6);
+    assert_false(node_mesh_load(&net.of[1], peer).is_saturated);
+    assert_int_equal(node_mesh_load(&net.of[1], peer).busy, WIRE_BUSY_MAX);
+}
+
 CASE(a_restart_is_no_fault_of_a_link)
 {
     begin();
