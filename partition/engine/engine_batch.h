@@ -45,6 +45,7 @@ struct engine_batch {
     uint32_t settles;        /* the SETTLEs that this replica has ordered for such a batch */
     bool behind;             /* another one of its tag: it counts in run->blocked */
     bool active;             /* the batch is granted or runs early, and contains calls */
+    bool is_tended;          /* While active, the batch is in `tended`. */
     bool may_pass;           /* [BC11] The batch is in `behind_loans`. */
     struct calls_batch *job; /* the outstanding job, or NULL */
     struct engine_token own;
@@ -53,17 +54,20 @@ struct engine_batch {
     kv_instant quiet_until;      /* a token or a verdict has left */
     kv_instant patient_until;    /* 0: no majority has told yet */
     kv_instant first_since;      /* the time from which it has been the first of its tag */
-    TAILQ_ENTRY(engine_batch) of_tag, of_active, of_behind_loans;
+    TAILQ_ENTRY(engine_batch) of_tag, of_active, of_tended, of_behind_loans;
 };
 TAILQ_HEAD(engine_batch_list, engine_batch);
 
 struct engine_batches {
     struct engine_tag *tags; /* uthash */
     struct engine_batch_list active;
+    struct engine_batch_list tended; /* the active batches that only an ordered verdict ends */
     struct engine_batch_list behind_loans; /* [BC11] These have not tried to run early yet. */
     uint64_t hold_us[ENGINE_HOLD_SLOTS];   /* [BC7] for how long a borrowing call holds its tag */
     kv_instant at;            /* when engine_batches_go_on has something to do; 0: now */
     kv_instant backlog_since; /* 0: there is none */
+    kv_instant backlog_at;    /* the time of the next search for one */
+    uint32_t crowded_tags;    /* Only these tags can have one. */
     uint64_t ordered, outvoted;
     size_t unsettled_bytes;
     struct engine_sample sample;  /* the last complete one */
@@ -100,6 +104,8 @@ bool engine_tag_can_pass(const struct engine_batch *batch, uint32_t most, struct
 /* ---- engine_batch.c ---- */
 
 enum engine_round engine_batch_round(const struct engine_batch *batch);
+/* [SH2] Return whether so many CLOSEs and borrowing calls of a tag are beyond a leader's limits. */
+bool engine_batches_are_beyond(uint32_t closed, uint32_t borrowing);
 /* At its grant: whether it can be executed. If not, it is under way. */
 bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch);
 /* Return the outcome of a batch that has not been refused, as this group's vote. */

@@ -64,6 +64,9 @@ budget "a call on 30 rows" "$(measure user calls=3 clients=1 records=100 ms=1000
 budget "that call, if it borrows from another partition" \
     "$(measure user calls=4 partitions=2 clients=1 records=100 ms=1000)" 479.4
 
+busy_tags() { measure user calls=1 "tags=$1" "clients=$1" connections=4 records=10 warm=1000 ms=600; }
+expect "instructions for a call with 3,000 busy tags, to 30" "$(busy_tags 3000) / $(busy_tags 30)" "<= 1.3"
+
 again="$(measure user partitions=2 keys=2 span=100 ms=500)"
 expect "difference between two runs" "$two - $again" "== 0"
 exit "$missed"
