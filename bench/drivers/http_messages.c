@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/format/encoding.h"
+
 /* kvgate's heads have a few hundred bytes. A listing has 18 MiB, or six times that with escapes. */
 #define HEAD_BYTES_MAX 4096
 #define BODY_BYTES_MAX ((size_t)128 * 1024 * 1024)
@@ -129,13 +131,16 @@ static bool take_hex(struct reader *reader, kv_bytes *ret)
 {
     uint8_t *data = reader->at;
     const uint8_t *quote = memchr(data, '"', (size_t)(reader->end - data));
-    const size_t size = quote == NULL ? 0 : (size_t)(quote - data) / 2;
-    for (size_t i = 0; i < size; i++) {
-        data[i] = byte_of(data + 2 * i);
+    const kv_bytes digits = {data, quote == NULL ? 0 : (size_t)(quote - data)};
+    struct kv_buffer bytes = {0};
+    const char *error;
+    const bool is_hex = format_decode(KVCTL_ENCODING_HEX, digits, &bytes, &error) && bytes.size > 0;
+    if (is_hex) {
+        *ret = kv_bytes_of(memcpy(data, bytes.data, bytes.size), bytes.size);
     }
-    reader->at += 2 * size;
-    *ret = kv_bytes_of(data, size);
-    return take(reader, "\"}");
+    kv_buffer_close(&bytes);
+    reader->at += digits.size;
+    return is_hex && take(reader, "\"}");
 }
 
 static bool take_text(struct reader *reader, kv_bytes *ret)

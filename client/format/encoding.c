@@ -3,10 +3,11 @@
 #include "client/format/encoding.h"
 
 #include <ctype.h>
-#include <endian.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+
+#define HEX_BLOCK_BYTES ((size_t)16)
 
 static const char base64_digits[] =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -35,20 +36,35 @@ bool format_encoding_parse(const char *name, enum kvctl_encoding *ret)
     return false;
 }
 
-/* Spread four bytes over eight, and make digits of all at once. As in libsodium, no branch or
- * address depends on the bytes, which may be a password. */
-static void encode_hex_word(const uint8_t *bytes, char *ret_digits)
+/* The blocks are loops of a fixed length without a branch, which the compiler turns into vector
+ * instructions. As in libsodium, no branch or address depends on the bytes, which may be a password. */
+static char digit_of(uint8_t nibble)
 {
-    const uint64_t ones = UINT64_C(0x0101010101010101);
-    uint32_t four;
-    memcpy(&four, bytes, sizeof four);
-    uint64_t word = le32toh(four);
-    word = (word | word << 16) & UINT64_C(0x0000ffff0000ffff);
-    word = (word | word << 8) & UINT64_C(0x00ff00ff00ff00ff);
-    word = (word >> 4 | word << 8) & 15 * ones;
-    const uint64_t letters = (word + 6 * ones) >> 4 & ones;
-    word = htole64(word + '0' * ones + ('a' - '0' - 10) * letters);
-    memcpy(ret_digits, &word, sizeof word);
+    return (char)(nibble + '0' + (-(nibble > 9) & ('a' - '0' - 10)));
+}
+
+static void encode_hex_block(const uint8_t *restrict bytes, char *restrict ret_digits)
+{
+    for (size_t i = 0; i < HEX_BLOCK_BYTES; i++) {
+        ret_digits[2 * i] = digit_of(bytes[i] >> 4);
+        ret_digits[2 * i + 1] = digit_of(bytes[i] & 15);
+    }
+}
+
+/* False: the block has something other than digits, and ret_bytes has no meaning. */
+static bool decode_hex_block(const uint8_t *restrict digits, uint8_t *restrict ret_bytes)
+{
+    uint8_t nibbles[2 * HEX_BLOCK_BYTES], wrong = 0;
+    for (size_t i = 0; i < sizeof nibbles; i++) {
+        const uint8_t is_number = (uint8_t)(digits[i] - '0') < 10;
+        const uint8_t is_letter = (uint8_t)((digits[i] | 0x20) - 'a') < 6;
+        nibbles[i] = (uint8_t)((digits[i] & 15) + (-is_letter & 9));
+        wrong |= (uint8_t)((is_number | is_letter) ^ 1);
+    }
+    for (size_t i = 0; i < HEX_BLOCK_BYTES; i++) {
+        ret_bytes[i] = (uint8_t)(nibbles[2 * i] << 4 | nibbles[2 * i + 1]);
+    }
+    return wrong == 0;
 }
 
 /* libsodium ends each text with a NUL, which is not counted. */
@@ -59,8 +75,10 @@ static void encode_hex(kv_bytes bytes, struct kv_buffer *text)
     char *digits = (char *)text->data + text->size;
     const uint8_t *data = bytes.data;
     size_t left = bytes.size;
-    for (; left >= 4; left -= 4, data += 4, digits += 8) {
-        encode_hex_word(data, digits);
+    for (; left >= HEX_BLOCK_BYTES; left -= HEX_BLOCK_BYTES) {
+        encode_hex_block(data, digits);
+        data += HEX_BLOCK_BYTES;
+        digits += 2 * HEX_BLOCK_BYTES;
     }
     sodium_bin2hex(digits, 2 * left + 1, data, left);
     text->size += size - 1;
@@ -133,14 +151,20 @@ bool format_hex_byte(const char *digits, uint8_t *ret)
     return sodium_hex2bin(ret, 1, digits, 2, NULL, NULL, NULL) == 0;
 }
 
-/* Byte by byte, because libsodium skips no white space between the two digits of a byte. */
+/* The rest after the last block goes byte by byte, because libsodium skips no white space between the two digits of a byte. */
 static bool decode_hex(kv_bytes text, struct kv_buffer *bytes, const char **ret_error)
 {
     const char *c = text.data;
     char pair[2];
     unsigned digits = 0;
+    size_t i = 0;
     kv_buffer_reserve(bytes, text.size / 2);
-    for (size_t i = 0; i < text.size; i++) {
+    while (i + 2 * HEX_BLOCK_BYTES <= text.size &&
+           decode_hex_block((const uint8_t *)c + i, bytes->data + bytes->size)) {
+        i += 2 * HEX_BLOCK_BYTES;
+        bytes->size += HEX_BLOCK_BYTES;
+    }
+    for (; i < text.size; i++) {
         if (is_space(c[i])) {
             continue;
         }

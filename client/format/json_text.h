@@ -13,10 +13,22 @@
 /* Return whether jansson accepts the bytes as a string. */
 bool format_is_utf8(kv_bytes bytes);
 
+/* `data` is within a string of JSON text, and not within an escape. Return how many bytes can be
+ * skipped so that the same still holds. */
+size_t format_json_skip(const char *data, size_t size);
+
 /* Both append to `text`, unless that is NULL, and return the number of bytes. The first writes any
  * part of a string, without quotes. For the second, no object's key may contain a NUL, which
  * jansson's parser ensures. */
 size_t format_json_escape(struct kv_buffer *text, const char *data, size_t size);
 size_t format_json_write(struct kv_buffer *text, const json_t *json);
+
+/* Append the text of format_bytes_json with the encoding utf8, without making that value. */
+void format_json_write_bytes(struct kv_buffer *text, kv_bytes bytes);
+
+/* Return a value that format_json_write writes as [key, value], and that nothing else can read. It
+ * holds that text, which saves a listing most of its allocations. NULL: the row is too large for
+ * that, or has too many escapes. `scratch` is overwritten. */
+json_t *format_json_written_row(kv_bytes key, kv_bytes value, struct kv_buffer *scratch);
 
 #endif

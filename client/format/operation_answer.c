@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/format/json_text.h"
 #include "client/format/operation.h"
 #include "client/lib/kv_simple.h"
 #include "partition/command/range.h"
@@ -19,21 +20,43 @@ const char *format_outcome(kv_op_code code, kv_status status)
 }
 
 /* Values, or [key, value] for each row; null for what is not there. */
+static json_t *row_json(bool pairs, const kv_result *result, uint32_t i,
+                        enum kvctl_encoding encoding)
+{
+    json_t *value = kv_result_present(result, i)
+                        ? format_bytes_json(encoding, kv_result_value(result, i))
+                        : json_null();
+    if (!pairs) {
+        return value;
+    }
+    json_t *pair = json_array();
+    json_array_append_new(pair, format_bytes_json(encoding, kv_result_key(result, i)));
+    json_array_append_new(pair, value);
+    return pair;
+}
+
 static json_t *rows_json(bool pairs, const kv_result *result, enum kvctl_encoding encoding)
 {
     json_t *rows = json_array();
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
-        json_t *value = kv_result_present(result, i)
-                            ? format_bytes_json(encoding, kv_result_value(result, i))
-                            : json_null();
-        if (pairs) {
-            json_t *pair = json_array();
-            json_array_append_new(pair, format_bytes_json(encoding, kv_result_key(result, i)));
-            json_array_append_new(pair, value);
-            value = pair;
-        }
-        json_array_append_new(rows, value);
+        json_array_append_new(rows, row_json(pairs, result, i, encoding));
     }
+    return rows;
+}
+
+/* Only the last row of a page is read again, for the bound of the next one. */
+static json_t *page_json(const kv_result *result, enum kvctl_encoding encoding)
+{
+    json_t *rows = json_array();
+    struct kv_buffer scratch = {0};
+    for (uint32_t i = 0; i < kv_result_count(result); i++) {
+        json_t *row = encoding == KVCTL_ENCODING_UTF8 && i + 1 < kv_result_count(result)
+                          ? format_json_written_row(kv_result_key(result, i),
+                                                    kv_result_value(result, i), &scratch)
+                          : NULL;
+        json_array_append_new(rows, row != NULL ? row : row_json(true, result, i, encoding));
+    }
+    kv_buffer_close(&scratch);
     return rows;
 }
 
@@ -149,9 +172,10 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
     case KV_OP_DELETE_RANGE: /* in a transaction it has no result yet */
         return result == NULL ? json_true() : json_integer(kv_result_number(result));
     case KV_OP_MGET:
+        return rows_json(false, result, encoding);
     case KV_OP_SCAN:
     case KV_OP_SCAN_REVERSE:
-        return rows_json(code != KV_OP_MGET, result, encoding);
+        return page_json(result, encoding);
     case KV_OP_WHERE:
         return where_json(result);
     case KV_OP_PARTITIONS:

@@ -3,6 +3,7 @@
 package kv
 
 import (
+	"bytes"
 	"encoding"
 	"encoding/hex"
 	"encoding/json"
@@ -86,6 +87,18 @@ func encode(word any) any {
 type data []byte
 
 func (d *data) UnmarshalJSON(text []byte) (err error) {
+	// The decoder has checked the text, and would pass over it twice more for the usual forms.
+	if text[0] == '"' && bytes.IndexByte(text, '\\') < 0 {
+		*d = append(data{}, text[1:len(text)-1]...)
+		return nil
+	}
+	if digits := bytes.TrimPrefix(text, []byte(`{"hex":"`)); len(digits) < len(text) {
+		digits = bytes.TrimSuffix(digits, []byte(`"}`))
+		*d = make(data, len(digits)/2)
+		if _, err = hex.Decode(*d, digits); err == nil {
+			return nil
+		}
+	}
 	var value struct{ Hex string }
 	if text[0] == '"' {
 		err = json.Unmarshal(text, &value.Hex)

@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 #include <zmq.h>
 
+#include "client/format/json_text.h"
 #include "client/gate/access/probe.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
@@ -93,21 +94,17 @@ int zeromq_send_json(const struct envelope *to, const json_t *json, size_t *ret_
 {
     struct zeromq_server *server = to->server;
     zmq_msg_t message;
-    char small[SMALL_BYTES_MAX];
-    const size_t size = json_dumpb(json, small, sizeof small, JSON_COMPACT);
+    const size_t size = format_json_write(/* text */ NULL, json);
     if (ret_size != NULL) {
         *ret_size = size;
     }
     const size_t held_max = gate_capped(server->gate, HELD_BYTES_MAX);
-    const bool fits = size > 0 && (size <= sizeof small || server->held_bytes + size <= held_max);
+    const bool fits =
+        size > 0 && (size <= SMALL_BYTES_MAX || server->held_bytes + size <= held_max);
     char *text = fits ? malloc(size + 1) : NULL;
     if (text != NULL) {
         text[size] = '\0';
-        if (size <= sizeof small) {
-            memcpy(text, small, size);
-        } else {
-            (void)json_dumpb(json, text, size, JSON_COMPACT);
-        }
+        (void)format_json_write(&(struct kv_buffer){(uint8_t *)text, 0, size + 1}, json);
     }
     if (text == NULL || zmq_msg_init_data(&message, text, size, sent_cb, server) != 0) {
         free(text);

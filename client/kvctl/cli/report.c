@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/format/line.h"
 #include "client/format/shown.h"
 #include "multicast/base/clock.h"
 
@@ -100,27 +101,21 @@ enum kvctl_exit kvctl_exit_after_interrupt(enum kvctl_exit code)
     return code != KVCTL_EXIT_OK && kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : code;
 }
 
-/* JSON escapes the control characters of ASCII; terminals obey U+0080 to U+009F, too. Pieces end between characters. */
-static int print_piece(const char *piece, size_t size, void *file)
-{
-    const uint8_t *data = (const uint8_t *)piece;
-    size_t printed = 0;
-    for (size_t i = 0; i + 1 < size; i++) {
-        if (data[i] == 0xc2 && data[i + 1] < 0xa0) {
-            fwrite(data + printed, 1, i - printed, file);
-            fprintf(file, "\\u%04X", data[i + 1]);
-            printed = i + 2;
-        }
-    }
-    fwrite(data + printed, 1, size - printed, file);
-    return 0;
-}
-
+/* JSON escapes the control characters of ASCII; terminals obey U+0080 to U+009F, too. */
 void kvctl_print_json(FILE *file, json_t *value)
 {
-    json_dump_callback(value, print_piece, file, JSON_COMPACT | JSON_ENCODE_ANY);
-    fputc('\n', file);
-    json_decref(value);
+    struct kv_buffer text = {0};
+    format_line_append(&text, value);
+    const uint8_t *printed = text.data, *end = text.data + text.size;
+    for (const uint8_t *at = printed; (at = memchr(at, 0xc2, (size_t)(end - at))) != NULL; at++) {
+        if (at[1] < 0xa0) {
+            fwrite(printed, 1, (size_t)(at - printed), file);
+            fprintf(file, "\\u%04X", at[1]);
+            printed = at + 2;
+        }
+    }
+    fwrite(printed, 1, (size_t)(end - printed), file);
+    kv_buffer_close(&text);
 }
 
 /* Append a text whose parts may be from the network; returns its columns. */

@@ -56,7 +56,10 @@ static enum kvctl_exit tell(const struct maker *maker, enum status status, const
                 : "");
     }
     if (maker->made != NULL) {
-        json_array_append_new(maker->made, json_string_nocheck(path));
+        json_array_append_new(maker->made, maker->options->output == KVCTL_OUTPUT_JSON
+                                               ? format_bytes_json(KVCTL_ENCODING_UTF8,
+                                                                   kv_bytes_of(path, strlen(path)))
+                                               : json_string_nocheck(path));
     }
     return KVCTL_EXIT_OK;
 }

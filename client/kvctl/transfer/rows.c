@@ -3,6 +3,7 @@
  * text that is there, or says ROWS_INCOMPLETE and is called again with more. */
 #include "client/kvctl/transfer/rows.h"
 
+#include "client/format/json_text.h"
 #include "client/format/parse.h"
 #include "multicast/base/limits.h"
 
@@ -164,10 +165,7 @@ bool rows_is_ascii(kv_slice text)
 
 bool rows_is_utf8(kv_slice text)
 {
-    json_t *checked =
-        rows_is_ascii(text) ? json_true() : json_stringn((const char *)text.data, text.size);
-    json_decref(checked);
-    return checked != NULL;
+    return format_is_utf8(kv_bytes_of(text.data, text.size));
 }
 
 enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_slice text)
