@@ -97,6 +97,8 @@ set_target_properties(slow_cores PROPERTIES PREFIX "")
 # The cores and codecs of a put or a get, for counting instructions (budget.sh).
 kv_program(kvbudget micro/budget.c LIBS kv_client_core kv_node kv_machine)
 
+kv_program(kvcaller micro/caller.c LIBS kv_client kv_base)
+
 kv_program(kvcalls micro/calls.c LIBS kv_client m)
 kv_procedures(work micro/calls_work.c)
 add_library(many_cores MODULE micro/many_cores.c)

@@ -70,7 +70,7 @@ def compare(options: Namespace, systems: dict[str, System], case: str) -> dict[s
 
     names = [name for name in systems if (systems[name].driver, workload) not in UNSUPPORTED]
     for name in names:
-        harness.insist(lambda: kvbench(name, "--load-only"))
+        harness.insist(lambda: kvbench(name, "--load-only", "--clients", 64))
     return harness.interleaved(options.rounds, names, measure)
 
 

@@ -105,15 +105,23 @@ def insist(action: Callable[[], Result], pause_s: float = 0.1) -> Result:
             time.sleep(pause_s)
 
 
-def cpu_seconds(pid: int) -> float:
-    """Return the CPU time of a process with its threads and children, such as those for Lua."""
-    stat = Path(f"/proc/{pid}/stat").read_text().rsplit(")")[1].split()
-    seconds = time.clock_gettime(~pid << 3 | 2)  # the clock of clock_getcpuclockid
-    seconds += (int(stat[13]) + int(stat[14])) / os.sysconf("SC_CLK_TCK")
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        with contextlib.suppress(OSError):  # The thread or the child has just ended.
-            seconds += sum(cpu_seconds(int(one)) for one in (task / "children").read_text().split())
+def cpu_by_process(pids: Iterable[int]) -> dict[int, float]:
+    """Return the CPU seconds of these processes and of their children, such as those for Lua."""
+    seconds = {}
+    for pid in pids:
+        with contextlib.suppress(OSError):  # It has just ended.
+            seconds[pid] = time.clock_gettime(~pid << 3 | 2)  # the clock of clock_getcpuclockid
+            for task in Path(f"/proc/{pid}/task").iterdir():
+                with contextlib.suppress(OSError):
+                    seconds |= cpu_by_process(map(int, (task / "children").read_text().split()))
     return seconds
+
+
+def cpu_seconds(pid: int) -> float:
+    """Include the children that have ended. Their time is known only in steps of 10 ms."""
+    stat = Path(f"/proc/{pid}/stat").read_text().rsplit(")")[1].split()
+    ended = (int(stat[13]) + int(stat[14])) / os.sysconf("SC_CLK_TCK")
+    return sum(cpu_by_process([pid]).values()) + ended
 
 
 class Servers(contextlib.ExitStack):

@@ -8,7 +8,7 @@ GOCACHE="$(cmake/cache-directory.sh go || echo "$work/go")"
 STATICCHECK_CACHE="$(cmake/cache-directory.sh staticcheck || echo "$work/staticcheck")"
 export GOCACHE STATICCHECK_CACHE GOPROXY=off GOFLAGS=-buildvcs=false
 
-for module in client/go tests/packages/drivers; do
+for module in client/go tests/packages/drivers bench/scripts/callers; do
     (cd "$module" && go-staticcheck -checks all .)
 done
 echo "check_staticcheck: ok"
