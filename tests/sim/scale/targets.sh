@@ -51,7 +51,7 @@ two="$(measure user partitions=2 keys=2 span=100 ms=500)"
 budget "two keys on two partitions" "$two" 147.4
 budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500)" 177.7
 budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500)" 477.0
-budget "two keys on two partitions, bundled" "$(measure user partitions=2 keys=2 span=100 bundle=1)" 26.8
+budget "two keys on two partitions, bundled" "$(mean user partitions=2 keys=2 span=100 bundle=1)" 26.8
 budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 64.8
 budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10 bundle=1)" 207.2
 # With ps=10000, each instruction counts ten times.
