@@ -50,7 +50,7 @@ def main() -> None:
           harness.redis(options.server) as peer):
         bank, computed = harness.TOP / "docs/examples/bank.lua", kv.directory / "computed.lua"
         # In this copy, a row's name is no string of the argument.
-        computed.write_text(re.sub(r"kv\.(get|put)\((a\.from|account)", r"\g<0>:sub(2)",
+        computed.write_text(re.sub(r"kv\.(get|put)\((own\()?(a\.from|account)", r"\g<0>:sub(2)",
                                    bank.read_text()))
         for program in bank, computed:
             kv.kvctl("procedures", "load", program)

@@ -57,6 +57,7 @@ enum kvctl_exit format_exit_of(kv_status status, bool is_write)
         return KVCTL_EXIT_INTERRUPTED;
     case KV_CROSS_PARTITION:
     case KV_FAILED:
+    case KV_PROCEDURE_ERROR:
     case KV_CLOSED:
         return KVCTL_EXIT_FAILURE;
     }
@@ -134,6 +135,7 @@ const char *format_hint(kv_status status)
     case KV_REFUSED:
     case KV_INTERRUPTED:
     case KV_DECLINED:
+    case KV_PROCEDURE_ERROR:
     case KV_OK:
     case KV_NOT_FOUND:
     case KV_EXISTS:

@@ -33,6 +33,9 @@ struct format_json_scan format_json_scan_all(kv_slice text);
  * `values_max` values. */
 void format_json_prune(kv_slice object, size_t values_max, struct kv_buffer *ret);
 
+/* Return the text of an object's member at this place, if that is an object or an array. */
+kv_slice format_json_member(kv_slice object, size_t place);
+
 /* Return true if format_json_prune has replaced this field. `field` may be NULL. */
 bool format_json_is_pruned(const json_t *field);
 

@@ -16,7 +16,7 @@
 /* The bytes that the escapes of a block add must fit into eight bits. */
 #define BLOCK_BYTES 32
 
-/* A string that begins with this byte, which is never in UTF-8, holds written text. */
+/* A string that begins with this byte, which is never in UTF-8, is a raw value. */
 #define WRITTEN_MARK '\xff'
 
 /* A written row cannot be sent in pieces, and gains little beyond this size. */
@@ -24,6 +24,9 @@
 
 /* The mark, brackets, quotes and "hex" of a written row take no more than this. */
 #define ROW_FRAME_BYTES 32
+
+/* jansson recurses for each bracket. Lua writes at most 100. */
+#define RAW_NESTING_MAX 128
 
 static uint64_t word_at(const char *data)
 {
@@ -210,11 +213,38 @@ json_t *format_json_written_row(kv_bytes key, kv_bytes value, struct kv_buffer *
                : NULL;
 }
 
+json_t *format_json_raw(kv_bytes text)
+{
+    if (format_json_scan_all(kv_slice_of(text.data, text.size)).depth_max > RAW_NESTING_MAX) {
+        return NULL;
+    }
+    json_t *tree = json_loadb(text.data, text.size,
+                              JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
+    if (tree == NULL) {
+        return NULL;
+    }
+    json_decref(tree);
+    char *line = kv_alloc(text.size + 1);
+    line[0] = WRITTEN_MARK;
+    for (size_t i = 0; i < text.size; i++) { /* An answer is one line. */
+        const char byte = ((const char *)text.data)[i];
+        line[i + 1] = (char)(byte == '\n' || byte == '\r' ? ' ' : byte);
+    }
+    json_t *raw = json_stringn_nocheck(line, text.size + 1);
+    kv_free(line);
+    return raw;
+}
+
+bool format_json_is_raw(const json_t *json)
+{
+    return json_is_string(json) && json_string_value(json)[0] == WRITTEN_MARK;
+}
+
 /* NOLINTNEXTLINE(misc-no-recursion): requests nest KVCTL_NESTING_MAX deep at most */
 size_t format_json_write(struct kv_buffer *text, const json_t *json)
 {
     json_t *parent = (json_t *)json; /* jansson iterates only over what may be changed */
-    if (json_is_string(json) && json_string_value(json)[0] == WRITTEN_MARK) {
+    if (format_json_is_raw(json)) {
         return put(text, json_string_value(json) + 1, json_string_length(json) - 1);
     }
     if (json_is_string(json)) {

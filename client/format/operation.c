@@ -328,13 +328,36 @@ static bool borrowed_parse(struct kvctl_operation *operation, const char *field,
     return true;
 }
 
-static bool call_parse(struct kvctl_operation *operation)
+/* An object or array keeps its own text, because jansson would rewrite its numbers. */
+static bool argument_parse(struct kvctl_operation *operation, kv_slice line)
+{
+    json_t *request = operation->request;
+    const json_t *json = json_object_get(request, "argument");
+    const bool is_hex = json_object_size(json) == 1 && json_object_get(json, "hex") != NULL;
+    operation->is_json = json_is_array(json) || (json_is_object(json) && !is_hex);
+    if (!operation->is_json) {
+        return json == NULL ||
+               ((json_is_string(json) || is_hex)
+                    ? field_parse(operation, "argument", &operation->op.value)
+                    : REFUSE(
+                          operation,
+                          "\"argument\" must be an object, an array, or a string such as \"5\""));
+    }
+    size_t place = 0;
+    for (void *at = json_object_iter(request); json_object_iter_value(at) != json; place++) {
+        at = json_object_iter_next(request, at);
+    }
+    const kv_slice text = format_json_member(line, place);
+    json_object_set_new(request, "argument",
+                        json_stringn_nocheck((const char *)text.data, text.size));
+    return field_parse(operation, "argument", &operation->op.value);
+}
+
+static bool call_parse(struct kvctl_operation *operation, kv_slice line)
 {
     kv_op *op = &operation->op;
     return field_parse(operation, "tag", &op->key) &&
-           field_parse(operation, "procedure", &op->expect) &&
-           (json_object_get(operation->request, "argument") == NULL ||
-            field_parse(operation, "argument", &op->value)) &&
+           field_parse(operation, "procedure", &op->expect) && argument_parse(operation, line) &&
            (json_object_get(operation->request, "keys") == NULL || keys_parse(operation)) &&
            borrowed_parse(operation, "borrow", KV_STEP_BORROW) &&
            borrowed_parse(operation, "borrow_read", KV_STEP_BORROW_READ) &&
@@ -342,7 +365,7 @@ static bool call_parse(struct kvctl_operation *operation)
            integer_parse(operation, "wait_ms", 0, WIRE_CALL_WAIT_MS_MAX, &op->number);
 }
 
-static bool fields_parse(struct kvctl_operation *operation)
+static bool fields_parse(struct kvctl_operation *operation, kv_slice line)
 {
     kv_op *op = &operation->op;
     switch (op->code) {
@@ -373,7 +396,7 @@ static bool fields_parse(struct kvctl_operation *operation)
     case KV_OP_SCAN:
         return scan_parse(operation);
     case KV_OP_CALL:
-        return call_parse(operation);
+        return call_parse(operation, line);
     case KV_OP_TXN:
         return operation_txn(operation) && policy_parse(operation);
     case KV_OP_CREATE:
@@ -721,7 +744,7 @@ static bool parse(struct kvctl_operation *operation, const char *op, const char 
         return REFUSE(operation, "unknown op \"%.40s\"", json_string_value(name));
     }
     if (!check_fields(operation, is_strict) || !check_pruned(operation) ||
-        !common_parse(operation) || !fields_parse(operation)) {
+        !common_parse(operation) || !fields_parse(operation, kv_slice_of(line, size))) {
         return false;
     }
     operation->op.keys = operation->keys;
@@ -752,28 +775,4 @@ void format_operation_close(struct kvctl_operation *operation)
     kv_free(operation->values);
     format_txn_close(&operation->txn);
     memset(operation, 0, sizeof(*operation));
-}
-
-void format_prefix_end(kv_bytes prefix, struct kv_buffer *end)
-{
-    const uint8_t *data = prefix.data;
-    size_t size = prefix.size;
-    while (size > 0 && data[size - 1] == 0xff) {
-        size--;
-    }
-    if (size > 0) {
-        const uint8_t last = (uint8_t)(data[size - 1] + 1);
-        kv_buffer_append(end, data, size - 1);
-        kv_buffer_append(end, &last, 1);
-    }
-}
-
-bool format_key_after(kv_bytes key, struct kv_buffer *next)
-{
-    uint8_t room[KV_KEY_BYTES_MAX];
-    const kv_slice given = kv_slice_of(key.data, key.size);
-    const kv_slice after = key.size > KV_KEY_BYTES_MAX ? given : wire_key_after(given, room);
-    kv_buffer_clear(next);
-    kv_buffer_append(next, after.data, after.size);
-    return next->size > 0;
 }

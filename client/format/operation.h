@@ -41,6 +41,7 @@ struct kvctl_operation {
     bool all;           /* a scan also lists the gateway's reserved keys */
     bool keys_only;     /* a scan leaves the values out */
     bool versions;      /* an mget also gives them */
+    bool is_json;       /* a call's argument is JSON as it is, and so is its answer */
     char error[160];    /* why it is not a request */
 };
 

@@ -7,7 +7,7 @@
 #include "client/format/json_text.h"
 #include "client/format/operation.h"
 #include "client/lib/kv_simple.h"
-#include "partition/command/range.h"
+#include "partition/command/receipt.h"
 
 #include <sodium.h>
 
@@ -234,8 +234,13 @@ static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_r
     if (kv_result_digest(result).size > 0) {
         set_versions(json, code, result);
     }
-    if (status == KV_DECLINED) {
+    if (status == KV_DECLINED || status == KV_PROCEDURE_ERROR) {
         json_object_set_new(json, "why", format_bytes_json(encoding, kv_result_value(result, 0)));
+    }
+    if (status == KV_DECLINED &&
+        (kv_result_number(result) & (WIRE_RECEIPT_JSON | WIRE_RECEIPT_NO_TEXT)) ==
+            WIRE_RECEIPT_JSON) {
+        json_object_set_new(json, "why_is_json", json_true());
     }
     if (code == KV_OP_TXN && status == KV_OK) {
         json_object_set_new(json, "guards_held", json_boolean(kv_result_number(result) != 0));
@@ -335,6 +340,30 @@ static bool add_digest(const json_t *page, struct wire_digest *sum)
     }
     wire_digest_add(sum, wire_digest_read(bytes));
     return true;
+}
+
+void format_prefix_end(kv_bytes prefix, struct kv_buffer *end)
+{
+    const uint8_t *data = prefix.data;
+    size_t size = prefix.size;
+    while (size > 0 && data[size - 1] == 0xff) {
+        size--;
+    }
+    if (size > 0) {
+        const uint8_t last = (uint8_t)(data[size - 1] + 1);
+        kv_buffer_append(end, data, size - 1);
+        kv_buffer_append(end, &last, 1);
+    }
+}
+
+bool format_key_after(kv_bytes key, struct kv_buffer *next)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const kv_slice given = kv_slice_of(key.data, key.size);
+    const kv_slice after = key.size > KV_KEY_BYTES_MAX ? given : wire_key_after(given, room);
+    kv_buffer_clear(next);
+    kv_buffer_append(next, after.data, after.size);
+    return next->size > 0;
 }
 
 json_t *format_pages_join(json_t *before, json_t *page)

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// These are the kinds of an [Error], for errors.Is. The last five also match ErrNotExecuted.
+// These are the kinds of an [Error], for errors.Is. The last six also match ErrNotExecuted.
 var (
 	// ErrInDoubt means that the request was executed once or not at all, and may still be.
 	ErrInDoubt = errors.New("in doubt")
@@ -21,8 +21,10 @@ var (
 	ErrNotExecuted = errors.New("not executed")
 	// ErrUnavailable means that no gateway could serve the request in time.
 	ErrUnavailable = errors.New("unavailable")
-	// ErrConflict means that a condition, step or procedure failed, or a key is locked.
+	// ErrConflict means that a condition or step failed, a procedure refused, or a key is locked.
 	ErrConflict = errors.New("conflict")
+	// ErrProcedure means that a procedure has met an error, such as a mistake in its code.
+	ErrProcedure = errors.New("procedure error")
 	// ErrLost means that the lock, lease, leadership or snapshot has ended.
 	ErrLost = errors.New("lost")
 	// ErrDenied means that the password is wrong, or the user lacks the right.
@@ -36,6 +38,15 @@ type Error struct {
 	Kind       error
 	Code, Text string
 	cause      error
+	table      string
+}
+
+// Value decodes the table with which a procedure has refused into what value points to, as CallJSON
+// decodes a result. It returns false if there is no such table, or if that does not fit.
+func (e *Error) Value(value any) bool {
+	decoder := json.NewDecoder(strings.NewReader(e.table))
+	decoder.UseNumber()
+	return decoder.Decode(value) == nil
 }
 
 func (e *Error) Error() string { return "kv: " + e.Kind.Error() + ": " + e.Code + ": " + e.Text }
@@ -55,16 +66,24 @@ func hasCode(err error, code string) bool {
 	return errors.As(err, &e) && e.Kind != ErrInDoubt && e.Code == code
 }
 
-func fail(kind error, code, text string) *Error { return &Error{kind, code, text, nil} }
+func fail(kind error, code, text string) *Error { return failFor(kind, code, text, nil) }
+
+func failFor(kind error, code, text string, cause error) *Error {
+	return &Error{Kind: kind, Code: code, Text: text, cause: cause}
+}
 
 var kinds = map[any]error{
 	401: ErrDenied, 403: ErrDenied, 404: ErrConflict, 409: ErrConflict, 410: ErrLost,
 	412: ErrConflict, 500: ErrConflict, 503: ErrUnavailable, 504: ErrInDoubt,
 	"IN_PROGRESS": ErrInDoubt, "SESSION_ENDED": ErrLost, "NO_ROUTE": ErrInvalid,
+	"PROCEDURE_ERROR": ErrProcedure,
 }
 
 func errorOf(status int, body []byte) *Error {
-	var fields struct{ Error, Text, Why data }
+	var fields struct {
+		Error, Text, Why data
+		IsTable          bool `json:"why_is_json"`
+	}
 	kind := ErrInvalid
 	switch {
 	case status == 408 || status == 425 || status == 429: // A proxy has not forwarded the request.
@@ -72,7 +91,11 @@ func errorOf(status int, body []byte) *Error {
 	case json.Unmarshal(body, &fields) == nil && fields.Error != nil && fields.Text != nil:
 		code := string(fields.Error)
 		text := strings.TrimSuffix(string(fields.Text)+": "+string(fields.Why), ": ")
-		return fail(first(kinds[code], kinds[status], kind), code, text)
+		err := fail(first(kinds[code], kinds[status], kind), code, text)
+		if fields.IsTable {
+			err.table = string(fields.Why)
+		}
+		return err
 	case status >= 500: // A proxy may have forwarded the request first.
 		kind = ErrInDoubt
 	}

@@ -76,7 +76,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	defer cancel()
 	for began := time.Now(); c.work.busy.Load() > 0; time.Sleep(pauseMin) {
 		if ctx.Err() != nil && time.Since(began) >= cleanUpTime {
-			return &Error{ErrInDoubt, "ABORTED", "a hold may last until its TTL ends", ctx.Err()}
+			return failFor(ErrInDoubt, "ABORTED", "a hold may last until its TTL ends", ctx.Err())
 		}
 	}
 	return nil

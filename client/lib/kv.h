@@ -59,6 +59,7 @@ extern "C" {
     X(UNSUPPORTED, 13, "no such procedure")                                                        \
     X(CONFLICT, 14, "what the transaction read has changed; nothing was written")                  \
     X(SNAPSHOT_TOO_OLD, 15, "the snapshot is gone; open a new one")                                \
+    X(PROCEDURE_ERROR, 16, "the procedure has met an error; nothing was changed")                  \
     X(INVALID, -1, "invalid argument")                                                             \
     X(UNAVAILABLE, -2, "no answer before the deadline; not executed")                              \
     X(IN_DOUBT, -3, "no answer before the deadline; may have been executed, or may still be")      \
@@ -285,7 +286,7 @@ typedef struct kv_op {
      * keys are. */
     uint32_t partition;
     bool least_loaded; /* CREATE of one key, partition 0: where the fewest live away from home */
-    bool read_only;    /* CALL: it is a read. A write, a wait or a signal in it is KV_DECLINED. */
+    bool read_only;    /* CALL: it is a read. A write, wait or signal is KV_PROCEDURE_ERROR. */
 } kv_op;
 
 typedef void (*kv_done)(void *context, kv_status status, kv_result *result);

@@ -35,6 +35,20 @@ kv_status kv_user_rotate(kv_client *client, const char *name, const char *passwo
 kv_status kv_user_set_all_keys(kv_client *client, const char *name, const char *role,
                                const char *password);
 
+/* A user may call these procedures on the tags within its prefixes, whatever its role. */
+typedef struct kv_grants {
+    const char *const *calls; /* "market.checkout" or "market.*"; 16 at most */
+    const kv_bytes *borrows;  /* further prefixes, whose keys those calls may borrow; 16 at most */
+    uint32_t call_count, borrow_count;
+} kv_grants;
+
+/* As kv_user_set, which takes all grants away. KV_REFUSED: the feature level is below 48. */
+kv_status kv_user_set_with_grants(kv_client *client, const kv_user *user, const kv_grants *grants,
+                                  const char *password);
+
+/* Return the grants of a user that kv_user_list has given to its callback. They last as long. */
+const kv_grants *kv_user_grants(const kv_user *listed);
+
 /* Change only a user's password: its role, prefixes and certificates stay. A different password
  * ends its logins. KV_NOT_FOUND: there is no such user. */
 kv_status kv_user_set_password(kv_client *client, const char *name, const char *password);

@@ -183,6 +183,17 @@ static void append_prefix(struct kv_buffer *ret, kv_slice prefix)
     append_word(ret, prefix);
 }
 
+static void append_grants(struct kv_buffer *ret, struct wire_grants grants)
+{
+    qsort(grants.calls, grants.call_count, sizeof *grants.calls, compare_slices);
+    qsort(grants.borrows, grants.borrow_count, sizeof *grants.borrows, compare_slices);
+    for (uint32_t i = 0; i < grants.call_count + grants.borrow_count; i++) {
+        append_text(ret, i < grants.call_count ? " --call " : " --borrow ");
+        append_word(ret, i < grants.call_count ? grants.calls[i]
+                                               : grants.borrows[i - grants.call_count]);
+    }
+}
+
 /* Add a USER row for the user's rights within the mirror's prefix, and an OUTSIDE row for any
  * others. Return whether there is a USER row. A user without prefixes gets one only if the whole
  * cluster is mirrored. */
@@ -208,6 +219,7 @@ static bool collect_rights(struct mirror_settings *settings, struct wire_user us
     if (is_shared) {
         (void)add(settings, OUTSIDE, user.name, is_divided ? rights : "");
     }
+    append_grants(&inside, user.grants);
     (void)describe_rights(user.role, &inside, rights);
     if (belongs) {
         (void)add(settings, USER, user.name, rights);

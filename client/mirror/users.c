@@ -33,15 +33,6 @@ static struct wire_user find(const struct wire_users *users, kv_slice name)
     return user != NULL ? *user : (struct wire_user){.name = name};
 }
 
-static bool have_same_rights(const struct wire_user *a, const struct wire_user *b)
-{
-    bool same = a->role == b->role && a->prefix_count == b->prefix_count;
-    for (uint32_t i = 0; same && i < a->prefix_count; i++) {
-        same = kv_slice_equal(a->prefixes[i], b->prefixes[i]);
-    }
-    return same;
-}
-
 bool mirror_distrusts_users(const struct mirror *mirror)
 {
     return kv_has_identity(mirror->options.target) && !kv_requires_identity(mirror->options.source);
@@ -107,7 +98,7 @@ static void copy_rights(struct round *round, struct wire_user user)
 {
     const struct wire_user own = find(&round->target, user.name);
     const struct wire_user revoked = {.name = user.name, .since_us = user.since_us};
-    if (have_same_rights(&own, &user) || kv_slice_equal(user.name, round->own)) {
+    if (wire_user_has_same_rights(&own, &user) || kv_slice_equal(user.name, round->own)) {
         return;
     }
     if (own.role == WIRE_USER_NONE && own.since_us < user.since_us) {
@@ -214,7 +205,7 @@ static void copy_passwords(struct round *round)
     bool has_looked = false;
     for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
         const struct wire_user own = find(&round->target, user->name);
-        if (user->role == WIRE_USER_NONE || !have_same_rights(&own, user) ||
+        if (user->role == WIRE_USER_NONE || !wire_user_has_same_rights(&own, user) ||
             kv_slice_equal(own.hash, user->hash)) {
             continue;
         }
@@ -256,6 +247,10 @@ kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
         *ret_client = mirror->options.target;
     }
     fetch_target(&round);
+    /* A target that refuses grants must still get the users' other changes. */
+    for (uint32_t i = 0; i < round.source.count && !kv_knows_grants(mirror->options.target); i++) {
+        round.source.at[i].grants = (struct wire_grants){0};
+    }
     copy_all_rights(&round, /* insists */ false);
     remove_others(&round);
     fetch_target(&round);

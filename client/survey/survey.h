@@ -52,14 +52,18 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *   verdict    a few words; they begin with "serving", "not healthy" or "unavailable"
  *   problems   sentences: what makes `kvctl status` fail, and nodes that do not answer
  *   advice     sentences that leave its exit code at 0
- *   tables     nodes, gateways, links, groups, commands, locks, slow: arrays of objects whose
- *              fields are the columns; _ms and _bytes name units. With `load` also heavy_keys,
- *              heavy_users and heavy_tags, which only admins may see. */
+ *   tables     nodes, gateways, links, groups, commands, procedures, locks, slow: arrays of objects
+ *              whose fields are the columns; _ms and _bytes name units. With `load` also
+ *              heavy_keys, heavy_users and heavy_tags, which only admins may see. */
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, bool load,
                       json_t **ret);
 
 /* The last `most` slow commands in the answers to "report", oldest first. */
 json_t *survey_slow(const struct survey *survey, size_t most);
+
+/* The sums of each procedure in those answers: first the ones with most errors, and then with most
+ * time. With `errors`, which the question must have had too, a row has its last error. */
+json_t *survey_procedures(const struct survey *survey, size_t most, bool errors);
 
 /* Put a row, which is taken, behind the last one whose "time_us" is not later. */
 void survey_insert_by_time(json_t *rows, json_t *row);

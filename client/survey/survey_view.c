@@ -11,10 +11,11 @@
 #include "multicast/base/note.h"
 
 /* Rows that fit a screen; `kvctl locks` and `kvctl slow` have all. */
-#define LOCK_ROWS_MAX  20
-#define SLOW_ROWS_MAX  5
-#define LINK_ROWS_MAX  20
-#define HEAVY_ROWS_MAX 5
+#define LOCK_ROWS_MAX      20
+#define SLOW_ROWS_MAX      5
+#define LINK_ROWS_MAX      20
+#define HEAVY_ROWS_MAX     5
+#define PROCEDURE_ROWS_MAX 20
 
 /* The oracle describes a lock as "held write TOKEN CLIENT AGE LEFT". */
 #define LOCK_TEXT_BYTES 160
@@ -217,6 +218,56 @@ static json_t *command_rows(struct view *view)
     return rows;
 }
 
+static void add_procedure(json_t *sum, const json_t *row, bool errors)
+{
+    static const char *const counts[] = {"calls", "refusals", "errors"};
+    for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
+        const double count = survey_number(sum, counts[i]) + survey_number(row, counts[i]);
+        json_object_set_new(sum, counts[i], json_integer((json_int_t)count));
+    }
+    const double calls = survey_number(sum, "calls");
+    const double time_ms = survey_number(sum, "total_ms") + survey_number(row, "time_ms");
+    json_object_set_new(sum, "total_ms", json_real(time_ms));
+    json_object_set_new(sum, "mean_ms", calls > 0 ? json_real(time_ms / calls) : json_null());
+    if (errors && survey_number(row, "error_us") >= survey_number(sum, "error_time_us")) {
+        json_object_update_new(sum, json_pack("{sO? sO?}", "error_time_us",
+                                              json_object_get(row, "error_us"), "last_error",
+                                              json_object_get(row, "error")));
+    }
+}
+
+static bool is_worse(const json_t *a, const json_t *b)
+{
+    const char *field =
+        survey_number(a, "errors") != survey_number(b, "errors") ? "errors" : "total_ms";
+    return survey_number(a, field) > survey_number(b, field);
+}
+
+json_t *survey_procedures(const struct survey *survey, size_t most, bool errors)
+{
+    json_t *sums = json_object(), *rows = json_array();
+    for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
+        const json_t *given = json_object_get(survey->answers[node], "procedures");
+        for (size_t i = 0; i < json_array_size(given); i++) {
+            const char *name = survey_word(json_array_get(given, i), "procedure");
+            if (json_object_get(sums, name) == NULL) {
+                json_object_set_new(sums, name, json_pack("{ss}", "procedure", name));
+            }
+            add_procedure(json_object_get(sums, name), json_array_get(given, i), errors);
+        }
+    }
+    for (void *at = json_object_iter(sums); at != NULL; at = json_object_iter_next(sums, at)) {
+        size_t place = json_array_size(rows);
+        while (place > 0 && is_worse(json_object_iter_value(at), json_array_get(rows, place - 1))) {
+            place--;
+        }
+        json_array_insert(rows, place, json_object_iter_value(at));
+        json_array_remove(rows, most);
+    }
+    json_decref(sums);
+    return rows;
+}
+
 /* A gateway is listed if any node has heard of it. */
 static json_t *gateway_rows(const struct view *view)
 {
@@ -328,10 +379,11 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
                               placement_row(&view, group, json_array_get(groups, group)));
     }
     json_t *tables =
-        json_pack("{so so so so so so so}", "nodes", nodes, "gateways", gateway_rows(&view),
+        json_pack("{so so so so so so so so}", "nodes", nodes, "gateways", gateway_rows(&view),
                   "links", survey_link_rows(now->status, LINK_ROWS_MAX), "groups", groups,
-                  "commands", command_rows(&view), "locks", lock_rows(&view, client), "slow",
-                  survey_slow(now, SLOW_ROWS_MAX));
+                  "commands", command_rows(&view), "procedures",
+                  survey_procedures(now, PROCEDURE_ROWS_MAX, /* errors */ false), "locks",
+                  lock_rows(&view, client), "slow", survey_slow(now, SLOW_ROWS_MAX));
     json_t *verdict = verdict_of(&view, &health);
     health_close(&health);
     return json_pack(

@@ -6,6 +6,12 @@ local function check_amount(amount)
   end
 end
 
+-- A name with a brace is a whole key, which the caller may have borrowed only to pay into it.
+local function own(account)
+  if string.sub(account, 1, 1) == "{" then kv.refuse("the account must be one of this bank") end
+  return account
+end
+
 local function credit(account, amount)
   local has = kv.get(account) or 0
   if has > math.maxinteger - amount then kv.refuse("the account is full") end
@@ -14,7 +20,7 @@ local function credit(account, amount)
 end
 
 function balance(account)
-  return kv.get(account) or 0
+  return kv.get(own(account)) or 0
 end
 
 function deposit(a)
@@ -24,7 +30,7 @@ end
 
 function transfer(a)
   check_amount(a.amount)
-  local has = kv.get(a.from) or 0
+  local has = kv.get(own(a.from)) or 0
   if has < a.amount then kv.refuse("not enough") end
   kv.put(a.from, has - a.amount)
   credit(a.to, a.amount)

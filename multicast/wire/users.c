@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* users: the table as msgpack, which is also how it is held; a change makes all of it anew.
  *
- *   table   [version, [user ...]], or no bytes for version 0
- *   change  [kind, user]
- *   user    [name, role, since, generation, hash, [prefix ...]] */
+ *   table   [version, [user ...]], or no bytes for version 0; then the grants of each user
+ *   change  [kind, user], then its grants
+ *   user    [name, role, since, generation, hash, [prefix ...]]
+ *   grants  [call ...] [borrow ...]; they are left out unless there is a call among them all */
 #include "multicast/wire/users.h"
 
 #include <string.h>
 
+#include "multicast/wire/directory.h"
 #include "multicast/wire/fields.h"
 
 #define USER_FIELDS 6
@@ -45,6 +47,79 @@ bool wire_prefixes_reach(const kv_slice *prefixes, uint32_t count, kv_slice key)
     return reach;
 }
 
+static bool are_equal(const kv_slice *a, const kv_slice *b, uint32_t count)
+{
+    bool equal = true;
+    for (uint32_t i = 0; i < count && equal; i++) {
+        equal = kv_slice_equal(a[i], b[i]);
+    }
+    return equal;
+}
+
+bool wire_user_has_same_rights(const struct wire_user *a, const struct wire_user *b)
+{
+    return a->role == b->role && a->prefix_count == b->prefix_count &&
+           a->grants.call_count == b->grants.call_count &&
+           a->grants.borrow_count == b->grants.borrow_count &&
+           are_equal(a->prefixes, b->prefixes, a->prefix_count) &&
+           are_equal(a->grants.calls, b->grants.calls, a->grants.call_count) &&
+           are_equal(a->grants.borrows, b->grants.borrows, a->grants.borrow_count);
+}
+
+static bool is_whole_program(kv_slice name)
+{
+    return name.size > 2 && memcmp(name.data + name.size - 2, ".*", 2) == 0;
+}
+
+bool wire_grant_is_name(kv_slice name)
+{
+    bool good = name.size >= 1 && name.size <= WIRE_NAME_BYTES_MAX;
+    for (size_t i = 0; i < name.size - is_whole_program(name) && good; i++) {
+        const uint8_t c = name.data[i];
+        good = c > ' ' && c != 0x7f && strchr("*?,", c) == NULL;
+    }
+    return good;
+}
+
+bool wire_grants_cover(const struct wire_grants *grants, kv_slice procedure)
+{
+    bool covers = false;
+    for (const kv_slice *name = grants->calls; name < grants->calls + grants->call_count; name++) {
+        const kv_slice program = kv_slice_of(name->data, name->size - 1);
+        covers |= is_whole_program(*name) ? wire_prefixes_reach(&program, 1, procedure)
+                                          : kv_slice_equal(*name, procedure);
+    }
+    return covers && procedure.data[procedure.size - 1] != '?';
+}
+
+static void pack_list(struct kv_buffer *packer, const kv_slice *list, uint32_t count)
+{
+    wire_pack_array(packer, count);
+    for (uint32_t i = 0; i < count; i++) {
+        wire_pack_bytes(packer, list[i]);
+    }
+}
+
+static void pack_grants(struct kv_buffer *packer, const struct wire_grants *grants)
+{
+    pack_list(packer, grants->calls, grants->call_count);
+    pack_list(packer, grants->borrows, grants->borrow_count);
+}
+
+static void read_grants(struct wire_reader *reader, struct wire_grants *ret)
+{
+    ret->call_count = wire_read_array(reader, WIRE_USER_GRANTS_MAX);
+    for (uint32_t i = 0; i < ret->call_count; i++) {
+        ret->calls[i] = wire_read_bytes(reader, WIRE_NAME_BYTES_MAX);
+        wire_reader_require(reader, wire_grant_is_name(ret->calls[i]));
+    }
+    ret->borrow_count = wire_read_array(reader, WIRE_USER_GRANTS_MAX);
+    for (uint32_t i = 0; i < ret->borrow_count; i++) {
+        ret->borrows[i] = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
+        wire_reader_require(reader, ret->borrows[i].size > 0 && ret->call_count > 0);
+    }
+}
+
 static void pack_user(struct kv_buffer *packer, const struct wire_user *user)
 {
     wire_pack_array(packer, USER_FIELDS);
@@ -53,10 +128,7 @@ static void pack_user(struct kv_buffer *packer, const struct wire_user *user)
     wire_pack_uint(packer, user->since_us);
     wire_pack_uint(packer, user->generation);
     wire_pack_bytes(packer, user->hash);
-    wire_pack_array(packer, user->prefix_count);
-    for (uint32_t i = 0; i < user->prefix_count; i++) {
-        wire_pack_bytes(packer, user->prefixes[i]);
-    }
+    pack_list(packer, user->prefixes, user->prefix_count);
 }
 
 static void read_user(struct wire_reader *reader, struct wire_user *ret)
@@ -72,6 +144,7 @@ static void read_user(struct wire_reader *reader, struct wire_user *ret)
         ret->prefixes[i] = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
         wire_reader_require(reader, ret->prefixes[i].size > 0 && ret->role != WIRE_USER_ADMIN);
     }
+    ret->grants.call_count = ret->grants.borrow_count = 0;
     wire_reader_require(reader, wire_user_is_name(ret->name));
 }
 
@@ -92,6 +165,10 @@ static bool read_table(kv_slice bytes, struct wire_users *users)
     users->count = wire_read_array(&reader, WIRE_USERS_MAX);
     for (uint32_t i = 0; i < users->count; i++) {
         read_user(&reader, users->at == NULL ? &unused : &users->at[i]);
+    }
+    users->grant_bytes = wire_reader_rest(&reader);
+    for (uint32_t i = 0; i < users->count && users->grant_bytes > 0; i++) {
+        read_grants(&reader, users->at == NULL ? &unused.grants : &users->at[i].grants);
     }
     return wire_reader_finish(&reader) == STATUS_OK && users->version > 0 &&
            bytes.size <= WIRE_USERS_BYTES_MAX;
@@ -143,6 +220,9 @@ void wire_user_change_encode(enum wire_user_change change, const struct wire_use
     wire_pack_array(ret, 2);
     wire_pack_uint(ret, change);
     pack_user(ret, user);
+    if (user->grants.call_count > 0) {
+        pack_grants(ret, &user->grants);
+    }
 }
 
 bool wire_user_change_decode(kv_slice bytes, enum wire_user_change *ret_change,
@@ -152,6 +232,10 @@ bool wire_user_change_decode(kv_slice bytes, enum wire_user_change *ret_change,
     wire_read_arity(&reader, 2);
     *ret_change = wire_read_choice(&reader, WIRE_USER_SET, WIRE_USER_ROTATE);
     read_user(&reader, ret);
+    if (wire_reader_rest(&reader) > 0) {
+        read_grants(&reader, &ret->grants);
+        wire_reader_require(&reader, ret->grants.call_count > 0);
+    }
     return wire_reader_finish(&reader) == STATUS_OK &&
            (*ret_change == WIRE_USER_SET) == (ret->role != WIRE_USER_NONE);
 }
@@ -200,8 +284,8 @@ enum status wire_users_change(struct wire_users *users, kv_slice change)
 
     const struct wire_user after = changed(before, kind, wanted);
     const uint32_t count = count_of(users) + (found == 0);
-    struct kv_buffer bytes = {0};
-    bool has_admin = false;
+    struct kv_buffer bytes = {0}, grants = {0};
+    bool has_admin = false, has_grants = false;
     wire_pack_array(&bytes, 2);
     wire_pack_uint(&bytes, users->version + 1);
     wire_pack_array(&bytes, count);
@@ -209,8 +293,12 @@ enum status wire_users_change(struct wire_users *users, kv_slice change)
         const struct wire_user *user =
             i + 1 == found || i == count_of(users) ? &after : &rows_of(users)[i];
         has_admin = has_admin || user->role == WIRE_USER_ADMIN;
+        has_grants = has_grants || user->grants.call_count > 0;
         pack_user(&bytes, user);
+        pack_grants(&grants, &user->grants);
     }
+    kv_buffer_append(&bytes, grants.data, has_grants ? grants.size : 0);
+    kv_buffer_close(&grants);
     const bool room =
         kind != WIRE_USER_SET || bytes.size <= WIRE_USERS_BYTES_MAX - GROWTH_BYTES_MAX;
     const enum status status = !has_admin ? STATUS_INVALID

@@ -23,6 +23,7 @@
 
 /* Every key of every command is compared with each of them. */
 #define WIRE_USER_PREFIXES_MAX 16
+#define WIRE_USER_GRANTS_MAX   16
 
 /* The maximum length of libsodium's password hashes. */
 #define WIRE_USER_HASH_BYTES_MAX 127
@@ -37,6 +38,14 @@ enum wire_user_role {
     WIRE_USER_NODE
 };
 
+/* A user may call these procedures on the tags that it reaches, whatever its role. Those calls may
+ * also borrow the keys under these prefixes. */
+struct wire_grants {
+    uint32_t call_count, borrow_count;
+    kv_slice calls[WIRE_USER_GRANTS_MAX]; /* a procedure's name, or PROGRAM.* */
+    kv_slice borrows[WIRE_USER_GRANTS_MAX];
+};
+
 struct wire_user {
     kv_slice name;
     enum wire_user_role role;
@@ -45,6 +54,7 @@ struct wire_user {
     kv_slice hash;         /* the password's hash; empty: no password */
     uint32_t prefix_count; /* 0: it reaches all keys */
     kv_slice prefixes[WIRE_USER_PREFIXES_MAX];
+    struct wire_grants grants;
 };
 
 /* Zero-initialised it is the table of a new store, which has "admin" alone. */
@@ -53,6 +63,7 @@ struct wire_users {
     uint32_t count;
     struct wire_user *at;
     struct kv_buffer bytes;
+    size_t grant_bytes; /* `bytes` ends with the grants, and is also a table without them. */
 };
 
 void wire_users_close(struct wire_users *users);
@@ -66,7 +77,7 @@ const struct wire_user *wire_users_at(const struct wire_users *users, uint32_t n
 uint32_t wire_users_find(const struct wire_users *users, kv_slice name);
 
 enum wire_user_change {
-    WIRE_USER_SET = 1,    /* role and prefixes; the hash, if there is one */
+    WIRE_USER_SET = 1,    /* role, prefixes and grants; the hash, if there is one */
     WIRE_USER_REMOVE = 2, /* since_us */
     WIRE_USER_ROTATE = 3  /* since_us, hash */
 };
@@ -86,6 +97,14 @@ uint32_t wire_users_percent_full(const struct wire_users *users);
 
 /* Letters, digits and ._@-, beginning with a letter or digit: it stands in file names and logs. */
 bool wire_user_is_name(kv_slice name);
+
+/* Return whether two users have the same role, prefixes and grants. */
+bool wire_user_has_same_rights(const struct wire_user *a, const struct wire_user *b);
+
+/* Return whether this may stand in `calls`; and whether one of those covers a procedure. No grant
+ * covers a try. */
+bool wire_grant_is_name(kv_slice name);
+bool wire_grants_cover(const struct wire_grants *grants, kv_slice procedure);
 
 const char *wire_user_role_name(enum wire_user_role role); /* "reader" */
 

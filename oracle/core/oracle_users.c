@@ -2,19 +2,32 @@
 /* oracle_users: the table of users (multicast/wire/users.h) as a part of the oracle's state.
  *
  * A USER has no variables, so it executes when it is delivered: in the same order at all members.
+ * USERS gives the grants only if its number is not 0, because 0.12 cannot read them.
  * Saved: u8 'U'  u32 bytes  table. */
 #include "oracle/core/oracle_internal.h"
 
 #define USERS_TAG 'U'
 
+static bool is_above_level(const struct oracle_machine *machine)
+{
+    enum wire_user_change change;
+    struct wire_user user;
+    return machine->context.level < WIRE_LEVEL_GRANTS &&
+           wire_user_change_decode(machine->command.values[0], &change, &user) &&
+           user.grants.call_count > 0;
+}
+
 void oracle_users_execute(struct oracle_machine *machine, struct wire_answer *ret)
 {
     if (machine->command.op == WIRE_OP_USERS) {
-        ret->rows[ret->row_count++] =
-            (struct wire_row){.value = kv_buffer_slice(&machine->users.bytes), .present = true};
+        kv_slice table = kv_buffer_slice(&machine->users.bytes);
+        table.size -= machine->command.number == 0 ? machine->users.grant_bytes : 0;
+        ret->rows[ret->row_count++] = (struct wire_row){.value = table, .present = true};
         return;
     }
-    const enum status status = wire_users_change(&machine->users, machine->command.values[0]);
+    const enum status status = is_above_level(machine)
+                                   ? STATUS_CORRUPT
+                                   : wire_users_change(&machine->users, machine->command.values[0]);
     ret->number = (int64_t)machine->users.version;
     ret->verdict = status == STATUS_OK          ? WIRE_VERDICT_OK
                    : status == STATUS_NOT_FOUND ? WIRE_VERDICT_NOT_FOUND

@@ -31,6 +31,7 @@ void calls_batch_free(struct calls_batch *batch)
     kv_free(batch->loans);
     kv_buffer_close(&batch->bytes);
     kv_buffer_close(&batch->outcome);
+    kv_buffer_close(&batch->errors);
     kv_free(batch);
 }
 

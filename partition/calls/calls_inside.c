@@ -6,6 +6,7 @@
 
 #include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
+#include "multicast/wire/level.h"
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_internal.h"
@@ -24,6 +25,9 @@
 /* A message shows this much of a key, so that its end fits into a client's error text. */
 #define SHOWN_BYTES 200
 
+/* The node's statistics get this much of an error's text. */
+#define ERROR_BYTES 1024
+
 /* Allocations of up to a quarter of this size share a block. */
 #define SHARED_BLOCK_BYTES ((size_t)4096)
 
@@ -37,6 +41,12 @@ _Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict ver
     task->verdict = verdict;
     task->answer = text;
     longjmp(task->out, 1);
+}
+
+_Noreturn void calls_inside_fail(struct calls_task *task, kv_text why)
+{
+    task->kind = WIRE_RECEIPT_ERROR;
+    calls_inside_leave(task, WIRE_VERDICT_DECLINED, why);
 }
 
 _Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char *why)
@@ -134,7 +144,7 @@ kv_slice calls_inside_key(struct calls_task *task, const char *name, uint8_t roo
 static void require_right_to(struct calls_task *task, const char *refusal)
 {
     if (task->asked->asked.is_read_only) {
-        calls_inside_leave(task, WIRE_VERDICT_DECLINED, kv_text_of(refusal));
+        calls_inside_fail(task, kv_text_of(refusal));
     }
 }
 
@@ -162,7 +172,7 @@ static kv_slice allowed_key(struct calls_task *task, const char *text, bool writ
     snprintf(why, sizeof why, "the procedure %s the key '%.*s%s', which the caller has %s",
              writes ? "writes" : "reads", (int)shown, text, key.size > SHOWN_BYTES ? "..." : "",
              loan == NULL ? remedy : "borrowed only for reading; borrow it for writing");
-    calls_inside_leave(task, WIRE_VERDICT_DECLINED, calls_inside_keep(task, kv_text_of(why)));
+    calls_inside_fail(task, calls_inside_keep(task, kv_text_of(why)));
 }
 
 static struct calls_touch *touch_of(struct calls_task *task, kv_slice key, bool alone)
@@ -324,12 +334,10 @@ void calls_inside_add(struct calls_task *task, const char *key, int64_t amount)
     }
     if (touch->value.data != NULL &&
         !kv_number_parse(kv_slice_of(touch->value.data, touch->value.size), &sum)) {
-        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
-                           kv_text_of("kv.add needs a row that holds an integer, or no row"));
+        calls_inside_fail(task, kv_text_of("kv.add needs a row that holds an integer, or no row"));
     }
     if (__builtin_add_overflow(sum, amount, &sum)) {
-        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
-                           kv_text_of("the sum of kv.add does not fit into 64 bits"));
+        calls_inside_fail(task, kv_text_of("the sum of kv.add does not fit into 64 bits"));
     }
     /* With both signs, the total may fit where a sum on the way would not. */
     const bool turns_back = touch->amount != 0 && (touch->amount < 0) != (amount < 0);
@@ -340,6 +348,30 @@ void calls_inside_add(struct calls_task *task, const char *key, int64_t amount)
     touch->value = calls_inside_keep(task, (kv_text){text, kv_number_format(sum, text)});
     touch->end_ms = touch->changed ? touch->end_ms : CALLS_END_KEPT;
     touch->changed = true;
+}
+
+/* A result's reads have no TTLs, so a first run cannot use one. */
+int64_t calls_inside_left_ms(struct calls_task *task, const char *key)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    if (batch->first != NULL) {
+        calls_first_give_up(task);
+    }
+    const struct calls_touch *touch =
+        calls_inside_read(task, allowed_key(task, key, /* writes */ false));
+    const uint64_t before_ms = touch->row->changed ? touch->row->end_ms : CALLS_END_KEPT;
+    const uint64_t end_ms =
+        touch->changed && touch->end_ms != CALLS_END_KEPT ? touch->end_ms : before_ms;
+    if (touch->value.data == NULL || end_ms == 0) {
+        return -1;
+    }
+    if (end_ms != CALLS_END_KEPT) {
+        return (int64_t)(end_ms - calls_inside_date(task, /* ttl_ms */ 0));
+    }
+    calls_inside_latch(task, kv_slice_of_text(key), /* page */ NULL);
+    const int64_t left_ms = batch->left_ms(batch, kv_slice_of_text(key));
+    pthread_mutex_unlock(task->attempt->setting->latch);
+    return MAX(left_ms, -1);
 }
 
 void calls_inside_drop_changes(struct calls_task *task)
@@ -394,8 +426,7 @@ static void on_put_expiring(kv_call *call, const char *name, int is_key, kv_text
     struct calls_task *task = calls_task_of(call);
     uint8_t room[KV_KEY_BYTES_MAX];
     if (ttl_ms != NULL && (*ttl_ms < 1 || (uint64_t)*ttl_ms > WIRE_TTL_MS_MAX)) {
-        calls_inside_leave(task, WIRE_VERDICT_DECLINED,
-                           kv_text_of("a row's TTL must be from 1 ms to 136 years"));
+        calls_inside_fail(task, kv_text_of("a row's TTL must be from 1 ms to 136 years"));
     }
     task->uses_time |= ttl_ms != NULL;
     put(task,
@@ -546,6 +577,27 @@ static void spare_disk(struct calls_task *task)
     }
 }
 
+/* Give the answer its bits and its receipt, and keep an error's text from a mere grant. */
+static void finish_answer(struct calls_task *task)
+{
+    const bool is_declined = task->verdict == WIRE_VERDICT_DECLINED;
+    kv_buffer_clear(&task->error);
+    if ((is_declined && task->kind == WIRE_RECEIPT_ERROR) ||
+        task->verdict == WIRE_VERDICT_TOO_LARGE || task->verdict == WIRE_VERDICT_FAILED) {
+        kv_buffer_append(&task->error, task->answer.data, MIN(task->answer.size, ERROR_BYTES));
+    }
+    if (!is_declined || task->attempt->batch->level < WIRE_LEVEL_GRANTS) {
+        task->kind = 0;
+    }
+    if (takes_receipt(task)) {
+        calls_receipt_write(task);
+    }
+    task->receipt.bits |= task->kind;
+    const kv_slice shown = calls_receipt_shown(&task->asked->asked, task->receipt.bits,
+                                               kv_slice_of(task->answer.data, task->answer.size));
+    task->answer = (kv_text){(const char *)shown.data, shown.size};
+}
+
 void calls_inside_run(struct calls_task *task)
 {
     static const struct kv_call_functions functions = {
@@ -557,7 +609,7 @@ void calls_inside_run(struct calls_task *task)
     task->depth = 0;
     task->refusal_may_pass = task->must_repeat = task->uses_time = false;
     task->read_cost = 0;
-    task->receipt.bits = 0;
+    task->receipt.bits = task->kind = 0;
     task->argument = calls_inside_copy(task, task->asked->asked.argument);
     calls_inside_seed(&task->prng, task->asked);
     if (setjmp(task->out) == 0) {
@@ -567,9 +619,7 @@ void calls_inside_run(struct calls_task *task)
         calls_scripts_end(task);
         spare_disk(task);
     }
-    if (takes_receipt(task)) {
-        calls_receipt_write(task);
-    }
+    finish_answer(task);
     calls_suspect.file = NULL; /* also if it has left by longjmp */
 }
 

@@ -46,13 +46,13 @@ struct calls_touch {
 struct calls_receipt_head {
     uint8_t number[sizeof(uint64_t)]; /* big endian */
     uint8_t hash[16];
-    uint8_t bits; /* WIRE_RECEIPT_DECLINED and WIRE_RECEIPT_NO_TEXT */
+    uint8_t bits; /* those of receipt.h that describe the answer */
 };
 
 struct calls_receipt {
     struct calls_receipt_head head; /* as this call would write it */
     struct calls_touch *touch;      /* NULL: it has not been read */
-    uint8_t bits;                   /* those of the answer, if its verdict is OK */
+    uint8_t bits;                   /* those of the answer */
 };
 
 struct calls_task {
@@ -62,7 +62,9 @@ struct calls_task {
     const struct calls_call *asked;
     struct turns_name *names;
     enum wire_verdict verdict;
+    uint8_t kind; /* WIRE_RECEIPT_ERROR or WIRE_RECEIPT_JSON, if it is DECLINED so */
     struct kv_buffer text, signals;
+    struct kv_buffer error; /* the beginning of the text of its mistake or limit */
     struct turns_row row;
     struct calls_receipt receipt;
     uint64_t own_ns; /* the time of its last run, without its waits for calls that run ahead */
@@ -134,6 +136,8 @@ static inline struct calls_task *calls_task_of(kv_call *call)
     return (struct calls_task *)(void *)((char *)call - offsetof(struct calls_task, call));
 }
 _Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict, kv_text text);
+/* End the call as DECLINED for a mistake. */
+_Noreturn void calls_inside_fail(struct calls_task *task, kv_text why);
 /* [borrowing.md, BC11] The call needs a key that is still lent, so its batch runs again later. */
 _Noreturn void calls_inside_give_way(struct calls_task *task);
 /* [RC3] End the call as DECLINED, for a reason that its receipt must not keep. */
@@ -144,6 +148,8 @@ struct calls_touch *calls_inside_read(struct calls_task *task, kv_slice key);
 kv_text calls_inside_peek(struct calls_task *task, struct calls_row *row);
 /* Add to the integer of a whole key, which keeps its TTL. */
 void calls_inside_add(struct calls_task *task, const char *key, int64_t amount);
+/* Return the milliseconds until the row of a whole key expires, or -1 if it has no TTL. */
+int64_t calls_inside_left_ms(struct calls_task *task, const char *key);
 /* Return a copy with a NUL after it, which counts towards the call's memory. */
 kv_text calls_inside_keep(struct calls_task *task, kv_text text);
 /* Return the key of a name in the call's tag. */
@@ -163,6 +169,9 @@ uint32_t calls_list(kv_call *call, const char *from, const char *to, kv_call_ord
 bool calls_receipt_answers(struct calls_task *task);
 /* Store what has come of the procedure, unless that may pass. This never ends the call. */
 void calls_receipt_write(struct calls_task *task);
+
+/* [GR3] Return what a caller may see of the text of an answer with these bits. */
+kv_slice calls_receipt_shown(const struct wire_call *call, uint8_t bits, kv_slice text);
 
 /* ---- calls_first.c ---- */
 

@@ -6,9 +6,9 @@
  *     with the same number and hash gets that answer, and its procedure does not run. Nor does it
  *     with another hash, or a lower number. The hash covers the borrowed keys, so whoever gets a
  *     stored answer has just been allowed to borrow them.
- * RC3 A procedure's refusal is stored too, without its writes and signals. Otherwise a late copy
- *     could succeed after the caller has heard the refusal. Any other failure may pass, and leaves
- *     no receipt.
+ * RC3 A procedure's refusal or mistake is stored too, without its writes and signals. Otherwise a
+ *     late copy could succeed after the caller has heard of it. Any other failure may pass, and
+ *     leaves no receipt.
  * RC4 A receipt takes nothing from a call's limits. It lacks the answer if that exceeds
  *     WIRE_RECEIPT_ANSWER_BYTES, or if the outcome has no room for a second copy.
  * RC6 A freeze, a lock, a mode or a full disk can refuse a repeat before its batch has read the
@@ -26,6 +26,9 @@
 #include "partition/command/footprint.h"
 
 #define WHY_ANOTHER "the slot or idempotency key was used for another call on this tag"
+
+#define WHY_HIDDEN                                                                                 \
+    "the procedure has met an error; an admin can see it with 'kvctl procedures stats'"
 
 _Static_assert(sizeof(struct calls_receipt_head) == 25, "a head has no padding");
 
@@ -58,6 +61,13 @@ static struct calls_receipt_head head_of(const struct wire_call *call,
     return head;
 }
 
+kv_slice calls_receipt_shown(const struct wire_call *call, uint8_t bits, kv_slice text)
+{
+    return call->caller.has_only_grant && (bits & WIRE_RECEIPT_ERROR) != 0
+               ? kv_slice_of_text(WHY_HIDDEN)
+               : text;
+}
+
 /* [RC6] The loans are those that kv_borrow_take would make. */
 uint8_t calls_receipt_repeat(const struct wire_command *command, kv_slice receipt, kv_slice *ret)
 {
@@ -83,7 +93,9 @@ uint8_t calls_receipt_repeat(const struct wire_command *command, kv_slice receip
     if (memcmp(stored.hash, head.hash, sizeof head.hash) != 0) {
         return 0;
     }
-    *ret = kv_slice_of(receipt.data + sizeof stored, receipt.size - sizeof stored);
+    *ret = calls_receipt_shown(
+        &call, stored.bits,
+        kv_slice_of(receipt.data + sizeof stored, receipt.size - sizeof stored));
     return WIRE_RECEIPT_REPEATED | stored.bits;
 }
 
@@ -127,7 +139,7 @@ void calls_receipt_write(struct calls_task *task)
     if (is_refusal) { /* [RC3] */
         calls_inside_drop_changes(task);
         task->verdict = WIRE_VERDICT_OK;
-        receipt->head.bits |= WIRE_RECEIPT_DECLINED;
+        receipt->head.bits |= WIRE_RECEIPT_DECLINED | task->kind;
     }
     receipt->bits = WIRE_RECEIPT_WRITTEN | receipt->head.bits;
     const bool keeps_text = task->answer.size <= WIRE_RECEIPT_ANSWER_BYTES &&

@@ -5,6 +5,7 @@
 
 #include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
+#include "multicast/wire/level.h"
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_scripts.h"
@@ -165,7 +166,7 @@ void calls_task_end(struct calls_task *task)
         join_overlay(task);
     } else {
         kv_buffer_clear(&task->signals);
-        task->receipt.bits = 0;
+        task->receipt.bits = task->verdict == WIRE_VERDICT_DECLINED ? task->kind : 0;
     }
     if (task->asked->revoked && task->verdict == WIRE_VERDICT_DECLINED) {
         pass_signal_on(task);
@@ -301,7 +302,7 @@ static void write_outcome(const struct calls_attempt *attempt)
     }
     qsort(rows, changed, sizeof rows[0], compare_rows);
     kv_buffer_clear(&batch->outcome);
-    if (batch->names_version && attempt->setting->table != NULL) {
+    if (batch->level >= WIRE_LEVEL_FIRST_RUNS && attempt->setting->table != NULL) {
         calls_outcome_name_version(&batch->outcome, attempt->setting->table->version);
     }
     calls_outcome_begin(&batch->outcome, ends, batch->plan.count);
@@ -316,9 +317,16 @@ static void note_times(const struct calls_attempt *attempt)
     struct calls_batch *batch = attempt->batch;
     batch->work_ns = 0;
     batch->longest_ns = 0;
+    kv_buffer_clear(&batch->errors);
     for (uint32_t i = 0; i < batch->plan.count; i++) {
-        batch->work_ns += attempt->tasks[i].own_ns;
-        batch->longest_ns = MAX(batch->longest_ns, attempt->tasks[i].own_ns);
+        const struct calls_task *task = &attempt->tasks[i];
+        const bool exists = task->verdict != WIRE_VERDICT_UNSUPPORTED &&
+                            (task->receipt.bits & WIRE_RECEIPT_ANOTHER) == 0;
+        batch->work_ns += task->own_ns;
+        batch->longest_ns = MAX(batch->longest_ns, task->own_ns);
+        batch->notes[i] = (struct calls_note){
+            exists ? task->own_ns : 0, (uint32_t)batch->errors.size, (uint32_t)task->error.size};
+        kv_buffer_append(&batch->errors, task->error.data, task->error.size);
     }
 }
 
@@ -335,6 +343,7 @@ static void free_attempt(struct calls_attempt *attempt)
     for (uint32_t i = 0; i < attempt->batch->plan.count; i++) {
         kv_buffer_close(&attempt->tasks[i].text);
         kv_buffer_close(&attempt->tasks[i].signals);
+        kv_buffer_close(&attempt->tasks[i].error);
         kv_free(attempt->tasks[i].names);
     }
     pthread_mutex_destroy(&attempt->mutex);

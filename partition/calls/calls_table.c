@@ -4,7 +4,8 @@
  *     u64+u16 session  u64 sequence  u32 attempt  u64+u16 timestamp  u64 until  u8 parked
  *     tag, procedure, argument, names, signal: each as u32 size and bytes
  *
- * If the call takes a receipt, `parked` has the bit SAVED_RECEIPT, and that field comes last.
+ * If the call takes a receipt, `parked` has the bit SAVED_RECEIPT, and that field follows. With the
+ * bit SAVED_CALLER, the size and the bytes of its user's name come last.
  * If the count has the bit SAVED_MARKS, the marks follow the calls. */
 #include "partition/calls/calls_table.h"
 
@@ -12,7 +13,13 @@
 
 #include <stdlib.h>
 
-enum { SAVED_PARKED = 1, SAVED_RECEIPT = 2, SAVED_READ_ONLY = 4 };
+enum {
+    SAVED_PARKED = 1,
+    SAVED_RECEIPT = 2,
+    SAVED_READ_ONLY = 4,
+    SAVED_CALLER = 8,
+    SAVED_ONLY_GRANT = 16
+};
 #define SAVED_MARKS (UINT32_C(1) << 31)
 
 void calls_table_init(struct calls_table *table)
@@ -71,24 +78,14 @@ static void count(struct calls_table *table, struct calls_tag *tag, const struct
     *(entry->parked ? &table->parked : &tag->open) += (uint32_t)sign;
 }
 
-static void keep(struct calls_entry *entry, kv_slice *bytes)
-{
-    uint8_t *copy = entry->bytes + entry->size;
-    bytes->data = bytes->size == 0 ? copy : memcpy(copy, bytes->data, bytes->size);
-    entry->size += bytes->size;
-}
-
 struct calls_entry *calls_table_add(struct calls_table *table, struct calls_tag *tag,
                                     kv_message_id id, struct calls_call call, uint64_t until_us)
 {
-    struct calls_entry *entry =
-        kv_alloc(sizeof *entry + call.asked.procedure.size + call.asked.argument.size +
-                 call.asked.names.size + call.asked.receipt.size);
-    *entry = (struct calls_entry){.id = id, .call = call, .until_us = until_us};
-    keep(entry, &entry->call.asked.procedure);
-    keep(entry, &entry->call.asked.argument);
-    keep(entry, &entry->call.asked.names);
-    keep(entry, &entry->call.asked.receipt);
+    const size_t size = wire_call_bytes(&call.asked);
+    struct calls_entry *entry = kv_alloc(sizeof *entry + size);
+    *entry = (struct calls_entry){.id = id, .call = call, .until_us = until_us, .size = size};
+    entry->call.asked =
+        wire_call_copy(call.asked, &(struct kv_buffer){.data = entry->bytes, .capacity = size});
     TAILQ_INSERT_TAIL(&tag->entries, entry, link);
     count(table, tag, entry, 1);
     return entry;
@@ -174,8 +171,10 @@ void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint
 static bool may_call(const struct wire_user *user, const struct calls_tag *tag,
                      const struct calls_entry *entry)
 {
+    const struct wire_call *call = &entry->call.asked;
     return user != NULL &&
-           user->role >= (entry->call.asked.is_read_only ? WIRE_USER_READER : WIRE_USER_WRITER) &&
+           (user->role >= (call->is_read_only ? WIRE_USER_READER : WIRE_USER_WRITER) ||
+            (call->caller.has_only_grant && wire_grants_cover(&user->grants, call->procedure))) &&
            wire_prefixes_reach(user->prefixes, user->prefix_count, calls_tag_name(tag));
 }
 
@@ -288,12 +287,18 @@ static void save_entry(kv_slice tag, const struct calls_entry *entry, struct kv_
     kv_le_write_u64(ret, entry->until_us);
     kv_le_write_u8(ret, (entry->parked ? SAVED_PARKED : 0) |
                             (asked->receipt.size > 0 ? SAVED_RECEIPT : 0) |
-                            (asked->is_read_only ? SAVED_READ_ONLY : 0));
+                            (asked->is_read_only ? SAVED_READ_ONLY : 0) |
+                            (asked->caller.name.size > 0 ? SAVED_CALLER : 0) |
+                            (asked->caller.has_only_grant ? SAVED_ONLY_GRANT : 0));
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         kv_le_write_u32(ret, (uint32_t)texts[i].size);
         kv_buffer_append(ret, texts[i].data, texts[i].size);
     }
     kv_buffer_append(ret, asked->receipt.data, asked->receipt.size);
+    if (asked->caller.name.size > 0) {
+        kv_le_write_u32(ret, (uint32_t)asked->caller.name.size);
+        kv_buffer_append(ret, asked->caller.name.data, asked->caller.name.size);
+    }
 }
 
 static int compare_tags(const void *left, const void *right)
@@ -351,6 +356,10 @@ bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader)
         if ((flags & SAVED_RECEIPT) != 0) {
             call.asked.receipt =
                 kv_slice_of(kv_le_read_bytes(reader, WIRE_RECEIPT_BYTES), WIRE_RECEIPT_BYTES);
+        }
+        if ((flags & SAVED_CALLER) != 0) {
+            call.asked.caller = (struct wire_caller){load_text(reader, WIRE_USER_NAME_BYTES_MAX),
+                                                     (flags & SAVED_ONLY_GRANT) != 0};
         }
         if (reader->failed || !wire_is_tag(name)) {
             return false;

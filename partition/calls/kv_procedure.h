@@ -121,7 +121,7 @@ __attribute__((
     visibility("default"))) extern const struct kv_call_functions_0_11 kv_needs_version_0_11;
 
 /* As kv_call_get, kv_call_put and kv_call_remove, but for a whole key such as "{shop}ann". A key
- * of another tag must be one that the caller has borrowed, or the call ends as KV_DECLINED. */
+ * of another tag must be one that the caller has borrowed, or the call ends as an error. */
 static inline kv_text kv_call_get_key(kv_call *call, const char *key)
 {
     return kv_needs_version_0_11.get_key(call, key);
@@ -154,7 +154,7 @@ __attribute__((
     visibility("default"))) extern const struct kv_call_functions_0_12 kv_needs_version_0_12;
 
 /* As kv_call_put and kv_call_put_key, but the row expires this long after kv_call_time_us. A TTL
- * below 1 ms or above 136 years declines the call. */
+ * below 1 ms or above 136 years is an error. */
 static inline void kv_call_put_ttl(kv_call *call, const char *name, kv_text value, int64_t ttl_ms)
 {
     kv_needs_version_0_12.put(call, name, 0, value, &ttl_ms);

@@ -17,6 +17,9 @@
 /* The most keys that one call borrows. */
 #define WIRE_BORROWED_MAX 1000
 
+/* The encoded command has this many fields, as few other TXNs have. */
+#define WIRE_BORROWING_FIELDS 8
+
 /* The positions of the steps. */
 enum { WIRE_BORROWING_CALL, WIRE_BORROWING_PLAN, WIRE_BORROWING_KEYS };
 

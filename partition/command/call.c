@@ -7,6 +7,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "multicast/base/assert.h"
 #include "multicast/wire/fields.h"
 #include "partition/command/borrowing.h"
 
@@ -55,19 +56,41 @@ void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct 
     command->number = wait_ms;
     command->receipt = call.receipt;
     command->is_read_only = call.is_read_only;
+    command->caller = call.caller;
 }
 
 struct wire_call wire_command_call(const struct wire_command *command)
 {
+    const struct wire_caller caller =
+        command->caller.name.size > 0 ? command->caller : (struct wire_caller){0};
     if (wire_command_borrows(command)) {
         const struct wire_step *call = &command->steps[WIRE_BORROWING_CALL];
         return (struct wire_call){.procedure = call->expected,
                                   .argument = call->value,
                                   .receipt = command->receipt,
-                                  .is_read_only = command->is_read_only};
+                                  .is_read_only = command->is_read_only,
+                                  .caller = caller};
     }
-    return (struct wire_call){command->values[0], command->values[1], command->values[2],
-                              command->receipt, command->is_read_only};
+    return (struct wire_call){command->values[0], command->values[1],    command->values[2],
+                              command->receipt,   command->is_read_only, caller};
+}
+
+size_t wire_call_bytes(const struct wire_call *call)
+{
+    return call->procedure.size + call->argument.size + call->names.size + call->receipt.size +
+           call->caller.name.size;
+}
+
+struct wire_call wire_call_copy(struct wire_call call, struct kv_buffer *room)
+{
+    kv_slice *const texts[] = {&call.procedure, &call.argument, &call.names, &call.receipt,
+                               &call.caller.name};
+    KV_ASSERT(room->capacity - room->size >= wire_call_bytes(&call));
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        kv_buffer_append(room, texts[i]->data, texts[i]->size);
+        texts[i]->data = room->data + room->size - texts[i]->size;
+    }
+    return call;
 }
 
 void wire_call_add_name(struct kv_buffer *names, kv_slice name, bool looks)

@@ -69,10 +69,15 @@ struct wire_call {
     kv_slice procedure, argument, names;
     kv_slice receipt; /* the field of receipt.h; empty: the call takes none */
     bool is_read_only;
+    struct wire_caller caller;
 };
 void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct wire_call call,
                              uint32_t wait_ms);
 struct wire_call wire_command_call(const struct wire_command *command);
+/* Return the bytes of a call's texts; and append those to `room`, where the returned call has them.
+ * The room must have that much capacity left, so that nothing moves. */
+size_t wire_call_bytes(const struct wire_call *call);
+struct wire_call wire_call_copy(struct wire_call call, struct kv_buffer *room);
 /* Append a declared row to `names`. `looks` says that the call only reads it. */
 void wire_call_add_name(struct kv_buffer *names, kv_slice name, bool looks);
 

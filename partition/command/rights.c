@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "partition/command/borrowing.h"
 #include "partition/command/frozen.h"
 #include "partition/command/receipt.h"
 
@@ -149,7 +150,8 @@ static bool needs_whole_range(const struct wire_command *command)
            (command->number & (WIRE_VIEW_MAY_NARROW | WIRE_VIEW_CLOSE | WIRE_VIEW_RESUME)) == 0;
 }
 
-const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)
+static const char *forbidden_without_grants(const struct wire_command *command,
+                                            const struct wire_user *user)
 {
     const enum wire_user_role needs = wire_command_needs(command);
     if (user->role < needs) {
@@ -188,6 +190,44 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
         }
     }
     return NULL;
+}
+
+/* [GR1] */
+static const char *forbidden_by_grants(const struct wire_command *command,
+                                       const struct wire_user *user)
+{
+    const struct wire_grants *grants = &user->grants;
+    const kv_slice tag = wire_command_called_tag(command);
+    if (!wire_user_reaches_key(user, tag)) {
+        return "the tag is outside the user's prefixes";
+    }
+    if (!wire_grants_cover(grants, wire_command_call(command).procedure)) {
+        return "the user has no grant for this procedure, and no grant allows a try";
+    }
+    for (const kv_slice *key = command->keys; key < command->keys + command->key_count; key++) {
+        const bool may_borrow = grants->borrow_count > 0 &&
+                                wire_prefixes_reach(grants->borrows, grants->borrow_count, *key);
+        if (!(may_borrow || wire_user_reaches_key(user, *key)) || wire_is_receipt(*key)) {
+            return "a borrowed key is outside the user's prefixes, and those that it may borrow";
+        }
+    }
+    return NULL;
+}
+
+const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)
+{
+    const char *why = forbidden_without_grants(command, user);
+    return why != NULL && user->grants.call_count > 0 && wire_command_called_tag(command).size > 0
+               ? forbidden_by_grants(command, user)
+               : why;
+}
+
+struct wire_caller wire_command_caller(const struct wire_command *command,
+                                       const struct wire_user *user)
+{
+    return (struct wire_caller){user->role == WIRE_USER_NODE ? (kv_slice){0} : user->name,
+                                user->grants.call_count > 0 &&
+                                    forbidden_without_grants(command, user) != NULL};
 }
 
 bool wire_command_needs_gateway(const struct wire_command *command, const struct wire_user *user)

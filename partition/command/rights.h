@@ -1,6 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* rights: which commands a user may give (docs/operations/security.md). Pure; asked by the node
- * that takes a request, before it is ordered. */
+ * that takes a request, before it is ordered.
+ *
+ * GR1 A grant allows only calls: of its procedures, on a tag that the user reaches, and with
+ *     borrowed keys that the user reaches or that the grant's prefixes cover. It allows no try.
+ * GR2 The node writes the user's name into each call, and whether only a grant allows it, over
+ *     whatever the client has sent. So every run of the call sees the same user.
+ * GR3 A call that only a grant allows never gets the text of an error, which may show rows. That
+ *     also holds for an answer from a receipt (calls_receipt.c).
+ *
+ * Tests. tests/unit/command/test_rights.c, tests/gate/test_ledger.py */
 #ifndef KV_COMMAND_RIGHTS_H
 #define KV_COMMAND_RIGHTS_H
 
@@ -18,6 +27,10 @@ enum wire_user_role wire_command_needs(const struct wire_command *command);
 /* NULL: the user may give it, as far as role and keys go; else why not, as a fixed text. */
 const char *wire_command_forbidden(const struct wire_command *command,
                                    const struct wire_user *user);
+
+/* [GR2] Return the caller of a call that the user may give. Its name borrows from the user. */
+struct wire_caller wire_command_caller(const struct wire_command *command,
+                                       const struct wire_user *user);
 
 /* Return whether the command names one of the user's receipts outside its prefixes. Those may hold
  * results from a time when the name had other rights, so only a gateway may use them. */

@@ -58,7 +58,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     } else if (wire_command_decode(body, &machine->command) != STATUS_OK) {
         return false;
     }
-    if (command->is_read_only && context->level < WIRE_LEVEL_FIRST_RUNS) {
+    if (context->level < WIRE_LEVEL_GRANTS &&
+        (command->caller.name.size > 0 ||
+         (command->is_read_only && context->level < WIRE_LEVEL_FIRST_RUNS))) {
         return false;
     }
     if (context->read) {

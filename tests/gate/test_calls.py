@@ -202,8 +202,7 @@ class Expiry(CallCase):
             self.assertEqual(self.life(key), (None, None))
 
     def test_a_watch_sees_the_expiry_and_the_examples_leave_nothing(self) -> None:
-        for name in "seats", "rate":
-            kvctl("procedures", "load", EXAMPLES / f"{name}.lua")
+        kvctl("procedures", "load", EXAMPLES / "seats.lua")
         kvctl("procedures", "use", "examples_ttl")
         changes = events(self.watch("prefix=" + quote("{e}")))
         for seat, ms in ("bought", 60000), ("left", 1):
@@ -211,7 +210,8 @@ class Expiry(CallCase):
         kvctl("call", "{e}", "seats.buy", json.dumps({"seat": "bought", "user": "ann"}))
         self.assertEqual([next(changes)["key"] for _ in range(4)].count("{e}left"), 2)
         self.assertEqual((kvctl("scan", "--keys-only", "--prefix", "{e}"), self.life("{e}bought")), ("{e}bought", (None, None)))
-        self.assertEqual([kvctl("call", "{e}", "rate.allow", '{"user":"u","limit":2}') for _ in range(3)], ["true", "true", "false"])
+        for options in {"ttl_ms": 60000}, {"keep_ttl": True}:
+            kvctl("call", "{e}", "p.put", json.dumps({"key": "u", "value": 1, "options": options}))
         kvctl("call", "{e}", "limit", "v 60")
         for key in "{e}u", "{e}v":
             self.assertIn(json.loads(kvctl("ttl", key, "-o", "json"))["ttl_ms"], range(1, 61002))
@@ -219,7 +219,7 @@ class Expiry(CallCase):
     def test_wrong_options_name_their_remedy(self) -> None:
         wrong: list[dict[str, object]] = [{"ttl_ms": 0}, {"ttl_ms": 0.5}, {"ttl_ms": 2**62}, {"ttl": 5}, {"keep_ttl": 1}, {"ttl_ms": 5, "keep_ttl": True}]
         for options in wrong:
-            self.assertEqual(self.put("{a}wrong", **options)[2], "DECLINED")
+            self.assertEqual(self.put("{a}wrong", **options)[2], "PROCEDURE_ERROR")
             self.assertRegex(self.text, "^p.lua:.*(ttl_ms|keep_ttl)")
         self.assertIn("puts, for 5 ms, {a}k = 1", kvctl("call", "{a}", "p.put", '{"key":"k","value":1,"options":{"ttl_ms":5}}', "--try"))
 

@@ -78,11 +78,11 @@ class Entries(FirstRuns):
     def test_a_read_only_call_changes_nothing_and_leaves_no_receipt(self) -> None:
         for name, argument in ("set", ["kept", 1]), ("add", ["kept", 1]), ("signal", None), ("rest", None):
             for fields in READ, {**READ, "borrow": ["{b}x"]}:
-                self.assertEqual(self.call(1, name, argument, fields), (409, "", "DECLINED"))
+                self.assertEqual(self.call(1, name, argument, fields), (409, "", "PROCEDURE_ERROR"))
                 self.assertRegex(self.text, r"p\.lua:\d+: a read-only call cannot")
         self.assertEqual(self.call(1, "get", "kept", READ), (200, "", "null"))
         self.assertEqual(self.call(0, "get", "kept", {**READ, "wait_ms": 5})[0], 400)
-        self.assertRegex(Wire(self.gate.redis)("kv.call_ro", "{a}", "p.set", '["kept",1]'), b"^-DECLINED")
+        self.assertRegex(Wire(self.gate.redis)("kv.call_ro", "{a}", "p.set", '["kept",1]'), b"^-PROCEDURE_ERROR")
 
     def test_a_reader_may_call_so_on_a_frozen_tag_also_when_the_call_is_ordered(self) -> None:
         kvctl("mput", "{a}r", 1, "{b}r", 2)
@@ -105,7 +105,7 @@ class Entries(FirstRuns):
             self.assertIsNotNone(json.loads(kvctl("ttl", key, "-o", "json"))["result"])
             for value, amount, why in (2**63 - 1, 1, "64 bits"), (1.5, 1, "an integer"), (1, 0.5, "an integer"), (1, "1", "an integer"):
                 self.call(0, "set", [key, value], fields)
-                self.assertEqual(self.call(0, "add", [key, amount], fields)[2], "DECLINED")
+                self.assertEqual(self.call(0, "add", [key, amount], fields)[2], "PROCEDURE_ERROR")
                 self.assertIn(why, self.text)
                 self.assertEqual(kvctl("get", key), str(value))
         self.assertEqual([self.call(0, "add_and_list", "listed")[2] for _ in range(2)], ["1", "2"])

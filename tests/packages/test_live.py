@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import unittest.mock
 
-from harness import ROOT, drivers_of_checkout
+from harness import ROOT, drivers_of_checkout, kvclient
 from live import faults, proxy, table
 from live.application import Application
 from live.calls import Card, Failed
@@ -165,11 +165,14 @@ class BesideLuaCalls(BesideBorrowingCalls):
     def keep_replacing(self, app):
         loads, lost, take = 0, 0, ("call", "{teller}", "jobs.take", "--timeout=60s")
         kvctl("procedures", "load", ROOT / "docs/examples/jobs.lua", "--timeout=60s")
+        kvctl("user", "add", "giver", "--role=reader", "--prefix={teller}", "--call=jobs.give", "--timeout=60s")
+        giver = self.enterContext(kvclient.Client(self.another_gate("--anonymous=giver").http, timeout=60))
         while not app.stopping.is_set():
             with subprocess.Popen([program("kvctl"), *take, "--wait=60s"]) as taker:
                 app.stopping.wait(app.rest_s)
                 taker.kill()
-            kvctl("call", "{teller}", "jobs.give", loads, "--timeout=60s")
+            giver.call_json("{teller}", "jobs.give", loads)
+            self.assertRaises(kvclient.Denied, giver.call, "{teller}", "jobs.take")
             lost += kvctl(*take, check=False) != str(loads)
             shifts = int(kvctl("get", "{teller}shifts", "--timeout=60s", check=False) or 0)
             self.assertGreaterEqual(int(kvctl("call", "{teller}", "teller.shifts", "--read-only", "--timeout=60s")), shifts)

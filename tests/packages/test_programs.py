@@ -11,12 +11,12 @@ from rig import PATIENCE_S, kvctl, place
 from web import WebCase, add_user
 
 SOURCE = "function echo(a) return a end\nfunction next_of(a) return a.n + 1 end\nfunction nothing() end\n"
-SOURCE += "function write() kv.put('w', 1) end\n"
+SOURCE += "function write() kv.put('w', 1) end\nfunction refuse(why) kv.refuse(why) end\n"
 LARGE = 2**63 - 2
 
 JAVASCRIPT = f"""
 import assert from 'node:assert/strict';
-import {{ Client, Conflict, Invalid }} from '{ROOT}/client/javascript/src/index.js';
+import {{ Client, Conflict, Invalid, ProcedureError }} from '{ROOT}/client/javascript/src/index.js';
 const [gateway, source] = process.argv.slice(1);
 const kv = new Client(gateway);
 assert.deepEqual(await kv.loadProgram('js', source), []);
@@ -27,7 +27,9 @@ assert.equal(await kv.callJson('{{a}}', 'js.next_of', {{ n: {LARGE}n }}), {LARGE
 const value = {{ list: [1, -{LARGE}n, 0.5, 1e300], text: '"{LARGE}\\\\', none: {{}} }};
 assert.deepEqual(await kv.callJson('{{a}}', 'js.echo', value), value);
 assert.equal(await kv.callJson('{{a}}', 'js.nothing', null, {{ readOnly: true }}), null);
-await assert.rejects(kv.callJson('{{a}}', 'js.write', null, {{ readOnly: true }}), /read-only/);
+await assert.rejects(kv.callJson('{{a}}', 'js.write', null, {{ readOnly: true }}), ProcedureError);
+await assert.rejects(kv.callJson('{{a}}', 'js.refuse', value), {{ name: 'Conflict', code: 'DECLINED', value }});
+await assert.rejects(kv.callJson('{{a}}', 'js.refuse', '[1]'), {{ name: 'Conflict', text: '[1]', value: undefined }});
 for (const inexact of [NaN, 2 ** 60]) await assert.rejects(kv.callJson('{{a}}', 'js.echo', inexact), Invalid);
 for (const lossy of [new Map([[1, 2]]), new Set([1]), [1, , 3]]) await assert.rejects(kv.callJson('{{a}}', 'js.echo', {{ lossy }}), Invalid);
 assert.deepEqual(await kv.dropProgram('js'), []);
@@ -60,7 +62,12 @@ func main() {
     fmt.Println(result, err)
     err = c.CallJSON(ctx, "{a}", "go.echo", "text", new(int), kv.Calling{})
     _, declined := c.CallWith(ctx, "{a}", "go.write", nil, kv.Calling{ReadOnly: true})
-    fmt.Println(errors.Is(err, kv.ErrResultsLost) && errors.Is(declined, kv.ErrConflict))
+    fmt.Println(errors.Is(err, kv.ErrResultsLost) && errors.Is(declined, kv.ErrProcedure) && !errors.Is(declined, kv.ErrConflict))
+    var refusal *kv.Error
+    for _, why := range []any{[]int64{1<<63 - 2}, "[1]"} {
+        errors.As(c.CallJSON(ctx, "{a}", "go.refuse", why, nil, kv.Calling{}), &refusal)
+        fmt.Println(refusal.Code, refusal.Value(&result), result)
+    }
     fmt.Println(c.DropProgram(ctx, "go"))
     _, err = c.DropProgram(ctx, "go")
     source, _ = c.ShowProgram(ctx, "go")
@@ -123,7 +130,11 @@ class Packages(Programs):
         self.assertRegex(kv.list_programs()["py"], "^[0-9a-f]{16}$")
         self.assertEqual(kv.call_json("{a}", "py.next_of", {"n": LARGE}), LARGE + 1)
         self.assertIsNone(kv.call_json("{a}", "py.nothing", read_only=True))
-        self.assertRaisesRegex(kvclient.Conflict, "read-only", kv.call, "{a}", "py.write", read_only=True)
+        self.assertRaisesRegex(kvclient.ProcedureError, "read-only", kv.call, "{a}", "py.write", read_only=True)
+        for why, table in ({"n": LARGE}, {"n": LARGE}), ("[1]", None):
+            with self.assertRaises(kvclient.Conflict) as refused:
+                kv.call_json("{a}", "py.refuse", why)
+            self.assertEqual(refused.exception.value, table)
         self.assertRaises(ValueError, kv.call_json, "{a}", "py.echo", float("nan"))
         self.assertRaises(TypeError, kv.call_json, "{a}", "py.echo", {"in": [{1: "a", "1": "b"}]})
         value = {"list": [1, 2.0, "ä"]}
@@ -146,4 +157,5 @@ class Packages(Programs):
         (work / "go.mod").write_text(f'module programs\ngo 1.19\nrequire {module} v0.0.0\nreplace {module} => "{ROOT}/client/go"\n')
         run("go", "build", "-buildvcs=false", cwd=work)
         said = subprocess.check_output([work / "programs", self.relay.http, SOURCE], text=True, timeout=PATIENCE_S)
-        self.assertEqual(said.splitlines(), ["[] <nil>", "true true 16", f"{LARGE + 1} <nil>", "true", "[] <nil>", "true true"])
+        self.assertEqual(said.splitlines(), ["[] <nil>", "true true 16", f"{LARGE + 1} <nil>", "true", f"DECLINED true [{LARGE}]",
+                                             f"DECLINED false [{LARGE}]", "[] <nil>", "true true"])

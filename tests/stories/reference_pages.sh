@@ -34,6 +34,7 @@ metrics() {
         # A single node has no peers, and so no samples that would show this label.
         $2 == "TYPE" && name ~ /^kv_(peer|catch_up)_/ { labels = "peer" }
         $2 == "TYPE" && name == "kv_group_suspended" { labels = "group, cause, directory" }
+        $2 == "TYPE" && name ~ /^kv_procedure_/ { labels = "procedure" }
         $2 == "TYPE" && name == "kv_queue_limit" { labels = "resource" }
         !/^#/ && labels == "" {
             for (rest = $0; match(rest, /[a-z_]+="/); rest = substr(rest, RSTART + RLENGTH)) {

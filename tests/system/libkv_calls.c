@@ -176,6 +176,8 @@ static void block_on_all(void *context, kv_status status, kv_result *result)
     BLOCKS(kv_backup_read(client, 1, 1, 0, 1, &(kv_backup_piece){0}));
     BLOCKS(kv_user_set(client, &(kv_user){.name = "ann", .role = "reader"}, NULL));
     BLOCKS(kv_user_set_all_keys(client, "ann", "reader", NULL));
+    BLOCKS(kv_user_set_with_grants(client, &(kv_user){.name = "ann", .role = "reader"},
+                                   &(kv_grants){0}, NULL));
     BLOCKS(kv_user_remove(client, "ann"));
     BLOCKS(kv_user_set_password(client, "ann", "secret"));
     BLOCKS(kv_user_rotate(client, "ann", NULL));

@@ -21,8 +21,13 @@ export class Gap extends KvError {}
 export class NotExecuted extends KvError {}
 /** No gateway could serve the request in time, or its signal was aborted. */
 export class Unavailable extends NotExecuted {}
-/** A condition, step or procedure failed, or a key is locked. */
-export class Conflict extends NotExecuted {}
+/** A condition or step failed, a procedure refused, or a key is locked. */
+export class Conflict extends NotExecuted {
+  /** The table with which a procedure has refused, if it has. @type {any} */
+  value = undefined;
+}
+/** A procedure has met an error, such as a mistake in its code. */
+export class ProcedureError extends NotExecuted {}
 /** The lock, lease, leadership or snapshot has ended. */
 export class Lost extends NotExecuted {}
 /** The password is wrong, or the user lacks the right. */

@@ -2,7 +2,9 @@
 // How keys, values and errors are written in requests and answers.
 import { Buffer } from 'node:buffer';
 import { types } from 'node:util';
-import { Conflict, Denied, InDoubt, Invalid, KvError, Lost, Unavailable } from './errors.js';
+import { Conflict, Denied, InDoubt, Invalid, KvError, Lost } from './errors.js';
+import { ProcedureError, Unavailable } from './errors.js';
+import { parseExactly } from './exact.js';
 import { withZone } from './zones.js';
 
 /** @typedef {string | Uint8Array} Data */
@@ -22,6 +24,7 @@ const ERRORS = {
   IN_PROGRESS: InDoubt,
   SESSION_ENDED: Lost,
   NO_ROUTE: Invalid,
+  PROCEDURE_ERROR: ProcedureError,
 };
 // With these statuses, a proxy asks for a repeat of a request that it has not forwarded.
 const PROXY_REFUSALS = [408, 425, 429];
@@ -85,8 +88,9 @@ export function errorOf({ status, body }) {
   const start = String(body).slice(0, 200);
   if (PROXY_REFUSALS.includes(status)) return new Unavailable(`HTTP_${status}`, start);
   try {
-    const { error, text, why } = parse({ body });
+    const { error, text, why, why_is_json: isTable } = parse({ body });
     const Kind = ERRORS[error] || ERRORS[status] || Invalid;
+    if (isTable) return Object.assign(new Kind(error, why), { value: parseExactly(why) });
     if (typeof error === 'string' && text) return new Kind(error, why || text);
   } catch {
     // The answer is from a proxy, which may have forwarded the request first.

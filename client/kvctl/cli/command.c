@@ -53,6 +53,7 @@ static bool may_repeat(const struct kvctl_command *command, enum kvctl_option op
     }
     /* Only a user has several prefixes. */
     return option == KVCTL_OPTION_BORROW || option == KVCTL_OPTION_BORROW_READ ||
+           option == KVCTL_OPTION_CALL ||
            (option == KVCTL_OPTION_PREFIX && command->options[KVCTL_OPTION_ROLE]);
 }
 
@@ -83,6 +84,11 @@ static bool has_pattern(const struct kvctl_command *command, const struct kvctl_
     }
     for (uint32_t i = 0; i < options->prefix_count; i++) {
         if (strchr(options->prefixes[i], '*') != NULL) {
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < options->borrowed_count && options->call_count > 0; i++) {
+        if (strchr(options->borrowed[i].key, '*') != NULL) {
             return true;
         }
     }

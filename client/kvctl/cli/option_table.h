@@ -158,6 +158,8 @@
       "the call is a read, and a write in it is an error")                                         \
     X(TRY, "try", 0, NULL, SWITCH, "show what a Lua procedure would do, and change nothing")       \
     X(ROLE, "role", 0, "ROLE", TEXT(role), "reader, writer or admin")                              \
+    X(CALL, "call", 0, "PROCEDURE", OWN(call),                                                     \
+      "let the user call this, or all of PROGRAM.*, on its tags; may be repeated")                 \
     X(ALL_KEYS, "all-keys", 0, NULL, SWITCH, "let a user that has prefixes access all keys")       \
     X(PASSWORD, "password", 0, NULL, SWITCH,                                                       \
       "set the user's password, read from the terminal or stdin")                                  \

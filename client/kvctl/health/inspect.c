@@ -122,6 +122,21 @@ static enum kvctl_exit slow(struct kvctl_inspect *inspect)
     return check_answered(inspect, 0);
 }
 
+static enum kvctl_exit procedures(struct kvctl_inspect *inspect)
+{
+    const enum kvctl_exit code =
+        kvctl_inspect_ask(inspect, 0, json_pack("{ss sb}", "ask", "report", "errors", true));
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    json_t *rows = survey_procedures(&inspect->survey, SIZE_MAX, /* errors */ true);
+    if (json_array_size(rows) == 0) {
+        kvctl_note(inspect->options, "no procedure has run since the nodes started");
+    }
+    kvctl_print_records_result(inspect->options, rows);
+    return check_answered(inspect, 0);
+}
+
 static bool is_level(const char *word)
 {
     return strcmp(word, "error") == 0 || strcmp(word, "warn") == 0 || strcmp(word, "info") == 0 ||
@@ -173,6 +188,8 @@ static enum kvctl_exit act(struct kvctl_inspect *inspect)
         return top(inspect);
     case KVCTL_INSPECT_SLOW:
         return slow(inspect);
+    case KVCTL_INSPECT_PROCEDURES:
+        return procedures(inspect);
     case KVCTL_INSPECT_LOG:
         return change_log(inspect);
     case KVCTL_INSPECT_DOCTOR:

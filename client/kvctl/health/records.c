@@ -51,7 +51,7 @@ void kvctl_table_add_field(struct kvctl_table *table, const char *field, const j
     char time[HEAD_BYTES];
     if (!json_is_number(value)) {
         kvctl_table_add(table, "%s", json_is_string(value) ? json_string_value(value) : "-");
-    } else if (strcmp(field, "time_us") == 0 &&
+    } else if (strstr(field, "time_us") != NULL &&
                gmtime_r(&(time_t){json_integer_value(value) / 1000000}, &calendar) != NULL) {
         strftime(time, sizeof time, "%FT%TZ", &calendar);
         kvctl_table_add(table, "%s", time);

@@ -12,6 +12,13 @@ kv_status kv_users_fetch(kv_client *client, struct wire_users *ret);
 /* Return whether any user has a password. A gateway then serves nobody without a login. */
 bool kv_users_have_password(const struct wire_users *users);
 
+/* As kv_user_set_with_grants. With `may_widen`, an existing user may lose all its prefixes. */
+kv_status kv_user_set_rights(kv_client *client, const kv_user *user, const kv_grants *grants,
+                             const char *password, bool may_widen);
+
+/* Return whether the cluster's feature level, as the client last heard it, allows grants. */
+bool kv_knows_grants(const kv_client *client);
+
 /* Repeat another cluster's change of a user. With the time of its removal or rotation, certificates
  * that were issued since stay valid. Blocks. */
 kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct wire_user user);

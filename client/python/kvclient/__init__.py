@@ -14,6 +14,7 @@ from ._errors import (
     Invalid,
     Lost,
     NotExecuted,
+    ProcedureError,
     ResultsLost,
     Unavailable,
 )
@@ -42,6 +43,7 @@ __all__ = [
     "Lock",
     "Lost",
     "NotExecuted",
+    "ProcedureError",
     "Result",
     "ResultsLost",
     "Step",

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The type of an error says whether its request was executed."""
 
+from typing import Any
+
 
 class Error(Exception):
     """The base of all errors. `code` names the cause, such as LOCKED."""
@@ -34,7 +36,16 @@ class Unavailable(NotExecuted):
 
 
 class Conflict(NotExecuted):
-    """A condition, step or procedure failed, or a key is locked."""
+    """A condition or step failed, a procedure refused, or a key is locked.
+
+    If the procedure refused with a table, `value` is that table. Otherwise it is None.
+    """
+
+    value: Any = None
+
+
+class ProcedureError(NotExecuted):
+    """A procedure has met an error, such as a mistake in its code."""
 
 
 class Lost(NotExecuted):

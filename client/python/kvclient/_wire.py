@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from urllib.parse import quote, urlencode
 
-from ._errors import Conflict, Denied, Error, InDoubt, Invalid, Lost, Unavailable
+from ._errors import Conflict, Denied, Error, InDoubt, Invalid, Lost, ProcedureError, Unavailable
 from ._zones import unix_time, with_zone
 
 Data = str | bytes
@@ -29,6 +29,7 @@ ERRORS: dict[int | str, type[Error]] = {
     "IN_PROGRESS": InDoubt,
     "SESSION_ENDED": Lost,
     "NO_ROUTE": Invalid,
+    "PROCEDURE_ERROR": ProcedureError,
 }
 # With these statuses, a proxy asks for a repeat of a request that it has not forwarded.
 PROXY_REFUSALS = (408, 425, 429)
@@ -83,7 +84,10 @@ def error_of(status: int, body: bytes) -> Error:
         code, text = fields["error"], fields.get("why") or fields["text"]
     except (ValueError, LookupError, TypeError):  # A proxy may have forwarded the request first.
         return (InDoubt if status >= 500 else Invalid)(f"HTTP_{status}", repr(body[:200]))
-    return ERRORS.get(code, ERRORS.get(status, Invalid))(code, str(text))
+    error = ERRORS.get(code, ERRORS.get(status, Invalid))(code, str(text))
+    if isinstance(error, Conflict) and fields.get("why_is_json"):
+        error.value = json.loads(text)
+    return error
 
 
 def met_lock(error: Error) -> bool:

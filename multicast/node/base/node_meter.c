@@ -2,6 +2,8 @@
 /* node_meter: see the header. */
 #include "multicast/node/base/node_meter.h"
 
+#include <sys/param.h>
+
 #include "multicast/node/base/node_internal.h"
 
 void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
@@ -10,7 +12,7 @@ void node_meter_take(struct node *node, struct node_timing *timing, kv_slice bod
     if (node->settings.observer != NULL && timing->taken.us == 0) {
         timing->taken = arrived;
         timing->sync_us = node->meter.sync_us;
-        node->settings.observer->label(body, &timing->label);
+        node->settings.observer->label(node->settings.observer, body, &timing->label);
         timing->queue_us = waited.us;
         timing->label.queue_reason = (uint8_t)waited.reason;
     }
@@ -62,13 +64,29 @@ void node_meter_deliver_entry(struct node *node, kv_group_id group, const struct
                               .station = NODE_STATION_DELIVERED, .group = group, .id = entry->id});
 }
 
+void node_port_note_run(const struct node_port *port, const struct node_run *run)
+{
+    struct node *node = port->node;
+    if (node->settings.observer == NULL) {
+        return;
+    }
+    struct node_timing *timing =
+        kv_session_is_none(run->id.session)
+            ? NULL
+            : node_waiters_timing(&node->waiters, port->member->group, run->id);
+    if (timing != NULL) {
+        timing->run_us += (uint32_t)(run->took_ns / 1000);
+    }
+    node->settings.observer->ran(node->settings.observer, run);
+}
+
 static uint64_t less(uint64_t whole, uint64_t part)
 {
     return whole > part ? whole - part : 0;
 }
 
 void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
-                       const struct node_timing *timing)
+                       const struct node_timing *timing, kv_slice answer)
 {
     struct node_observer *observer = node->settings.observer;
     if (observer == NULL || timing->taken.us == 0) {
@@ -82,14 +100,18 @@ void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
     const uint64_t sync_us = timing->sync_us < until_us ? timing->sync_us : until_us;
     /* A wait for a lock has one phase, whether it comes before or after the ordering. */
     const uint64_t lock_us = timing->label.queue_reason == ADMIT_LOCK ? timing->queue_us : 0;
+    const uint64_t waited_us = less(node->meter.step_began.us, delivered_us);
+    const uint64_t run_us = MIN(timing->run_us, waited_us);
+    const uint64_t queued_run_us = MIN(timing->queued_run_us, timing->queue_us - lock_us);
     const uint64_t phases_us[NODE_PHASES] = {
         [NODE_PHASE_ORDERING] = until_us - sync_us,
         [NODE_PHASE_SYNC] = sync_us,
-        [NODE_PHASE_WAITING] = less(node->meter.step_began.us, delivered_us) + lock_us,
-        [NODE_PHASE_EXECUTION] = less(node_clock().us, node->meter.step_began.us),
-        [NODE_PHASE_QUEUE] = timing->queue_us - lock_us,
+        [NODE_PHASE_WAITING] = waited_us - run_us + lock_us,
+        [NODE_PHASE_EXECUTION] =
+            less(node_clock().us, node->meter.step_began.us) + run_us + queued_run_us,
+        [NODE_PHASE_QUEUE] = timing->queue_us - lock_us - queued_run_us,
     };
-    observer->answered(observer, group, &timing->label, phases_us);
+    observer->answered(observer, group, &timing->label, phases_us, answer);
     node_meter_pass(
         node, &(struct node_passage){.station = NODE_STATION_ANSWERED, .group = group, .id = id});
 }

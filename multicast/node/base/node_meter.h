@@ -21,7 +21,8 @@ struct node_timing {
     /* This is the meter's sync_us when the request was taken, and from its delivery on the increase
      * since then. */
     uint64_t sync_us;
-    uint64_t queue_us; /* time spent in the admission queue */
+    uint64_t queue_us;              /* time spent in the admission queue */
+    uint32_t queued_run_us, run_us; /* time of its runs in that queue, and after its delivery */
     struct node_label label;
     kv_instant heard_at; /* when the request last came */
     bool has_given_up;   /* The request then had no time left. */
@@ -41,7 +42,7 @@ void node_meter_deliver(struct node *node, struct node_timing *timing);
 void node_meter_deliver_entry(struct node *node, kv_group_id group, const struct wire_entry *entry);
 
 void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
-                       const struct node_timing *timing);
+                       const struct node_timing *timing, kv_slice answer);
 void node_meter_turn_away(struct node *node, kv_group_id group, kv_message_id id,
                           enum wire_outcome outcome);
 

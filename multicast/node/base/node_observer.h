@@ -18,15 +18,16 @@
 #include "multicast/wire/message.h"
 
 struct node;
+struct node_run;
 
 enum node_severity { NODE_ERROR, NODE_WARN, NODE_INFO, NODE_DEBUG };
 
 /* X(NAME, "name") The phases of a request, from the iteration that received it to its answer:
  *   ordering   until the request is delivered, or a read has its turn; without `sync`
  *   sync       the time that this node spent in syncs of its log meanwhile
- *   waiting    from then until its turn, for locks, earlier commands, other groups' votes or the
- *              thread pool
- *   execution  the step of the application that answered it
+ *   waiting    from then until its turn, for locks, earlier commands, other groups' votes or a
+ *              thread
+ *   execution  the step of the application that answered it, and its runs on other threads
  *   queue      before all those, in the admission queue; it is last because it was added last */
 #define NODE_PHASE_MAP(X)                                                                          \
     X(ORDERING, "ordering")                                                                        \
@@ -44,6 +45,7 @@ enum node_phase {
 
 /* A label holds what the observer needs to know of a request when it is answered. */
 struct node_label {
+    uint32_t name;     /* a hash of the name of what the request runs; 0: nothing */
     uint16_t key_size; /* size of the whole key */
     uint8_t kind;
     uint8_t count;        /* the request stands for so many operations */
@@ -98,9 +100,10 @@ struct node_observer {
     /* The node calls this after each iteration: at least ten times a second, unless it hangs. */
     void (*turn)(struct node_observer *self, struct node *node, kv_instant now);
     /* The body may be malformed. */
-    void (*label)(kv_slice body, struct node_label *ret);
+    void (*label)(struct node_observer *self, kv_slice body, struct node_label *ret);
+    void (*ran)(struct node_observer *self, const struct node_run *run);
     void (*answered)(struct node_observer *self, kv_group_id group, const struct node_label *label,
-                     const uint64_t phases_us[NODE_PHASES]);
+                     const uint64_t phases_us[NODE_PHASES], kv_slice answer);
     /* Return how much work is to pass before the next sample. After NODE_SAMPLE_PAUSE_US without
      * one, the next request is sampled anyway, and stands only for itself. */
     uint64_t (*sampled)(struct node_observer *self, const struct node_begun *sample);

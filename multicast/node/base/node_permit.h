@@ -6,8 +6,8 @@
 
 #include "multicast/wire/users.h"
 
-/* An audit entry has a few words and a name. */
-#define NODE_AUDIT_ENTRY_BYTES 128
+/* An audit entry has a few words and names. */
+#define NODE_AUDIT_ENTRY_BYTES 384
 
 struct node_permit {
     const struct wire_user *user;

@@ -29,8 +29,9 @@ struct node_read_answer {
     /* The answer holds only if this replica still led at that time. Zero means at the read's
      * arrival. */
     kv_instant leads_at;
-    uint64_t work; /* The read has cost this beyond its bytes and those of its answer. */
-    bool is_early; /* A stale read has no answer until no command waits for a slice. */
+    uint64_t work;   /* The read has cost this beyond its bytes and those of its answer. */
+    uint64_t run_us; /* The application's own threads have worked on the read for this long. */
+    bool is_early;   /* A stale read has no answer until no command waits for a slice. */
 };
 
 /* [mesh.md, M7] A replica that has lost its leader stays silent for NODE_DEFER_US. That is longer
@@ -109,6 +110,16 @@ void node_port_spend(const struct node_port *port, uint64_t work, uint64_t lag);
  * or 0 if they have none. That counts as lag. If they are merely `crowded`, the leader may be so
  * too, and that counts only until the replica has caught up after its start. */
 void node_port_note_backlog(const struct node_port *port, kv_instant since, bool is_crowded);
+
+/* Note that the application's own threads have run something for a request. The time counts as the
+ * execution of that message, if it waits here. */
+struct node_run {
+    kv_message_id id;
+    kv_slice name;
+    uint64_t took_ns;
+    kv_slice error; /* empty: none */
+};
+void node_port_note_run(const struct node_port *port, const struct node_run *run);
 
 /* Return whether another replica has lately reported that it lags, or has a full disk. */
 bool node_port_has_lagging_peer(const struct node_port *port);

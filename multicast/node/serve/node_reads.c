@@ -189,7 +189,7 @@ static void send_answer(struct node *node, struct node_member *member, struct no
         node_admission_watch_reply(node, &read->route, read->give_up);
     }
     member->reads_served++;
-    node_meter_answer(node, member->group, read->id, &read->timing);
+    node_meter_answer(node, member->group, read->id, &read->timing, body);
     slot_give(member, read);
 }
 
@@ -197,6 +197,7 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
 {
     struct node_member *member = port->member;
     struct node_read *read = running_read(member, answer->token);
+    read->timing.run_us = (uint32_t)answer->run_us;
     read->reply = (struct wire_reply){
         .id = read->id,
         .outcome = WIRE_OUTCOME_ANSWERED,

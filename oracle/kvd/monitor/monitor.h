@@ -11,6 +11,7 @@
  *
  *   {"ask":"report", "slow":ROWS}                  histograms, slow commands, settings, clock
  *   {"ask":"report", "load":true}                  also the queue, and heavy keys, tags and users
+ *   {"ask":"report", "errors":true}                also the last error of each procedure
  *   {"ask":"work"}                                 SLOT, WORK, SAMPLES of each slot of weigh.h
  *                                                  that has had any since the start
  *   {"ask":"log", "level":WORD, "slow_ms":N}       change what is given, and tell both

@@ -301,6 +301,30 @@ static void write_label(const char *text, FILE *out)
     json_decref(tamed);
 }
 
+static void write_procedure(const char *name, const struct monitor_procedure *row, double value,
+                            FILE *out)
+{
+    fprintf(out, "%s{procedure=", name);
+    write_label(row->name, out);
+    fprintf(out, "} %.16g\n", value);
+}
+
+static void write_procedures(const struct monitor_procedures *all, FILE *out)
+{
+    const struct monitor_procedure *end = all->of + all->count;
+#define WRITE(name, value, help)                                                                   \
+    write_head(out, name, "counter", help);                                                        \
+    for (const struct monitor_procedure *row = all->of; row < end; row++) {                        \
+        write_procedure(name, row, value, out);                                                    \
+    }
+#define X(field, help) WRITE("kv_procedure_" #field "_total", (double)row->field, help)
+    MONITOR_PROCEDURE_COUNTS(X)
+    WRITE("kv_procedure_seconds_total", (double)row->run_ns / 1e9,
+          "Time for which this node has run a procedure as the leader.")
+#undef X
+#undef WRITE
+}
+
 static void write_suspensions(const struct node_facts *facts, FILE *out)
 {
     write_head(out, "kv_group_suspended", "gauge",
@@ -386,4 +410,5 @@ void monitor_write_metrics(const struct monitor *monitor, const struct monitor_s
     write_head(out, "kv_log_sync_seconds", "histogram", "Time to write and sync one log batch.");
     write_latency(out, "kv_log_sync_seconds", "", &monitor->sync);
     write_commands(monitor, out);
+    write_procedures(&monitor->procedures, out);
 }

@@ -210,6 +210,7 @@ static struct lane_call *add_call(struct application *application, struct lane *
     call->asked.argument = moved(call->asked.argument, request->body, &call->body);
     call->asked.names = moved(call->asked.names, request->body, &call->body);
     call->asked.receipt = moved(call->asked.receipt, request->body, &call->body);
+    call->asked.caller.name = moved(call->asked.caller.name, request->body, &call->body);
     call->expected_ns = calls_window_expect_first(
         &kv_machine_closer(&application->partition)->window, call->asked.procedure,
         /* starts */ lane->batch == NULL && lane->of[LANE_WAITING].count == 0);
@@ -243,6 +244,7 @@ static enum node_admission admit_again(struct lanes *lanes, struct lane_call *ca
         return NODE_PAUSED;
     }
     lanes->offered = call->offer.result.size > 0 ? &call->offer : NULL;
+    lanes->offered_run_us = call->run_us;
     lane_stir(lanes, call->lane);
     return NODE_ADMIT;
 }

@@ -59,6 +59,7 @@ struct lanes {
     /* Hashes of the ids of calls that have run on a full disk, and did not only remove rows. */
     uint32_t needs_space[LANES_REFUSED];
     const struct lanes_offer *offered; /* the last admitted request's; may be NULL */
+    uint64_t offered_run_us;           /* the time of that request's first runs */
     struct wire_answer *answer;        /* scratch; may be NULL */
     uint64_t answered_reads, deferred_reads;
 };

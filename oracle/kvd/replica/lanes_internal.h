@@ -19,6 +19,7 @@ struct lane_call {
     uint64_t expected_ns;
     kv_clock after;
     uint32_t runs;
+    uint64_t run_us; /* the time of all those runs */
     bool must_log, borrows;
     bool is_dropped;       /* The read has ended while it ran, and is not in `calls`. */
     struct kv_buffer body; /* empty from READY on */

@@ -79,6 +79,7 @@ void lane_begin_batch(struct application *application, const struct node_port *p
     struct calls_batch *batch = lane->batch = kv_machine_first_batch(
         &application->partition, lane_tag(lane), borrows ? LOAN_BYTES_MAX : 0);
     batch->timestamp = (kv_timestamp){{MAX(now_us, lane->time.value)}, application->group};
+    batch->level = engine_level(application->engine).number;
     batch->first = kv_alloc(sizeof *batch->first);
     *batch->first = (struct calls_first){.owner = lane,
                                          .rows = &lane->rows,
@@ -156,7 +157,8 @@ static bool end_read(struct application *application, const struct node_port *po
         port, &(struct node_read_answer){.token = call->id.sequence,
                                          .timestamp = engine_cursor(application->engine),
                                          .body = kv_buffer_slice(&application->remote),
-                                         .leads_at = application->voted_at});
+                                         .leads_at = application->voted_at,
+                                         .run_us = call->run_us});
     return true;
 }
 
@@ -197,6 +199,7 @@ void lanes_on_batch(struct application *application, const struct node_port *por
         const bool has_run = end->kind != CALLS_FIRST_AGAIN;
         const kv_slice result = result_of(application, batch, i);
         call->runs -= !has_run;
+        call->run_us += batch->notes[i].run_ns / 1000;
         if (call->is_dropped ||
             (has_run && lane->reads && end_read(application, port, call, result))) {
             lane_free_call(lanes, call);

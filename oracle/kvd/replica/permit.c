@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* permit: checks a user's role and prefixes (command/rights.h) and the owner of a lock, session or
- * client, and words the audit entry. */
+ * client. */
 #include "oracle/kvd/replica/permit.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
-#include "multicast/wire/programs.h"
+#include "multicast/wire/level.h"
 #include "oracle/core/oracle_machine.h"
+#include "oracle/kvd/replica/audit_entry.h"
+#include "partition/command/borrowing.h"
 #include "partition/command/receipt.h"
 #include "partition/command/rights.h"
 
@@ -28,46 +27,7 @@ static kv_session_id concerned(const struct machine *oracle, const struct wire_c
                                     : (kv_session_id){0};
 }
 
-static void describe_program(struct wire_program program, char audit_entry[NODE_AUDIT_ENTRY_BYTES])
-{
-    /* An invalid name could have a line break. */
-    const kv_slice name =
-        wire_program_is_name(program.name) ? program.name : kv_slice_of_text("(invalid name)");
-    if (program.source.size == 0) {
-        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "procedures drop %.*s", (int)name.size,
-                 (const char *)name.data);
-    } else {
-        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "procedures load %.*s: %016" PRIx64,
-                 (int)name.size, (const char *)name.data, wire_program_hash(program.source));
-    }
-}
-
-static void describe_for_audit(const struct wire_command *command,
-                               char audit_entry[NODE_AUDIT_ENTRY_BYTES])
-{
-    enum wire_user_change change;
-    struct wire_user user;
-    if (command->op == WIRE_OP_BACKED_UP) {
-        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "backup finished");
-    } else if (command->op == WIRE_OP_PROGRAM) {
-        describe_program((struct wire_program){command->keys[0], command->values[0]}, audit_entry);
-    } else if (command->op != WIRE_OP_USER ||
-               !wire_user_change_decode(command->values[0], &change, &user)) {
-        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "%s",
-                 command->op == WIRE_OP_MARK ? "backup" : wire_op_name(command->op));
-    } else if (change == WIRE_USER_SET) {
-        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "user add %.*s: %s, %u prefixes%s",
-                 (int)user.name.size, (const char *)user.name.data, wire_user_role_name(user.role),
-                 user.prefix_count, user.hash.size > 0 ? ", a password" : "");
-    } else {
-        const char *rotation = user.since_us == 0 ? "password" : "rotate";
-        snprintf(audit_entry, NODE_AUDIT_ENTRY_BYTES, "user %s %.*s",
-                 change == WIRE_USER_REMOVE ? "remove" : rotation, (int)user.name.size,
-                 (const char *)user.name.data);
-    }
-}
-
-void permit_judge(struct node_permit *permit, const struct machine *oracle,
+void permit_judge(struct node_permit *permit, const struct machine *oracle, uint16_t level,
                   struct wire_command *command, struct kv_buffer *room)
 {
     if (wire_command_decode(permit->body, command) != STATUS_OK) {
@@ -86,7 +46,8 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
      * audit entries. */
     if (wire_command_needs(command) == WIRE_USER_ADMIN ||
         (of_another && command->op == WIRE_OP_SESSION_CLOSE)) {
-        describe_for_audit(command, permit->audit_entry);
+        audit_entry_write(command, oracle == NULL ? NULL : oracle_machine_directory(oracle),
+                          permit->audit_entry);
     }
     if (permit->user->role < WIRE_USER_ADMIN) {
         permit->lease = command->session;
@@ -105,13 +66,21 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
         receipt = wire_receipt_for_user(command->receipt, (uint16_t)permit->number);
         command->receipt = wire_receipt_slice(&receipt);
     }
+    const bool names_caller =
+        level >= WIRE_LEVEL_GRANTS && wire_command_called_tag(command).size > 0;
+    if (names_caller) { /* [GR2] */
+        command->caller = wire_command_caller(command, permit->user);
+    } else if (permit->forbidden == NULL &&
+               wire_command_caller(command, permit->user).has_only_grant) {
+        permit->forbidden = "the partition has not reached feature level 48 yet; try again";
+    }
     struct wire_database_prefixes prefixes;
     const bool narrowed = wire_command_narrow(command, permit->user);
     if (narrowed) {
         wire_command_enter_database(command, &prefixes);
     }
     uint8_t turn_key[WIRE_TURN_KEY_BYTES];
-    if (wire_command_narrow_turn(command, permit->user, turn_key) || narrowed ||
+    if (wire_command_narrow_turn(command, permit->user, turn_key) || narrowed || names_caller ||
         wire_command_has_view(command) || command->receipt.size > 0 ||
         (command->op == WIRE_OP_SESSIONS && restricted)) {
         kv_buffer_clear(room);

@@ -9,6 +9,7 @@
 ---@field limit? integer At most this many rows, up to 1000.
 ---@field reverse? boolean Begin with the last name.
 ---@field after? kv.Name Continue after this name.
+---@field before? kv.Name Stop before this name.
 ---@field bytes? boolean Give the values as strings, without reading them as JSON.
 
 ---@class kv.PutOptions
@@ -58,8 +59,13 @@ function kv.remove(name) end
 ---@return {name: string, value: any}[]
 function kv.list(prefix, options) end
 
----End the call. It changes nothing, and the caller gets DECLINED with this text.
----@param why string
+---Return the milliseconds until a row expires, or nil if it has no TTL or does not exist.
+---@param name kv.Name
+---@return integer?
+function kv.ttl_ms(name) end
+
+---End the call. It changes nothing, and the caller gets DECLINED with this text or table.
+---@param why string|table
 function kv.refuse(why) end
 
 ---End the call without a change, and run it again when another call on its tag gives the signal.
@@ -78,6 +84,10 @@ function kv.now_ms() end
 ---Return the call's tag, such as "{bank}".
 ---@return string
 function kv.tag() end
+
+---Return the name of the caller's user, or nil on an open cluster.
+---@return string?
+function kv.user() end
 
 ---Return an empty table that is {} in JSON, and not [].
 ---@return table

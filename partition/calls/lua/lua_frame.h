@@ -14,7 +14,7 @@
 #include "multicast/wire/reader.h"
 
 /* kvd is a Lua process if this is its only argument. The number changes with the frames. */
-#define LUA_PROCESS_OPTION "--lua-process=3"
+#define LUA_PROCESS_OPTION "--lua-process=4"
 
 /* One kv.get or kv.list returns at most this much, as any command does. */
 #define LUA_REPLY_BYTES_MAX ((size_t)4 * 1024 * 1024)
@@ -40,6 +40,7 @@ enum lua_kind {
     LUA_FRAME_CHECK,   /* a program's name; the source */
     LUA_FRAME_PROGRAM, /* a name; the source, or nothing; version * WIRE_PROGRAMS_MAX + place */
     LUA_FRAME_TAG,     /* the tag; nothing; the call's time in ms */
+    LUA_FRAME_CALLER,  /* the next call's user; nothing; 1 if the level is too low to know one */
     LUA_FRAME_RUN,     /* the function; the argument; a random seed */
     LUA_FRAME_TRY,     /* as RUN */
     LUA_FRAME_ROW,     /* a key, or a name in a listing; the value; whether it exists */
@@ -54,12 +55,14 @@ enum lua_kind {
     LUA_FRAME_PUT_EXPIRING, /* a key; the value; its TTL in ms, or 0 to keep the row's */
     LUA_FRAME_LIST,         /* the first name; the name after the last; the limit */
     LUA_FRAME_LIST_BACK,    /* as LIST */
+    LUA_FRAME_TTL,          /* a key; the reply is a ROW with its milliseconds left, or -1 */
     LUA_FRAME_SIGNAL,       /* the signal; nothing; how many calls it wakes */
     LUA_FRAME_PRINT,        /* nothing; a line */
 
     /* Each of these ends a call or a check, and has its text in `second`. */
     LUA_FRAME_ANSWER,
     LUA_FRAME_REFUSE,
+    LUA_FRAME_REFUSE_JSON,
     LUA_FRAME_WAIT,
     LUA_FRAME_ERROR,
     LUA_FRAME_UNKNOWN,   /* The program has no such function. */

@@ -16,6 +16,7 @@
 /* A call as the node has sent it. The slices last only until the next exchange. */
 struct child_request {
     kv_slice function, argument, tag;
+    const struct lua_frame *caller; /* This one lasts for the whole call. */
     uint64_t now_ms, seed;
     bool is_try;
 };

@@ -21,6 +21,7 @@ static struct {
     bool uses_time;
     uint8_t tag[WIRE_TAG_BYTES_MAX];
     size_t tag_size;
+    const struct lua_frame *caller;
     uint64_t now_ms;
     size_t printed_bytes;
 } call;
@@ -210,6 +211,22 @@ static int on_get(lua_State *lua)
     return 1;
 }
 
+static int on_ttl_ms(lua_State *lua)
+{
+    struct lua_frame row = {0};
+    lua_settop(lua, 1);
+    const kv_slice key = push_key(lua, 1);
+    fetch_requested(lua, push_known(lua));
+    child_tell((struct lua_frame){LUA_FRAME_TTL, .first = key});
+    struct wire_reader rows = child_ask();
+    if (lua_frame_read(&rows, &row) && (int64_t)row.number >= 0) {
+        lua_pushinteger(lua, (lua_Integer)row.number);
+    } else {
+        lua_pushnil(lua);
+    }
+    return 1;
+}
+
 /* ---- Writing ---- */
 
 /* The stack ends with the key, and its bytes or false. `frame` has its kind and number. */
@@ -311,7 +328,7 @@ static int on_add(lua_State *lua)
 /* ---- Listing ---- */
 
 struct listing {
-    kv_slice prefix, after; /* `after` has no data if it is not given */
+    kv_slice prefix, after, before; /* A bound has no data if it is not given. */
     lua_Integer limit;
     bool is_reversed;
     enum form form;
@@ -340,11 +357,11 @@ static void read_option(lua_State *lua, struct listing *listing)
         listing->is_reversed = lua_toboolean(lua, -1);
     } else if (strcmp(name, "bytes") == 0) {
         listing->form = lua_toboolean(lua, -1) ? AS_BYTES : AS_JSON;
-    } else if (strcmp(name, "after") == 0) {
-        listing->after = own_name_at(lua, -1);
+    } else if (strcmp(name, "after") == 0 || strcmp(name, "before") == 0) {
+        *(name[0] == 'a' ? &listing->after : &listing->before) = own_name_at(lua, -1);
         lua_insert(lua, -3); /* The key stays on the stack. */
     } else {
-        luaL_argerror(lua, 2, "the options are limit, reverse, after and bytes");
+        luaL_argerror(lua, 2, "the options are limit, reverse, after, before and bytes");
     }
 }
 
@@ -368,13 +385,15 @@ static bool request_listing(const struct listing *listing, lua_Integer limit)
     uint8_t rooms[2][KV_KEY_BYTES_MAX];
     kv_slice from = listing->prefix;
     kv_slice to = name_after_all(listing->prefix, rooms[0]);
-    kv_slice bound = listing->after;
-    if (bound.data != NULL && listing->is_reversed) {
+    kv_slice bound = listing->is_reversed ? listing->after : listing->before;
+    if (bound.data != NULL) {
         to = to.size == 0 || kv_slice_compare(bound, to) < 0 ? bound : to;
         if (bound.size == 0) {
             return false;
         }
-    } else if (bound.data != NULL) {
+    }
+    bound = listing->is_reversed ? listing->before : listing->after;
+    if (bound.data != NULL) {
         if (call.tag_size + bound.size < KV_KEY_BYTES_MAX) {
             *(uint8_t *)mempcpy(rooms[1], bound.data, bound.size) = 1;
             bound = kv_slice_of(rooms[1], bound.size + 1);
@@ -447,11 +466,18 @@ static int on_list(lua_State *lua)
 static int on_refuse(lua_State *lua)
 {
     require_call(lua);
-    const kv_slice why = string_at(lua, 1);
-    if (why.size > KV_VALUE_BYTES_MAX) {
+    struct lua_json_error error;
+    const bool is_table = lua_istable(lua, 1);
+    kv_slice why = is_table ? (kv_slice){0} : string_at(lua, 1);
+    const bool fits =
+        is_table ? lua_json_write(lua, 1, &why, &error) : why.size <= KV_VALUE_BYTES_MAX;
+    if (!fits && is_table && !error.is_too_large) {
+        return luaL_error(lua, "the refusal cannot be JSON: %s", error.text);
+    }
+    if (!fits) {
         child_fail(LUA_FRAME_LIMIT, "a refusal may have at most 1 MiB");
     }
-    child_finish(LUA_FRAME_REFUSE, why);
+    child_finish(is_table ? LUA_FRAME_REFUSE_JSON : LUA_FRAME_REFUSE, why);
 }
 
 static kv_slice signal_at(lua_State *lua, int index)
@@ -492,6 +518,21 @@ static int on_tag(lua_State *lua)
 {
     require_call(lua);
     push_slice(lua, kv_slice_of(call.tag, call.tag_size));
+    return 1;
+}
+
+/* Below its level, nil would make a secured cluster look open. */
+static int on_user(lua_State *lua)
+{
+    require_call(lua);
+    if (call.caller->number != 0) {
+        return luaL_error(lua, "kv.user needs feature level 48; finish the upgrade to 0.13");
+    }
+    if (call.caller->first.size > 0) {
+        push_slice(lua, call.caller->first);
+    } else {
+        lua_pushnil(lua);
+    }
     return 1;
 }
 
@@ -553,12 +594,14 @@ static const struct function {
     {"put_bytes", on_put, AS_BYTES, 3, "a name, a value and a table of options"},
     {"add", on_add, AS_JSON, 2, "a name and an integer"},
     {"remove", on_remove, AS_JSON, 1, "one name"},
+    {"ttl_ms", on_ttl_ms, AS_JSON, 1, "one name"},
     {"list", on_list, AS_JSON, 2, "a prefix and a table of options"},
-    {"refuse", on_refuse, AS_JSON, 1, "one text"},
+    {"refuse", on_refuse, AS_JSON, 1, "one text or table"},
     {"wait", on_wait, AS_JSON, 1, "a signal's name"},
     {"signal", on_signal, AS_JSON, 2, "a signal's name and a count"},
     {"now_ms", on_now_ms, AS_JSON, 0, "no argument"},
     {"tag", on_tag, AS_JSON, 0, "no argument"},
+    {"user", on_user, AS_JSON, 0, "no argument"},
     {"object", on_object, AS_JSON, 0, "no argument"},
 };
 
@@ -608,6 +651,7 @@ void library_begin_call(const struct child_request *request)
     KV_ASSERT(request->tag.size <= sizeof call.tag);
     memcpy(call.tag, request->tag.data, request->tag.size);
     call.tag_size = request->tag.size;
+    call.caller = request->caller;
     call.now_ms = request->now_ms;
     call.is_try = request->is_try;
     call.printed_bytes = 0;

@@ -67,7 +67,7 @@ static struct {
 /* [LP21] The calls of the last message that began one. */
 static struct {
     bool goes_on; /* The next call is one of them, and not in a new message. */
-    struct lua_frame program, tag, calls[TURNS_CALLS_MAX];
+    struct lua_frame program, tag, calls[TURNS_CALLS_MAX], callers[TURNS_CALLS_MAX + 1];
     uint32_t count, next;
     bool has_written;  /* The call that runs has changed the rows that are kept. */
     uint32_t asks;     /* That call has asked so often, */
@@ -81,7 +81,8 @@ static struct {
     uint8_t room[LUA_AHEAD_BYTES + (size_t)(TURNS_CALLS_MAX + 2) * WIRE_TAG_BYTES_MAX];
 } company;
 
-_Static_assert(WIRE_NAME_BYTES_MAX <= WIRE_TAG_BYTES_MAX, "the room has space for the names");
+_Static_assert(WIRE_NAME_BYTES_MAX + WIRE_USER_NAME_BYTES_MAX <= WIRE_TAG_BYTES_MAX,
+               "the room has space for the names");
 
 /* ---- The node ---- */
 
@@ -379,6 +380,7 @@ static void take_message(void)
     memcpy(mempcpy(child.file, program.first.data, program.first.size), ".lua", sizeof ".lua");
     forget_company();
     child.has_ticked = false;
+    company.callers[0] = (struct lua_frame){0};
     for (struct lua_frame frame; lua_frame_read(&frames, &frame);) {
         if (frame.kind == LUA_FRAME_ROW) {
             rows_keep(frame.first, frame.second, frame.number != 0);
@@ -387,7 +389,14 @@ static void take_message(void)
         frame.first = keep(frame.first);
         frame.second = company.count == 0 ? frame.second : keep(frame.second);
         KV_ASSERT(company.count < TURNS_CALLS_MAX);
-        *(frame.kind == LUA_FRAME_TAG ? &company.tag : &company.calls[company.count++]) = frame;
+        if (frame.kind == LUA_FRAME_TAG) {
+            company.tag = frame;
+        } else if (frame.kind == LUA_FRAME_CALLER) {
+            company.callers[company.count] = frame;
+        } else {
+            company.calls[company.count++] = frame;
+            company.callers[company.count] = (struct lua_frame){0};
+        }
     }
 }
 
@@ -435,6 +444,7 @@ static _Noreturn void serve(void)
     const struct child_request request = {.function = call->first,
                                           .argument = call->second,
                                           .tag = company.tag.first,
+                                          .caller = &company.callers[call - company.calls],
                                           .now_ms = company.tag.number,
                                           .seed = call->number,
                                           .is_try = call->kind == LUA_FRAME_TRY};

@@ -51,6 +51,8 @@ kv_slice kv_calls_copy(struct calls_batch *batch, kv_slice bytes);
 /* [Q13] Return what a changed row is bound to, given what it was bound to before the batch. */
 struct kv_bond kv_calls_bond(const struct kv_machine *machine, const struct calls_change *row,
                              const struct kv_bond *before);
+/* Return what a batch's `left_ms` gives for a key with this bond. */
+int64_t kv_calls_left_ms(const struct calls_batch *batch, const struct kv_bond *bond);
 /* Write those rows of an outcome that have the tag of the open command. */
 void kv_calls_apply_rows(struct kv_machine *machine, struct wire_reader rows);
 

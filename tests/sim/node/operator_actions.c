@@ -385,6 +385,16 @@ static void expect_write(uint32_t era, bool is_allowed)
     }
 }
 
+/* [GR1] No node has the procedure, so an allowed call changes nothing. */
+static void expect_call(bool is_allowed)
+{
+    const int status = operator_run_as_user("call {granted} absent --timeout 30s");
+    if (status != (is_allowed ? KVCTL_EXIT_NOT_FOUND : KVCTL_EXIT_AUTH)) {
+        os_fail("rights", "a user's call that is %s ends with %d",
+                is_allowed ? "allowed" : "forbidden", status);
+    }
+}
+
 static void change_rights(void)
 {
     if (!world.secure) {
@@ -393,15 +403,18 @@ static void change_rights(void)
     const struct world_text user = world_format("user%" PRIu64, record_moment());
     const uint32_t era = workload.era;
     const struct world_text prefixes[] = {
-        world_format("--prefix %u.", era), {""}, {"--prefix account"}};
+        world_format("--prefix %u. --prefix {granted}", era), {"--all-keys"}, {"--prefix account"}};
     for (uint32_t i = 0; i < 2; i++) {
         const bool writes = !os_one_in(3);
         const uint64_t chosen = os_between(0, 2);
-        operator_insist(world_format("user add %s --role %s %s", user.of,
-                                     writes ? "writer" : "reader", prefixes[chosen].of)
+        const bool has_grant = !world.level_held && os_one_in(2);
+        operator_insist(world_format("user add %s --role %s %s %s", user.of,
+                                     writes ? "writer" : "reader", prefixes[chosen].of,
+                                     has_grant ? "--call absent" : "")
                             .of);
         world_certify(&world.machines[OS_MACHINES - 1], 0, user.of);
         expect_write(era, writes && chosen < 2);
+        expect_call((writes || has_grant) && chosen < 2);
     }
     operator_insist(world_format("user rotate %s", user.of).of);
     expect_write(era, false);

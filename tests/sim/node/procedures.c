@@ -131,6 +131,9 @@ static void run_step(kv_call *call, const struct script_step *step, uint64_t end
     case SCRIPT_LIST:
         list_rows(call, step, ret);
         return;
+    case SCRIPT_ERR:
+        (void)kv_call_get_key(call, "{unborrowed}");
+        return;
     case SCRIPT_END:
     case SCRIPT_REFUSE:
         kv_call_refuse(call, PROCEDURES_SCRIPT);

@@ -37,7 +37,8 @@ struct script {
             SCRIPT_KEEP,  /* As PUT, but keep the TTL. Refuse unless the value is `known`. */
             SCRIPT_AWAIT, /* As GET, but wait for that signal while the value is `known`. */
             SCRIPT_LIST,
-            SCRIPT_REFUSE
+            SCRIPT_REFUSE,
+            SCRIPT_ERR /* Read a key that is not borrowed. */
         } kind;
         char key[SCRIPT_KEY_BYTES]; /* a whole key; LIST: the first name. An empty bound is none. */
         char to[SCRIPT_KEY_BYTES];

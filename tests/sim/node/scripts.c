@@ -52,6 +52,7 @@ struct call {
     uint32_t borrowed_count;
     kv_bytes declared[SERIAL_KEYS];
     uint32_t tag_key; /* the first key of its tag */
+    bool errs;        /* The call `refuses` by a mistake. */
     bool borrows, refuses, is_try, only_reads, is_answered;
     struct serial_operation operation;
     kv_op op;
@@ -236,7 +237,7 @@ static void see_listing(struct call *call, uint32_t i, const struct script_reads
 
 static bool is_final(kv_status status)
 {
-    return status == KV_OK || status == KV_DECLINED;
+    return status == KV_OK || status == KV_DECLINED || status == KV_PROCEDURE_ERROR;
 }
 
 /* All copies of a call are one operation of the history. */
@@ -286,10 +287,13 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     struct call *call = context;
     struct script_answer answer = {0};
     const int64_t bits = kv_result_number(result);
-    const bool may_decline = call->refuses || call->script.end_ms != 0 || keeps_date(call);
+    const bool may_err = call->errs || call->script.end_ms != 0; /* Its date may have passed. */
+    const bool may_decline =
+        (call->refuses && !call->errs) || (may_err && world.level_held) || keeps_date(call);
     if ((status == KV_OK && call->refuses) || (status == KV_DECLINED && !may_decline) ||
-        status == KV_INVALID || status == KV_PROTOCOL || status == KV_TOO_LARGE ||
-        status == KV_UNSUPPORTED || status == KV_FAILED || status == KV_MISMATCH ||
+        (status == KV_PROCEDURE_ERROR && !may_err) || status == KV_INVALID ||
+        status == KV_PROTOCOL || status == KV_TOO_LARGE || status == KV_UNSUPPORTED ||
+        status == KV_FAILED || status == KV_MISMATCH ||
         (status == KV_TIMED_OUT && call->op.number == 0)) {
         os_fail("client", "a call ends with %s", kv_status_name(status));
     }
@@ -301,7 +305,8 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     }
     call->is_answered = true;
     call->runs += (bits & WIRE_RECEIPT_WRITTEN) != 0;
-    if (call->runs > 1 || (bits != 0) != (call->takes_receipt && is_final(status)) ||
+    if (call->runs > 1 ||
+        ((bits & ~WIRE_RECEIPT_ERROR) != 0) != (call->takes_receipt && is_final(status)) ||
         (is_final(call->status) && is_final(status) &&
          (status != call->status || memcmp(&answer, &call->answer, sizeof answer) != 0))) {
         os_fail("receipts", "the copies of a call have not had one run and one answer");
@@ -437,7 +442,8 @@ static void draw_call(struct call *call, struct tag tag, bool must_be_c)
         call->refuses = count < SCRIPT_STEPS_MAX && os_one_in(12);
     }
     if (call->refuses) {
-        call->script.steps[count].kind = SCRIPT_REFUSE;
+        call->errs = call->script.sleep_us % 2 == 0;
+        call->script.steps[count].kind = call->errs ? SCRIPT_ERR : SCRIPT_REFUSE;
     }
     prepare(call, tag.name, must_be_c ? c_script() : programs_draw_name(PROCEDURES_SCRIPT));
     call->script.depth = !is_lua(call) && os_one_in(8) ? (uint32_t)os_between(1, 2) : 0;

@@ -440,7 +440,7 @@ CASE(a_try_reports_what_would_happen_and_changes_nothing)
         fixture_call("p.f?", "{\"n\":1}"),
         "OK prints got {\"n\":1}\nputs {t}x = [1]\nremoves {t}y\nsignals s\nreturns 1");
     assert_int_equal(fixture.changed_rows + fixture.outcome.ends[0].signals.size, 0);
-    assert_has(fixture_call("p.f?", "{\"n\":0}"), "s\nchanges nothing, and is declined: p.lua:2: ");
+    assert_has(fixture_call("p.f?", "{\"n\":0}"), "s\nchanges nothing, and fails: p.lua:2: ");
     assert_has(fixture_call("p.f?", "{\"waits\":true}"), "s\nchanges nothing, and waits for s");
     assert_has(fixture_call("p.loud?", ""), "only the first 64 KiB)\nreturns 1");
     assert_string_equal(fixture_call("p.f", "{\"n\":1}"), "OK 1");

@@ -367,6 +367,12 @@ bool kv_requires_identity(kv_client *client)
     return false;
 }
 
+bool kv_knows_grants(const kv_client *client)
+{
+    (void)client;
+    return true;
+}
+
 bool kv_has_identity(const kv_client *client)
 {
     return false;

@@ -42,8 +42,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
         redis_bulk(reply, gate_slice(text));
     } else if (status == KV_TIMED_OUT) {
         redis_null(reply); /* as BLPOP */
-    } else if (status == KV_DECLINED) {
-        redis_error(reply, "DECLINED %.*s", (int)text.size,
+    } else if (status == KV_DECLINED || status == KV_PROCEDURE_ERROR) {
+        redis_error(reply, "%s %.*s", kv_status_name(status), (int)text.size,
                     text.size == 0 ? "" : (const char *)text.data);
     } else if (status == KV_UNSUPPORTED && result == NULL) { /* The cluster is too old. */
         redis_error(reply, "ERR %s", kv_client_error(tenant_of(task)->link.client));
