@@ -1,4 +1,4 @@
--- bank.lua: accounts, as rows with integers. See docs/use/lua.md.
+-- bank.lua: accounts, as rows with integers. See docs/guide/lua.md.
 
 local function check_amount(amount)
   if math.type(amount) ~= "integer" or amount <= 0 then

@@ -1,4 +1,4 @@
--- market.lua: a marketplace's ledger, in whole cents. See docs/use/lua-rights.md.
+-- market.lua: a marketplace's ledger, in whole cents. See docs/guide/application.md.
 --
 -- Each tenant has a tag, with the rows "wallet", "order/ID" and "sale/TIME/ID". All sales pay into
 -- the platform's accounts. No name comes from an argument without a prefix, so a caller cannot

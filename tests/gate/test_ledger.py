@@ -3,6 +3,7 @@ import json
 import os
 import pathlib
 import subprocess
+import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -56,10 +57,16 @@ class Secured(Ledger):
 class Grants(Secured):
     def test_the_manuals_tenant_checks_out_and_can_do_nothing_else(self):
         kvctl("mput", "{platform}fee", 0, "{platform}sellers", 0)
-        page = (EXAMPLES.parent / "use/lua-rights.md").read_text().split("```sh\n")[1].split("```")[0]
-        said = subprocess.check_output(["bash", "-ec", page], cwd=EXAMPLES.parents[1], text=True,
+        page = (EXAMPLES.parent / "guide/application.md").read_text()
+        lua, shell, python = (page.split(f"```{language}\n")[1].split("```")[0] for language in ("lua", "sh", "python"))
+        self.assertIn(lua, (EXAMPLES / "market.lua").read_text())
+        said = subprocess.check_output(["bash", "-ec", shell], cwd=EXAMPLES.parents[1], text=True,
                                        env={**os.environ, "PATH": os.environ["KV_BIN"] + ":" + os.environ["PATH"]})
         self.assertEqual(said.splitlines()[-2:], ['{"by":"ann","cents":1999,"fee":60}', '{"cents":1999,"fees":60,"sales":1}'])
+        kvctl("user", "password", "ann", input="secret\n")
+        said = subprocess.check_output([sys.executable, "-Bc", python, self.started["http"]], text=True,
+                                       env={**os.environ, "PASSWORD": "secret", "PYTHONPATH": str(EXAMPLES.parents[1] / "client/python")})
+        self.assertEqual(said, python.split("# prints ")[1])
         order = ("market.checkout", '{"order":"o2","cents":1}', "--borrow", "{platform}fee")
         for words in (("put", "{ann}wallet", "9"), ("get", "{platform}fee"), ("put", "{platform}fee", "0"), ("lock", "{ann}wallet"),
                       ("call", "{ann}", "market.top_up", '{"cents":1}'), ("call", "{platform}", *order[:2]), ("call", "{bob}", *order),

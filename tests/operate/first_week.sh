@@ -93,6 +93,12 @@ expect 0 kvctl procedures load "$examples/bank.lua" --timeout 60s
 expect 0 kvctl call '{bank}' bank.deposit '{"to":"ann","amount":5}' --timeout 60s
 same "the result" '{"has":5}' "$out"
 
+manual gateway
+expect 0 kvctl user add ann --role reader --timeout 60s
+echo 'a long password' | kvctl user password ann --timeout 60s
+await 60 nsenter --net=db1/net curl -sfg -u 'ann:a long password' 'http://127.0.0.1:7380/v1/keys/{bank}ann'
+ssh db1 systemctl stop kvgate
+
 expect 0 kvctl put day thursday --timeout 60s
 manual backup-key
 manual backup

@@ -6,7 +6,7 @@ docs="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../docs")"
 
 # manual_block KIND NAME
 manual_block() {
-    sed -n "/^<!-- $1: $2 -->\$/,/^\`\`\`\$/p" "$docs"/quickstart.md "$docs"/{operations,reference}/*.md |
+    sed -n "/^<!-- $1: $2 -->\$/,/^\`\`\`\$/p" "$docs"/{guide,operations,reference}/*.md |
         sed '1,2d; $d'
 }
 

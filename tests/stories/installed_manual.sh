@@ -15,7 +15,7 @@ for file in share/doc/kv-client/{README.md,CHANGELOG.md,console.png,status-page.
     expect 0 test -s "$root/$file"
 done
 same "links to missing files" "" "$(broken_links "$root")"
-has "a link within the manual" "[quickstart](quickstart.md)" "$(cat "$root/share/doc/kv-client/README.md")"
+has "a link within the manual" "[Quickstart](guide/quickstart.md)" "$(cat "$root/share/doc/kv-client/README.md")"
 has "a link into the source" "kv.h, which works in" "$(cat "$root/share/doc/kv-client/clients/c.md")"
 has "the unit" "ExecStart=\"$prefix/bin/kvd\" " "$(cat "$root/lib/systemd/system/kvd.service")"
 has "the man page" ".SS node replace" "$(cat "$root/share/man/man1/kvctl.1")"

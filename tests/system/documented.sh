@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The examples of the README, the task pages and kvctl's page print what those pages show. Each page
+# The examples of the README, the guide, the task pages and kvctl's page print what those pages show. Each page
 # begins with an empty store, on the quickstart's cluster, and its blocks run in their order.
 #
 # In a block of the language "console", "$ " begins a command and "> " continues it. Other lines are
@@ -136,7 +136,9 @@ check_page() {
 }
 
 command="" wanted="" code=0 said_before=""
-for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/*.md "$root/README.md"; do
+for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/*.md \
+    "$root"/docs/guide/{keys,transactions,retries,packages,lua}.md "$root/README.md"; do
+    [ "${page##*/}" != lua-rights.md ] || continue # Its example is in the guide, and test_ledger.py runs that.
     expect 0 kvctl txn --timeout 60s <<<$'then\ndelete-all'
     log_in_for "$page"
     check_page "$page"
@@ -145,13 +147,5 @@ for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/
     done
 done
 
-say "the README's Lua program"
-# shellcheck disable=SC2016 # the backquotes are Markdown
-sed -n '/^```lua$/,/^```$/{/^```/d; p}' "$root/README.md" >shop.lua
-expect 0 kvctl cluster restart 2 --timeout 60s
-expect 0 eval "$(grep -o "kvctl procedures load [^\`]*" "$root/README.md") --timeout 60s"
-expect 0 kvctl put '{bank}ann' 7 --timeout 60s
-expect 0 eval "$(grep -o "kvctl call '{bank}'[^\`]*" "$root/README.md") --timeout 60s"
-same "the balances" "2 5" "$(kvctl mget '{bank}ann' '{shop}till' --timeout 60s | cut -f2 | xargs)"
 [ "$checks" -ge 150 ] || complain "only $checks checks: are the examples still there?"
 done_

@@ -7,17 +7,22 @@ cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
 
-for page in ../{README,CONTRIBUTING}.md ./*.md {use,clients,operations,reference,bench}/*.md; do
+for page in ../{README,CONTRIBUTING}.md ./*.md {guide,use,clients,operations,reference,bench}/*.md; do
     words="$(wc -w <"$page")"
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done
+
+guide=(guide/*.md)
+words="$(cat "${guide[@]}" | wc -w)"
+[ "${#guide[@]}" -le 11 ] && [ "$words" -le 9000 ] ||
+    complain "the guide has ${#guide[@]} pages and $words words; move something to the reference, so that it has at most 11 and 9000"
 
 loose=(*.md) pages=()
 [ "${#loose[@]}" -le 10 ] || complain "docs/ has ${#loose[@]} loose pages; put some into its folders"
 
 index="$(<README.md)"
 # The pages that tell a user what to do, so not the glossary or the benchmarks.
-for page in "${loose[@]}" {use,clients,operations,reference}/*.md; do
+for page in "${loose[@]}" {guide,use,clients,operations,reference}/*.md; do
     [ "$page" = glossary.md ] || pages+=("$page")
     [ "$page" = README.md ] || grep -qF "]($page)" <<<"$index" || complain "the index has no link to $page"
 done
