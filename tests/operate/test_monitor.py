@@ -68,7 +68,7 @@ class Monitor(Case):
         self.assertGreaterEqual(incr["waiting_ms"], 30)
         self.assertRegex(self.log(1), "slow command group=.* sync_ms=")
         self.assertNotIn("kkkk", self.log(1))
-        self.assertEqual(list(put)[-4:], ["execution_ms", "key", "queue_ms", "queue_reason"])
+        self.assertEqual(list(put)[-5:], ["execution_ms", "key", "queue_ms", "queue_reason", "procedure"])
 
         def waits_for_the_window():
             """These writes are several windows, each of which takes a slow sync."""

@@ -35,12 +35,12 @@ expect 3 kvctl get '{b}gone'
 
 say "refusals"
 refused 4 "not enough" pay '{b}bob' 1000
-refused 4 "'{b}bob', which the caller has not borrowed" call '{a}' pay 'ann {b}bob 1' --borrow '{b}other'
-refused 4 "'{b}bob', which the caller has not borrowed" call '{a}' pay 'ann {b}bob 1'
-refused 4 "only for reading" call '{a}' pay 'ann {b}bob 1' --borrow-read '{b}bob'
+refused 1 "'{b}bob', which the caller has not borrowed" call '{a}' pay 'ann {b}bob 1' --borrow '{b}other'
+refused 1 "'{b}bob', which the caller has not borrowed" call '{a}' pay 'ann {b}bob 1'
+refused 1 "only for reading" call '{a}' pay 'ann {b}bob 1' --borrow-read '{b}bob'
 refused 2 "no hash tag" pay plain 1
 refused 2 "no hash tag" pay "$(printf '%0480d' 0)" 1
-refused 4 "give it a hash tag, and borrow it" call '{a}' peek "$(printf '%0480d' 0)"
+refused 1 "give it a hash tag, and borrow it" call '{a}' peek "$(printf '%0480d' 0)"
 refused 2 "cannot wait" pay '{b}bob' 1 --wait 1s
 refused 4 TIMED_OUT call '{a}' take --borrow '{b}bob'
 refused 3 UNSUPPORTED call '{a}' missing --borrow '{b}bob'
