@@ -28,6 +28,7 @@ def main() -> None:
     parser.add_argument("--other", type=harness.programs, metavar="BIN")
     parser.add_argument("--secure", action="store_true", help="only this build uses mutual TLS")
     options = parser.parse_args()
+    harness.check_cases(parser, options.cases, r"\w+-\d+", "get-64, for 64 clients")
     with (harness.cluster(options.bin, "--partitions", 2, *["--secure"] * options.secure) as own,
           harness.cluster(options.other or options.bin, "--partitions", 2) as other):
         for kv in own, other:

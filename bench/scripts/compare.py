@@ -106,6 +106,8 @@ def main() -> None:
                         help="default: all but redis")
     parser.add_argument("--picture", type=harness.picture, metavar="FILE.svg")
     options = parser.parse_args()
+    harness.check_cases(parser, options.cases, r"\w+(-\d+){2,3}",
+                        "get-64-1, for 64 clients on 1 connection")
     with contextlib.ExitStack() as stack:
         systems = start(options, stack)
         results = {case: compare(options, systems, case) for case in options.cases}

@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -48,6 +49,13 @@ def parser(description: str | None, **defaults: Any) -> argparse.ArgumentParser:
             made.add_argument(option, type=positive, default=default, metavar="N",
                               help=f"default: {default}")
     return made
+
+
+def check_cases(made: argparse.ArgumentParser, cases: list[str], form: str, example: str) -> None:
+    """End with the usage unless each case has this form."""
+    for case in cases:
+        if not re.fullmatch(form, case):
+            made.error(f"--cases: cannot read {case}; write a case such as {example}")
 
 
 def programs(text: str) -> Path:

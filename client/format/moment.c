@@ -13,6 +13,7 @@
 
 #include "client/format/parse.h"
 #include "multicast/base/clock.h"
+#include "multicast/base/duration.h"
 
 #define SECOND_US UINT64_C(1000000)
 
@@ -341,7 +342,7 @@ bool format_moment_parse(const char *text, struct format_moment *ret)
     struct reading reading = {.unit_us = SECOND_US};
     char copy[TEXT_BYTES];
     *ret = (struct format_moment){0};
-    if (snprintf(copy, sizeof copy, "%s", text + strspn(text, FORMAT_SPACES)) >= TEXT_BYTES) {
+    if (snprintf(copy, sizeof copy, "%s", text + strspn(text, KV_DURATION_SPACES)) >= TEXT_BYTES) {
         return false;
     }
     (void)cut_end(copy, " m=[-+][0-9]*"); /* Go's monotonic clock */

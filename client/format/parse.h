@@ -21,11 +21,7 @@
 /* "exchange", "move" or "borrow". */
 bool format_policy_parse(const char *text, kv_policy *ret);
 
-/* These may surround a duration or a time. */
-#define FORMAT_SPACES " \t\r\n"
-
-/* "500ms", "1.5s", "1h30m", "1w" or "10 minutes" in milliseconds, 1..KVCTL_TIME_MS_MAX; a number
- * without unit is refused. */
+/* As kv_duration_parse, up to KVCTL_TIME_MS_MAX. */
 bool format_time_parse(const char *text, uint64_t *ret_ms);
 
 /* As format_time_parse, up to KVCTL_TTL_MS_MAX. */

@@ -20,7 +20,7 @@ for id in 4 5; do expect 0 kvctl keygen node $id; done
 
 launch() {
     for id; do
-        kvd --config "$KV_CLUSTER" --or-join --node "$id" --dir "$work/data-$id" --segment-mib 1 --stop-wait 5m \
+        kvd --config "$KV_CLUSTER" --or-join --node "$id" --dir "$work/data-$id" --segment-mib 1 --stop-wait 4m30s \
             --zone "${zones[id]}" --machine "" --monitor "127.0.0.$id:$probes" "${more[@]}" 2>>"$work/log-$id" &
         pids[id]=$!
     done

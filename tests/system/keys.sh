@@ -32,6 +32,12 @@ await 30 kvctl status
 has "status" "kvctl cluster secure" "$(kvctl status --timeout 30s)"
 has "log" "kvctl cluster secure" "$(cat "$KV_CLUSTER/node-3/log")"
 
+say "a file in UTF-16 is not edited"
+cp "$file" "$work/plain" && iconv -t UTF-16 "$work/plain" >"$file"
+expect 1 kvctl cluster secure
+has "the cause" "save it as UTF-8" "$err"
+cp "$work/plain" "$file"
+
 say "closed, its key is found by its id"
 expect 0 kvctl cluster secure
 same "modes" 600 "$(stat -c %a "$keys"/* | sort -u)"

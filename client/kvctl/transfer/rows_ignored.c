@@ -135,7 +135,8 @@ void rows_check_wrapper(struct rows *rows, kv_slice name, kv_slice value)
         rows_doubt(
             rows,
             "the field '%s' seems to wrap another program's data, but would be stored whole as "
-            "one key; extract the keys and values with jq, or confirm this with --format object",
+            "one key; extract the keys and values with jq, import redis://HOST instead of a dump "
+            "of Redis, or confirm this with --format object",
             csv_show_line(name).text);
     }
 }

@@ -211,7 +211,8 @@ static enum rows_found split_property(struct rows *rows, kv_slice line)
 {
     if (!rows_is_utf8(line)) {
         return rows_say(rows, ROWS_BAD_ROW,
-                        "it is not UTF-8; give its --charset, such as Java's ISO-8859-1");
+                        "it is not UTF-8; if no line is, give the file's --charset, such as Java's "
+                        "ISO-8859-1");
     }
     const enum format_property found =
         format_property_split(line, &rows->row.key, &rows->row.value);

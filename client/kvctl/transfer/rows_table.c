@@ -478,7 +478,7 @@ static enum rows_found without_header(struct rows *rows)
                     "this is not JSON, and no line near its top is a header with the columns "
                     "'%.40s' and '%.40s' (it begins with '%s'); %s%sname them with --key-column "
                     "and --value-column, or give their numbers if there is no header; "
-                    "convert INI, TOML, YAML and XML to JSON",
+                    "convert INI, TOML, YAML and XML to JSON, and remove any text above JSON",
                     rows->names[ROWS_COLUMN_KEY], rows->names[ROWS_COLUMN_VALUE],
                     csv_show_line(text).text, advice != NULL ? advice : "",
                     advice != NULL ? "; otherwise " : "");
