@@ -218,13 +218,17 @@ json_t *format_json_raw(kv_bytes text)
     if (format_json_scan_all(kv_slice_of(text.data, text.size)).depth_max > RAW_NESTING_MAX) {
         return NULL;
     }
-    json_t *tree = json_loadb(text.data, text.size,
-                              JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
+    char *line = kv_alloc(text.size + 1);
+    for (size_t i = 0; i < text.size; i++) { /* jansson refuses an escaped NUL in a key. */
+        const char *at = (const char *)text.data + i;
+        line[i] = (char)(i >= 5 && memcmp(at - 5, "\\u0000", 6) == 0 ? '1' : *at);
+    }
+    json_t *tree = json_loadb(line, text.size, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL, NULL);
     if (tree == NULL) {
+        kv_free(line);
         return NULL;
     }
     json_decref(tree);
-    char *line = kv_alloc(text.size + 1);
     line[0] = WRITTEN_MARK;
     for (size_t i = 0; i < text.size; i++) { /* An answer is one line. */
         const char byte = ((const char *)text.data)[i];

@@ -83,6 +83,7 @@ func errorOf(status int, body []byte) *Error {
 	var fields struct {
 		Error, Text, Why data
 		IsTable          bool `json:"why_is_json"`
+		IsMistake        bool `json:"procedure_error"`
 	}
 	kind := ErrInvalid
 	switch {
@@ -90,6 +91,9 @@ func errorOf(status int, body []byte) *Error {
 		kind = ErrUnavailable
 	case json.Unmarshal(body, &fields) == nil && fields.Error != nil && fields.Text != nil:
 		code := string(fields.Error)
+		if fields.IsMistake {
+			code = "PROCEDURE_ERROR"
+		}
 		text := strings.TrimSuffix(string(fields.Text)+": "+string(fields.Why), ": ")
 		err := fail(first(kinds[code], kinds[status], kind), code, text)
 		if fields.IsTable {

@@ -215,7 +215,8 @@ static bool collect_rights(struct mirror_settings *settings, struct wire_user us
     const bool belongs = prefix.size == 0 || inside.size > 0;
     const bool is_whole = is_wider || (prefix.size > 0 && user.prefix_count == 0);
     const bool is_shared = is_whole || outside.size > 0;
-    const bool is_divided = describe_rights(user.role, &outside, rights) && !is_whole;
+    const bool is_divided =
+        describe_rights(user.role, &outside, rights) && !is_whole && user.grants.call_count == 0;
     if (is_shared) {
         (void)add(settings, OUTSIDE, user.name, is_divided ? rights : "");
     }
@@ -523,8 +524,11 @@ static void add_user(struct comparison *comparison, const struct row *user, cons
     if (strstr(user->state, TOO_LONG) != NULL) {
         comparison->why =
             "this user differs, and has too many prefixes to record; change it by hand";
+    } else if (comparison->is_partial && strstr(user->state, " --borrow ") != NULL) {
+        comparison->why = "this user differs, and may borrow keys that could be another tenant's "
+                          "here; change it by hand";
     } else if (outside != NULL &&
-               (others[0] == '\0' ||
+               (others[0] == '\0' || strstr(user->state, " --call ") != NULL ||
                 strncmp(user->state, outside->state, (size_t)(others - outside->state)) != 0)) {
         comparison->why = SHARED_USER;
     } else {

@@ -2,10 +2,22 @@
 /* duration: see the header. */
 #include "multicast/base/duration.h"
 
-#include <ctype.h>
 #include <string.h>
 
 #include "multicast/base/decimal.h"
+
+static bool is_in(char letter, char first, char last)
+{
+    return letter >= first && letter <= last;
+}
+
+static const char *after_spaces(const char *text)
+{
+    while (*text != '\0' && strchr(KV_DURATION_SPACES, *text) != NULL) {
+        text++;
+    }
+    return text;
+}
 
 /* Read the unit at *text, and move past it. 0: there is none. */
 static uint64_t take_unit(const char **text)
@@ -14,10 +26,10 @@ static uint64_t take_unit(const char **text)
     static const struct {
         const char *name;
         uint64_t ms;
-    } names[] = {
-        {"ms", 1},       {"s", 1000},        {"sec", 1000}, {"second", 1000}, {"m", MINUTE},
-        {"min", MINUTE}, {"minute", MINUTE}, {"h", HOUR},   {"hour", HOUR},   {"d", DAY},
-        {"day", DAY},    {"w", WEEK},        {"week", WEEK}};
+    } names[] = {{"ms", 1},      {"s", 1000},     {"sec", 1000},      {"second", 1000},
+                 {"m", MINUTE},  {"min", MINUTE}, {"minute", MINUTE}, {"h", HOUR},
+                 {"hour", HOUR}, {"d", DAY},      {"day", DAY},       {"w", WEEK},
+                 {"week", WEEK}};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const size_t size = strlen(names[i].name);
         const bool is_word = size > strlen("ms");
@@ -26,7 +38,7 @@ static uint64_t take_unit(const char **text)
             continue;
         }
         at += size + (is_word && at[size] == 's');
-        if (!isalpha((unsigned char)*at)) {
+        if (!is_in(*at, 'a', 'z') && !is_in(*at, 'A', 'Z')) {
             *text = at;
             return names[i].ms;
         }
@@ -38,11 +50,11 @@ static uint64_t take_unit(const char **text)
 static uint64_t take_thousandths(const char **text)
 {
     uint64_t sum = 0;
-    if (**text != '.' || !isdigit((unsigned char)(*text)[1])) {
+    if (**text != '.' || !is_in((*text)[1], '0', '9')) {
         return 0;
     }
     ++*text;
-    for (uint64_t place = 100; place > 0 && isdigit((unsigned char)**text); place /= 10) {
+    for (uint64_t place = 100; place > 0 && is_in(**text, '0', '9'); place /= 10) {
         sum += place * (uint64_t)(**text - '0');
         ++*text;
     }
@@ -54,7 +66,7 @@ bool kv_duration_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
 {
     uint64_t sum_ms = 0;
     uint64_t last_unit_ms = UINT64_MAX;
-    text += strspn(text, KV_DURATION_SPACES);
+    text = after_spaces(text);
     for (uint64_t number = 0; kv_decimal_take(&text, UINT64_MAX, &number);) {
         const uint64_t thousandths = take_thousandths(&text);
         const uint64_t unit_ms = take_unit(&text);
@@ -66,7 +78,7 @@ bool kv_duration_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
             return false;
         }
         last_unit_ms = unit_ms;
-        text += strspn(text, KV_DURATION_SPACES);
+        text = after_spaces(text);
     }
     if (*text != '\0' || sum_ms == 0) {
         return false;

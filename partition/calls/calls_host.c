@@ -228,6 +228,7 @@ static bool serve_lua(struct calls_host *host, struct job *job)
     const struct calls_setting setting = {
         .latch = &job->queue->latch,
         .lacks_space = &job->queue->lacks_space,
+        .is_secured = job->queue->is_secured,
         .programs = host->programs,
         .table = calls_programs_hold(host->programs, batch->plan.programs.version)};
     struct file_error why = {""};

@@ -5,9 +5,11 @@
  * GR1 A grant allows only calls: of its procedures, on a tag that the user reaches, and with
  *     borrowed keys that the user reaches or that the grant's prefixes cover. It allows no try.
  * GR2 The node writes the user's name into each call, and whether only a grant allows it, over
- *     whatever the client has sent. So every run of the call sees the same user.
+ *     whatever the client has sent. So every run of the call sees the same user. On a
+ *     secured cluster, a call without a name gets an error from kv.user, and never nil.
  * GR3 A call that only a grant allows never gets the text of an error, which may show rows. That
- *     also holds for an answer from a receipt (calls_receipt.c).
+ *     also holds for an answer from a receipt (calls_receipt.c). A receipt from below level 48
+ *     does not mark errors, but has only a text that its user was entitled to as a writer.
  *
  * Tests. tests/unit/command/test_rights.c, tests/gate/test_ledger.py */
 #ifndef KV_COMMAND_RIGHTS_H

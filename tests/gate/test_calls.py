@@ -65,6 +65,9 @@ class CallCase(WebCase):
         connection.close()
         self.text = answer.get("why") or answer.get("text")
         mark = "" if "Kv-Receipt" not in self.headers else "repeat" if "Idempotent-Replayed" in self.headers else "first"
+        if answer.get("procedure_error"):
+            self.assertEqual(answer["error"], "DECLINED")
+            return response.status, mark, "PROCEDURE_ERROR"
         return response.status, mark, answer.get("error") or answer.get("result", "lost")
 
     def lock(self, key: str) -> str:

@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import time
@@ -21,6 +22,7 @@ function refuse(why) kv.refuse(why) end
 function take() if not kv.get("job") then kv.wait("job") end kv.remove("job") return kv.user() end
 function give() kv.put("job", 1) kv.signal("job") end
 function echo(a) return a end
+function odd() return {["\\0"] = 1} end
 function busy(a) for _ = 1, a.rounds do end if a.logged then kv.ttl_ms("x") end end
 function huge() return ("x"):rep(2000000) end
 function names(options) local all = {} for i, row in ipairs(kv.list("d/", options)) do all[i] = row.name:sub(3) end return table.concat(all) end
@@ -76,6 +78,7 @@ class Grants(Secured):
         self.assertEqual([kvctl("get", key) for key in ("{ann}wallet", "{platform}fee", "{platform}sellers")], ["3001", "60", "1939"])
         listed = next(user for user in json.loads(kvctl("user", "list", "-o", "json"))["users"] if user["name"] == "ann")
         self.assertEqual((listed["calls"], listed["borrows"]), (["market.checkout"], ["{platform}"]))
+        self.assertRegex(kvctl("user", "list"), "ann .*market.checkout.*{platform}")
         self.assertIn("user add ann: reader, 1 prefixes, 1 prefixes to borrow, call market.checkout", kvctl("audit"))
 
     def test_the_books_balance_through_http_and_redis_while_a_tag_moves(self):
@@ -143,8 +146,16 @@ class Grants(Secured):
     def test_what_is_no_grant_is_refused(self):
         many = [word for i in range(17) for word in ("--call", f"p.f{i}")]
         for words in (["--call", "*"], ["--call", "p.a*"], ["--call", "p.who?"], ["--call", "p.a,p.b"], ["--call", ""], ["--borrow", "{b}"], many,
-                      ["--call", "p.*", "--borrow", "fee"], ["--call", "p.*", "--borrow", "{b}*"]):
-            self.assertEqual(self.run_as("admin", "user", "add", "nobody", "--role", "reader", *words)[0], 2, words)
+                      ["--call", "p.*", "--borrow", "fee"], ["--call", "p.*", "--borrow", "{b}*"], ["--call", "p.*", "--borrow", "{b}x,{b}y"]):
+            self.assertEqual(self.run_as("admin", "user", "add", "nobody", "--role", "reader", "--prefix={a}", *words)[0], 2, words)
+
+    def test_a_grant_needs_a_prefix_that_covers_a_tag(self):
+        for prefixes, code in ([], 2), (["--all-keys"], 2), (["--prefix=a"], 2), (["--prefix={a}x"], 2), (["--prefix=a", "--prefix={"], 0):
+            self.assertEqual(self.run_as("admin", "user", "add", "wide", "--role", "reader", "--call=p.who", *prefixes)[0], code, prefixes)
+
+    def test_a_caller_without_a_user_is_not_nil(self):
+        said = kvctl("call", "{a}", "p.who", f"--identity={os.environ['KV_CLUSTER']}/keys/node-1.pem", check=False, stderr=subprocess.STDOUT)
+        self.assertRegex(said, "PROCEDURE_ERROR.*as a user")
 
 
 class Lasting(Secured):
@@ -189,9 +200,24 @@ class Lasting(Secured):
             kvctl("mirror", source, "--cluster", standby, "--once", "--yes", f"--source-identity={source}/keys/user-admin.pem", "--timeout=60s")
             self.assertEqual(grants(standby), [calls])
 
+    def test_a_mirror_of_a_prefix_advises_no_grant_beyond_it(self):
+        source, standby = os.environ["KV_CLUSTER"], self.work + "/partial"
+        self.addCleanup(kvctl, "cluster", "destroy", "--dir", standby)
+        kvctl("cluster", "start", "--secure", "--dir", standby, "--nodes", 1, "--timeout=60s")
+        for name, here, there in (("inside", "--call=p.who", ""), ("lender", "--call=p.who --borrow={b}", ""), ("shared", "--call=p.who", "--prefix={z}"),
+                                  ("owner", "", "--prefix={z} --call=z.pay")):
+            kvctl("user", "add", name, "--role=reader", "--prefix={m}", *here.split())
+            self.addCleanup(kvctl, "user", "remove", name)
+            kvctl("user", "add", name, "--role=reader", "--prefix={m}", *there.split(), "--cluster", standby)
+        kvctl("keep-history", "{m}", "--for", "1h")
+        self.addCleanup(kvctl, "keep-history", "{m}", "--off", "--yes")
+        kvctl("mirror", source, "--prefix={m}", "--cluster", standby, "--once", "--yes", f"--source-identity={source}/keys/user-admin.pem", "--timeout=60s")
+        said = kvctl("mirror", "--cluster", standby, check=False, stderr=subprocess.STDOUT)
+        self.assertEqual((re.findall(r"user add '(inside|lender|shared|owner)'", said), said.count("by hand")), (["inside"], 3), said)
+
     def test_the_audit_log_names_each_change(self):
         for words, entry in ((["freeze", "{z}"], "freeze"), (["freeze", "{z}", "--off"], "thaw"), (["keep-history", "z/", "--for=1h"], "keep-history"),
-                             (["procedures", "mode", "{z}", "order"], "procedures mode"), (["rebalance", "on"], "rebalance"),
+                             (["procedures", "mode", "{z}", "order"], "procedures mode"), (["rebalance", "on"], "rebalance on"),
                              (["move", "--tag", "{z}", "--to", 2], "move --tag"), (["partition", "add"], "partition add")):
             before = len(json.loads(kvctl("audit", "-o", "json"))["audit"])
             kvctl(*words, "--timeout=60s")
@@ -260,6 +286,7 @@ class Values(Ledger):
                 self.assertTrue(f'"{field}":{value},' in answer, answer[:300])
         self.assertEqual(self.call(0, "echo", None, {"argument": {"hex": "31"}})[2], "1")
         self.assertEqual(self.call(0, "echo", None, {"argument": 1})[0], 400)
+        self.assertEqual(self.call(0, "odd", None, {"argument": {}})[2], {"\0": 1})
 
     def test_only_a_table_is_marked_as_json_also_in_a_repeat(self):
         for number, why in enumerate(({"a": 1}, '{"a":1}'), 1):

@@ -14,7 +14,7 @@ done
 
 guide=(guide/*.md)
 words="$(cat "${guide[@]}" | wc -w)"
-[ "${#guide[@]}" -le 11 ] && [ "$words" -le 9000 ] ||
+((${#guide[@]} <= 11 && words <= 9000)) ||
     complain "the guide has ${#guide[@]} pages and $words words; move something to the reference, so that it has at most 11 and 9000"
 
 loose=(*.md) pages=()

@@ -23,8 +23,12 @@ export class NotExecuted extends KvError {}
 export class Unavailable extends NotExecuted {}
 /** A condition or step failed, a procedure refused, or a key is locked. */
 export class Conflict extends NotExecuted {
-  /** The table with which a procedure has refused, if it has. @type {any} */
-  value = undefined;
+  /** @param {string} code @param {string} text */
+  constructor(code, text) {
+    super(code, text);
+    /** The table with which a procedure has refused, if it has. @type {any} */
+    this.value = undefined;
+  }
 }
 /** A procedure has met an error, such as a mistake in its code. */
 export class ProcedureError extends NotExecuted {}

@@ -24,7 +24,6 @@ const ERRORS = {
   IN_PROGRESS: InDoubt,
   SESSION_ENDED: Lost,
   NO_ROUTE: Invalid,
-  PROCEDURE_ERROR: ProcedureError,
 };
 // With these statuses, a proxy asks for a repeat of a request that it has not forwarded.
 const PROXY_REFUSALS = [408, 425, 429];
@@ -88,7 +87,8 @@ export function errorOf({ status, body }) {
   const start = String(body).slice(0, 200);
   if (PROXY_REFUSALS.includes(status)) return new Unavailable(`HTTP_${status}`, start);
   try {
-    const { error, text, why, why_is_json: isTable } = parse({ body });
+    const { error, text, why, why_is_json: isTable, procedure_error: isMistake } = parse({ body });
+    if (isMistake) return new ProcedureError('PROCEDURE_ERROR', why || text);
     const Kind = ERRORS[error] || ERRORS[status] || Invalid;
     if (isTable) return Object.assign(new Kind(error, why), { value: parseExactly(why) });
     if (typeof error === 'string' && text) return new Kind(error, why || text);

@@ -29,7 +29,6 @@ ERRORS: dict[int | str, type[Error]] = {
     "IN_PROGRESS": InDoubt,
     "SESSION_ENDED": Lost,
     "NO_ROUTE": Invalid,
-    "PROCEDURE_ERROR": ProcedureError,
 }
 # With these statuses, a proxy asks for a repeat of a request that it has not forwarded.
 PROXY_REFUSALS = (408, 425, 429)
@@ -84,6 +83,8 @@ def error_of(status: int, body: bytes) -> Error:
         code, text = fields["error"], fields.get("why") or fields["text"]
     except (ValueError, LookupError, TypeError):  # A proxy may have forwarded the request first.
         return (InDoubt if status >= 500 else Invalid)(f"HTTP_{status}", repr(body[:200]))
+    if fields.get("procedure_error"):
+        return ProcedureError("PROCEDURE_ERROR", str(text))
     error = ERRORS.get(code, ERRORS.get(status, Invalid))(code, str(text))
     if isinstance(error, Conflict) and fields.get("why_is_json"):
         error.value = json.loads(text)

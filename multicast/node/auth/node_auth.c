@@ -353,6 +353,11 @@ void node_auth_facts(const struct node *node, struct node_facts *ret)
 #define USERS_LOW_PERCENT  80
 #define USERS_FULL_PERCENT 98
 
+bool node_port_requires_keys(const struct node_port *port)
+{
+    return port->node->auth->security == NODE_SECURITY_KEYS;
+}
+
 void node_auth_notes(const struct node *node, struct kv_buffer *ret)
 {
     const struct node_auth *auth = node->auth;

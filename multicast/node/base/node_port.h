@@ -88,6 +88,8 @@ kv_clock node_port_time(const struct node_port *port);
 
 /* Return whether the node refuses writes for lack of space. */
 bool node_port_refuses_writes(const struct node_port *port);
+/* Return whether the node serves only callers with a certificate. */
+bool node_port_requires_keys(const struct node_port *port);
 
 /* Drop the waiters of a message that is finished here, and that another group answers. */
 void node_port_dismiss(const struct node_port *port, kv_message_id id);

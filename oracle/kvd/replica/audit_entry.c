@@ -144,6 +144,9 @@ static bool differ_in_placed(const struct wire_placed_tags *was,
 static void add_settings(const struct wire_wanted *was, const struct wire_wanted *next,
                          char entry[NODE_AUDIT_ENTRY_BYTES])
 {
+    static const char *const rebalances[] = {[WIRE_REBALANCE_OFF] = "rebalance off",
+                                             [WIRE_REBALANCE_DRY] = "rebalance plan",
+                                             [WIRE_REBALANCE_ON] = "rebalance on"};
     const bool freezes = was->freezes.revision != next->freezes.revision;
     const bool thaws = next->freezes.count < was->freezes.count;
     const bool holds = next->freezes.count == was->freezes.count &&
@@ -162,8 +165,9 @@ static void add_settings(const struct wire_wanted *was, const struct wire_wanted
         {places, "move --tag"},
         {!places && memcmp(was->homes.of, next->homes.of, sizeof was->homes.of) != 0,
          "buckets move"},
-        {was->rebalance != next->rebalance, "rebalance"},
-        {was->splits != next->splits, "partition split"},
+        {was->rebalance != next->rebalance, rebalances[next->rebalance]},
+        {was->splits != next->splits,
+         next->splits == WIRE_SPLITS_ON ? "partition split on" : "partition split off"},
         {prefers, "leader prefer"},
         {was->kept.count != next->kept.count, "watch keep-previous"},
         {was->histories.revision != next->histories.revision, "keep-history"},
@@ -193,7 +197,7 @@ static void add_map(kv_slice bytes, const struct wire_directory *map,
         add_procedures(&was->procedures, &next->wanted.procedures, entry);
         add_settings(was, &next->wanted, entry);
         if (entry[0] == '\0') {
-            add(entry, was->version == 0 ? "nodes or replicas" : "cluster map, unchanged");
+            add(entry, was->version == 0 ? "first cluster map" : "cluster map, unchanged");
         }
     } else {
         add(entry, "outdated change of the cluster map");

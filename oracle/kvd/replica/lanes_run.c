@@ -97,6 +97,7 @@ void lane_begin_batch(struct application *application, const struct node_port *p
              (lane->reads || node_port_find_write(port, call->id) == NODE_WRITE_WAITS));
     batch->timestamp.clock.value = MIN(batch->timestamp.clock.value, now_us + AHEAD_US_MAX);
     calls_window_begin(&kv_machine_closer(&application->partition)->window, batch);
+    application->call_queue.is_secured = node_port_requires_keys(port);
     calls_queue_add(&application->call_queue, batch, node_port_bell(port));
 }
 

@@ -85,7 +85,7 @@ function kv.now_ms() end
 ---@return string
 function kv.tag() end
 
----Return the name of the caller's user, or nil on an open cluster.
+---Return the name of the caller's user, or nil if an open cluster serves the caller without a login.
 ---@return string?
 function kv.user() end
 

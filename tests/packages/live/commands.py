@@ -72,7 +72,8 @@ GROUPS = {
         """kvctl procedures new bank; cc -shared -fPIC -o bank.so bank.c; install -D -t "$KV_CLUSTER/procedures" bank.so
            kvctl procedures use bank; kvctl procedures mode '{demo}' verify; is 5 kvctl call '{demo}' bank 5; kvctl procedures drop bank""",
         """echo 'function add(n) kv.put("n", (kv.get("n") or 0) + n) return kv.get("n") end' >sum.lua; kvctl procedures load sum.lua
-           kvctl procedures show sum | cmp - sum.lua; is 5 kvctl call '{sum}' sum.add 5; kvctl procedures drop sum""",
+           kvctl procedures show sum | cmp - sum.lua; is 5 kvctl call '{sum}' sum.add 5
+           kvctl procedures stats | grep sum.add; kvctl procedures drop sum""",
     ],
     "Nodes": [
         "kvctl cluster add-node; kvctl node even",

@@ -402,12 +402,13 @@ static void change_rights(void)
     }
     const struct world_text user = world_format("user%" PRIu64, record_moment());
     const uint32_t era = workload.era;
-    const struct world_text prefixes[] = {
-        world_format("--prefix %u. --prefix {granted}", era), {"--all-keys"}, {"--prefix account"}};
+    const struct world_text prefixes[] = {world_format("--prefix %u. --prefix {granted}", era),
+                                          {"--all-keys"},
+                                          {"--prefix account --prefix {other}"}};
     for (uint32_t i = 0; i < 2; i++) {
         const bool writes = !os_one_in(3);
         const uint64_t chosen = os_between(0, 2);
-        const bool has_grant = !world.level_held && os_one_in(2);
+        const bool has_grant = !world.level_held && os_one_in(2) && chosen != 1;
         operator_insist(world_format("user add %s --role %s %s %s", user.of,
                                      writes ? "writer" : "reader", prefixes[chosen].of,
                                      has_grant ? "--call absent" : "")

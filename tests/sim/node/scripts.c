@@ -287,7 +287,7 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     struct call *call = context;
     struct script_answer answer = {0};
     const int64_t bits = kv_result_number(result);
-    const bool may_err = call->errs || call->script.end_ms != 0; /* Its date may have passed. */
+    const bool may_err = call->errs || call->script.end_ms != 0; /* The date may be past. */
     const bool may_decline =
         (call->refuses && !call->errs) || (may_err && world.level_held) || keeps_date(call);
     if ((status == KV_OK && call->refuses) || (status == KV_DECLINED && !may_decline) ||
