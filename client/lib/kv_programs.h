@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_programs.h: stored Lua programs (docs/use/lua-managing.md). This is a part of kv.h, which
+/* kv_programs.h: stored Lua programs (docs/use/lua.md). This is a part of kv.h, which
  * includes it; the rules for threads, ownership and errors are there. All functions block, and are
  * for admins. A callback's arguments last for its call, and it must not use the client.
  *

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The procedures of docs/use/procedures-borrowing.md: a payment between tenants, and a total. */
+/* The procedures of docs/use/procedures.md: a payment between tenants, and a total. */
 #include "kv_procedure.h"
 
 #define PAGE_ROWS 100

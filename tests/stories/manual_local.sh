@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The commands of docs/guide/quickstart.md, docs/operations/security.md and docs/operations/site-loss.md
+# The commands of docs/guide/quickstart.md, docs/operations/security.md and docs/operations/backup.md
 # work as written, and print what those pages show.
 . "$(dirname "$0")/../system/lib.sh"
 . "$(dirname "$0")/../operate/manual.sh"

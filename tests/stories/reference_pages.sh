@@ -8,14 +8,6 @@ root="$(realpath "$(dirname "$0")/../..")"
 
 heading() { printf '| %s ' "$@" && echo '|' && printf '|---%.0s' "$@" && echo '|'; }
 
-kvd_usage() { kvd --help | sed '/^$/,$d; s/^usage:/      /; s/^   //'; }
-
-kvd_options() {
-    heading option meaning
-    kvd --help | sed -nE 's/\|/\\|/g; s,docs/([a-z/]+\.md),[\1](../\1),; s/\$[A-Z_]+/`&`/g
-        s/^  (--[a-z-]+( [A-Z][^ ]*)?) +(.*)/| `\1` | \3 |/p'
-}
-
 # rows HEADER MAP: the rows of a table X(NAME, number, "text").
 rows() {
     printf '#include "%s"\n#define X(name, number, text) @| `name` | number | text |\n%s(X)\n' "$1" "$2" |
@@ -58,7 +50,7 @@ node="$(sed -n 's,/$,,; s/^status page: //p' "$work/out")" gateway="$(sed -n 's/
 expect 0 kvctl put a 1
 await 60 has_all_metrics || done_
 
-for page in "$root"/docs/reference/{kvd,errors,metrics}.md; do
+for page in "$root"/docs/reference/{errors,metrics}.md; do
     part=""
     while IFS= read -r line; do
         [ "$line" != '<!-- end -->' ] || part=""

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The commands of docs/operations/site-loss.md and docs/operations/mirror.md work as written.
+# The commands of docs/operations/mirror.md work as written.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 # shellcheck source=tests/operate/manual.sh

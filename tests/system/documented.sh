@@ -28,7 +28,7 @@ log_in_for() {
     echo 'noproxy = "*"'
     [ -n "${KV_SECURE:-}" ] || return 0
     case "$1" in
-        */lua-managing.md) echo 'user = "keeper:sesame"' ;;
+        */use/lua.md) echo 'user = "keeper:sesame"' ;;
         *) echo "user = \"gate:$(cat "$KV_CLUSTER/gate/password")\"" ;;
     esac
 } >"$work/.curlrc"
@@ -101,7 +101,7 @@ check_python() {
     echo "  Python: ${1%%$'\n'*}"
     {
         echo 'import functools, sys, kvclient'
-        [ -z "${KV_SECURE:-}" ] || [[ "$1" == *'"kvctl", "cluster"'* ]] || # That example has a cluster of its own.
+        [ -z "${KV_SECURE:-}" ] ||
             echo "kvclient.Client = functools.partial(kvclient.Client, user='gate', password='$(cat "$KV_CLUSTER/gate/password")')"
         echo 'kv = kvclient.Client(sys.argv[1])'
         echo "$1"
@@ -138,7 +138,6 @@ check_page() {
 command="" wanted="" code=0 said_before=""
 for page in "$root"/docs/{operations/tenants,clients/kvctl}.md "$root"/docs/use/*.md \
     "$root"/docs/guide/{keys,transactions,retries,packages,lua}.md "$root/README.md"; do
-    [ "${page##*/}" != lua-rights.md ] || continue # Its example is in the guide, and test_ledger.py runs that.
     expect 0 kvctl txn --timeout 60s <<<$'then\ndelete-all'
     log_in_for "$page"
     check_page "$page"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of users, and who may do what. The table in docs/reference/permissions.md is made here,
+/* The table of users, and who may do what. The table in docs/internals/permissions.md is made here,
  * of every message, operation, guard and step that there is: a new one fails the test until the
  * page has it. */
 #include <stdio.h>
