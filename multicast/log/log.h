@@ -13,7 +13,7 @@
  *   payload bytes, record count, cluster, node, incarnation, sequence, highest sequence known
  *   durable when it was written, hash of the previous batch, XXH3-64 of the payload, XXH3-64 of the
  *   header} and a payload of records {kind u8, 0 u8, group u16, bytes u32, payload}. It begins at a
- *   block of 4096 bytes and is padded to one with zeros (docs/internals/decisions/0005-log-batches.md). All
+ *   block of 4096 bytes and is padded to one with zeros (docs/internals/log.md). All
  *   little endian. Batches without records open an incarnation, close it in an orderly way, and
  *   seal a segment. docs/internals/log.md has the tables.
  * Recovery. Reads batches in sequence. The first bad batch is a torn tail if nothing valid behind

@@ -12,7 +12,7 @@
 #include "multicast/log/log.h"
 
 /* Unit of placement: every batch begins at a multiple of it, so that no write touches a block that
- * holds durable bytes (docs/internals/decisions/0005-log-batches.md). Also the bytes that a segment's header
+ * holds durable bytes (docs/internals/log.md). Also the bytes that a segment's header
  * occupies. */
 #define LOG_BLOCK_BYTES 4096u
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ADMITTED at a blank member: it learns from now on. [docs/internals/decisions/0009-roll-call.md] */
+/* ADMITTED at a blank member: it learns from now on. [docs/internals/protocol/raft.md] */
 #include "multicast/raft/raft_internal.h"
 
 void raft_on_admitted(struct raft *raft, const struct wire_message *message)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ROLL_CALL at any member: say what is on our disk. [docs/internals/decisions/0009-roll-call.md] */
+/* ROLL_CALL at any member: say what is on our disk. [docs/internals/protocol/raft.md] */
 #include "multicast/raft/raft_internal.h"
 
 /* Whether the asker was blank, in this life of it, when the group was founded. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ROLL_REPLY at a blank member. [docs/internals/decisions/0009-roll-call.md] */
+/* ROLL_REPLY at a blank member. [docs/internals/protocol/raft.md, "Empty disks"] */
 #include "multicast/raft/raft_internal.h"
 
 static void raft_note_blank(struct raft *raft, kv_node_id node, wire_tag tag, bool second_round)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raft_readmit: a leader gives a member whose disk was emptied its place back.
- * [docs/internals/decisions/0009-roll-call.md; Raft thesis 4.1, 4.2.1]
+ * [docs/internals/protocol/raft.md, "Empty disks"; Raft thesis 4.1, 4.2.1]
  *
  *   voter or learner -> learner [raft_readmit]        a new configuration; what was known of it is forgotten
  *   learner, blank   -> learner [raft_on_admitted]    that configuration is committed: its old votes and

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_roll_call: a member whose disk is empty. [docs/internals/decisions/0009-roll-call.md]
+/* raft_roll_call: a member whose disk is empty. [docs/internals/protocol/raft.md, "Empty disks"]
  *
  *   BLANK -> FOLLOWER  [raft_found]        all members of the bootstrap were blank: the group is new
  *   BLANK -> LEARNER   [raft_on_admitted]  the leader of the group has made it a learner

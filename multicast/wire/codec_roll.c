@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* codec_roll: the messages of the roll call, by which members with empty disks find or found their
- * group (docs/internals/decisions/0009-roll-call.md).
+ * group (docs/internals/protocol/raft.md, "Empty disks").
  *
  * What a state does not use is 0 or empty on the network, so equal messages have equal bytes. */
 #include "multicast/base/assert.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* message_roll: what members with empty disks say, and what is said to them
- * (docs/internals/decisions/0009-roll-call.md). Part of wire/message.h. */
+ * (docs/internals/protocol/raft.md, "Empty disks"). Part of wire/message.h. */
 #ifndef KV_WIRE_MESSAGE_ROLL_H
 #define KV_WIRE_MESSAGE_ROLL_H
 

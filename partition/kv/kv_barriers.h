@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_barriers: the recent commands that may have passed keys between this partition and others.
  * Watchers need them to keep each key's changes in order
- * (docs/internals/decisions/0013-watches.md).
+ * (docs/internals/protocol/watches.md).
  *
  * Like kv_changes it is one replica's memory and no part of the state. It is filled at delivery, so
  * it ascends by position and by timestamp, and all partitions of such a command list it.

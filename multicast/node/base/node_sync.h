@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_sync: when and how the log is synced, and what follows from that
- * (docs/internals/decisions/0003-log-sync.md).
+ * (docs/internals/log.md, "Who syncs").
  *
  * On a fast disk the node's thread syncs in each iteration. On a slow one it only writes the batch,
  * and serves on while the log's thread syncs it.

@@ -2,7 +2,7 @@
 /* node_checkpoint: checkpoints of the members of a node, one after the other, written by another thread (node_writer.h).
  *
  * A checkpoint is cut between two turns: everything that the order has delivered up to its commit index has gone to the application, so
- * the state is that of a log index, and what waits for other groups is part of it (docs/internals/decisions/0008-checkpoints-between-turns.md).
+ * the state is that of a log index, and what waits for other groups is part of it (docs/internals/storage.md).
  * The mark that stands with it holds raft's snapshot point and the state of the order. When it is durable, raft drops the log up to the
  * point, and segments of the log that nobody needs any more are given up (node_keep.h). Commands wait for it only when memory is short. */
 #ifndef KV_NODE_CHECKPOINT_H
