@@ -1,4 +1,5 @@
 """Large collections behave as in Redis, cost little per write, and leave no pages behind."""
+# Tests R33, R35 and R36 of gate.md.
 import os
 import random
 import subprocess

@@ -1,4 +1,5 @@
 """Scenarios of transactions on busy keys, in the form of those in scenarios.py."""
+# Tests TU11 of kv_tx_turns.c.
 import concurrent.futures
 import re
 import threading

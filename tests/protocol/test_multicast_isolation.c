@@ -2,6 +2,7 @@
 /* Offers, vetoes and passing (docs/internals/protocol/isolation.md), each rule as a short script.
  *
  * Nodes 11, 12, 13 are group 1, and so on; 11, 21, 31 lead. Times are in message delays. */
+/* Tests O9 and O10 of order.h. */
 #include "multicast/wire/level.h"
 #include "tests/protocol/order_cluster.h"
 #include "tests/support/cases.h"

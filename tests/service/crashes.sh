@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A procedure that crashes the replicas stops the service until the operator skips its calls. A missing file stops one replica until it is
 # copied. A slow procedure changes no leader. And tend gets past a replica that it cannot replace.
+# Tests rules 31 to 34 of bft.md.
 source "$(dirname "$0")/lib.sh"
 monitored=1
 install -D -t code "$KV_BIN/procedures/"{unruly,examples}.so

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Monitoring, expiry, leases, procedures, receipts and backups of a service of the kind $1, while its replica a is Byzantine.
+# Tests rules 31 to 35 and 37 to 40 of bft.md.
 source "$(dirname "$0")/lib.sh"
 kind=$1 count=3 monitored=1
 [ "$kind" = machine ] && count=4

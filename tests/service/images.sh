@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A new member takes no old image, whoever offers it under a true certificate; and tend replaces a member that only keeps silent.
+# Tests rule 12 of bft.md.
 source "$(dirname "$0")/lib.sh"
 describe process 4 "security: none"
 deploy --kvd "$KV_BIN/kvd-liar"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Under a load of large values, which fills checkpoints and files of the log, members and counters are killed, alone and all at once, one loses
 # its checkpoint, and one is renewed: no command fails, no state differs, and the log is pruned.
+# Tests rules 15 and 16 of bft.md.
 source "$(dirname "$0")/lib.sh"
 describe process 3 "security: none"
 deploy

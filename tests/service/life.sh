@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A service of the kind $1 keeps its data and fails no command while it is deployed, renewed, loses a machine, and is stopped.
+# Tests rules 17 to 19 of bft.md.
 source "$(dirname "$0")/lib.sh"
 kind=$1 count=3 spare=d rest="b c"
 [ "$kind" = machine ] && count=4 spare=e rest="b c d"

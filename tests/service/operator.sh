@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # The operator's commands do what they report, or fail; and a replaced replica is sent no more data.
+# Tests rules 22 to 24 of bft.md.
 source "$(dirname "$0")/lib.sh"
 monitored=1
 describe process 4

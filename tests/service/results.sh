@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A worker that has waited for long gets its job, although killed clients fill the budget of results [bft.md, rule 42].
+# Tests rules 41 and 42 of bft.md.
 source "$(dirname "$0")/lib.sh"
 monitored=1
 install -D -t code "$KV_BIN/procedures/examples.so"

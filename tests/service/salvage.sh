@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # After two disks of three are lost, the commands name the way out, and the survivor gives back every write.
 # With the argument 'main', it only salvages one write.
+# Tests rule 43 of bft.md.
 source "$(dirname "$0")/lib.sh"
 install -D -t code "$KV_BIN/procedures/"{examples,unruly}.so
 describe process 3 "security: none" "procedures: code"

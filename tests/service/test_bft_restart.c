@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* State that a restarted replica knows only from its checkpoint must reach its log, because the
  * next checkpoint replaces that one [rule 19]. */
+/* Tests rules 17 to 19 of bft.md. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

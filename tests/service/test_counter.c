@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A counter gives no place away twice: not by its rules, not behind a crash at any call, not behind
  * damage to any byte. */
+/* Tests rules 15 and 16 of bft.md. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Backups are chosen and deleted by what their heads say, whatever their names and numbers are.
+# Tests CT1 and CT2 of backup_catalog.h.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 cd "$work" || exit 1

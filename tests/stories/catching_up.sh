@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A node that comes back receives what it missed and no more, one snapshot is enough, the kept log
 # stays within its bounds, and status is not healthy until the node has caught up.
+# Tests KL4 and KL5 of node_keep.h.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Damage to what a node keeps only for an absent peer stops neither the node nor a salvage.
+# Tests L5 of log.h.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # After a partition is lost, a large Redis collection is whole or the report names it, and no page is left over.
+# Tests SC1 and SC2 of salvage_collections.c.
 # shellcheck disable=SC2317 # await calls the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A read does not wait for the syncs of writes to other keys.
+# Tests SY4 of node_sync.h.
 . "$(dirname "$0")/../system/lib.sh"
 delay_ms=300
 

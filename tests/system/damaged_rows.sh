@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # damaged_rows.sh PART: a flipped bit in a checkpoint costs only what it damages,
 # also after the log has been pruned.
+# Tests SG3 and SG4 of salvage_gather.c. Tests SR1 and SR2 of salvage_rows.c.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"

@@ -2,6 +2,7 @@
 # lost_files.sh only|one|all running|stopped delete|truncate|damage [FILE]: each kind of file is
 # harmed on an only replica, on one of three, or on all three. An operator does only what the
 # programs advise. Then every acknowledged key is back, or a message has said that it may be lost.
+# Tests SG3 and SG4 of salvage_gather.c.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"

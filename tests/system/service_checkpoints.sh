@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # service_checkpoints.sh PART: a service on the multicast library (tally.c) goes on from its
 # checkpoints. Each part is a function below.
+# Tests SV1 to SV4 of api_checkpoints.h.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # shared_faults.sh rows|files|two|failpoints: all or most replicas meet the same trouble at once, after
 # their log is pruned. Once the cause is gone, every acknowledged write is readable.
+# Tests SU1 to SU3 of node_suspension.h.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/system/old_files.sh
 . "$(dirname "$0")/old_files.sh"

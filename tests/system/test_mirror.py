@@ -1,4 +1,5 @@
 """A mirror makes an exact copy, shows only whole transactions, and destroys no data by a slip."""
+# Tests X20 of sessions.md.
 import base64
 import concurrent.futures
 import contextlib

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The client of turns.sh: interactive transactions beside other writers of their keys. The keys
  * "alice" and "bob" are in different partitions. */
+/* Tests TU9 and TU10 of kv_turn.c. Tests TU11 of kv_tx_turns.c. */
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>

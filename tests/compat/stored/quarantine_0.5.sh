@@ -3,6 +3,7 @@
 # what they left, and says "nothing lost" only if a majority vouches for that. In the variant
 # 'refused', LMDB refused a write on all replicas. In 'unmounted', all nodes started once without
 # data/state, which was then put back.
+# Tests SG1 and SG2 of salvage_gather.c.
 KVD_OPTIONS+=" --election-ms 300"
 
 # put BYTES KEY...

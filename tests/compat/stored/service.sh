@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
 # A BFT service that was killed while a client counted: its replicas, counters, keys and client file,
 # a receipt, and from 0.3 on a backup and a key with a TTL.
+# Tests rules 22 to 24, 41 and 42 of bft.md.
 rows() { ctl scan --prefix row; }
 has_counted() { [ "$(wc -l <counted)" -gt 20 ]; }
 halt() { flock "${1%.pid}.lock" true; }

@@ -6,6 +6,7 @@
  *   1. A late copy of a command that a group knew before a RELEASE is not executed after it.
  *   2. A RELEASE shuts out no open session, unless sessions end after seconds or are evicted.
  *   3. Ordered time never gains more than two short TICKs on the fastest clock since a command. */
+/* Tests X15 to X19 of sessions.md. Tests T11 and T12 of locks.md. */
 #include <inttypes.h>
 #include <sys/param.h>
 

@@ -111,7 +111,7 @@ mutate(multicast/node/membership/node_pings.c
   "if (node_epoch(node).value != 0) {"
   "if (node_epoch(node).value != 0 && !PLANTED(LONE_REPLICA_UNSEEN)) {")
 
-# node_sync.h, SY1 to SY3
+# Tests SY1 to SY3 of node_sync.h.
 mutate(multicast/node/node_turn.c
   "member->durable = member->syncing;"
   "member->durable = PLANTED(SYNC_COVERS_LATER) ? member->appended : member->syncing;")
@@ -390,6 +390,7 @@ mutate(oracle/core/oracle_line.c
 mutate(oracle/core/oracle_line_turns.c
   "(is_behind(line, claim) ||"
   "((is_behind(line, claim) && !PLANTED(LW4_TURN_OUT_OF_ORDER)) ||")
+# Tests LN3 of oracle_line.h.
 mutate(oracle/core/oracle_line_turns.c
   "(waiter->silent_at <= now || waiter->deadline <= now)"
   "@OLD@ && !PLANTED(LW5_GONE_CALLER_STAYS)")

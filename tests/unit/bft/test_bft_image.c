@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A snapshot of several pieces travels between two BFT replicas, and a Byzantine sender gains
  * nothing. The linker's --wrap replaces their cores and links. [bft.md, rule 12] */
+/* Tests rule 12 of bft.md. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

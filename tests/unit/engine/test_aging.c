@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Groups forget the clients that have gone, shut out no other, and run nothing twice. An idle group
  * orders few TICKs, and loses no time. [sessions.md, X15 to X19; locks.md, T11 and T12] */
+/* Tests X15 to X19 of sessions.md. Tests T11 and T12 of locks.md. */
 #include <string.h>
 
 #include "oracle/core/oracle_machine.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The entries that TAGS makes outdated are ignored, and go in steps (protocol/tags.md, TG5 to TG7).
  * All keys have one tag, and were created at its home, away from their own. */
+/* Tests TG5 of tags.md. */
 #include <stdio.h>
 
 #include "oracle/core/oracle_internal.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A step stays within its allowance, and where it ends changes no answer and no state (E13). The
  * leader of partition 1 executes in slices, and its follower does not. */
+/* Tests E13 of engine.h. */
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 

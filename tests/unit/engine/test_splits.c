@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of docs/internals/protocol/splits.md whose breach only costs time, or is too rare for
  * the simulators. A bucket of partition 1 goes to partition 2, a key at a time. */
+/* Tests SP2 and SP11 of splits.md. */
 #include <stdio.h>
 
 #include "oracle/core/oracle_machine.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests of how a cluster's engines handle vetoed and passed messages. [isolation.md, I8 to I11,
  * I16] */
+/* Tests E12 of engine.h. */
 #include "partition/command/footprint.h"
 #include "partition/engine/old_logs.h"
 #include "tests/support/cases.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands in old logs that stop waiting for locks, because of a backup's marker or a RELEASE (L10
  * to L12). */
+/* Tests LN4 of oracle_line.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The lists of keys that a partition keeps for buckets that leave, and the walks that make them.
  * The test plays the oracle and the receiving partition. */
+/* Tests SP10 of splits.md. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>

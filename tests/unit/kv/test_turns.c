@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A leader's line of transactions. A list of uses is written as "a B c-e": a small letter is a key
  * that is read, a capital one is read and written, and two letters are a range that is read. */
+/* Tests TU1 to TU8 and TU12 of kv_turns.h. */
 #include <ctype.h>
 #include <string.h>
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Views keep their moment and their limits, and pauses keep their allowance. [snapshots.md] */
+/* Tests VW1 and VW2 of kv_views.h. */
 #include <string.h>
 
 #include "multicast/base/prng.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* After its rounds, a command finds every page that it reads in memory; and the rounds themselves
  * read only pages that are. The page cache is modelled: a page that is not in it cannot be read. */
+/* Tests Z8 of store_lmdb.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

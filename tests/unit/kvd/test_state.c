@@ -4,6 +4,7 @@
  *
  * Uniform sizes find nothing. LMDB fails on a page that has many long entries at one end, and many
  * short ones at the other. */
+/* Tests Y6 of store.h. Tests Z5 to Z7 of store_lmdb.h. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <signal.h>

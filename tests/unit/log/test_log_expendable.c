@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Damage to segments that the owner does not need is dropped, and any other is refused (L5). */
+/* Tests L5 of log.h. */
 #include <stdio.h>
 #include <string.h>
 

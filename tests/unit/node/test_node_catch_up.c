@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A leader reads its kept log for a replica that is behind: on a real log, at the real limits. */
+/* Tests KL4 and KL5 of node_keep.h. */
 #include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>

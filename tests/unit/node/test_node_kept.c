@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_kept: every kept entry is found from its mark, with its term, whatever was replaced. */
+/* Tests KL1 to KL3 of node_kept.h. */
 #include "multicast/base/prng.h"
 #include "multicast/node/storage/node_kept.h"
 #include "tests/support/cases.h"

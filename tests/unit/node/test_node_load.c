@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node is busy only under batched writes, and reading only if reads dominate. A busy leader lets
  * a few entries wait briefly for its next batch. */
+/* Tests NG1 of node_gather.h. */
 #include "multicast/node/base/node_gather.h"
 #include "multicast/node/base/node_load.h"
 #include "tests/support/cases.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which lane the messages to a peer take. The test is the network. */
+/* Tests SY1 of node_sync.h. */
 #include <string.h>
 
 #include "multicast/node/base/node_outbox.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Replicas that are behind: kept entries, the window of a snapshot, and who counts as behind. */
+/* Tests R14 of raft.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

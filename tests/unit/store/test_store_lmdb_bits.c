@@ -5,6 +5,7 @@
  * The file has branches, large records, and free pages with older versions of its rows. By default
  * the test flips every bit that is not in a row's record or a page's gap, and a sample of the
  * others. With the argument "all" it flips each bit of each page in use, which takes minutes. */
+/* Tests Z11 and Z12 of store_lmdb.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

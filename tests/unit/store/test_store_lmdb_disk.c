@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scrub finds what the disk has lost beneath the cache (Z14), and a crash is not blamed on an
  * intact file (Z13). This program replaces pread and pwrite, to play a disk with a bad page. */
+/* Tests Z13 and Z14 of store_lmdb.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

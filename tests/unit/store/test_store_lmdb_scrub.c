@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scrub runs in slices, with checkpoints between them, and still verifies every row (Z9). */
+/* Tests Z9 of store_lmdb.h. */
 #include "partition/store/store_lmdb_internal.h"
 #include "tests/support/cases.h"
 #include "tests/support/lmdb_fixture.h"
