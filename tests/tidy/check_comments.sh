@@ -24,7 +24,7 @@ perl -0777 -ne '
     # Strings are output, which programs may read. ORIGIN is the name of a message on the wire.
     my $kept = qr/$literal|wire_origin|as\.origin|\bORIGIN\b|MESSAGE_ORIGIN|PROBLEM_ORIGIN|in[\s*]+doubt/;
     while ($in_node && m{$kept|(?<![A-Za-z])((?i:door|shy|deed|doubt|witness|origin(?!al))[a-z]*)}g) {
-        complain($-[0], "\"$1\" is not a standard word; see docs/internals/glossary.md") if defined $1;
+        complain($-[0], "\"$1\" is not a standard word; see docs/glossary.md") if defined $1;
     }
     END {
         print "check_comments: ok\n" unless $failed;

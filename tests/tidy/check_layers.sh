@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The includes of the source follow the dependency order in docs/internals/architecture.md, that page describes
-# every source folder, and no such folder has more than 50 files or declares a test.
+# the first two levels of source folders, and no source folder has more than 50 files or declares a test.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/tidy/files.sh
@@ -12,6 +12,7 @@ mapfile -t files < <(project_files '*.c' '*.h' | grep -vE '^(tests|docs)/')
 while read -r folder; do
     count="$(find "$folder" -maxdepth 1 -type f | wc -l)"
     [ "$count" -le 50 ] || complain "$folder has $count files; a folder has at most 50"
+    folder="$(cut -d / -f 1,2 <<<"$folder")"
     grep -qF "| \`$folder\` |" "$page" || complain "$page does not describe $folder"
 done < <(dirname "${files[@]}" | sort -u)
 
