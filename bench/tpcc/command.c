@@ -47,7 +47,7 @@ static const struct bench_option_text TEXTS[OPTIONS] = {
     {"local", 0, NULL, 1, "no transaction uses a second warehouse"},
     {"by-district", 0, NULL, 1, "a delivery takes one transaction for each district"},
     {"procedures", 0, NULL, 1, "each transaction is one call; installs tpcc.so in a local cluster"},
-    {"lua", 0, NULL, 1, "each transaction is one call of the Lua program tpcc, which it loads"},
+    {"lua", 0, NULL, 1, "each transaction is one call of the Lua program orders, which it loads"},
     {"no-check", 0, NULL, 1, "do not read and check the data afterwards"},
     {"only", 0, "KIND", 1, "new-order, payment, order-status, delivery or stock-level"},
     {"seed", 0, "N", 1, "seed of the requests; default: 1"},

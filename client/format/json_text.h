@@ -2,7 +2,7 @@
 /* json_text: writes jansson's values as text, with the bytes of JSON_COMPACT.
  *
  * jansson calls a function for each byte of a string, both to check it and to write it. These
- * functions test eight bytes at once. [decision 0018]
+ * functions test eight bytes at once. [architecture.md]
  *
  * Threads: any. */
 #ifndef CLIENT_FORMAT_JSON_TEXT_H

@@ -118,7 +118,7 @@ struct wire_signal_ack {
     kv_message_id id;
 };
 
-/* [docs/internals/protocol/locks.md, K6] What has the oracle among its destinations enters the order there (decision 0006), so a group that
+/* [docs/internals/protocol/locks.md, K6] What has the oracle among its destinations enters the order there (placement.md), so a group that
  * wants it asks the oracle's leader; repeated until it is delivered. With an id without a session it is an errand
  * (docs/internals/protocol/elastic.md, B12): said once, to any group, whose leader gives it an id. */
 struct wire_forward {

@@ -1,6 +1,6 @@
 # The planted bugs of the cores (../sim_mutants.h), for ../plant.cmake.
 
-# blank_votes, blank_acknowledges [decision 0009]
+# blank_votes, blank_acknowledges [raft.md]
 mutate(multicast/raft/raft.c
   "    if (raft->blank && raft_ignore_while_blank(raft, message)) {"
   "    bool heard = (PLANTED(BLANK_VOTES) && message->kind == WIRE_MESSAGE_VOTE_REQUEST) ||
@@ -13,7 +13,7 @@ mutate(multicast/raft/raft_on_admitted.c
   "    KV_ASSERT(raft->term.value == 0 && raft->log.last.value == 0);"
   "")
 
-# found_by_majority [decision 0009]
+# found_by_majority [raft.md]
 mutate(multicast/raft/raft_roll_call.c
   "    KV_ASSERT(raft->blank && founders->count == raft->settings.bootstrap.count);"
   "")
@@ -25,7 +25,7 @@ mutate(multicast/raft/raft_on_roll_reply.c
   "    return sound;"
   "    return sound || (PLANTED(FOUND_BY_MAJORITY) && self != NULL && self->tag.value == raft->settings.tag.value);")
 
-# admitted_uncommitted, former_life_counts [decision 0009]
+# admitted_uncommitted, former_life_counts [raft.md]
 mutate(multicast/raft/raft_on_vote_request.c
   "    return raft->log.last.value < raft->roll.admitted.value;"
   "    return !PLANTED(ADMITTED_UNCOMMITTED) && raft->log.last.value < raft->roll.admitted.value;")

@@ -319,7 +319,7 @@ static void step(struct together *together, struct together_member *member,
     for (uint32_t i = 0; i < effects->submit_count; i++) {
         const struct machine_dispatch *submit = &effects->submits[i];
         together->submits++;
-        KV_ASSERT(member->group.value == 0 || /* the order would refuse it (decision 0006) */
+        KV_ASSERT(member->group.value == 0 || /* the order would refuse it (placement.md) */
                   !kv_group_set_has(submit->destinations, KV_GROUP_ORACLE));
         if (is_ordered(together, submit->id)) {
             continue;

@@ -438,7 +438,7 @@ static void a_registration_that_waits_twice_is_saved_and_loaded(void **state)
     assert_int_equal(order_delivered(f->order), 3); /* as at the first leader */
 }
 
-/* ---- The oracle first (decision 0006) ---- */
+/* ---- The oracle first (placement.md) ---- */
 
 static const kv_group_set ORACLE_AND_ONE = {1u << 0 | 1u << 1};
 
