@@ -16,7 +16,7 @@
 #define REST_US_MAX  60000000
 #define FAILURES_MAX 3
 
-/* [LG2] A LOCK can wait for the end of a gap if it then has this time left. */
+/* [LG2] A LOCK can wait for a gap's next review if it then has this time left. */
 #define ANSWER_US 1000000
 
 /* [LG6] A lock is awaited until it is this many times as old as the one that opened the gap. The
@@ -24,8 +24,9 @@
 #define AGE_TIMES  2
 #define AGE_US_MAX 32000000
 
-/* Each extension offers all held LOCKs again, so it adds at least this time. */
-#define EXTENSION_US_MIN 200000
+/* An extended gap judges the held LOCKs again this often, so each can wait nearly as long as its
+ * caller allows. An extension looks at all waiters, so it adds at least as much. */
+#define REVIEW_US 200000
 
 static bool covers(const struct oracle_fence *fence, kv_slice key)
 {
@@ -54,10 +55,10 @@ static bool is_open_for(const struct oracle_gap *gap, const struct oracle_fence 
     return gap->is_open && memcmp(&gap->fence, fence, sizeof *fence) == 0;
 }
 
-uint64_t oracle_machine_gap_end(const struct machine *machine)
+uint64_t oracle_machine_gap_review(const struct machine *machine)
 {
     const struct oracle_gap *gap = &((const struct oracle_machine *)machine->state)->line.gap;
-    return gap->is_open ? gap->closes_at : 0;
+    return gap->is_open ? gap->review_at : 0;
 }
 
 /* Return whether a lock that is held or awaited conflicts with this LOCK. */
@@ -83,7 +84,7 @@ static bool meets_lock(const struct oracle_line *line, const struct wire_command
 static bool outlasts_gap(const struct oracle_machine *machine, uint32_t budget_ms)
 {
     return budget_ms == 0 || machine->leases.now + UINT64_C(1000) * budget_ms >=
-                                 machine->line.gap.closes_at + ANSWER_US;
+                                 machine->line.gap.review_at + ANSWER_US;
 }
 
 /* [LG2, LG5] */
@@ -197,7 +198,7 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
         gap->is_open = true;
         gap->fence = *lease->starved;
         gap->opened_at = now;
-        gap->closes_at = now + GAP_US_MAX;
+        gap->review_at = gap->closes_at = now + GAP_US_MAX;
         gap->age_us_max = MIN(AGE_TIMES * (now - lease->since), AGE_US_MAX);
         gap->awaits_until = 0;
         gap->serial = machine->leases.serials;
@@ -222,7 +223,8 @@ static void maybe_extend(struct oracle_machine *machine)
     struct oracle_gap *gap = &machine->line.gap;
     const uint64_t now = machine->leases.now;
     const uint64_t closes_at = MIN(now, gap->opened_at + AGE_US_MAX) + GAP_US_MAX;
-    if (now < gap->awaits_until && closes_at >= gap->closes_at + EXTENSION_US_MIN) {
+    if (now < gap->awaits_until && closes_at >= gap->closes_at + REVIEW_US) {
+        gap->review_at = MIN(gap->review_at, now + REVIEW_US);
         gap->closes_at = closes_at;
         look_at_waiters(&machine->line);
     }
@@ -242,9 +244,11 @@ static void close_gap(struct oracle_machine *machine, bool has_passed)
 
 void oracle_gap_tick(struct oracle_machine *machine)
 {
-    const struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->line.gap;
     if (gap->is_open && machine->leases.now >= gap->closes_at) {
         close_gap(machine, /* has_passed */ false);
+    } else if (gap->is_open && machine->leases.now >= gap->review_at) {
+        gap->review_at = machine->leases.now + REVIEW_US;
     }
 }
 

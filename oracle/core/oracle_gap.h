@@ -45,7 +45,7 @@ struct oracle_fence_record {
 struct oracle_gap {
     bool is_open;
     struct oracle_fence fence; /* valid while the gap is open */
-    uint64_t opened_at, closes_at, next_at;
+    uint64_t opened_at, review_at, closes_at, next_at;
     uint64_t age_us_max;   /* [LG6] The gap awaits a lock until that has this age, */
     uint64_t awaits_until; /* which the oldest has at this time; 0: it is not awaited. */
     uint64_t serial;   /* A lease with a higher one has begun since the gap opened or got strict. */
@@ -69,11 +69,11 @@ void oracle_gap_clear(struct oracle_machine *machine);
 /* Return whether a gap keeps a LOCK on this key in the line, if its caller leaves at `deadline`. */
 bool oracle_gap_holds_waiter(const struct oracle_gap *gap, kv_slice key, uint64_t deadline);
 
-/* Return when the gap closes unless it is extended, or 0 if none is open. */
-uint64_t oracle_machine_gap_end(const struct machine *machine);
+/* Return by when the requests that a gap holds are judged again, or 0 if none is open. */
+uint64_t oracle_machine_gap_review(const struct machine *machine);
 
 /* Return whether a gap keeps a leader from ordering a request whose caller has this time left; 0
- * means no limit. Ask again whenever the gap's end changes. */
+ * means no limit. Ask again whenever the time of the review changes. */
 bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command,
                               uint32_t budget_ms);
 

@@ -1,4 +1,4 @@
-"""The gap that locks leave for a move fails no lock on a free key, and no client's locks starve a move. [lock-waits.md, LG2 and LG5]
+"""The gap that locks leave for a move fails no lock on a free key, and no client's locks starve a move. [lock-waits.md, LG2, LG5 and LG6]
 
 Each class has a cluster of its own, because a cluster rests after each gap.
 """
@@ -114,3 +114,40 @@ class Moves(Gaps):
                     busy.clear()
                 for worker in workers:
                     worker.result()
+
+
+class Overlaps(Gaps):
+    def move_beside(self, workers, seconds):
+        """A worker is a function that takes a lock, and one that releases it. The workers begin in turn, so their locks always overlap."""
+        def repeat(name, take, release):
+            for number in itertools.takewhile(lambda _: not done.is_set(), itertools.count()):
+                held = take(f"{{t}}/{name}/{number}")
+                self.assertNotIsInstance(held, dict)
+                done.wait(seconds)
+                release(held)
+
+        done, jobs = threading.Event(), []
+        kvctl("put", "{t}/data", "1")
+        with concurrent.futures.ThreadPoolExecutor(len(workers)) as threads:
+            try:
+                for name, worker in enumerate(workers):
+                    jobs.append(threads.submit(repeat, name, *worker))
+                    time.sleep(seconds / len(workers))
+                target = "2" if kvctl("where", "{t}/data").split()[1] == "1" else "1"
+                kvctl("move", "--tag", "{t}", "--to", target, "--yes", "--timeout", "3m")
+            finally:
+                done.set()
+            for job in jobs:
+                job.result()
+
+
+class LongLocks(Overlaps):
+    def test_a_tag_moves_beside_locks_of_six_seconds(self):
+        self.move_beside([(lambda key: self.post(key, wait_ms=100000), self.unlock)] * 4, 6)
+
+
+class PackageLocks(Overlaps):
+    def test_a_tag_moves_beside_locks_that_are_shorter_than_the_wait_of_a_try(self):
+        self.move_beside([(lambda key, client=client: client.submit("lock", keys=[key], ttl=600, wait=100).result(PATIENCE_S),
+                           lambda held, client=client: client.submit("release", lock=held).result(PATIENCE_S))
+                          for client in self.clients().values()], 1.2)

@@ -13,6 +13,7 @@
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/local/local_commands.h"
+#include "multicast/base/assert.h"
 #include "multicast/file/file.h"
 
 #define PORT_DEFAULT   7400
@@ -103,6 +104,7 @@ static enum kvctl_exit place_groups(struct layout *layout)
     struct node_config *config = &layout->config;
     const bool few = layout->machines < NODE_CONFIG_MEMBERS_DEFAULT;
     const uint32_t replicas = replicas_of(layout);
+    KV_ASSERT(replicas > 0);
     if (replicas > layout->machines) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "%u replicas need %u machines; name more machines, or lower --replicas",

@@ -208,7 +208,7 @@ static void locks_on_other_keys_are_not_read(void **state)
 
 static bool has_gap(void)
 {
-    return oracle_machine_gap_end(&machine) != 0;
+    return oracle_machine_gap_review(&machine) != 0;
 }
 
 static void pass_us(uint64_t us)
@@ -457,6 +457,20 @@ static void a_gap_awaits_locks_that_made_it_strict_but_no_later_ones(void **stat
     assert_int_equal(seconds_of_gap(), 1);
 }
 
+static void an_extension_does_not_cut_short_the_wait_of_a_try_lock(void **state)
+{
+    (void)state;
+    struct oracle_lease *lease = open_gap_after(30);
+    lease->serial = ++oracle->leases.serials; /* The gap becomes strict. */
+    for (uint32_t left_ms = 2500; left_ms >= 1000; left_ms -= 500) {
+        const uint64_t review = oracle_machine_gap_review(&machine);
+        pass_us(500000);
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+        assert_int_not_equal(oracle_machine_gap_review(&machine), review);
+        assert_int_equal(is_try_held("10002", /* shared */ false, left_ms), left_ms > 1000);
+    }
+}
+
 static void an_extended_gap_holds_no_waiter_beyond_its_deadline(void **state)
 {
     (void)state;
@@ -491,6 +505,7 @@ int main(void)
         TEST(a_gap_awaits_no_lock_for_much_more_than_half_a_minute),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
+        TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),
         TEST(an_extended_gap_holds_no_waiter_beyond_its_deadline),
 #undef TEST
     };
