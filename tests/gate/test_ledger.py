@@ -153,6 +153,10 @@ class Grants(Secured):
         for prefixes, code in ([], 2), (["--all-keys"], 2), (["--prefix=a"], 2), (["--prefix={a}x"], 2), (["--prefix=a", "--prefix={"], 0):
             self.assertEqual(self.run_as("admin", "user", "add", "wide", "--role", "reader", "--call=p.who", *prefixes)[0], code, prefixes)
 
+    def test_user_add_says_that_it_has_replaced_grants(self):
+        said = [kvctl("user", "add", "rita", "--role=reader", "--prefix={a}", *words, stderr=subprocess.STDOUT) for words in (["--call=p.who"], [], [])]
+        self.assertEqual(["former grants" in text for text in said], [False, True, False])
+
     def test_a_caller_without_a_user_is_not_nil(self):
         said = kvctl("call", "{a}", "p.who", f"--identity={os.environ['KV_CLUSTER']}/keys/node-1.pem", check=False, stderr=subprocess.STDOUT)
         self.assertRegex(said, "PROCEDURE_ERROR.*as a user")

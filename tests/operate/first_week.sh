@@ -52,6 +52,7 @@ export KV_CLUSTER="$work" KV_IDENTITY="$work/keys/user-admin.pem"
 
 manual install
 for host in $hosts; do ssh "$host" 'echo KV_LEVEL_MAX=44 >/etc/kv/level.env'; done # so that the upgrade has something to raise
+manual describe
 manual start
 expect 0 ssh db1 test -d /etc/kv/procedures
 # One node runs as kvd@ID, which the upgrade and the restore must find too.

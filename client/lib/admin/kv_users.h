@@ -14,7 +14,7 @@ bool kv_users_have_password(const struct wire_users *users);
 
 /* As kv_user_set_with_grants. With `may_widen`, an existing user may lose all its prefixes. */
 kv_status kv_user_set_rights(kv_client *client, const kv_user *user, const kv_grants *grants,
-                             const char *password, bool may_widen);
+                             const char *password, bool may_widen, bool *ret_had_grants);
 
 /* Return whether the cluster's feature level, as the client last heard it, allows grants. */
 bool kv_knows_grants(const kv_client *client);
