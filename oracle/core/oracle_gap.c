@@ -200,6 +200,9 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
         gap->opened_at = now;
         gap->review_at = gap->closes_at = now + GAP_US_MAX;
         gap->age_us_max = MIN(AGE_TIMES * (now - lease->since), AGE_US_MAX);
+        /* [LG7] */
+        gap->extends_until =
+            now + (lease->renewals > 0 ? AGE_US_MAX : MIN(lease->left / 2, AGE_US_MAX));
         gap->awaits_until = 0;
         gap->serial = machine->leases.serials;
         gap->failures = now - gap->next_at < REST_US_MAX ? gap->failures : 0;
@@ -217,13 +220,32 @@ static void look_at_waiters(struct oracle_line *line)
     }
 }
 
+/* [LG7] Return whether a lock on the fence has used half of its TTL, and was never renewed. */
+static bool is_lock_running_out(const struct oracle_machine *machine)
+{
+    for (const struct oracle_key *key = machine->line.keys; key != NULL; key = key->hh.next) {
+        const struct oracle_hold *hold =
+            covers(&machine->line.gap.fence, key->name) ? LIST_FIRST(&key->holds) : NULL;
+        for (; hold != NULL; hold = LIST_NEXT(hold, link)) {
+            const struct oracle_lease *lease = hold->lease;
+            if (lease->held && lease->renewals == 0 &&
+                lease->left < machine->leases.now - lease->since) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* [LG6] Only a refusal extends the gap, so it soon closes when the fence stops coming. */
 static void maybe_extend(struct oracle_machine *machine)
 {
     struct oracle_gap *gap = &machine->line.gap;
     const uint64_t now = machine->leases.now;
-    const uint64_t closes_at = MIN(now, gap->opened_at + AGE_US_MAX) + GAP_US_MAX;
-    if (now < gap->awaits_until && closes_at >= gap->closes_at + REVIEW_US) {
+    const uint64_t closes_at = MIN(now, gap->extends_until) + GAP_US_MAX;
+    if (now < gap->awaits_until && closes_at >= gap->closes_at + REVIEW_US &&
+        HASH_COUNT(machine->line.keys) <= ORACLE_SEARCH_STEPS_MAX &&
+        !is_lock_running_out(machine)) {
         gap->review_at = MIN(gap->review_at, now + REVIEW_US);
         gap->closes_at = closes_at;
         look_at_waiters(&machine->line);

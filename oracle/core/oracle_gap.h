@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_gap: a time in which no lock begins on the keys of a fence that locks have starved.
- * [docs/internals/protocol/lock-waits.md, LG1 to LG3, LG5 and LG6]
+ * [docs/internals/protocol/lock-waits.md, LG1 to LG3, and LG5 to LG7]
  *
  * A fence is a command that needs many keys at once: a HANDOVER, TAGS, or a TXN that deletes a
  * range. A gap is the leader's own judgement. Nothing here is replicated, and no safety rule relies
@@ -46,8 +46,9 @@ struct oracle_gap {
     bool is_open;
     struct oracle_fence fence; /* valid while the gap is open */
     uint64_t opened_at, review_at, closes_at, next_at;
-    uint64_t age_us_max;   /* [LG6] The gap awaits a lock until that has this age, */
-    uint64_t awaits_until; /* which the oldest has at this time; 0: it is not awaited. */
+    uint64_t extends_until; /* [LG7] Later refusals add nothing. */
+    uint64_t age_us_max;    /* [LG6] The gap awaits a lock until that has this age, */
+    uint64_t awaits_until;  /* which the oldest has at this time; 0: it is not awaited. */
     uint64_t serial;   /* A lease with a higher one has begun since the gap opened or got strict. */
     bool is_strict;    /* Such leases have kept the fence from passing [LG5]. */
     uint32_t failures; /* the latest gaps in a row in which the fence has not passed */

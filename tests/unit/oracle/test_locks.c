@@ -395,16 +395,24 @@ static void a_strict_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout(void
     assert_true(is_try_held("10002", /* shared */ false, 2000));
 }
 
-/* Open a gap by the end of a lock of that age. A lock that has just begun is then the oldest. */
-static struct oracle_lease *open_gap_after(uint64_t age_s)
+/* Open a gap by the end of a lock of that age, which has `left_s` or else is renewed. A lock that
+ * has just begun is then the oldest. */
+static struct oracle_lease *open_gap_with(uint64_t age_s, uint64_t left_s)
 {
     struct oracle_lease *lease = lock(10000);
     lease->since = oracle->leases.now;
+    lease->renewals = left_s == 0;
+    lease->left = left_s * 1000000;
     pass_us(age_s * 1000000);
     delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
     assert_true(opens_gap(lease));
     lease->since = oracle->leases.now;
     return lease;
+}
+
+static struct oracle_lease *open_gap_after(uint64_t age_s)
+{
+    return open_gap_with(age_s, /* left_s */ 0);
 }
 
 /* Repeat the fence each second, and return for how many seconds the gap stays open. */
@@ -430,6 +438,24 @@ static void a_gap_awaits_no_lock_for_much_more_than_half_a_minute(void **state)
     (void)state;
     (void)open_gap_after(3600);
     assert_int_equal(seconds_of_gap(), 33);
+}
+
+/* [LG7] Jobs of 12 s with a TTL of 20 s can spare 8 s. */
+static void a_gap_takes_half_of_the_ttl_that_a_job_can_spare(void **state)
+{
+    (void)state;
+    open_gap_with(12, 8)->left = 20000000;
+    assert_int_equal(seconds_of_gap(), 6);
+}
+
+/* [LG7] */
+static void a_gap_is_not_extended_beside_a_lock_that_runs_out(void **state)
+{
+    (void)state;
+    struct oracle_lease *lease = open_gap_after(30);
+    lease->renewals = 0;
+    lease->left = 4500000;
+    assert_int_equal(seconds_of_gap(), 6);
 }
 
 static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
@@ -503,6 +529,8 @@ int main(void)
         TEST(a_strict_gap_delays_no_refusal_of_no_wait_and_causes_no_timeout),
         TEST(a_gap_awaits_locks_of_twice_the_age_of_the_one_that_opened_it),
         TEST(a_gap_awaits_no_lock_for_much_more_than_half_a_minute),
+        TEST(a_gap_takes_half_of_the_ttl_that_a_job_can_spare),
+        TEST(a_gap_is_not_extended_beside_a_lock_that_runs_out),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
         TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),

@@ -24,6 +24,9 @@ nodes:
 {{- end }}
 
 {{- $installed := dig "data" "cluster.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name) | fromYaml }}
+{{- if and (not $installed) (not .Values.partitions) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print "data-" .Release.Name "-0")) }}
+{{- fail "this release has volumes from an earlier installation; set partitions to the number that it began with, which was 3 by default before 0.13" }}
+{{- end }}
 {{- $_ := set .Values "partitions" (.Values.partitions | default $installed.partitions | default 1) }}
 {{- $file := include "kv.clusterFile" . }}
 {{- if and $installed (not (deepEqual $installed (fromYaml $file))) }}
