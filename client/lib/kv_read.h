@@ -81,9 +81,8 @@ static inline bool kv_is_plain_read(const kv_op *op)
 
 /* The `number` of a LOCK is 0, or the milliseconds within which its caller expects the answer. The
  * nodes are told that it has no more time than that, but it is repeated until its deadline.
- * One with `no_wait` has this time by default, so a gap delays it by at most 2 s.
- * [lock-waits.md, LG5 and LG6] */
-#define KV_TRY_LOCK_MS 3000
+ * One with `no_wait` has WIRE_TRY_LOCK_MS by default. With more, it ends as KV_BUSY if a gap is in
+ * its way. [lock-waits.md, LG5, LG6 and LG8] */
 
 /* As kv_submit, or with `shared` as kv_submit_shared, except for these operations:
  *

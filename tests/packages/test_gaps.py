@@ -117,6 +117,10 @@ class Moves(Gaps):
 
 
 class Overlaps(Gaps):
+    def setUp(self):
+        super().setUp()
+        self.gate = self.another_gate()  # A first attempt has only the default timeout.
+
     def move_beside(self, workers, seconds):
         """A worker is a function that takes a lock, and one that releases it. The workers begin in turn, so their locks always overlap."""
         def repeat(name, take, release):
@@ -147,7 +151,7 @@ class LongLocks(Overlaps):
 
 
 class PackageLocks(Overlaps):
-    def test_a_tag_moves_beside_locks_that_are_shorter_than_the_wait_of_a_try(self):
+    def test_a_tag_moves_beside_locks_of_six_seconds(self):
         self.move_beside([(lambda key, client=client: client.submit("lock", keys=[key], ttl=600, wait=100).result(PATIENCE_S),
                            lambda held, client=client: client.submit("release", lock=held).result(PATIENCE_S))
-                          for client in self.clients().values()], 1.2)
+                          for client in self.clients().values()], 6)

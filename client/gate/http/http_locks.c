@@ -17,8 +17,8 @@
 
 #include "client/gate/access/withdrawal.h"
 #include "client/gate/http/http_internal.h"
-#include "client/lib/kv_read.h"
 #include "client/request/request_lock.h"
+#include "partition/command/try_lock.h"
 
 /* A caller that has neither acknowledged nor refused a response's head by then gets its grant. */
 #define ACKNOWLEDGE_US_MAX  1000000
@@ -129,8 +129,24 @@ static int64_t expected_ms(struct http_request *request, int64_t wait_ms)
 {
     uint64_t ms = UINT32_MAX;
     (void)http_queue_ms(request, &ms);
-    ms = MIN(ms, (uint64_t)(wait_ms > 0 ? wait_ms : KV_TRY_LOCK_MS));
+    if (wait_ms > 0 || http_header(request, "Kv-Would-Wait") == NULL) {
+        ms = MIN(ms, (uint64_t)(wait_ms > 0 ? wait_ms : WIRE_TRY_LOCK_MS));
+    }
     return (int64_t)MAX(ms, ANSWER_MS_MIN);
+}
+
+/* [lock-waits.md, LG8] To a caller that would wait, a gap is like a lock. */
+static kv_status try_lock(struct request_caller *caller, struct kvctl_operation *operation,
+                          kv_token *ret)
+{
+    const kv_status status = request_grant(caller, operation, /* waits */ false, ret);
+    if (status != KV_BUSY || operation->op.number <= WIRE_TRY_LOCK_MS) {
+        return status;
+    }
+    operation->op.number = WIRE_TRY_LOCK_MS;
+    return strstr(caller->reason.error, WIRE_WHY_GAP) != NULL
+               ? KV_LOCKED
+               : request_grant(caller, operation, /* waits */ false, ret);
 }
 
 /* The first attempt does not wait, which tells a locked key from a cluster that does not answer. A
@@ -146,8 +162,7 @@ static void lock(struct http_request *request, struct kvctl_operation *operation
     }
     operation->op.number = expected_ms(request, operation->timeout_ms);
     const bool queues = operation->timeout_ms > 0 && http_header(request, "Kv-Queue") != NULL;
-    kv_status status =
-        queues ? KV_LOCKED : request_grant(&caller->base, operation, /* waits */ false, &token);
+    kv_status status = queues ? KV_LOCKED : try_lock(&caller->base, operation, &token);
     const bool waits = status == KV_LOCKED && operation->timeout_ms > 0 && !caller->abandoned;
     if (waits && gate_caller_begin_wait(caller, /* for_lock */ true) != KV_OK) {
         http_send_failure(request, KV_BUSY, /* wrote */ false);
@@ -160,6 +175,7 @@ static void lock(struct http_request *request, struct kvctl_operation *operation
     if (queues && status == KV_LOCKED && reason->held[0] == '\0' && reason->reserved[0] == '\0') {
         /* No lock explains the wait, so the attempt that was skipped must tell the cause. */
         operation->timeout_ms = 0;
+        operation->op.number = MIN(operation->op.number, WIRE_TRY_LOCK_MS);
         status = request_grant(&caller->base, operation, /* waits */ false, &token);
     }
     caller->withdraws = false;

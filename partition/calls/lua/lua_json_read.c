@@ -176,7 +176,7 @@ static bool has_all_digits(double number, char *text)
 
 static bool push_float(struct parser *parser, const uint8_t *first)
 {
-    char text[NUMBER_BYTES_MAX + 1];
+    char text[NUMBER_BYTES_MAX + 1] = "";
     const size_t size = (size_t)(parser->at - first);
     double number = INFINITY;
     if (size <= NUMBER_BYTES_MAX) {

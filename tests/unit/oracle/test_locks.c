@@ -41,6 +41,9 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
+    for (struct oracle_lease *at = oracle->leases.by_token; at != NULL; at = at->hh.next) {
+        at->renewals = 0; /* Tests set this without the digest. */
+    }
     machine.ops->destroy(machine.state);
     return 0;
 }
