@@ -5,6 +5,8 @@ JOBS  ?= $(shell nproc 2>/dev/null)
 SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
+# cmake/install-dependencies.sh puts a compiler and CMake here, if the system's are too old.
+export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 
 ##@ Build and install
 .PHONY: all demo install deb clients image everything clean help help-all
@@ -157,7 +159,7 @@ format: ## format all code in place
 lint: ## formatting, tidy rules, a build with clang, and clang-tidy
 	@JOBS=$(JOBS) tests/ci/preset.sh clang
 	@for check in format size docs; do tests/tidy/check_$$check.sh || [ $$? = 77 ] || exit 1; done
-	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang || [ $$? = 77 ]
+	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang
 
 reference: all ## regenerate the tables in docs/reference, and the list of unsupported Redis commands
 	@cmake/install-dependencies.sh --quick

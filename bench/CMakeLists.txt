@@ -78,8 +78,6 @@ kv_library(kv_tpcc
   tpcc/check.c tpcc/command.c tpcc/draw.c tpcc/load.c tpcc/report.c tpcc/store_kv.c tpcc/tables.c
   tpcc/terminals.c tpcc/transactions.c tpcc/tx.c
   LIBS kv_bench_model kv_endpoints kv_client kv_file PkgConfig::XXHASH Threads::Threads)
-kv_embed(tpcc/tpcc.lua)
-target_include_directories(kv_tpcc PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 kv_procedures(tpcc tpcc/procedures.c)
 target_sources(procedures_tpcc PRIVATE tpcc/tables.c tpcc/transactions.c tpcc/tx.c ../multicast/base/assert.c)
 set_target_properties(procedures_tpcc PROPERTIES C_VISIBILITY_PRESET hidden)

@@ -56,9 +56,6 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8.0)
 pkg_check_modules(ZMQ REQUIRED IMPORTED_TARGET libzmq>=4.3.4)
-# CMake 3.25 places libzmq's -isystem differently in its second run, which would rebuild a third of the tree.
-set_target_properties(PkgConfig::ZMQ PROPERTIES INTERFACE_INCLUDE_DIRECTORIES "$CACHE{ZMQ_INCLUDE_DIRS}"
-  INTERFACE_COMPILE_OPTIONS "$CACHE{ZMQ_CFLAGS_OTHER}")
 pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls>=3.7.1)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium>=1.0.18)
 # msgpack-c 6 has another name, and the CMake of Debian 13 refuses its pkg-config file.
@@ -206,16 +203,5 @@ function(kv_heavy)
     if(TEST ${test})
       set_tests_properties(${test} PROPERTIES RESOURCE_GROUPS clusters:4)
     endif()
-  endforeach()
-endfunction()
-
-# kv_embed(PATH...): write each file's bytes, as a C initializer, to NAME.inc in this build directory.
-function(kv_embed)
-  foreach(path ${ARGN})
-    get_filename_component(name ${path} NAME_WE)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
-    file(READ ${path} bytes HEX)
-    string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
-    file(GENERATE OUTPUT ${name}.inc CONTENT "${bytes}\n")
   endforeach()
 endfunction()

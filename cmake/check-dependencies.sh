@@ -41,8 +41,8 @@ need() {
 }
 
 only_for=""
-need program "${CC:-cc}" "a C compiler" gcc gcc
-need program cmake "CMake 3.22 or later" cmake cmake
+need program "${CC:-cc}" "GCC 16 or Clang 22, or later" gcc gcc
+need program cmake "CMake 4.4 or later" cmake cmake
 need program ninja Ninja ninja-build ninja
 need program pkg-config pkg-config pkgconf-pkg-config pkgconf
 need module libzmq ZeroMQ zeromq-devel zeromq

@@ -2,6 +2,8 @@
 /* etcd_transfer: see the header. */
 #include "bench/drivers/etcd_transfer.h"
 
+#include <stdckdint.h>
+
 #include "bench/drivers/protobuf.h"
 #include "partition/command/kv_number.h"
 
@@ -46,7 +48,7 @@ static bool add_account(kv_slice *response, int64_t change, struct kv_buffer *re
     const kv_slice key = bench_protobuf_get(row, ROW_KEY).bytes;
     int64_t balance;
     if (!kv_number_parse(bench_protobuf_get(row, ROW_VALUE).bytes, &balance) ||
-        __builtin_add_overflow(balance, change, &balance) || balance < 0) {
+        ckd_add(&balance, balance, change) || balance < 0) {
         return false;
     }
     struct kv_buffer compare = {0};

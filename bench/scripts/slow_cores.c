@@ -32,7 +32,7 @@
 
 /* Declares `next`, the function of the C library that `name` hides. */
 #define DECLARE_NEXT(name)                                                                         \
-    static __typeof__(name) *next;                                                                 \
+    static typeof(name) *next;                                                                     \
     if (next == NULL) {                                                                            \
         *(void **)&next = dlsym(RTLD_NEXT, #name);                                                 \
     }
@@ -49,7 +49,7 @@ static struct control unsteered;
 static volatile struct control *control = &unsteered;
 
 /* This is set only in the thread of a node's event loop, which alone uses the next two. */
-static _Thread_local volatile int64_t *used_ns __attribute__((tls_model("initial-exec")));
+static thread_local volatile int64_t *used_ns __attribute__((tls_model("initial-exec")));
 static int64_t paid_cpu_ns;
 static int64_t busy_until_ns; /* the real time at which the imitated core has done its work */
 

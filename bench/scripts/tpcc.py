@@ -64,7 +64,7 @@ def find_postgres() -> Path:
 def compile_client(program: Path) -> None:
     sources = [path for path in TOP.glob("bench/tpcc/*.c") if path.name not in KV_ONLY]
     headers, libraries = run("pg_config", "--includedir", "--libdir").splitlines()
-    run("cc", "-O2", "-std=c11", "-D_GNU_SOURCE", "-I.", "-I" + headers, "-L" + libraries, *sources,
+    run("cc", "-O2", "-std=c23", "-D_GNU_SOURCE", "-I.", "-I" + headers, "-L" + libraries, *sources,
         *LIBRARY, "-lpq", "-ljansson", "-lm", "-pthread", "-o", program, cwd=TOP)
 
 

@@ -363,7 +363,7 @@ static enum bench_end install_file(struct tpcc_tx *tx, const struct tpcc_setting
 static enum bench_end install(struct tpcc_tx *tx, const struct tpcc_settings *settings)
 {
     static const uint8_t source[] = {
-#include "tpcc.inc"
+#embed "tpcc.lua"
     };
     kv_client *client = connection_of(tx)->client;
     if (settings->runs_as != TPCC_AS_LUA) {

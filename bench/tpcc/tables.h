@@ -16,7 +16,6 @@
 #ifndef BENCH_TPCC_TABLES_H
 #define BENCH_TPCC_TABLES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

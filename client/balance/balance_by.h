@@ -3,7 +3,6 @@
 #ifndef CLIENT_BALANCE_BALANCE_BY_H
 #define CLIENT_BALANCE_BALANCE_BY_H
 
-#include <stdbool.h>
 #include <string.h>
 
 enum balance_by {

@@ -26,7 +26,7 @@ bool redis_pager_try(struct redis_pager *pager, void (*work)(void *context), voi
     return true;
 }
 
-_Noreturn void redis_pager_leave(struct redis_pager *pager, const char *error)
+[[noreturn]] void redis_pager_leave(struct redis_pager *pager, const char *error)
 {
     KV_ASSERT(pager->escape != NULL);
     if (pager->error == NULL) {

@@ -54,7 +54,7 @@ struct redis_pager {
 bool redis_pager_try(struct redis_pager *pager, void (*work)(void *context), void *context);
 
 /* Leave that function. The error is NULL if the reason is that pages are wanted. */
-_Noreturn void redis_pager_leave(struct redis_pager *pager, const char *error);
+[[noreturn]] void redis_pager_leave(struct redis_pager *pager, const char *error);
 
 /* Leave that function if the pager has too much memory. */
 void redis_pager_check(struct redis_pager *pager);

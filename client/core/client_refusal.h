@@ -3,8 +3,6 @@
 #ifndef CLIENT_CORE_CLIENT_REFUSAL_H
 #define CLIENT_CORE_CLIENT_REFUSAL_H
 
-#include <stdbool.h>
-
 struct client;
 
 /* Return whether every endpoint has refused this client before it had a map. */

@@ -3,7 +3,6 @@
 #ifndef CLIENT_FORMAT_MOMENT_H
 #define CLIENT_FORMAT_MOMENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FORMAT_MOMENT_FORMS                                                                        \

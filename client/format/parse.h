@@ -5,8 +5,6 @@
 #ifndef CLIENT_FORMAT_PARSE_H
 #define CLIENT_FORMAT_PARSE_H
 
-#include <stdbool.h>
-
 #include "client/lib/kv.h"
 
 /* The longest timeout or interval is one day: a longer one is probably a mistake in the unit. */

@@ -43,27 +43,20 @@ foreach(module cjson bit)
   endif()
 endforeach()
 
-# The program contains its own description, and the Lua that prepares for scripts.
-kv_embed(http/openapi.json redis/scripts/prelude.lua)
-
-# The program also contains the console, as the rows of a table in http_console.c.
+# The program contains the console, as the rows of a table in http_console.c.
 file(GLOB console_files CONFIGURE_DEPENDS http/console/*.html http/console/*.css http/console/*.js)
 set(type.html text/html)
 set(type.css text/css)
 set(type.js text/javascript)
 set(rows "")
 foreach(path ${console_files})
-  get_filename_component(name ${path} NAME)
-  get_filename_component(ending ${path} LAST_EXT)
-  string(REPLACE index.html "" name ${name})
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
-  file(SIZE ${path} size)
-  file(READ ${path} bytes HEX)
-  string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
-  string(APPEND rows "{\"/console/${name}\", \"${type${ending}}; charset=utf-8\", (const uint8_t[]){${bytes}}, ${size}},\n")
+  cmake_path(GET path FILENAME file)
+  cmake_path(GET path EXTENSION LAST_ONLY ending)
+  string(REPLACE index.html "" name ${file})
+  string(APPEND rows "{\"/console/${name}\", \"${type${ending}}; charset=utf-8\", (const uint8_t[]){\n#embed <${file}>\n, 0}},\n")
 endforeach()
-file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/console.next "${rows}")
-configure_file(${CMAKE_CURRENT_BINARY_DIR}/console.next console.inc COPYONLY)
+file(CONFIGURE OUTPUT console.inc CONTENT "${rows}")
+set_property(SOURCE http/http_console.c PROPERTY COMPILE_OPTIONS --embed-dir=${CMAKE_CURRENT_SOURCE_DIR}/http/console)
 
 kv_library(gate_servers
   access/account.c access/address.c access/budget.c access/caller.c access/claims.c access/probe.c access/reach.c access/shared.c access/source.c access/tls.c access/withdrawal.c zeromq/zeromq.c zeromq/zeromq_watch.c

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The parts of Node.js that the source uses. Not every build of Node.js comes with its types, and
 // the package's own declarations must not depend on them.
+interface JSON {
+  rawJSON(text: string): object;
+  parse(text: string, reviver: (key: string, value: any, context: { source?: string }) => any): any;
+}
 declare module 'node:buffer' {
   export class Buffer extends Uint8Array {
     static from(data: string | Uint8Array, encoding?: string): Buffer;

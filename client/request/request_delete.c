@@ -8,7 +8,7 @@
 #include "client/lib/kv_pages.h"
 #include "client/request/request_range.h"
 
-_Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
+static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
 
 struct meeting {
     struct wire_range range;

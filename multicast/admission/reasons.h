@@ -3,7 +3,6 @@
 #ifndef KV_ADMISSION_REASONS_H
 #define KV_ADMISSION_REASONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A wait holds back the request's whole lane, its connection, or only the request itself. In the

@@ -28,9 +28,9 @@
 
 enum { CLOSE_WIDTH, CLOSE_STEPS, CLOSE_COUNT, CLOSE_BYTES };
 
-_Static_assert(sizeof(multicast_mutex) == sizeof(struct turns_lock), "a mutex has room for a lock");
-_Static_assert(sizeof(multicast_condition) == sizeof(struct turns_condition),
-               "and a condition for one");
+static_assert(sizeof(multicast_mutex) == sizeof(struct turns_lock), "a mutex has room for a lock");
+static_assert(sizeof(multicast_condition) == sizeof(struct turns_condition),
+              "and a condition for one");
 
 struct multicast_call {
     struct turns_task task; /* first */

@@ -3,7 +3,6 @@
 #ifndef KV_BASE_DURATION_H
 #define KV_BASE_DURATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* These may surround a duration or a time. */

@@ -6,7 +6,6 @@
 #ifndef KV_BASE_FETCH_H
 #define KV_BASE_FETCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct kv_fetch {

@@ -11,7 +11,7 @@
     do {                                                                                           \
         if ((index) >= (capacity)) {                                                               \
             (capacity) = (index) == 0 ? 2 : 2 * (index);                                           \
-            (array) = kv_realloc((array), (capacity) * sizeof(__typeof__(*(array))));              \
+            (array) = kv_realloc((array), (capacity) * sizeof(typeof(*(array))));                  \
         }                                                                                          \
     } while (0)
 

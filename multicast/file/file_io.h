@@ -9,7 +9,6 @@
 #ifndef KV_FILE_FILE_IO_H
 #define KV_FILE_FILE_IO_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

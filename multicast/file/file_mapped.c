@@ -6,7 +6,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <setjmp.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,7 +29,7 @@ struct attempt {
     volatile uintptr_t address;
 };
 
-static _Thread_local struct attempt *volatile current;
+static thread_local struct attempt *volatile current;
 
 static const int faults[] = {SIGBUS, SIGSEGV, SIGFPE};
 #define FAULT_COUNT (sizeof faults / sizeof faults[0])

@@ -8,7 +8,6 @@
 #define KV_FILE_FILE_MAPPED_H
 
 #include <signal.h>
-#include <stdbool.h>
 
 #include "multicast/base/status.h"
 

@@ -3,7 +3,6 @@
 #ifndef KV_FILE_FILE_STAMP_H
 #define KV_FILE_FILE_STAMP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

@@ -14,7 +14,7 @@
 /* Bytes of one write: fewer cost calls, more only memory. */
 #define WRITER_BYTES ((size_t)256 * 1024)
 
-_Static_assert(FILE_PATH_BYTES >= PATH_MAX, "realpath writes that much");
+static_assert(FILE_PATH_BYTES >= PATH_MAX, "realpath writes that much");
 
 struct file_writer {
     struct file_path path;   /* the file's final name */

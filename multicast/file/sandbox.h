@@ -7,7 +7,6 @@
 #ifndef KV_FILE_SANDBOX_H
 #define KV_FILE_SANDBOX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Confine the calling process for good, which must have one thread. Its data may then grow by

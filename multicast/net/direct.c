@@ -8,7 +8,7 @@
 #include "multicast/net/link.h"
 #include "multicast/net/net_internal.h"
 
-_Static_assert(KV_NODES_MAX < NET_CLIENT_SLOTS_MAX, "the id of a peer is a slot");
+static_assert(KV_NODES_MAX < NET_CLIENT_SLOTS_MAX, "the id of a peer is a slot");
 
 struct direct {
     struct link_set *set;

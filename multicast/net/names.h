@@ -12,7 +12,6 @@
 #define KV_NET_NAMES_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Bytes of a host, and of an endpoint, with the final NUL: a name of the DNS has at most 253. */

@@ -2,7 +2,6 @@
 /* socket_buffer: see the header. */
 #include "multicast/net/socket_buffer.h"
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
 /* All connections together get this part of the limit, for each direction. */

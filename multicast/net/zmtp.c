@@ -39,7 +39,7 @@ enum { TLS_ALERT = 0x15, TLS_HANDSHAKE = 0x16 };
 #define READY         "\4\34\5READY\13Socket-Type\0\0\0\6"
 #define LITERAL(text) kv_slice_of(text, sizeof(text) - 1)
 
-_Static_assert(sizeof GREETING - 1 == GREETING_END, "the greeting has its fixed size");
+static_assert(sizeof GREETING - 1 == GREETING_END, "the greeting has its fixed size");
 
 static const char other_protocol[] = "uses a different protocol";
 

@@ -92,7 +92,7 @@ enum timer_name {
         TIMERS
 };
 
-_Static_assert(TIMERS <= NODE_TIMERS_MAX, "each timer has a time in node_loop");
+static_assert(TIMERS <= NODE_TIMERS_MAX, "each timer has a time in node_loop");
 
 static const struct timer {
     enum node_stage stage;

@@ -45,8 +45,8 @@ static int compare(const struct order_claims *a, const struct order_claims *b)
 RB_HEAD(order_free_tree, order_claims);
 RB_PROTOTYPE_INTERNAL(order_free_tree, order_claims, link, compare, static)
 RB_GENERATE_INTERNAL(order_free_tree, order_claims, link, compare, static)
-_Static_assert(sizeof(struct order_free_tree) == sizeof(struct order_claims *),
-               "the tree's head is its root");
+static_assert(sizeof(struct order_free_tree) == sizeof(struct order_claims *),
+              "the tree's head is its root");
 
 static struct order_free_tree *tree_of(struct order_pass *pass)
 {

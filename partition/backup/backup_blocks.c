@@ -19,7 +19,7 @@
 /* This many bytes of the parent are read at once. */
 #define WINDOW_BYTES ((size_t)256 * 1024)
 
-_Static_assert(WEAK_BYTES + STRONG_BYTES == BACKUP_BLOCK_HASH_BYTES, "the format");
+static_assert(WEAK_BYTES + STRONG_BYTES == BACKUP_BLOCK_HASH_BYTES, "the format");
 
 static uint64_t mix_word(uint64_t seed, const uint8_t *word)
 {

@@ -22,7 +22,7 @@
 
 enum { VERSION_AT = 8, FINGERPRINT_AT = 12, SALT_AT = 20 };
 
-_Static_assert(TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES, "the format");
+static_assert(TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES, "the format");
 
 struct backup_cipher {
     uint8_t key[crypto_aead_xchacha20poly1305_ietf_KEYBYTES];

@@ -8,8 +8,8 @@
 /* A WITHDRAW can be lost before it is ordered, so it is repeated after this time. */
 #define AGAIN_US 1000000
 
-_Static_assert(2 * CALLS_MAX * (sizeof(uint64_t) + sizeof(uint16_t)) <= KV_VALUE_BYTES_MAX,
-               "one WITHDRAW can name all calls");
+static_assert(2 * CALLS_MAX * (sizeof(uint64_t) + sizeof(uint16_t)) <= KV_VALUE_BYTES_MAX,
+              "one WITHDRAW can name all calls");
 
 /* Behind a batch, the last WITHDRAW may still wait in the tag's queue, for any time. */
 static bool is_being_withdrawn(const struct calls_tag *tag, const struct calls_entry *entry,

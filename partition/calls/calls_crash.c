@@ -14,7 +14,7 @@
 /* More than the text, a file name, a procedure name and a tag; below PIPE_BUF. */
 #define LINE_BYTES 1024
 
-_Thread_local struct calls_suspect calls_suspect;
+thread_local struct calls_suspect calls_suspect;
 
 static const struct {
     int number;

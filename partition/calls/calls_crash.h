@@ -17,7 +17,7 @@ struct calls_suspect {
 };
 
 /* The calling thread's. Whoever enters or leaves a procedure sets it. */
-extern _Thread_local struct calls_suspect calls_suspect;
+extern thread_local struct calls_suspect calls_suspect;
 
 /* Install the handlers, for the life of the process. Any thread; later calls do nothing. */
 void calls_crash_watch(void);

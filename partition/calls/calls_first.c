@@ -20,7 +20,7 @@ static int compare_touches(const struct calls_touch *left, const struct calls_to
     return kv_slice_compare(key_of(left), key_of(right));
 }
 
-_Noreturn void calls_first_give_up(struct calls_task *task)
+[[noreturn]] void calls_first_give_up(struct calls_task *task)
 {
     task->is_unfit = true;
     calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});

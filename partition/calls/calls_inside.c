@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_inside: the functions of kv_procedure.h. What a call changes is its own until it has ended,
  * so it can be left at any point. [Q4] */
+#include <stdckdint.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -36,26 +37,27 @@ struct calls_block {
     max_align_t bytes[];
 };
 
-_Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict, kv_text text)
+[[noreturn]] void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict,
+                                     kv_text text)
 {
     task->verdict = verdict;
     task->answer = text;
     longjmp(task->out, 1);
 }
 
-_Noreturn void calls_inside_fail(struct calls_task *task, kv_text why)
+[[noreturn]] void calls_inside_fail(struct calls_task *task, kv_text why)
 {
     task->kind = WIRE_RECEIPT_ERROR;
     calls_inside_leave(task, WIRE_VERDICT_DECLINED, why);
 }
 
-_Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char *why)
+[[noreturn]] void calls_inside_decline_for_now(struct calls_task *task, const char *why)
 {
     task->refusal_may_pass = true;
     calls_inside_leave(task, WIRE_VERDICT_DECLINED, calls_inside_copy(task, kv_slice_of_text(why)));
 }
 
-_Noreturn void calls_inside_give_way(struct calls_task *task)
+[[noreturn]] void calls_inside_give_way(struct calls_task *task)
 {
     task->attempt->batch->cancelled = true;
     calls_inside_leave(task, CALLS_PUT_OFF, (kv_text){0});
@@ -88,7 +90,7 @@ static void *add_block(struct calls_task *task, size_t size)
 
 void *calls_inside_allocate(struct calls_task *task, size_t size)
 {
-    const size_t taken = roundup(MAX(size, 1), _Alignof(max_align_t));
+    const size_t taken = roundup(MAX(size, 1), alignof(max_align_t));
     if (taken > SHARED_BLOCK_BYTES / 4) {
         return memset(add_block(task, size), 0, size);
     }
@@ -336,13 +338,12 @@ void calls_inside_add(struct calls_task *task, const char *key, int64_t amount)
         !kv_number_parse(kv_slice_of(touch->value.data, touch->value.size), &sum)) {
         calls_inside_fail(task, kv_text_of("kv.add needs a row that holds an integer, or no row"));
     }
-    if (__builtin_add_overflow(sum, amount, &sum)) {
+    if (ckd_add(&sum, sum, amount)) {
         calls_inside_fail(task, kv_text_of("the sum of kv.add does not fit into 64 bits"));
     }
     /* With both signs, the total may fit where a sum on the way would not. */
     const bool turns_back = touch->amount != 0 && (touch->amount < 0) != (amount < 0);
-    if (touch->is_sum &&
-        (turns_back || __builtin_add_overflow(touch->amount, amount, &touch->amount))) {
+    if (touch->is_sum && (turns_back || ckd_add(&touch->amount, touch->amount, amount))) {
         note_read(task, touch);
     }
     touch->value = calls_inside_keep(task, (kv_text){text, kv_number_format(sum, text)});

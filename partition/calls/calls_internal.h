@@ -135,13 +135,14 @@ static inline struct calls_task *calls_task_of(kv_call *call)
 {
     return (struct calls_task *)(void *)((char *)call - offsetof(struct calls_task, call));
 }
-_Noreturn void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict, kv_text text);
+[[noreturn]] void calls_inside_leave(struct calls_task *task, enum wire_verdict verdict,
+                                     kv_text text);
 /* End the call as DECLINED for a mistake. */
-_Noreturn void calls_inside_fail(struct calls_task *task, kv_text why);
+[[noreturn]] void calls_inside_fail(struct calls_task *task, kv_text why);
 /* [borrowing.md, BC11] The call needs a key that is still lent, so its batch runs again later. */
-_Noreturn void calls_inside_give_way(struct calls_task *task);
+[[noreturn]] void calls_inside_give_way(struct calls_task *task);
 /* [RC3] End the call as DECLINED, for a reason that its receipt must not keep. */
-_Noreturn void calls_inside_decline_for_now(struct calls_task *task, const char *why);
+[[noreturn]] void calls_inside_decline_for_now(struct calls_task *task, const char *why);
 /* Read a row that the call may then change. */
 struct calls_touch *calls_inside_read(struct calls_task *task, kv_slice key);
 /* Return the value that the next call would find in a row, without making that a read. */
@@ -176,7 +177,7 @@ kv_slice calls_receipt_shown(const struct wire_call *call, uint8_t bits, kv_slic
 /* ---- calls_first.c ---- */
 
 /* End a first run without a result. */
-_Noreturn void calls_first_give_up(struct calls_task *task);
+[[noreturn]] void calls_first_give_up(struct calls_task *task);
 /* Count a row that the call has read, which may end a first run. */
 void calls_first_charge(struct calls_task *task, size_t value_bytes);
 /* Make the result of a first run that has ended, and whose touches are not forgotten yet. */

@@ -29,7 +29,7 @@ struct report {
     uint64_t magic;
     struct calls_probe_result result;
 };
-_Static_assert(sizeof(struct report) <= PIPE_BUF, "one write, which is never split");
+static_assert(sizeof(struct report) <= PIPE_BUF, "one write, which is never split");
 
 /* ---- The child ---- */
 

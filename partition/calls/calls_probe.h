@@ -50,6 +50,6 @@ void calls_probe_stop(struct calls_probe *probe);
 struct calls_probe_result calls_probe_run(const char *path, uint32_t seconds);
 
 /* The child's main function. */
-_Noreturn void calls_probe_main(const char *path);
+[[noreturn]] void calls_probe_main(const char *path);
 
 #endif

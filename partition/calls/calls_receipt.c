@@ -30,7 +30,7 @@
 #define WHY_HIDDEN                                                                                 \
     "the procedure has met an error; an admin can see it with 'kvctl procedures stats'"
 
-_Static_assert(sizeof(struct calls_receipt_head) == 25, "a head has no padding");
+static_assert(sizeof(struct calls_receipt_head) == 25, "a head has no padding");
 
 /* With its size, so that no two lists of pieces have the same bytes. */
 static void hash_piece(crypto_generichash_state *state, kv_slice piece)

@@ -7,7 +7,7 @@
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/packer.h"
 
-_Static_assert(CALLS_SECRET_BYTES == crypto_shorthash_siphash24_KEYBYTES, "the secret is its key");
+static_assert(CALLS_SECRET_BYTES == crypto_shorthash_siphash24_KEYBYTES, "the secret is its key");
 
 void calls_result_begin(struct kv_buffer *ret, const struct calls_result *result)
 {

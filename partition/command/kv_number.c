@@ -3,6 +3,8 @@
  * zeros as well, and depends on errno; printf on the locale. */
 #include "partition/command/kv_number.h"
 
+#include <stdckdint.h>
+
 bool kv_number_parse(kv_slice text, int64_t *ret)
 {
     if (text.size == 0 || text.size > KV_NUMBER_BYTES_MAX) {
@@ -22,8 +24,7 @@ bool kv_number_parse(kv_slice text, int64_t *ret)
             return false;
         }
         const int64_t digit = text.data[i] - '0';
-        if (__builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, negative ? -digit : digit, &number)) {
+        if (ckd_mul(&number, number, 10) || ckd_add(&number, number, negative ? -digit : digit)) {
             return false;
         }
     }

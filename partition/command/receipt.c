@@ -7,7 +7,7 @@
 #include "multicast/base/assert.h"
 #include "partition/command/call.h"
 
-_Static_assert(sizeof WIRE_RECEIPT_MARKER - 1 == WIRE_RECEIPT_MARKER_BYTES, "the marker's size");
+static_assert(sizeof WIRE_RECEIPT_MARKER - 1 == WIRE_RECEIPT_MARKER_BYTES, "the marker's size");
 
 struct wire_receipt wire_receipt_of(const uint8_t slot[WIRE_RECEIPT_SLOT_BYTES], uint64_t number)
 {

@@ -7,8 +7,6 @@
 #ifndef PARTITION_COMMAND_REMOVAL_H
 #define PARTITION_COMMAND_REMOVAL_H
 
-#include <stdbool.h>
-
 /* A TXN is marked if its first guard is NE with this value. No final NUL belongs to it. It
  * begins like a Redis collection, so that no Redis value equals it. */
 #define WIRE_REMOVAL_MARK "\xff\xff\xffkv\x01\0removal"

@@ -9,9 +9,9 @@
 
 #define SLOT_OVERHEAD_BYTES_MAX 40
 
-_Static_assert((SLOT_OVERHEAD_BYTES_MAX + WIRE_TAG_BYTES_MAX) * WIRE_WEIGHT_SLOTS <=
-                   KV_VALUE_BYTES_MAX,
-               "the sums of a page fit a value");
+static_assert((SLOT_OVERHEAD_BYTES_MAX + WIRE_TAG_BYTES_MAX) * WIRE_WEIGHT_SLOTS <=
+                  KV_VALUE_BYTES_MAX,
+              "the sums of a page fit a value");
 
 uint32_t wire_weight_slot(const struct wire_homes *homes, kv_group_id group, kv_slice key)
 {

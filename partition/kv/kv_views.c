@@ -18,7 +18,7 @@
  * request. */
 #define ABANDONED_SWEEPS 2
 
-_Static_assert(KV_VIEWS_MAX <= STORE_KEPT_MAX, "a stack has room for a map of each view");
+static_assert(KV_VIEWS_MAX <= STORE_KEPT_MAX, "a stack has room for a map of each view");
 
 static uint64_t bytes_of(const struct kv_map *kept)
 {

@@ -152,7 +152,7 @@ static enum status finding_of(int ended)
     return ended == LOOK_WHOLE ? STATUS_OK : STATUS_IO;
 }
 
-static _Noreturn void look(const struct store_lmdb *lmdb, size_t has, size_t wants)
+[[noreturn]] static void look(const struct store_lmdb *lmdb, size_t has, size_t wants)
 {
     const struct rlimit none = {0, 0};
     (void)setrlimit(RLIMIT_CORE, &none);
@@ -195,7 +195,7 @@ enum status store_lmdb_file_check(const struct store_lmdb *lmdb)
 
 static bool is_judge; /* this process is the child */
 
-static _Noreturn void judge(const struct store_lmdb *crashed)
+[[noreturn]] static void judge(const struct store_lmdb *crashed)
 {
     struct store_lmdb_options options = crashed->options;
     struct store_lmdb *lmdb = NULL;

@@ -3,8 +3,6 @@
 #ifndef KV_STORE_STORE_LMDB_MEND_H
 #define KV_STORE_STORE_LMDB_MEND_H
 
-#include <stdbool.h>
-
 #include "multicast/base/status.h"
 
 /* Copy the environment in `from` to the new directory `to`. Both meta pages of the copy get the

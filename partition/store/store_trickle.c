@@ -6,7 +6,6 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include <unistd.h>
 
@@ -24,7 +23,7 @@
 #define sigev_notify_thread_id _sigev_un._tid
 #endif
 
-static _Thread_local struct {
+static thread_local struct {
     atomic_bool on;
     int fd; /* opened separately: each open file learns of a failed write once, and LMDB must too */
     timer_t timer;

@@ -27,7 +27,7 @@ same "the commands" "$first" "$(cksum <"$work/build/compile_commands.json")"
 
 say "without apt"
 mkdir "$work/bin"
-for program in bash dirname cc as cmake ninja pkg-config; do ln -s "$(command -v $program)" "$work/bin"; done
+for program in bash dirname realpath cc as cmake ninja pkg-config; do ln -s "$(command -v $program)" "$work/bin"; done
 expect 0 env PATH="$work/bin" PKG_CONFIG_LIBDIR="$modules" "$project/cmake/install-dependencies.sh" --demo
 find "$work/root" \( -name lmdb.pc -o -name jansson.pc \) -delete
 expect 1 env PATH="$work/bin" PKG_CONFIG_LIBDIR="$modules" "$project/cmake/install-dependencies.sh" --demo

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The demo and the quick tests on Debian 11, whose libraries are the oldest that kv accepts, and then
-# builds that lack some of them. CMake and the tests' tools are conda-forge's. The system stays in
-# build/systems for the next run.
+# builds that lack some of them. GCC, CMake and the tests' tools are conda-forge's. The system stays
+# in build/systems for the next run.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -69,11 +69,12 @@ inside() {
 . tests/portable/systems.sh
 need micromamba
 bootstrap debian-11 --variant=apt --include=make --dpkgopt=force-unsafe-io bullseye
-use_tools debian-11 cmake=3.22 python=3.11 redis-py=4 jsonschema curl redis-server=7.0
+use_tools debian-11 gcc_impl_linux-64=16 cmake=4.4 python=3.11 redis-py=4 jsonschema curl redis-server=7.0
 root="$systems/debian-11" tools="${PATH%%/bin:*}"
 cp -L /etc/hosts /etc/resolv.conf "$root/etc/"
 mkdir -p "$root/kv" "$root$tools"
 ln -sf "$tools"/bin/{cmake,ctest,python3.11,curl,redis-server,redis-cli} "$root/usr/local/bin"
+printf '#!/bin/sh\nexec %s --sysroot=/ "$@"\n' "$tools/bin/x86_64-conda-linux-gnu-gcc" | install /dev/stdin "$root/usr/local/bin/cc"
 find "$root/kv" -mindepth 1 -maxdepth 1 ! -name build -exec rm -rf {} +
 tar --exclude=./build --exclude=./.git -c . | tar -C "$root/kv" --no-same-owner -x
 # shellcheck disable=SC2016 # the inner shell expands

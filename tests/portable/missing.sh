@@ -33,9 +33,15 @@ expect 0 configure -DKV_LUA_CJSON=OFF
 has "the notice" "Leaving out 'cjson'" "$err"
 same "the programs" "kvbench kvcounter kvctl kvd kvgate" "$(programs)"
 
+say "an old compiler is named"
+echo 'set(CMAKE_C_COMPILER_VERSION 15.2)' >old.cmake
+expect 1 cmake -G Ninja -S "$project" -B old -DCMAKE_PROJECT_INCLUDE="$work/old.cmake"
+has "the error" "kv needs GCC 16 or Clang 22" "$err"
+
 say "the commands of other package managers"
-for program in bash dirname cc as cmake ninja pkg-config jq perl; do ln -s "$(command -v $program)" bin; done
-check() { PATH="$work/bin" "$project/cmake/install-dependencies.sh" "$@"; }
+for program in bash dirname realpath cc as cmake ninja pkg-config jq perl; do ln -s "$(command -v $program)" bin; done
+cp -r "$project/cmake" . # without the checkout's build/tools
+check() { PATH="$work/bin" cmake/install-dependencies.sh "$@"; }
 ln -s /bin/false bin/dnf
 rm modules/libseccomp.pc
 expect 0 check --demo
@@ -47,11 +53,12 @@ expect 1 check --demo
 same "the command" "  pacman -S --needed lmdb libseccomp" "${err##*$'\n'}"
 
 say "an old CMake is named, with the README's command for the container"
-mkdir old
-printf '#!/bin/sh\necho cmake version 3.18.4\n' >old/cmake
-chmod +x old/cmake
-PATH="$work/old:$PATH" expect 2 make -C "$project"
-has "the error" "needs CMake 3.22 or later, and this system has 3.18." "$err"
+ln -sf /bin/true bin/pkg-config
+rm bin/cmake
+printf '#!/bin/sh\necho cmake version 4.3.4\n' >bin/cmake
+chmod +x bin/cmake
+expect 1 check --demo
+has "the error" "needs CMake 4.4 or later" "$err"
 has "the advice" "$(grep -o '^docker build.* [.]' "$project/README.md" || echo none)" "$err"
 
 say "another operating system gets the README's command"

@@ -42,7 +42,7 @@ static void print_bugs(const struct sim_syntax *syntax, FILE *to)
     }
 }
 
-static _Noreturn void exit_with_usage(const struct sim_syntax *syntax, int status)
+[[noreturn]] static void exit_with_usage(const struct sim_syntax *syntax, int status)
 {
     FILE *to = status == EXIT_SUCCESS ? stdout : stderr;
     fprintf(to,

@@ -6,7 +6,6 @@
 #ifndef KV_SIM_COMMAND_H
 #define KV_SIM_COMMAND_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Worker processes: more do not help on any machine that we know. */

@@ -25,7 +25,7 @@ def run(*words, **options):
 
 
 CACHE = run(Path(__file__).parent / "../../cmake/cache-directory.sh", "clang-tidy").stdout.strip()
-RULES = [re.findall(".*version.*", run("clang-tidy", "--version").stdout), OPTIONS]
+RULES = [re.findall(".*version.*", run("clang-tidy-22", "--version").stdout), OPTIONS]
 COMMANDS = collections.defaultdict(list)
 for entry in json.loads(Path(BUILD, "compile_commands.json").read_text()):
     COMMANDS[Path(entry["file"]).resolve()].append(entry)
@@ -59,7 +59,7 @@ def check(source):
     entry = entry_of(source)
     if entry and entry.exists():
         return "cached"
-    result = run("clang-tidy", "-p", BUILD, "--header-filter=" + HEADER_FILTER, *OPTIONS, source)
+    result = run("clang-tidy-22", "-p", BUILD, "--header-filter=" + HEADER_FILTER, *OPTIONS, source)
     print(re.sub(r"(?m)^\d+ warnings? generated\.\n", "", result.stdout), end="", flush=True)
     if result.returncode != 0:
         return "failed"

@@ -5,13 +5,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 build="${1:-build}"
-if ! command -v clang-tidy >/dev/null; then
-    echo "check_clang_tidy: clang-tidy is not installed" >&2
+if ! command -v clang-tidy-22 >/dev/null; then
+    echo "check_clang_tidy: clang-tidy-22 is not installed" >&2
     exit 1
-fi
-if [[ "$(clang-tidy --version)" != *"version 14."* ]]; then
-    echo "check_clang_tidy: skipped; .clang-tidy selects the checks of version 14, and later versions add others"
-    exit 77
 fi
 
 . tests/tidy/files.sh

@@ -62,13 +62,13 @@ declare -A claims
 while IFS='|' read -r _ what limit source _; do
     read -r number unit <<<"$limit"
     [[ "$source" =~ \[(.*)\]\((.*)\) ]] || complain "limits.md:$what has no source"
-    claims[${BASH_REMATCH[2]}]+="_Static_assert((${BASH_REMATCH[1]}) / ${units[${unit:-bytes}]} == $number, \"$what\");"
+    claims[${BASH_REMATCH[2]}]+="static_assert((${BASH_REMATCH[1]}) / ${units[${unit:-bytes}]} == $number, \"$what\");"
 done < <(grep '^| ' limits.md | grep -v '^| item |')
 [ "${#claims[@]}" -gt 0 ] || complain "limits.md has no table"
 for file in "${!claims[@]}"; do
     # Of a C file only the numbers: it may include what the build makes.
     { echo '#include <stdint.h>'; [[ $file == *.h ]] && echo "#include \"$PWD/$file\"" || grep -E '^#define \w+ +[0-9]+$' "$file"; echo "${claims[$file]}"; } |
-        cc -D_GNU_SOURCE -I.. -fsyntax-only -x c - || complain "limits.md differs from $file"
+        cc -std=c23 -D_GNU_SOURCE -I.. -fsyntax-only -x c - || complain "limits.md differs from $file"
 done
 [ "$status" = 0 ] && echo "check_manual: ok, ${#loose[@]} loose pages, $(grep -c . <<<"$mentions") mentions of levels and releases"
 exit "$status"

@@ -3,8 +3,6 @@
 #ifndef CLIENT_GATE_ADDRESS_H
 #define CLIENT_GATE_ADDRESS_H
 
-#include <stdbool.h>
-
 #define GATE_ADDRESS_BYTES 128
 
 /* Copy the host without its brackets, and return the port's place in `address`, which is "" if

@@ -22,7 +22,6 @@
 #ifndef CLIENT_GATE_ADMISSION_ADMISSION_H
 #define CLIENT_GATE_ADMISSION_ADMISSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

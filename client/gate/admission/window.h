@@ -45,7 +45,6 @@
 #ifndef CLIENT_GATE_ADMISSION_WINDOW_H
 #define CLIENT_GATE_ADMISSION_WINDOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -15,8 +15,7 @@
 
 static const struct file {
     const char *path, *type;
-    const uint8_t *bytes;
-    size_t size;
+    const uint8_t *text; /* A zero ends the text. */
 } files[] = {
 #include "console.inc"
 };
@@ -44,8 +43,9 @@ bool http_console_answers(struct http_request *request, const char *method, cons
             http_with(http_response("text/plain", (kv_slice){0}), "Location", "." FOLDER "/"));
     } else if (file != NULL) {
         request->policy = POLICY;
-        http_send(request, MHD_HTTP_OK,
-                  http_response(file->type, kv_slice_of(file->bytes, file->size)));
+        http_send(
+            request, MHD_HTTP_OK,
+            http_response(file->type, kv_slice_of(file->text, strlen((const char *)file->text))));
     }
     return request->answered;
 }

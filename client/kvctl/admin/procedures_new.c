@@ -12,15 +12,15 @@
 #include "multicast/wire/programs.h"
 
 static const char header[] = {
-#include "kv_procedure.inc"
-    0};
+#embed "../../../partition/calls/kv_procedure.h"
+    , 0};
 
 static const char lua_sample[] = {
-#include "sample.inc"
-    0};
+#embed "../../../partition/calls/lua/sample.lua"
+    , 0};
 static const char lua_annotations[] = {
-#include "kv.meta.inc"
-    0};
+#embed "../../../partition/calls/lua/kv.meta.lua"
+    , 0};
 
 #define ANNOTATIONS_NAME "kv.meta.lua"
 

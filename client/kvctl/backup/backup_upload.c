@@ -50,7 +50,7 @@ const char *kvctl_upload_command(const struct kvctl_options *options)
 }
 
 /* The command's output goes to stderr, because scripts parse the summaries on stdout. */
-static _Noreturn void become(const char *command, char *mark, pid_t parent, const sigset_t *mask)
+[[noreturn]] static void become(const char *command, char *mark, pid_t parent, const sigset_t *mask)
 {
     (void)signal(SIGINT, SIG_DFL);
     (void)signal(SIGTERM, SIG_DFL);

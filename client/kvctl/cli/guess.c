@@ -3,7 +3,6 @@
  * is none. */
 #include "client/kvctl/cli/guess.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 /* No name is longer. */

@@ -3,7 +3,6 @@
 #ifndef KVCTL_PROGRAMS_H
 #define KVCTL_PROGRAMS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

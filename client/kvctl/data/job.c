@@ -136,7 +136,7 @@ bool kvctl_job_terminate(struct kvctl_job *job)
 }
 
 /* The guard's signals stay blocked. Its name keeps it out of a kill of every kvctl. */
-static _Noreturn void guard(struct kvctl_job *job, pid_t parent)
+[[noreturn]] static void guard(struct kvctl_job *job, pid_t parent)
 {
     const pid_t command = job->command; /* The kernel sends it SIGTERM. */
     sigset_t wake;

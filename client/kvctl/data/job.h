@@ -11,7 +11,6 @@
 #define KVCTL_JOB_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "client/kvctl/data/bystander.h"

@@ -1,13 +1,5 @@
-# Commands of kvctl, which carries what it runs at places inside of it.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS place.sh)
-file(READ place.sh script HEX)
-string(REGEX REPLACE "(..)" "0x\\1," script "${script}")
-file(GENERATE OUTPUT place.inc CONTENT "${script}\n")
-
 target_sources(kvctl_commands PRIVATE
   service.c service_change.c service_commands.c service_crash.c service_file.c service_place.c service_probe.c
   service_backup.c service_certificates.c service_load.c service_receipt.c service_bft.c service_settings.c service_tell.c
   service_salvage.c service_tend.c service_threshold.c)
 target_link_libraries(kvctl_commands PUBLIC kv_bft_state)
-set_source_files_properties(service_place.c TARGET_DIRECTORY kvctl_commands
-  PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR})

@@ -17,7 +17,7 @@
 #define REISSUE_DAYS     180
 #define WARN_DAYS        60
 
-_Static_assert(BFT_URI_BYTES <= KEYS_URI_BYTES, "a replica's URI fits a certificate");
+static_assert(BFT_URI_BYTES <= KEYS_URI_BYTES, "a replica's URI fits a certificate");
 
 static struct file_path authority_of(const struct service *service)
 {

@@ -25,7 +25,7 @@
 #define PROGRAM_BYTES_MAX ((size_t)256 * 1024 * 1024)
 
 static const uint8_t functions[] = {
-#include "place.inc"
+#embed "place.sh"
 };
 
 static void say(struct kv_buffer *script, const char *format, va_list arguments)

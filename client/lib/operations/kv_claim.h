@@ -14,7 +14,7 @@ struct kv_thread {
     const kv_client *refused; /* This thread's last call found this client in use. */
     const char *open_error;   /* This fixed text is of its last kv_client_open, or it is NULL. */
 };
-extern _Thread_local struct kv_thread kv_thread;
+extern thread_local struct kv_thread kv_thread;
 
 /* A client's owner is the thread that is in a call, or NULL. */
 typedef struct kv_thread *_Atomic kv_owner;

@@ -4,8 +4,6 @@
 #ifndef KV_BFT_PACE_H
 #define KV_BFT_PACE_H
 
-#include <stdbool.h>
-
 #include "multicast/base/ids.h"
 
 /* Seconds that are remembered, and how many of them must have seen a late packet. */

@@ -10,8 +10,7 @@
 
 #define URI_SCHEME "kv-replica:"
 
-_Static_assert(sizeof(bft_secret) == crypto_sign_SECRETKEYBYTES,
-               "libsodium's form: seed, then key");
+static_assert(sizeof(bft_secret) == crypto_sign_SECRETKEYBYTES, "libsodium's form: seed, then key");
 
 static bft_digest hash(enum bft_purpose purpose, kv_slice a, kv_slice b)
 {

@@ -64,7 +64,7 @@ struct replica_slot {
 struct replica_recent {
     uint8_t batch, position;
 };
-_Static_assert(REPLICA_BATCHES <= UINT8_MAX + 1 && BFT_PACKETS_MAX <= UINT8_MAX + 1, "they fit");
+static_assert(REPLICA_BATCHES <= UINT8_MAX + 1 && BFT_PACKETS_MAX <= UINT8_MAX + 1, "they fit");
 
 /* The entry that is being executed. */
 struct replica_open {

@@ -6,8 +6,8 @@
 
 #include "multicast/node/storage/storage_internal.h"
 
-_Static_assert(WIRE_BACKUP_PIECE_BYTES == (size_t)KV_SNAPSHOT_CHUNK_BYTES_MAX,
-               "a piece fills a reply");
+static_assert(WIRE_BACKUP_PIECE_BYTES == (size_t)KV_SNAPSHOT_CHUNK_BYTES_MAX,
+              "a piece fills a reply");
 
 /* An earlier snapshot of the group predicts the size. Without one, there is nothing to wait for. */
 static bool has_room(const struct node *node, kv_group_id group)

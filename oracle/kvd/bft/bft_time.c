@@ -15,8 +15,8 @@
 /* A leader can delay a renewal until it is replaced. */
 #define LEASE_US_MIN UINT64_C(10000000)
 
-_Static_assert(BFT_TICK_US == 2 * MACHINE_TIME_COUNTED_US_MAX,
-               "the machine adds that much to each TTL, which has to cover the first tick");
+static_assert(BFT_TICK_US == 2 * MACHINE_TIME_COUNTED_US_MAX,
+              "the machine adds that much to each TTL, which has to cover the first tick");
 
 /* The order of kv_machine's stores. */
 enum { ROWS = 0, BONDS = 2, ENDS = 3 };

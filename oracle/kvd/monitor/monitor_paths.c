@@ -9,18 +9,19 @@
 
 #define ADDRESS_DEFAULT "127.0.0.1:0"
 
-static const char index_html[] =
-#include "index.html.inc"
-    ;
-static const char page_css[] =
-#include "page.css.inc"
-    ;
-static const char page_js[] =
-#include "page.js.inc"
-    ;
+static const uint8_t index_html[] = {
+#embed "page/index.html"
+    , 0};
+static const uint8_t page_css[] = {
+#embed "page/page.css"
+    , 0};
+static const uint8_t page_js[] = {
+#embed "page/page.js"
+    , 0};
 
 static const struct {
-    const char *path, *type, *text;
+    const char *path, *type;
+    const uint8_t *text;
 } files[] = {
     {"/", "text/html; charset=utf-8", index_html},
     {"/page.css", "text/css; charset=utf-8", page_css},
@@ -33,7 +34,7 @@ static void get(void *context, const char *path, struct monitor_reply *reply)
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         if (strcmp(path, files[i].path) == 0) {
             reply->type = files[i].type;
-            fputs(files[i].text, reply->body);
+            fputs((const char *)files[i].text, reply->body);
             return;
         }
     }

@@ -12,7 +12,7 @@
 
 /* A read of a view grows by this much when its user's number is written into it. */
 #define USER_BYTES sizeof(uint16_t)
-_Static_assert(WIRE_USERS_MAX <= UINT16_MAX, "a user's number has two bytes");
+static_assert(WIRE_USERS_MAX <= UINT16_MAX, "a user's number has two bytes");
 
 /* Return the client whose lock, lease or session a command ends or renews, or none. All such
  * commands go to the oracle first. */

@@ -28,10 +28,10 @@
 #define STEP_BITS   2
 #define HEAP_BITS   26
 #define CLASSES     (SMALL_BYTES / ALIGNMENT + 1 + ((HEAP_BITS - SMALL_BITS) << STEP_BITS))
-_Static_assert(LUA_HEAP_BYTES == (size_t)1 << HEAP_BITS, "the largest block has a class");
+static_assert(LUA_HEAP_BYTES == (size_t)1 << HEAP_BITS, "the largest block has a class");
 
 struct heap {
-    _Alignas(ALIGNMENT) size_t used; /* with this header; 0: it is erased */
+    alignas(ALIGNMENT) size_t used; /* with this header; 0: it is erased */
     lua_State *lua;
     void *free[CLASSES];
 };

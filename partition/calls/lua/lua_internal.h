@@ -32,8 +32,8 @@ void child_maybe_flush(void);
 /* Send the queued frames, and return those of the reply. The node may end the call instead. */
 struct wire_reader child_ask(void);
 /* End the call with this text; or with an error, which gets its file and line. */
-_Noreturn void child_finish(enum lua_kind kind, kv_slice text);
-_Noreturn void child_fail(enum lua_kind kind, const char *why);
+[[noreturn]] void child_finish(enum lua_kind kind, kv_slice text);
+[[noreturn]] void child_fail(enum lua_kind kind, const char *why);
 
 /* ---- lua_rows.c ---- */
 
@@ -65,8 +65,8 @@ lua_State *heap_restore(uint64_t id);
 /* Compile a program and run its top level, or end the call. */
 lua_State *program_compile(kv_slice name, kv_slice source);
 /* Compile a new file, and end the check with the names of its procedures. */
-_Noreturn void program_check(kv_slice name, kv_slice source);
-_Noreturn void program_call(lua_State *lua, const struct child_request *request);
+[[noreturn]] void program_check(kv_slice name, kv_slice source);
+[[noreturn]] void program_call(lua_State *lua, const struct child_request *request);
 
 /* ---- lua_kv.c ---- */
 

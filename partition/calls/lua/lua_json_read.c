@@ -2,6 +2,7 @@
 /* lua_json_read: a strict parser of RFC 8259 that builds Lua values. See lua_json.h. */
 #include <float.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -131,8 +132,8 @@ static bool push_integer(struct parser *parser, const uint8_t *first)
     lua_Integer number = 0;
     for (const uint8_t *at = first + is_negative; at < parser->at; at++) {
         const int digit = *at - '0';
-        if (__builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, is_negative ? -digit : digit, &number)) {
+        if (ckd_mul(&number, number, 10) ||
+            ckd_add(&number, number, is_negative ? -digit : digit)) {
             parser->at = first;
             return refuse(parser, large_integer);
         }

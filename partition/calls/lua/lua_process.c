@@ -81,8 +81,8 @@ static struct {
     uint8_t room[LUA_AHEAD_BYTES + (size_t)(TURNS_CALLS_MAX + 2) * WIRE_TAG_BYTES_MAX];
 } company;
 
-_Static_assert(WIRE_NAME_BYTES_MAX + WIRE_USER_NAME_BYTES_MAX <= WIRE_TAG_BYTES_MAX,
-               "the room has space for the names");
+static_assert(WIRE_NAME_BYTES_MAX + WIRE_USER_NAME_BYTES_MAX <= WIRE_TAG_BYTES_MAX,
+              "the room has space for the names");
 
 /* ---- The node ---- */
 
@@ -143,7 +143,7 @@ void child_watch(lua_State *thread, uint32_t line)
     child.thread = thread;
 }
 
-static _Noreturn void go_on(void)
+[[noreturn]] static void go_on(void)
 {
     set_talking(true);
     company.goes_on = true;
@@ -235,7 +235,7 @@ static void plan_scouts(void)
     }
 }
 
-_Noreturn void child_finish(enum lua_kind kind, kv_slice text)
+[[noreturn]] void child_finish(enum lua_kind kind, kv_slice text)
 {
     if (company.scouted != 0 && kind == LUA_FRAME_LIMIT) {
         _exit(EXIT_SUCCESS); /* The node runs the calls again, one by one. */
@@ -280,7 +280,7 @@ static kv_slice make_readable(uint8_t *text, size_t size)
     return kv_slice_of(text, at);
 }
 
-_Noreturn void child_fail(enum lua_kind kind, const char *why)
+[[noreturn]] void child_fail(enum lua_kind kind, const char *why)
 {
     char text[ERROR_BYTES + 4]; /* with the rest of a character that is cut, and a zero */
     const size_t size = strlen(child.file);
@@ -426,7 +426,7 @@ static const struct lua_frame *next_call(void)
     return &company.calls[company.next++];
 }
 
-static _Noreturn void serve(void)
+[[noreturn]] static void serve(void)
 {
     const struct lua_frame *program = &company.program;
     if (!company.goes_on) {

@@ -219,7 +219,7 @@ static void append_callers(char text[ERROR_BYTES], lua_State *thread)
     append(text, "%s", count > TRACE_DEPTH ? ", ...)" : ")");
 }
 
-static _Noreturn void fail_with_error(lua_State *thread)
+[[noreturn]] static void fail_with_error(lua_State *thread)
 {
     char text[ERROR_BYTES] = "";
     append(text, "%s", text_of_error(thread));
@@ -418,7 +418,7 @@ static int compare_names(const void *left, const void *right)
     return strcmp(*(const char *const *)left, *(const char *const *)right);
 }
 
-_Noreturn void program_check(kv_slice name, kv_slice source)
+[[noreturn]] void program_check(kv_slice name, kv_slice source)
 {
     const char *names[CALLS_CHECK_TEXT_BYTES / 2];
     char text[CALLS_CHECK_TEXT_BYTES + 1];
@@ -485,7 +485,7 @@ static int call_procedure(lua_State *lua)
     child_finish(LUA_FRAME_ANSWER, result);
 }
 
-_Noreturn void program_call(lua_State *lua, const struct child_request *request)
+[[noreturn]] void program_call(lua_State *lua, const struct child_request *request)
 {
     lua_State *thread = lua_tothread(lua, THREAD);
     lua_pushcfunction(lua, call_procedure);

@@ -16,10 +16,10 @@
 #define LARGE_SHARE_BYTES  (KV_GROUP_RECORD_BYTES_MAX / 2)
 #define MEDIUM_SHARE_BYTES (KV_GROUP_RECORD_BYTES_MAX / 4)
 #define SMALL_SHARE_BYTES  (KV_GROUP_RECORD_BYTES_MAX / 8)
-_Static_assert(LARGE_SHARE_BYTES >= KV_SESSION_RECORD_BYTES_MAX &&
-                   MEDIUM_SHARE_BYTES >= KV_SESSION_OUTSTANDING_MAX * ENGINE_RECORD_FREE_BYTES &&
-                   SMALL_SHARE_BYTES >= KV_SESSION_OUTSTANDING_MAX * ENGINE_RECORD_SMALL_BYTES,
-               "the last session fits into each share");
+static_assert(LARGE_SHARE_BYTES >= KV_SESSION_RECORD_BYTES_MAX &&
+                  MEDIUM_SHARE_BYTES >= KV_SESSION_OUTSTANDING_MAX * ENGINE_RECORD_FREE_BYTES &&
+                  SMALL_SHARE_BYTES >= KV_SESSION_OUTSTANDING_MAX * ENGINE_RECORD_SMALL_BYTES,
+              "the last session fits into each share");
 
 #define RECORDS_LEFT_MAX 16
 
@@ -31,7 +31,7 @@ enum release_kind {
     RELEASE_TRIM_MEDIUM = 5, /* these two trim the other sizes  */
     RELEASE_TRIM_SMALL = 6
 };
-_Static_assert(RELEASE_TRIM_SMALL < WIRE_RELEASE_SESSIONS, "engine_aging has the higher kinds");
+static_assert(RELEASE_TRIM_SMALL < WIRE_RELEASE_SESSIONS, "engine_aging has the higher kinds");
 
 static const struct trim {
     enum engine_answer_size size;

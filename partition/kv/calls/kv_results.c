@@ -14,6 +14,7 @@
  * Tests. tests/unit/engine/test_results.c, tests/sim/node/scripts.c; the planted bugs fr1_* */
 #include "partition/kv/calls/kv_results.h"
 
+#include <stdckdint.h>
 #include <sys/param.h>
 
 #include "partition/calls/calls_result.h"
@@ -112,8 +113,7 @@ static bool make_sum(const struct check *check, const struct calls_read *read,
     int64_t sum = 0;
     char text[KV_NUMBER_BYTES_MAX];
     (void)find_row(check, read->key, &row); /* The call has seen nothing of it. */
-    if ((row.present && !kv_number_parse(row.value, &sum)) ||
-        __builtin_add_overflow(sum, read->amount, &sum)) {
+    if ((row.present && !kv_number_parse(row.value, &sum)) || ckd_add(&sum, sum, read->amount)) {
         return false;
     }
     while (calls_outcome_next_row(rows, &change)) {

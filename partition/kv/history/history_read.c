@@ -22,7 +22,7 @@
 #include "partition/command/receipt.h"
 #include "partition/kv/history/history_rows.h"
 
-_Static_assert(HISTORY_STEP_ROWS < KV_COMMAND_KEYS_MAX, "the rows of one step fit an answer");
+static_assert(HISTORY_STEP_ROWS < KV_COMMAND_KEYS_MAX, "the rows of one step fit an answer");
 
 /* ---- Watches ---- */
 

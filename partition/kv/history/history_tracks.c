@@ -31,7 +31,7 @@
 
 /* [H18] A saved count of tracks has this bit if `marks_from` follows it. */
 #define SAVED_SINGLES 0x40U
-_Static_assert(HISTORY_TRACKS_MAX < SAVED_SINGLES, "no count has that bit");
+static_assert(HISTORY_TRACKS_MAX < SAVED_SINGLES, "no count has that bit");
 
 /* A trim makes room for this part of a limit, so that trims are few. */
 #define SLACK_PARTS 64

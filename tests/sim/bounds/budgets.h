@@ -4,7 +4,6 @@
 #ifndef KV_SIM_BOUNDS_BUDGETS_H
 #define KV_SIM_BOUNDS_BUDGETS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MIB (1024 * 1024)

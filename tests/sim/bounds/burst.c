@@ -270,7 +270,7 @@ static struct row_keys choose_keys(void)
     return (struct row_keys){names, count - count % 2, keys.value};
 }
 
-static _Noreturn void run_case(void)
+[[noreturn]] static void run_case(void)
 {
     const kv_bytes locked = kv_bytes_of("locked", 6);
     kv_token lock = {0};

@@ -24,7 +24,7 @@ extern struct cluster {
 } cluster;
 
 /* Start the system and the nodes, fill the store, and call `then` in the first process. */
-_Noreturn void cluster_run(const struct store *store, uint64_t seed, void (*then)(void));
+[[noreturn]] void cluster_run(const struct store *store, uint64_t seed, void (*then)(void));
 
 void cluster_restart_node(uint32_t node);
 

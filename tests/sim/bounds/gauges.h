@@ -48,7 +48,7 @@ void gauges_begin(void);
 bool gauge_raise(enum gauge gauge, double value);
 
 /* End the case, whose figures are then lower bounds. */
-_Noreturn void gauges_cut_short(void);
+[[noreturn]] void gauges_cut_short(void);
 
 void gauge_count_allocation(void);
 

@@ -7,6 +7,6 @@
 #include "tests/sim/bounds/cases.h"
 
 /* Leave the result in `figures`, and end the real process. */
-_Noreturn void run_case(const struct bounds_case *bounds_case);
+[[noreturn]] void run_case(const struct bounds_case *bounds_case);
 
 #endif

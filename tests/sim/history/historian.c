@@ -193,7 +193,7 @@ static bool prepare_check(void)
     return !model.is_void && !world.mistaken;
 }
 
-static _Noreturn void fail(const char *what, uint64_t at_us, const struct change *change)
+[[noreturn]] static void fail(const char *what, uint64_t at_us, const struct change *change)
 {
     os_fail("history", "for %" PRIu64 ", %s: '%.*s' of %" PRIu64, at_us, what,
             (int)change->key.size, (const char *)change->key.data, change->version.clock.value);

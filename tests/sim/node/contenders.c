@@ -601,7 +601,7 @@ static void (*const kinds[])(kv_client *client) = {
     run_steps,       run_snapshot, run_snapshot,     run_listing, run_transaction,
     run_transaction, run_get,      run_delete_range, run_move,    run_locked};
 #define KINDS (sizeof kinds / sizeof kinds[0])
-_Static_assert(KINDS == CONTENDERS_KINDS, "the header counts the kinds");
+static_assert(KINDS == CONTENDERS_KINDS, "the header counts the kinds");
 
 uint64_t contenders_locks_and_snapshots(void)
 {

@@ -60,7 +60,7 @@ enum item {
 #undef ITEM
         ITEM_COUNT
 };
-_Static_assert(ITEM_COUNT <= DRAWN_ITEMS_MAX, "struct drawn has room for every item");
+static_assert(ITEM_COUNT <= DRAWN_ITEMS_MAX, "struct drawn has room for every item");
 
 static const char *const names[] = {
 #define ITEM(NAME) #NAME,

@@ -8,7 +8,6 @@
 #ifndef KV_SIM_NODE_DRAWN_H
 #define KV_SIM_NODE_DRAWN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/sim/node/counts.h"

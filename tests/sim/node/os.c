@@ -62,7 +62,7 @@ void *__real_mmap(void *at, size_t size, int protection, int flags, int fd, off_
 
 /* ---- The end of a run, and its trace ---- */
 
-static _Noreturn void end_run(void)
+[[noreturn]] static void end_run(void)
 {
     os.result->virtual_us = os.now;
     os.self = NULL;
@@ -218,7 +218,7 @@ static void drop_fiber(uint32_t place)
 
 static void begin_fiber(void);
 
-static _Noreturn void jump_to(struct os_fiber *next)
+[[noreturn]] static void jump_to(struct os_fiber *next)
 {
     fibers.running = next;
     os.self = next->process;

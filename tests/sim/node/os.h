@@ -89,9 +89,9 @@ static inline void os_count(enum count count)
 }
 
 /* Run `first` as a process of `machine`, until something calls os_finish or os_fail. */
-_Noreturn void os_run(struct os_machine *machine, int (*first)(void *context), void *context);
-_Noreturn void os_finish(void);
-_Noreturn void os_fail(const char *checker, const char *format, ...)
+[[noreturn]] void os_run(struct os_machine *machine, int (*first)(void *context), void *context);
+[[noreturn]] void os_finish(void);
+[[noreturn]] void os_fail(const char *checker, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* A line of the trace that counts for the digest; one that does not; and bytes that only count. */

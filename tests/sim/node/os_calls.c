@@ -23,7 +23,7 @@
 
 /* ---- Threads ---- */
 
-_Static_assert(sizeof(pthread_t) == sizeof(struct os_fiber *), "a thread is named by its fiber");
+static_assert(sizeof(pthread_t) == sizeof(struct os_fiber *), "a thread is named by its fiber");
 
 OS_WRAP(pthread_create, int,
         (pthread_t * ret, const pthread_attr_t *attributes, void *(*run)(void *), void *context),

@@ -148,7 +148,7 @@ uint64_t world_travel_us(void);
 struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* End a run that cannot reach its final reads, and check its history so far. */
-_Noreturn void world_finish_early(void);
+[[noreturn]] void world_finish_early(void);
 
 /* Two kills during one batch of calls look like a procedure that crashes, which stops the group by
  * design. So the run ends early, if there have been two. */
@@ -163,7 +163,7 @@ void world_certify(const struct os_machine *machine, uint16_t node, const char *
 void world_identify(struct os_process *process);
 
 /* Draw the world from the scenario, and run it. */
-_Noreturn void world_run(void);
+[[noreturn]] void world_run(void);
 
 /* ---- hosts.c ---- */
 
@@ -189,7 +189,7 @@ struct host *hosts_await_waiting_read(uint64_t until);
 bool hosts_await_snapshot(const struct host *host, uint64_t until);
 
 /* Report that a program has exited without a reason. */
-_Noreturn void hosts_fail_exit(const struct os_process *process);
+[[noreturn]] void hosts_fail_exit(const struct os_process *process);
 
 /* Remove its data; and give it the certificate of its id. */
 void host_empty_disk(struct host *host);

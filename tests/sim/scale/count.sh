@@ -54,5 +54,5 @@ awk '
         if ($1 == "rep" && $2 ~ /^(stos|movs)/) add("(%r11,%rcx)")
         if ($1 ~ /^(j|call|ret|ud2|notrack)/) flush()
     }
-    { print }' "$object.s" | as -o "$object"
+    { print }' "$object.s" | "$("${command[@]}" -print-prog-name=as)" -o "$object" # the system's may be older
 rm "$object.s"

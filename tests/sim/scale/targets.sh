@@ -48,21 +48,21 @@ four="$(measure rate keys=10 get=1 partitions=4)"
 expect "MGET of ten keys, four partitions to one" "$four / $one" ">= 0.8"
 
 two="$(measure user partitions=2 keys=2 span=100 ms=500)"
-budget "two keys on two partitions" "$two" 147.4
-budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500)" 177.7
-budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500)" 477.0
-budget "two keys on two partitions, bundled" "$(mean user partitions=2 keys=2 span=100 bundle=1)" 26.8
-budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 64.8
-budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10 bundle=1)" 207.2
+budget "two keys on two partitions" "$two" 142.1
+budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500)" 170.8
+budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500)" 456.3
+budget "two keys on two partitions, bundled" "$(mean user partitions=2 keys=2 span=100 bundle=1)" 26.1
+budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 61.4
+budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10 bundle=1)" 196.1
 # With ps=10000, each instruction counts ten times.
-budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 77.8
-budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 164.0
+budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 75.0
+budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 159.4
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
-budget "a procedure call" "$call" 132.4
-budget "a slow call, whose outcome is often logged" "$(measure user calls=2 clients=1 records=100 ms=3000)" 144.9
-budget "a call on 30 rows" "$(measure user calls=3 clients=1 records=100 ms=1000)" 246.3
+budget "a procedure call" "$call" 129.8
+budget "a slow call, whose outcome is often logged" "$(measure user calls=2 clients=1 records=100 ms=3000)" 140.4
+budget "a call on 30 rows" "$(measure user calls=3 clients=1 records=100 ms=1000)" 242.8
 budget "that call, if it borrows from another partition" \
-    "$(measure user calls=4 partitions=2 clients=1 records=100 ms=1000)" 479.4
+    "$(measure user calls=4 partitions=2 clients=1 records=100 ms=1000)" 466.9
 
 busy_tags() { measure user calls=1 "tags=$1" "clients=$1" connections=4 records=10 warm=1000 ms=600; }
 expect "instructions for a call with 3,000 busy tags, to 30" "$(busy_tags 3000) / $(busy_tags 30)" "<= 1.3"

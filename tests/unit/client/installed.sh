@@ -35,7 +35,7 @@ run "a program with pkg-config" eval "cc -o '$work/hello' '$hello' $(pkg-config 
 project() {
     mkdir "$work/$1"
     cat >"$work/$1/CMakeLists.txt" <<END
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 project($1 LANGUAGES C)
 $2
 add_executable(hello "$hello")

@@ -22,7 +22,7 @@ static struct row {
     bool is_sealed, lacks_memory, is_busy, is_spent_meanwhile;
 } row;
 
-_Thread_local struct kv_thread kv_thread;
+thread_local struct kv_thread kv_thread;
 static kv_client fake;
 static uint64_t now_us, revision;
 static const char *last_error;

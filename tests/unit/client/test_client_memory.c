@@ -11,9 +11,9 @@
 #define CHAIN_LENGTH 4
 
 /* Allocations of this thread that still succeed; negative: all. The linker leads them here. */
-static _Thread_local int allowed = -1;
-static _Thread_local bool refused;
-static _Thread_local size_t asked_bytes;
+static thread_local int allowed = -1;
+static thread_local bool refused;
+static thread_local size_t asked_bytes;
 
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t count, size_t size);

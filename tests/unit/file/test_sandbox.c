@@ -12,7 +12,8 @@
 #include "multicast/file/sandbox.h"
 #include "tests/support/cases.h"
 
-#define MORE_BYTES ((size_t)8 * 1024 * 1024)
+/* Under AddressSanitizer, building the filter takes 6 MiB of this. */
+#define MORE_BYTES ((size_t)32 * 1024 * 1024)
 
 static bool is_denied(long result)
 {

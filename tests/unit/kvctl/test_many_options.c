@@ -5,7 +5,7 @@
 #include "client/kvctl/cli/command.h"
 #include "tests/support/cases.h"
 
-_Static_assert(KVCTL_OPTION_OUTPUT == 64, "many_options.h comes first");
+static_assert(KVCTL_OPTION_OUTPUT == 64, "many_options.h comes first");
 
 static struct kvctl_options options;
 

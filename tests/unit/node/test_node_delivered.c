@@ -12,8 +12,8 @@ static const struct wire_request request = {.id = {.session = {{.clock = {1}}}, 
                                             .destinations = {1}};
 static enum wire_outcome answered;
 
-__typeof__(order_step) __real_order_step, __wrap_order_step;
-__typeof__(node_answer_outcome) __wrap_node_answer_outcome;
+typeof(order_step) __real_order_step, __wrap_order_step;
+typeof(node_answer_outcome) __wrap_node_answer_outcome;
 
 enum status __wrap_order_step(struct order *order, const struct order_event *event,
                               struct order_effects *effects)

@@ -17,7 +17,6 @@
 #ifndef CLIENT_GATE_BATCH_ROOM_H
 #define CLIENT_GATE_BATCH_ROOM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/queue.h>

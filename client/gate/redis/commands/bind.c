@@ -170,7 +170,7 @@ static bool read_destination(struct redis_call *call, uint32_t *ret)
 /* Return the error for an invalid key, or NULL for a valid one. */
 static const char *key_error(kv_slice key, uint32_t database)
 {
-    _Static_assert(KV_KEY_BYTES_MAX == 480 && REDIS_DATABASE_FRONT == 10, "as the texts say");
+    static_assert(KV_KEY_BYTES_MAX == 480 && REDIS_DATABASE_FRONT == 10, "as the texts say");
     if (database == 0 && (key.size == 0 || key.size > KV_KEY_BYTES_MAX)) {
         return "ERR a key must have 1 to 480 bytes";
     }

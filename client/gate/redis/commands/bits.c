@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bits: strings as arrays of bits. Bit 0 is the highest bit of the first byte, and bits beyond the
  * end of a string are 0. */
+#include <stdckdint.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -357,9 +358,8 @@ static void run_field(struct redis_call *call, struct redis_entry *entry, const 
         redis_integer(&call->reply, old);
         return;
     }
-    const bool overflows =
-        __builtin_add_overflow(field->action == SET ? 0 : old, field->operand, &sum) ||
-        sum < lowest || sum > highest;
+    const bool overflows = ckd_add(&sum, field->action == SET ? 0 : old, field->operand) ||
+                           sum < lowest || sum > highest;
     /* Redis takes a negative number in an unsigned SET for a large one. */
     const bool upwards = field->operand > 0 || (field->action == SET && !field->is_signed);
     if (overflows && field->overflow == FAIL) {

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -193,9 +194,8 @@ bool redis_end_at(struct redis_call *call, uint32_t i, int form, bool positive, 
     if (!redis_integer_at(call, i, &time)) {
         return false;
     }
-    if ((positive && time <= 0) ||
-        __builtin_mul_overflow(time, (form & REDIS_SECONDS) != 0 ? 1000 : 1, &time) ||
-        __builtin_add_overflow(time, (form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms, ret_ms)) {
+    if ((positive && time <= 0) || ckd_mul(&time, time, (form & REDIS_SECONDS) != 0 ? 1000 : 1) ||
+        ckd_add(ret_ms, time, (form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms)) {
         redis_error(&call->reply, "ERR invalid expire time in '%s' command", call->command->name);
         return false;
     }
@@ -211,7 +211,7 @@ bool redis_add_integer(struct redis_call *call, const kv_slice *text, int64_t by
         redis_error(&call->reply, "%s", wrong);
         return false;
     }
-    if (__builtin_add_overflow(sum, by, &sum)) {
+    if (ckd_add(&sum, sum, by)) {
         redis_error(&call->reply, REDIS_OVERFLOW);
         return false;
     }

@@ -4,6 +4,7 @@
 #include "client/gate/redis/commands/request.h"
 
 #include <ctype.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,8 +22,8 @@ bool redis_integer_parse(kv_slice text, int64_t *ret)
     }
     for (size_t i = negative; i < text.size; i++) {
         const int digit = text.data[i] - '0';
-        if (digit < 0 || digit > 9 || __builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, negative ? -digit : digit, &number)) {
+        if (digit < 0 || digit > 9 || ckd_mul(&number, number, 10) ||
+            ckd_add(&number, number, negative ? -digit : digit)) {
             return false;
         }
     }

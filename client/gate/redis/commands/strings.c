@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* strings: GET, SET and their kin, counters and ranges. */
+#include <stdckdint.h>
 #include <string.h>
 
 #include "client/gate/redis/commands/call.h"
@@ -229,7 +230,7 @@ static void run_incr(struct redis_call *call)
     if (call->count == 3 && !redis_integer_at(call, 2, &by)) {
         return;
     }
-    if (__builtin_mul_overflow(by, call->command->variant, &by)) {
+    if (ckd_mul(&by, by, call->command->variant)) {
         redis_error(&call->reply, "ERR decrement would overflow");
         return;
     }

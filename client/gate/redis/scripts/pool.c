@@ -122,7 +122,7 @@ static void io_cb(struct ev_loop *loop, ev_io *io, int events);
 static void limit_cb(struct ev_loop *loop, ev_timer *limit, int events)
 {
     (void)loop, (void)events;
-    _Static_assert(SCRIPT_SECONDS_MAX == 5, "as the text says");
+    static_assert(SCRIPT_SECONDS_MAX == 5, "as the text says");
     struct script_process *process = limit->data;
     if (process->run != NULL) {
         process->run->cut_short = process->run->seconds < SCRIPT_SECONDS_MAX;
@@ -231,7 +231,7 @@ static void take_frame(struct script_process *process, struct script_frame frame
 
 static void receive(struct script_process *process)
 {
-    _Static_assert(SCRIPT_BYTES_MAX >> 20 == 64, "as the text says");
+    static_assert(SCRIPT_BYTES_MAX >> 20 == 64, "as the text says");
     struct kv_buffer *input = &process->input;
     struct script_frame frame = {0};
     uint8_t bytes[READ_BYTES];

@@ -101,7 +101,7 @@ static struct script_frame receive_frame(kv_slice *ret_payload)
 }
 
 /* A script could catch an error of Lua's own, and go on to commit half of its work. */
-static _Noreturn void exit_full(void)
+[[noreturn]] static void exit_full(void)
 {
     (void)begin_frame(/* resp3 */ false);
     send_frame(SCRIPT_FULL, 0);
@@ -274,7 +274,7 @@ int luaopen_cjson(lua_State *lua)
 static bool open_lua(lua_State *lua)
 {
     static const char prelude[] = {
-#include "prelude.inc"
+#embed "prelude.lua"
     };
     static const luaL_Reg redis[] = {
         {"call", call}, {"pcall", pcall}, {"sha1hex", sha1hex}, {"setresp", setresp}, {NULL, NULL}};

@@ -27,7 +27,6 @@
 #ifndef CLIENT_GATE_REDIS_SERVER_SWITCHES_H
 #define CLIENT_GATE_REDIS_SERVER_SWITCHES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SERVER_SWITCH_CHANNEL "+switch-master"
