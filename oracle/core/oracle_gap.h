@@ -1,13 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_gap: a time in which no lock begins on the keys of a fence that locks have starved.
- * [docs/internals/protocol/lock-waits.md, LG1 to LG3, and LG5 to LG7]
+ * [docs/internals/protocol/lock-waits.md, "Gaps"]
  *
  * A fence is a command that needs many keys at once: a HANDOVER, TAGS, or a TXN that deletes a
  * range. A gap is the leader's own judgement. Nothing here is replicated, and no safety rule relies
  * on it. Times are replicated time, in microseconds.
  *
+ * LG1 A fence is *starved* after three refusals in a row, until it has not come for 5 s. The oracle
+ *     then marks the oldest lock on its keys, unless more than 65,536 keys are locked or awaited.
+ * LG2 The end of that lock opens the *gap*. Waiting LOCKs on the fence's keys are not dispatched,
+ *     and new ones stay in the admission queue. They have no place in the line yet. A new one goes
+ *     on if it has `no_wait`, or less than 3 s left. All other commands go on too.
+ * LG3 The gap closes when the fence passes, or after 2 s unless it is extended. There is one gap at
+ *     a time, and the next waits four times as long as this one lasted. Each further gap in vain
+ *     doubles that, up to a minute.
+ * LG5 The LOCKs that go on could starve the fence too, and a gateway begins every lock with
+ *     `no_wait`. So a gap becomes *strict* when its fence is refused, and all locks on its keys
+ *     have begun in the gap. Gaps stay strict until the fence passes, or stops coming. In a strict
+ *     gap a LOCK goes on only if its deadline is less than a second after the gap's latest end, or
+ *     if it has `no_wait` and conflicts with a lock that is held or awaited. A gateway states its
+ *     caller's `wait_ms` or `Kv-Queue` as that deadline.
+ * LG6 The gap *awaits* the locks that began before it opened, or before it became strict. It does
+ *     so until they are twice as old as the lock that opened it, or have `AGE_US_MAX`. While the
+ *     oldest lock is awaited, each refusal of the fence *extends* the gap to 2 s from then, for at
+ *     most `AGE_US_MAX`. The held LOCKs are then judged again every `REVIEW_US`, by the time that
+ *     they have left, and that review counts as the gap's end in LG5. A waiter goes on if its
+ *     deadline is less than a second after the gap's end. A try-lock states a deadline of at most
+ *     3 s, so it waits at most 2 s.
+ * LG7 A holder may wait in the gap for a second lock, and must not lose its first for that. So if
+ *     the lock that opened the gap was never renewed, extensions add at most half of the TTL that
+ *     it had left. There is none while a lock on the fence has used half of its TTL without a
+ *     renewal.
+ *
  * Invariants. LG4 A fence's record is marked if and only if exactly one lease has its mark.
- * Threads.    Pure; one thread at a time. */
+ * Threads.    Pure; one thread at a time.
+ *
+ * Tests. tests/unit/oracle/test_locks.c, tests/system/lock_gaps.sh, tests/packages/test_gaps.py,
+ *        tests/sim/node/operator_locks.c */
 #ifndef ORACLE_CORE_ORACLE_GAP_H
 #define ORACLE_CORE_ORACLE_GAP_H
 

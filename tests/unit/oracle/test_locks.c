@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A LOCKS with prefixes gives the rows of the whole list that lie under them, and its cost does not
  * grow with the locks on other keys. Locks leave a gap for a fence that they starve. */
-/* Tests LG4 of oracle_gap.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
