@@ -76,8 +76,9 @@ static void draw_lines(struct kv_prng *prng, const struct tpcc_settings *setting
             request->lines[request->line_count++] = line;
         }
     }
+    KV_ASSERT(request->line_count > 0);
     if (kv_prng_chance(prng, 1, 100)) { /* A mistyped item rolls the order back. */
-        request->lines[count - 1].item = settings->sizes.items + 1;
+        request->lines[request->line_count - 1].item = settings->sizes.items + 1;
     }
 }
 

@@ -284,6 +284,7 @@ kv_token request_find_holder(struct request_caller *caller, const kv_op *op)
         kv_result_free(locks);
     }
     caller->reason = reason;
+    search.reason = NULL;
     return search.holder;
 }
 

@@ -110,7 +110,8 @@ void link_step_tls(struct link *link)
     if (link->tls == NULL) {
         link->tls = tls_new(link->set->keys, link->fd, link->target == NULL);
     }
-    switch (link->tls == NULL ? TLS_BROKEN : tls_shake(link->tls, why)) {
+    const enum tls_step step = link->tls == NULL ? TLS_BROKEN : tls_shake(link->tls, why);
+    switch (step) {
     case TLS_WAITING:
         link_note_input(link, LINK_INPUT_NONE);
         break;

@@ -9,6 +9,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
+#include "multicast/base/assert.h"
 
 #include <histedit.h>
 #include <stdlib.h>
@@ -219,6 +220,7 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
         }
     }
     kv_bytes given[2] = {0};
+    KV_ASSERT(count <= 3);
     for (int i = 1; i < count; i++) {
         struct kv_buffer *bytes = &talk->arguments[i - 1];
         const char *why = "";

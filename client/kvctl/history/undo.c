@@ -530,8 +530,7 @@ static kv_status check_spool(struct undo *undo)
     while (status == KV_OK && read_batch(undo)) {
         status = check_entries(undo, undo->batch.entries, undo->batch.count);
     }
-    rewind(undo->spool);
-    return status;
+    return fseek(undo->spool, 0, SEEK_SET) == 0 ? status : KV_FAILED;
 }
 
 /* KV_MISMATCH: one of the keys has changed. */

@@ -6,6 +6,7 @@
  * each value begins and ends, and leaves strings and nested values to jansson. */
 #include "client/format/encoding.h"
 #include "client/kvctl/transfer/rows.h"
+#include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 
 #include <jansson.h>
@@ -218,6 +219,7 @@ static const char *split(struct rows *rows, kv_slice text, kv_slice ret[ROWS_COL
         if (pair ? i > ROWS_COLUMN_VALUE : column < ROWS_COLUMNS && ret[column].size > 0) {
             return pair ? "an array must have only a key and a value" : "it has a field twice";
         }
+        KV_ASSERT(column <= ROWS_COLUMNS);
         ret[column] = value;
         text = skip(rows_after(text, size), ' ');
         if (!starts(text, pair ? ",]" : ",}")) {

@@ -66,7 +66,8 @@ void rows_keep(kv_slice key, kv_slice value, bool exists)
     }
     uint16_t *slot = slot_of(key);
     if (*slot == 0) {
-        rows.all[rows.count] = (struct row){.frame = {LUA_FRAME_KEPT, keep(key)}, .slot = slot};
+        rows.all[rows.count] =
+            (struct row){.frame = {.kind = LUA_FRAME_KEPT, .first = keep(key)}, .slot = slot};
         *slot = ++rows.count;
     }
     struct row *row = &rows.all[*slot - 1];

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "multicast/base/assert.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/ordered.h"
 
@@ -31,6 +32,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
         return;
     }
     for (uint32_t i = 0; i < piped->count && status == KV_OK; i++) {
+        KV_ASSERT(piped->first + i < KEYS);
         piped->seen[piped->first + i] =
             kv_result_present(result, i) ? ordered_number(kv_result_value(result, i)) : 0;
     }

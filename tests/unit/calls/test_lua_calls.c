@@ -219,7 +219,8 @@ CASE(the_top_level_may_test_for_a_feature_but_a_call_stays_strict)
     assert_has(fixture_call("p.typo", ""), "p.lua:6: 'Mony' is not defined");
     assert_has(fixture_call("p.time", ""), "p.lua:7: 'os' is not available");
     assert_has(fixture_call("p.kept", ""), "'io' is not available");
-    assert_has(fixture_check("\nlocal json = require('json')").text, "'require' is not available");
+    const struct calls_check check = fixture_check("\nlocal json = require('json')");
+    assert_has(check.text, "'require' is not available");
 }
 
 CASE(a_new_file_must_be_utf8_but_a_stored_one_still_runs)

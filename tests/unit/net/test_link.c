@@ -104,7 +104,7 @@ static uint8_t hear(int fd, size_t size)
         got = read(fd, large, net_min(size, LARGE));
         size -= got > 0 ? (size_t)got : 0;
     }
-    return large[got - 1];
+    return got > 0 ? large[got - 1] : 0;
 }
 
 static int mute_client(void)

@@ -17,6 +17,7 @@ static void add_waiter(struct oracle_machine *oracle, enum wire_op op, uint8_t n
     command.target.value = op == WIRE_OP_MOVE ? 2 : 0;
     command.keys[command.key_count++] = kv_slice_of(&number, 1);
     wire_command_encode(&command, &body);
+    command.keys[0] = (kv_slice){0};
     kv_le_write_u8(&saved, 'L');
     kv_le_write_u32(&saved, 0);
     kv_le_write_u32(&saved, 1);
