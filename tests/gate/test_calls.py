@@ -120,6 +120,14 @@ class Receipts(CallCase):
             end()
             until(lambda: self.call(0, "nothing", None, borrows)[0] == 200)
 
+    def test_a_borrowing_call_of_redis_leaves_the_counts_of_info_alone(self) -> None:
+        redis = client(self.gate.redis)
+        with ThreadPoolExecutor(1) as pool:
+            calls = pool.submit(lambda: [redis.execute_command("KV.CALL", "{a}", "p.add", '"{b}redis"', "BORROW", "{b}redis") for _ in range(200)])
+            while not calls.done():
+                self.assertLess(sum(database["keys"] for database in redis.info("keyspace").values()), 100000)
+            self.assertEqual(calls.result()[-1], b"200")
+
     def test_a_try_does_not_use_up_its_key(self) -> None:
         self.assertEqual(self.call(0, "add?", "tried", Idempotency_Key=self.slot)[:2], (200, ""))
         self.assertEqual(self.call(0, "add", "tried", Idempotency_Key=self.slot), (200, "first", "1"))

@@ -11,7 +11,7 @@
 /* Waiting calls of one account. Its client has room for so many operations beside its batches. */
 #define WAITING_MAX 200
 
-/* An account has at most this many other calls in flight at one partition. Further ones are held,
+/* An account has at most this many other calls in flight in one lane. Further ones are held,
  * so that a failed partition cannot fill the client. A connection has one call at a time, which
  * bounds those. */
 #define RUNNING_MAX 200
