@@ -220,7 +220,8 @@ static void look_at_waiters(struct oracle_line *line)
     }
 }
 
-/* [LG7] Return whether a lock on the fence has used half of its TTL, and was never renewed. */
+/* [LG7] Return whether a lock on the fence has used half of its TTL since its last renewal. A
+ * holder that has never renewed may never do so, so its half includes what an extension adds. */
 static bool is_lock_running_out(const struct oracle_machine *machine)
 {
     for (const struct oracle_key *key = machine->line.keys; key != NULL; key = key->hh.next) {
@@ -228,8 +229,8 @@ static bool is_lock_running_out(const struct oracle_machine *machine)
             covers(&machine->line.gap.fence, key->name) ? LIST_FIRST(&key->holds) : NULL;
         for (; hold != NULL; hold = LIST_NEXT(hold, link)) {
             const struct oracle_lease *lease = hold->lease;
-            if (lease->held && lease->renewals == 0 &&
-                lease->left < machine->leases.now - lease->since) {
+            const uint64_t added_us = lease->renewals == 0 ? GAP_US_MAX : 0;
+            if (lease->held && lease->left < lease->ttl_us / 2 + added_us) {
                 return true;
             }
         }

@@ -29,8 +29,8 @@
  *     3 s, so it waits at most 2 s.
  * LG7 A holder may wait in the gap for a second lock, and must not lose its first for that. So if
  *     the lock that opened the gap was never renewed, extensions add at most half of the TTL that
- *     it had left. There is none while a lock on the fence has used half of its TTL without a
- *     renewal.
+ *     it had left. There is none while a lock on the fence has used half of its TTL since its
+ *     last renewal, or, if it was never renewed, would have by the extension's end.
  *
  * Invariants. LG4 A fence's record is marked if and only if exactly one lease has its mark.
  * Threads.    Pure; one thread at a time.

@@ -404,7 +404,7 @@ static struct oracle_lease *open_gap_with(uint64_t age_s, uint64_t left_s)
     struct oracle_lease *lease = lock(10000);
     lease->since = oracle->leases.now;
     lease->renewals = left_s == 0;
-    lease->left = left_s * 1000000;
+    lease->left = lease->ttl_us = left_s * 1000000;
     pass_us(age_s * 1000000);
     delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
     assert_true(opens_gap(lease));
@@ -450,14 +450,33 @@ static void a_gap_takes_half_of_the_ttl_that_a_job_can_spare(void **state)
     assert_int_equal(seconds_of_gap(), 6);
 }
 
+/* The lock began with the gap, and has a TTL of 10 s. */
+static uint32_t seconds_of_gap_beside(uint64_t renewals)
+{
+    struct oracle_lease *lease = open_gap_after(30);
+    lease->renewals = renewals;
+    lease->left = lease->ttl_us = 10000000;
+    uint32_t seconds = 0;
+    for (; has_gap() && lease->left > 0; seconds++) {
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+        pass_us(1000000);
+        lease->left -= 1000000;
+    }
+    return seconds;
+}
+
 /* [LG7] */
-static void a_gap_is_not_extended_beside_a_lock_that_runs_out(void **state)
+static void a_gap_leaves_an_unrenewed_lock_half_of_its_ttl(void **state)
 {
     (void)state;
-    struct oracle_lease *lease = open_gap_after(30);
-    lease->renewals = 0;
-    lease->left = 4500000;
-    assert_int_equal(seconds_of_gap(), 6);
+    assert_int_equal(seconds_of_gap_beside(/* renewals */ 0), 5);
+}
+
+/* [LG7] A holder with one thread cannot renew while it waits for a second lock. */
+static void a_gap_closes_soon_after_a_renewal_is_overdue(void **state)
+{
+    (void)state;
+    assert_int_equal(seconds_of_gap_beside(/* renewals */ 1), 7);
 }
 
 static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
@@ -532,7 +551,8 @@ int main(void)
         TEST(a_gap_awaits_locks_of_twice_the_age_of_the_one_that_opened_it),
         TEST(a_gap_awaits_no_lock_for_much_more_than_half_a_minute),
         TEST(a_gap_takes_half_of_the_ttl_that_a_job_can_spare),
-        TEST(a_gap_is_not_extended_beside_a_lock_that_runs_out),
+        TEST(a_gap_leaves_an_unrenewed_lock_half_of_its_ttl),
+        TEST(a_gap_closes_soon_after_a_renewal_is_overdue),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
         TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),
