@@ -18,7 +18,7 @@ while read -r partitions budget; do
     echo "$partitions partitions: $found instructions, the budget is $budget"
     ((found * 100 <= budget * 103 && found * 100 >= budget * 97)) || status=1
 done <<'END'
-2 147800
-8 971300
+2 138800
+8 907800
 END
 exit $status
