@@ -55,10 +55,11 @@ meet_others() {
     wait "$gateway"
 }
 
+# The cluster may then take that node's vote away, so this is the node that stop_and_upgrade starts last.
 replace_disk() {
     say "a new node without data is refused too, and leaves no file"
-    expect 0 old kvctl cluster kill 1
-    expect 65 new_node 1 "$work/empty"
+    expect 0 old kvctl cluster kill 3
+    expect 65 new_node 3 "$work/empty"
     has "the cause" "runs an older kvd" "$err"
     same "its files" "" "$(find "$work/empty" -type f)"
     old await 60 status_is ".level == $held"

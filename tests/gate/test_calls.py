@@ -120,7 +120,7 @@ class Receipts(CallCase):
             end()
             until(lambda: self.call(0, "nothing", None, borrows)[0] == 200)
 
-    def test_a_borrowing_call_of_redis_leaves_the_counts_of_info_alone(self) -> None:
+    def test_redis_calls_that_borrow_leave_the_counts_of_info_alone(self) -> None:
         redis = client(self.gate.redis)
         with ThreadPoolExecutor(1) as pool:
             calls = pool.submit(lambda: [redis.execute_command("KV.CALL", "{a}", "p.add", '"{b}redis"', "BORROW", "{b}redis") for _ in range(200)])

@@ -69,7 +69,9 @@ class Gone(Queue):
         peer = zmq.Context.instance().socket(zmq.DEALER)
         peer.connect(self.gate.zeromq)
         self.ordered(lambda: peer.send_json({"op": "call", **TAKE}))
-        self.ordered(peer.close)
+        until(lambda: self.metric("kvgate_reserved_bytes") > 0)
+        peer.close()
+        until(lambda: self.metric("kvgate_reserved_bytes") == 0)
         self.assert_next_taker_gets_the_job()
 
     def test_a_closed_redis_connection_leaves_the_job_also_if_it_has_sent_further_calls(self) -> None:
