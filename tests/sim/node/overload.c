@@ -86,7 +86,9 @@ OS_WRAP(node_on_ordered, struct node_fate,
 {
     const struct wire_request *request = offer->request;
     if (!admit_is_proposed(node->serve->admit, member->group, request)) {
-        check_awaited(node, request, offer->arrived);
+        /* After a pause, the offer has only the time that is left, and not the stated time. */
+        check_awaited(node, offer->queued != NULL ? &offer->queued->arrival.request : request,
+                      offer->arrived);
     } else {
         os_count(offer->route->size == 0 ? COUNT_KEPT_BEGUN : COUNT_NAMED_BEGUN);
     }
