@@ -60,6 +60,13 @@ __attribute__((weak)) void __sanitizer_finish_switch_fiber(void *saved, const vo
 __attribute__((weak)) void __asan_unpoison_memory_region(const volatile void *at, size_t size);
 void *__real_mmap(void *at, size_t size, int protection, int flags, int fd, off_t offset);
 
+/* Locals must stay on their fiber's stack, because a switch frees the sanitizer's own frames. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
+{
+    return "detect_stack_use_after_return=0";
+}
+
 /* ---- The end of a run, and its trace ---- */
 
 [[noreturn]] static void end_run(void)
