@@ -104,6 +104,12 @@ class Page:
         """The label, id or text of the element that has the focus."""
         return self.value("(({ariaLabel, id, textContent}) => ariaLabel || id || textContent)(document.activeElement)")
 
+    def skip(self, seconds):
+        """Run the timers of so many seconds at once, each after the last one's requests. The page's clock then stands still for good."""
+        self.value(f"void (window.skipped = new Promise((resolve) => setTimeout(resolve, {1000 * seconds})))")
+        self.call("Emulation.setVirtualTimePolicy", policy="pauseIfNetworkFetchesPending", budget=1000 * (seconds + 1))
+        self.value("window.skipped")
+
     def set_window(self, state):
         window = self.browser.call("Browser.getWindowForTarget", **self.target)["windowId"]
         self.browser.call("Browser.setWindowBounds", windowId=window, bounds={"windowState": state})

@@ -590,13 +590,14 @@ class Access(Console):
         kvctl("mput", "shop/a", "1", "bank/a", "2")
         kvctl("user", "add", "ann", "--role", "writer", "--prefix", "shop/", "--password", input="password of ann\n")
         proxy = self.proxy()
-        page = self.open("bank/a", proxy.url + "/kv/console/")
-        self.log_in(page, "ann", "password of ann")
-        page.shows("#names", "Permission denied. You may use only keys that begin with shop/")
-        page.shows("#key", "Permission denied for writer 'ann': a key is outside")
+        page, hurried = (self.open("bank/a", proxy.url + "/kv/console/") for _ in range(2))
+        for each in page, hurried:
+            self.log_in(each, "ann", "password of ann")
+            each.shows("#names", "Permission denied. You may use only keys that begin with shop/")
+            each.shows("#key", "Permission denied for writer 'ann': a key is outside")
         self.assertNotRegex(page.text("main"), "New key|Create")
         asked = sum("/where" in path for path in proxy.paths)
-        time.sleep(3)  # longer than the pauses of polling and retrying
+        hurried.skip(30)  # longer than the pauses of polling and retrying
         self.assertEqual(sum("/where" in path for path in proxy.paths), asked)
         kvctl("user", "add", "ann", "--role", "writer", "--prefix", "bank/")
         page.click("Try again")
