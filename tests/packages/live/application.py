@@ -1,4 +1,26 @@
-"""The application runs within a `with` block. At its end, `violations` has the broken rules, each with its cases."""
+"""The application runs within a `with` block. At its end, `violations` has the broken rules, each with its cases.
+
+    with Application(drivers, gate) as app:
+        ...  # the operation under test
+        app.await_progress()
+    assert not app.violations
+
+The proxies cause no faults unless faults.disturb is called. At the end, every acknowledged write is sent once more.
+
+The rules, and their checks:
+
+* A write takes effect once. The history has an acknowledged write once, one in doubt at most once, and one that was
+  not executed never.
+* A read sees one moment. A bank's accounts add up in each listing, `mget` and watch event, and in every run of a
+  `transact` function.
+* A pipe keeps its order, and a watch has each change once. Pipelined increments and reads of one key count up (runs.py),
+  and a watch gets every value.
+* Only the leader's fenced writes succeed. At each such write in the history, the election's key names the writer.
+* A living lease keeps its keys, and a lock has one holder. Another client reads or locks the key, and the holder is then
+  asked whether it still holds.
+* A caller that has gone holds nothing. All locks, leaders and leased keys end while the clients still run.
+* A healthy partition's calls finish. They succeed behind 15 stalled calls for each connection.
+"""
 import collections
 import concurrent.futures
 import contextlib

@@ -3,7 +3,8 @@
  *
  * A case is a kind of caller, a form and a row of the command tables. It measures the capacity with
  * a few commands in flight. Then callers offer a multiple of that, and afterwards half of it. They
- * do not wait for each other. One more client holds a lock all the time. */
+ * do not wait for each other. One more client holds a lock all the time. A case's name is
+ * CALLERS/FORM/ROW, from the tables below. */
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
@@ -71,7 +72,19 @@ static const struct form {
     {"names", &NAMES, WIDTH_WIDE, 200},
 };
 
-/* These cases recover, but miss BURST_PART_MIN for reasons that bounds.md gives. */
+/* These cases recover, but answer less than BURST_PART_MIN in time. The rules are admission.md's.
+ *
+ * leaving/one with a large reply, 0.37 to 0.57: the node limits replies only after callers have
+ *     left (A32), and the link stays full for 2 s more.
+ * leaving/pair/mget, 0.04: each partition serves the parts of other callers, and a client that has
+ *     just begun knows of no overload (A31).
+ * one/step_get, 0.45: a connection that has room again gets the answers of all its waiting
+ *     transactions at once (A9).
+ * narrow/pair and narrow/names, mostly above 0.9, but 0.33 with some seeds: a request needs half
+ *     of its time on the two links, and may wait for the other half (A28).
+ *
+ * leaving/pair/step_get is not excused. It gives 0.74 on average, and misses the target with a
+ * tenth of the seeds, because a node begins too many commands before the first is late (A33). */
 #define BURST_MISSES                                                                               \
     "@(leaving/one/@(get|mget|ttl)|*/one/step_get|leaving/pair/mget|narrow/@(pair|names)/*)"
 

@@ -167,10 +167,20 @@ static void print_help(void)
 {
     printf("usage: kvsim-scale [NAME=NUMBER]...\n"
            "Predicts throughput and latency, with a simulated CPU for each node.\n"
-           "docs/bench/scaling.md explains the model and the output.\n\n");
+           "docs/bench/scaling.md explains the model.\n\n");
     for (const struct setting *setting = SETTINGS; setting->name != NULL; setting++) {
         printf("  %11s=%-6" PRId64 " %s\n", setting->name, *setting->value, setting->meaning);
     }
+    printf("\nA run prints one line:\n"
+           "  rate, done, failed     commands per second, and in all\n"
+           "  local_us, spanning_us  mean latencies\n"
+           "  user, kernel, busiest  CPU time per command in us: of all nodes, and of the busiest\n"
+           "  load                   the share of the time in which the busiest node works\n"
+           "  frames to log_bytes    counts per command, for all nodes\n"
+           "  doubted, executed      failures in doubt; the partitions' log entries per command\n"
+           "  elections, turn_us     new terms; the longest iteration of an event loop\n"
+           "  light_*                with light=1: that client's commands, its failures and lost\n"
+           "                         locks, and its longest command\n");
 }
 
 static bool take_option(const char *word)
