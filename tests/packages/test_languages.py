@@ -55,6 +55,12 @@ class Languages(Case):
         self.assertEqual(subprocess.check_output(["node", "--input-type=module", "-e", script], text=True, timeout=PATIENCE_S), "Invalid\n")
         self.assertIsNone(self.kv.get("in/k"))
 
+    def test_javascript_locks_without_a_limit_on_attempts(self):
+        script = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
+            const lock = await new Client('{self.started["http"]}', {{ attemptTimeout: Infinity }}).lock(['patient']);
+            console.log(await lock.release());"""
+        self.assertEqual(subprocess.check_output(["node", "--input-type=module", "-e", script], text=True, timeout=PATIENCE_S), "true\n")
+
     def test_a_forked_child_has_slots_of_its_own(self):
         self.kv.incr("forks")
         if os.fork() == 0:
