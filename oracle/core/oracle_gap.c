@@ -221,7 +221,8 @@ static void look_at_waiters(struct oracle_line *line)
 }
 
 /* [LG7] Return whether a lock on the fence has used half of its TTL since its last renewal. A
- * holder that has never renewed may never do so, so its half includes what an extension adds. */
+ * holder that has never renewed may never do so, so its half includes what an extension adds. A
+ * short TTL must also outlast the extension, and the renewal after it. */
 static bool is_lock_running_out(const struct oracle_machine *machine)
 {
     for (const struct oracle_key *key = machine->line.keys; key != NULL; key = key->hh.next) {
@@ -230,7 +231,8 @@ static bool is_lock_running_out(const struct oracle_machine *machine)
         for (; hold != NULL; hold = LIST_NEXT(hold, link)) {
             const struct oracle_lease *lease = hold->lease;
             const uint64_t added_us = lease->renewals == 0 ? GAP_US_MAX : 0;
-            if (lease->held && lease->left < lease->ttl_us / 2 + added_us) {
+            const uint64_t needed_us = MAX(lease->ttl_us / 2 + added_us, GAP_US_MAX + ANSWER_US);
+            if (lease->held && lease->left < needed_us) {
                 return true;
             }
         }

@@ -404,7 +404,7 @@ static struct oracle_lease *open_gap_with(uint64_t age_s, uint64_t left_s)
     struct oracle_lease *lease = lock(10000);
     lease->since = oracle->leases.now;
     lease->renewals = left_s == 0;
-    lease->left = lease->ttl_us = left_s * 1000000;
+    lease->left = lease->ttl_us = (left_s == 0 ? 10 : left_s) * 1000000;
     pass_us(age_s * 1000000);
     delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
     assert_true(opens_gap(lease));
@@ -450,12 +450,12 @@ static void a_gap_takes_half_of_the_ttl_that_a_job_can_spare(void **state)
     assert_int_equal(seconds_of_gap(), 6);
 }
 
-/* The lock began with the gap, and has a TTL of 10 s. */
-static uint32_t seconds_of_gap_beside(uint64_t renewals)
+/* The lock began with the gap. */
+static uint32_t seconds_of_gap_beside(uint64_t renewals, uint64_t ttl_s)
 {
     struct oracle_lease *lease = open_gap_after(30);
     lease->renewals = renewals;
-    lease->left = lease->ttl_us = 10000000;
+    lease->left = lease->ttl_us = ttl_s * 1000000;
     uint32_t seconds = 0;
     for (; has_gap() && lease->left > 0; seconds++) {
         delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
@@ -469,14 +469,21 @@ static uint32_t seconds_of_gap_beside(uint64_t renewals)
 static void a_gap_leaves_an_unrenewed_lock_half_of_its_ttl(void **state)
 {
     (void)state;
-    assert_int_equal(seconds_of_gap_beside(/* renewals */ 0), 5);
+    assert_int_equal(seconds_of_gap_beside(/* renewals */ 0, /* ttl_s */ 10), 5);
 }
 
 /* [LG7] A holder with one thread cannot renew while it waits for a second lock. */
 static void a_gap_closes_soon_after_a_renewal_is_overdue(void **state)
 {
     (void)state;
-    assert_int_equal(seconds_of_gap_beside(/* renewals */ 1), 7);
+    assert_int_equal(seconds_of_gap_beside(/* renewals */ 1, /* ttl_s */ 10), 7);
+}
+
+/* [LG7] */
+static void a_gap_closes_before_a_renewed_lock_with_a_short_ttl_ends(void **state)
+{
+    (void)state;
+    assert_int_equal(seconds_of_gap_beside(/* renewals */ 1, /* ttl_s */ 3), 2);
 }
 
 static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
@@ -553,6 +560,7 @@ int main(void)
         TEST(a_gap_takes_half_of_the_ttl_that_a_job_can_spare),
         TEST(a_gap_leaves_an_unrenewed_lock_half_of_its_ttl),
         TEST(a_gap_closes_soon_after_a_renewal_is_overdue),
+        TEST(a_gap_closes_before_a_renewed_lock_with_a_short_ttl_ends),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
         TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),
