@@ -202,8 +202,10 @@ static const char *forbidden_by_grants(const struct wire_command *command,
         return "the tag is outside the user's prefixes";
     }
     if (!wire_grants_cover(grants, wire_command_call(command).procedure)) {
-        return "the user has no grant for this procedure, or the call is a try; if the procedure "
-               "only reads, mark the call as read-only";
+        return command->is_read_only
+                   ? "a borrowed key is outside the user's prefixes, and no grant covers the call"
+                   : "the user has no grant for this procedure, or the call is a try; if the "
+                     "procedure only reads, mark the call as read-only";
     }
     for (const kv_slice *key = command->keys; key < command->keys + command->key_count; key++) {
         const bool may_borrow = grants->borrow_count > 0 &&

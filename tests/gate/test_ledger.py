@@ -75,6 +75,8 @@ class Grants(Secured):
                       ("call", "{ann}", *order, "--borrow", "{bob}wallet"), ("call", "{ann}", *order, "--try"), ("procedures", "stats"),
                       ("call", "{ann}", "bank.balance", '"{platform}fee"', "--read-only", "--borrow", "{platform}fee")):
             self.assertEqual(self.run_as("ann", *words)[0], 7, words)
+        said = self.run_as("ann", "call", "{ann}", "market.report", "{}", "--read-only", "--borrow-read", "{platform}fee")[1]
+        self.assertIn("a borrowed key is outside the user's prefixes, and no grant covers the call", said)
         self.assertEqual([kvctl("get", key) for key in ("{ann}wallet", "{platform}fee", "{platform}sellers")], ["3001", "60", "1939"])
         listed = next(user for user in json.loads(kvctl("user", "list", "-o", "json"))["users"] if user["name"] == "ann")
         self.assertEqual((listed["calls"], listed["borrows"]), (["market.checkout"], ["{platform}"]))
@@ -150,7 +152,8 @@ class Grants(Secured):
             self.assertEqual(self.run_as("admin", "user", "add", "nobody", "--role", "reader", "--prefix={a}", *words)[0], 2, words)
 
     def test_a_grant_needs_a_prefix_that_covers_a_tag(self):
-        for prefixes, code in ([], 2), (["--all-keys"], 2), (["--prefix=a"], 2), (["--prefix={a}x"], 2), (["--prefix=a", "--prefix={"], 0):
+        for prefixes, code in (([], 2), (["--all-keys"], 2), (["--prefix=a"], 2), (["--prefix={a}x"], 2), (["--prefix={}"], 2),
+                               (["--prefix=a", "--prefix={"], 0)):
             self.assertEqual(self.run_as("admin", "user", "add", "wide", "--role", "reader", "--call=p.who", *prefixes)[0], code, prefixes)
 
     def test_user_add_says_that_it_has_replaced_grants(self):

@@ -55,6 +55,14 @@ if is_timed; then
     expect 0 kvctl lock gap/c --no-wait --timeout 1s -- true
 fi
 expect 0 kvctl unlock "$younger"
+if is_timed; then
+    say "a strict gap holds the lock of a caller that would wait, and says why"
+    youngest="$(kvctl lock gap/d --no-wait --ttl 1h)"
+    expect 4 kvctl delete --prefix gap/ --atomic
+    expect 0 curl --noproxy '*' -sS --json '{"key":"gap/e"}' -H 'Kv-Would-Wait: 1' "$(sed -n 's/^http //p' "$KV_CLUSTER/gate/addresses")/v1/locks"
+    expect 0 jq -e '.error == "LOCKED" and (.text | test("a move or a range delete"))' <<<"$out"
+    expect 0 kvctl unlock "$youngest"
+fi
 expect 0 kvctl delete --prefix gap/ --atomic
 
 say "a tag moves beside a line"

@@ -144,9 +144,15 @@ static kv_status try_lock(struct request_caller *caller, struct kvctl_operation 
         return status;
     }
     operation->op.number = WIRE_TRY_LOCK_MS;
-    return strstr(caller->reason.error, WIRE_WHY_GAP) != NULL
-               ? KV_LOCKED
-               : request_grant(caller, operation, /* waits */ false, ret);
+    if (strstr(caller->reason.error, WIRE_WHY_GAP) == NULL) {
+        return request_grant(caller, operation, /* waits */ false, ret);
+    }
+    if (operation->timeout_ms == 0) { /* No key is locked, so the status's own text is wrong. */
+        (void)snprintf(caller->reason.error, sizeof caller->reason.error, "%s; not executed",
+                       WIRE_WHY_GAP);
+        caller->reason.is_whole = true;
+    }
+    return KV_LOCKED;
 }
 
 /* The first attempt does not wait, which tells a locked key from a cluster that does not answer. A
