@@ -212,6 +212,7 @@ class Mistakes(WebCase):
         for header in "Kv_Queue", "Kv_Turn":
             self.assertIn(header[3:], self.expect(400, "POST", "/v1/txn", {"ops": [["put", "k", ""]]}, **{header: "soon"})["text"])
         self.expect(200, "POST", "/v1/txn", {"ops": [["put", "k", ""]]}, Kv_Queue="Infinity")
+        self.assertIn("Kv-Would-Wait", self.expect(400, "POST", "/v1/locks", {"keys": ["k"]}, Kv_Would_Wait="0")["text"])
 
     def test_only_its_own_word_deletes_all_keys(self) -> None:
         for path in "/v1/txn", "/v1/pipe":

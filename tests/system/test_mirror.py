@@ -709,6 +709,16 @@ class Surprises(Case):
         self.exits(0, target, copy.replace(" --copy-users", ""), "only removals", "removed the user 'wide'")
         self.assertNotIn("mole", target("user list"))
 
+    def test_a_standby_that_anybody_can_read_gets_no_password_of_a_secured_source(self) -> None:
+        source, target = Cluster(self, "--secure"), Cluster(self)
+        source("keep-history '' --for 1h")
+        source("user add ann --role reader --password <<<secret")
+        target("user add ann --role reader --password --yes <<<outdated")
+        copy = f"mirror {source} --once --source-identity={source}/keys/user-admin.pem"
+        self.exits(0, target, copy, "could be read at the target by anybody")
+        self.exits(0, target, copy + " --copy-users", "removed the differing password of")
+        self.assertEqual([row["password"] for row in json.loads(target("user list -o json"))["users"] if row["name"] == "ann"], [False])
+
     def test_a_mirror_of_all_keys_copies_users_and_keeps_those_of_the_standby(self) -> None:
         source, target = self.pair()
 

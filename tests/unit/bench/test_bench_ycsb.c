@@ -54,6 +54,7 @@ static void a_file_means_the_same_however_it_was_saved(void **state)
         TEXT("ab : 12 \t\rc\tx y\r"),
         TEXT("# caf\xe9 \\\n  ab 12\n\n! c=z\n\fc = x y\\"),
         TEXT("a\\\r\n   b=1\\\n\t2\nc=x \\\n  y\\\n\n"),
+        TEXT("\\\n#d=a lone backslash does not continue into a comment\nab=12\nc=x y\n"),
         TEXT("\\u0061\\b=\\u00312\nc:x\\ y\n"),
         TEXT("ab=0\nc=\\\\\nab=12\n\xef\xbb\xbf"
              "c=x y\n"),

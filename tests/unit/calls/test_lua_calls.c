@@ -37,6 +37,18 @@ CASE(a_call_sees_the_writes_of_earlier_calls_and_its_own)
     assert_null(fixture_get("{t}n"));
 }
 
+/* Otherwise a first run of the replaced program could still take effect after this batch. */
+CASE(the_outcome_of_a_batch_names_the_version_of_its_programs)
+{
+    fixture_load("function f() return 1 end");
+    struct calls_batch *batch = fixture_batch("p.f", "", 1);
+    batch->level = WIRE_LEVEL_FIRST_RUNS;
+    fixture_start(batch);
+    assert_string_equal(fixture_finish(), "OK 1");
+    assert_int_not_equal(fixture.table.version, 0);
+    assert_int_equal(fixture.outcome.version, fixture.table.version);
+}
+
 CASE(json_values_come_back_unchanged)
 {
     static const char *const texts[] = {"9223372036854775807",

@@ -285,6 +285,27 @@ CASE(a_user_that_comes_back_has_its_number_and_none_of_its_secrets)
     wire_users_close(&users);
 }
 
+/* A mirror copies a user, and a node ends its connections, only if its rights differ. */
+CASE(each_further_prefix_or_grant_makes_other_rights)
+{
+    const struct wire_user user = {.role = WIRE_USER_READER,
+                                   .prefixes = {TEXT("{a}"), TEXT("{b}")},
+                                   .prefix_count = 1,
+                                   .grants = {.calls = {TEXT("p.f"), TEXT("p.g")},
+                                              .call_count = 1,
+                                              .borrows = {TEXT("{c}"), TEXT("{d}")},
+                                              .borrow_count = 1}};
+    struct wire_user wider[] = {user, user, user};
+    wider[0].prefix_count++;
+    wider[1].grants.call_count++;
+    wider[2].grants.borrow_count++;
+    assert_true(wire_user_has_same_rights(&user, &user));
+    for (size_t i = 0; i < sizeof wider / sizeof wider[0]; i++) {
+        assert_false(wire_user_has_same_rights(&user, &wider[i]));
+        assert_false(wire_user_has_same_rights(&wider[i], &user));
+    }
+}
+
 CASE(a_full_table_takes_no_user_and_still_removes_one)
 {
     struct wire_users users = {0};

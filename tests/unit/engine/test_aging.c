@@ -4,7 +4,7 @@
 /* Tests X15 to X19 of sessions.md. Tests T11 and T12 of locks.md. */
 #include <string.h>
 
-#include "oracle/core/oracle_machine.h"
+#include "oracle/core/oracle_internal.h"
 #include "partition/engine/engine_internal.h"
 #include "partition/engine/old_logs.h"
 #include "tests/support/cases.h"
@@ -393,6 +393,37 @@ CASE(a_long_lock_needs_few_ticks_and_ends_punctually)
     assert_true(waits_in_line(together));
     run_for(together, 500000);
     assert_int_equal(verdict_of(together, (kv_message_id){client, 2, 0}), WIRE_VERDICT_OK);
+}
+
+/* [locks.md, T2] Whenever between two TICKs its vote arrives. */
+CASE(a_lock_that_has_waited_for_a_vote_loses_no_time_from_before_its_grant)
+{
+    struct together *together = *state;
+    order_level(together, REPLAY_LEVEL_AGING);
+    const kv_session_id client = open_client(together);
+    lock_begin(together, KEY, 1)->ttl_ms = 20000; /* Time passes only while there is a lease. */
+    order(together, (kv_message_id){client, 1, 0});
+    const struct oracle_machine *oracle = together_leader(together, 0)->machine.state;
+    for (unsigned i = 0; i < 8; i++) {
+        together->down = kv_group_set_of(group_of(2));
+        lock_begin(together, together_key(2, i), 2)->ttl_ms = 5000;
+        order(together, (kv_message_id){client, 2 + i, 0});
+        run_for(together, SECOND_US + i * ENGINE_RETRY_US / 2);
+        together->down = (kv_group_set){0};
+        const uint64_t granted_us = together->now.us;
+        run_for(together, 0);
+        const struct oracle_lease *lease = oracle->leases.by_token;
+        while (lease->hh.next != NULL) {
+            lease = lease->hh.next;
+        }
+        for (unsigned step = 0; step < 12; step++) {
+            const uint64_t passed_us = together->now.us - granted_us;
+            run_for(together, 0);
+            assert_true(lease->held);
+            assert_in_range(lease->left, 5 * SECOND_US - passed_us, 5 * SECOND_US);
+        }
+    }
+    run_for(together, 20 * SECOND_US);
 }
 
 static int setup(void **state)
