@@ -21,6 +21,15 @@ void check_facts_claim(struct checks *checks, uint32_t message, kv_group_id grou
     }
 }
 
+/* [rule 34] The other groups forget the message for this, so a wrong DONE cannot be taken back. */
+void check_facts_done(struct checks *checks, uint32_t message, kv_group_id group)
+{
+    if (checks->facts && (checks->messages[message].resolved & kv_group_set_of(group).bits) == 0) {
+        check_fail(checks->report, "FIX", "message %u: group %u says DONE, but has not resolved it",
+                   message, group.value);
+    }
+}
+
 /* The final timestamp is the largest proposal; judged when all proposals have been seen to be committed. */
 void check_facts_final(struct checks *checks, uint32_t message)
 {

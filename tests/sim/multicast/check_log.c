@@ -18,6 +18,9 @@ static void first_commit(struct checks *checks, kv_group_id group, uint32_t mess
                          const struct wire_entry *entry)
 {
     const struct check_group *g = &checks->groups[group.value];
+    if (entry->kind == WIRE_ENTRY_RESOLVE) {
+        checks->messages[message].resolved |= kv_group_set_of(group).bits;
+    }
     if (entry->kind != WIRE_ENTRY_CMD && entry->kind != WIRE_ENTRY_PROPOSE) {
         return;
     }

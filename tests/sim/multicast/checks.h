@@ -30,6 +30,7 @@ void check_fail(struct check_report *report, const char *checker, const char *fo
 struct check_message {
     uint64_t destinations; /* 0: never sent */
     uint64_t committed;    /* groups that have it in their committed log */
+    uint64_t resolved;     /* groups that have its RESOLVE there */
     uint64_t claimed;      /* groups whose proposal somebody believes to know */
     kv_timestamp proposals[CHECK_GROUPS_MAX];
     kv_timestamp claims[CHECK_GROUPS_MAX];
@@ -83,6 +84,8 @@ void check_log_commit(struct checks *checks, kv_group_id group, uint32_t message
 /* Somebody believes that `group` has committed `lts` for the message. */
 void check_facts_claim(struct checks *checks, uint32_t message, kv_group_id group,
                        kv_timestamp lts);
+/* A member of `group` has sent DONE for the message. */
+void check_facts_done(struct checks *checks, uint32_t message, kv_group_id group);
 /* A proposal has been committed, or a final timestamp became known. */
 void check_facts_final(struct checks *checks, uint32_t message);
 

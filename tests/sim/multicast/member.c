@@ -124,6 +124,10 @@ static void send_all(struct world *world, struct world_member *member,
             check_facts_claim(&world->checks, world_message_number(message->as.fix.id),
                               message->as.fix.speaker.group, message->as.fix.lts);
         }
+        if (message->kind == WIRE_MESSAGE_DONE) {
+            check_facts_done(&world->checks, world_message_number(message->as.done.id),
+                             member->group);
+        }
         if (world->options.trace && message->kind >= WIRE_MESSAGE_SOFT &&
             message->kind <= WIRE_MESSAGE_TELL) {
             /* The id stands behind the speaker in all of them. */
@@ -192,9 +196,9 @@ static void carry_out(struct world *world, struct world_member *member)
         world_ambush(world, member);
     }
     write_records(world, member);
+    look_at_commits(world, member);
     send_all(world, member, effects->raft.sends, effects->raft.send_count);
     send_all(world, member, effects->sends, effects->send_count);
-    look_at_commits(world, member);
     execute(world, member);
     for (uint32_t i = 0; i < effects->raft.chunk_wanted_count; i++) {
         world_snapshot_wanted(world, member, &effects->raft.chunks_wanted[i]);

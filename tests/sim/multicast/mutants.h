@@ -51,7 +51,7 @@
       "nobody asks about what is below the floor (X9)")                                            \
     X(TELL_UNCONFIRMED, tell_unconfirmed, FLOORS, true, 4000,                                      \
       "members that are behind say that a message is unresolved (X9)")                             \
-    X(DONE_UNCONFIRMED, done_unconfirmed, FLOORS, true, 40000,                                     \
+    X(DONE_UNCONFIRMED, done_unconfirmed, FLOORS, true, 8000,                                      \
       "members that are behind say that a message is resolved (rule 34)")                          \
     X(ORACLE_UNCOMMITTED, oracle_uncommitted, ORACLE, true, 400,                                   \
       "group 0 tells others of proposals that it has not committed (placement.md)")                \
