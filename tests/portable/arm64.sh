@@ -19,6 +19,7 @@ KV_WERROR=OFF cmake -G Ninja -B "$build" -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_SYSTE
 cmake --build "$build" -j "$(nproc)" --target kv_installed kv_unit_tests
 
 bash tests/portable/arm64_cluster.sh "$build/bin"
-# client_lib starts another arm64 program, and qemu-user cannot set the SO_BUF_LOCK of socket_buffer.
+# client_lib and calls_lua_calls start another arm64 program. qemu-user has no seccomp for
+# file_sandbox, and cannot set the SO_BUF_LOCK of socket_buffer.
 ctest --test-dir "$build" --output-on-failure --no-tests=error -j "$(nproc)" -L '^unit$' -L '^quick$' \
-    -E '^unit\.(client_lib|socket_buffer)$'
+    -E '^unit\.(client_lib|calls_lua_calls|file_sandbox|socket_buffer)$'
