@@ -24,6 +24,7 @@ struct change {
     uint64_t hash; /* 0: the key was removed */
     uint64_t date_ms;
     uint64_t seen_at; /* when the first replica executed it */
+    bool is_interim;  /* Its command has given the key a further value [watches.md, OW15]. */
 };
 
 struct changes {
@@ -67,6 +68,11 @@ static void add(struct changes *changes, kv_slice key, kv_timestamp version, con
     if (changes->count == changes->capacity) {
         changes->capacity = 2 * changes->capacity + 1024;
         changes->of = reallocarray(changes->of, changes->capacity, sizeof *changes->of);
+    }
+    struct change *last = changes->count > 0 ? &changes->of[changes->count - 1] : NULL;
+    if (last != NULL && kv_slice_equal(last->key, key) &&
+        kv_timestamp_compare(last->version, version) == 0) {
+        last->is_interim = true; /* If this is another replica's copy, `sort` takes that back. */
     }
     changes->of[changes->count++] = (struct change){
         copy_of(key), version, value != NULL ? wire_past_hash(*value, (struct wire_life){0}) : 0,
@@ -121,8 +127,9 @@ static int compare(const void *left, const void *right)
 {
     const struct change *a = left;
     const struct change *b = right;
-    const int order = kv_slice_compare(a->key, b->key);
-    return order != 0 ? order : kv_timestamp_compare(a->version, b->version);
+    int order = kv_slice_compare(a->key, b->key);
+    order = order != 0 ? order : kv_timestamp_compare(a->version, b->version);
+    return order != 0 ? order : (a->hash > b->hash) - (a->hash < b->hash);
 }
 
 /* Keep each change once. */
@@ -139,6 +146,7 @@ static void sort(struct changes *changes)
         } else {
             last->seen_at = MIN(last->seen_at, changes->of[i].seen_at);
             last->date_ms = MAX(last->date_ms, changes->of[i].date_ms);
+            last->is_interim &= changes->of[i].is_interim;
         }
     }
     changes->count = kept;
@@ -146,10 +154,8 @@ static void sort(struct changes *changes)
 
 static bool has(const struct changes *changes, const struct change *change)
 {
-    const struct change *found =
-        changes->count == 0 ? NULL
-                            : bsearch(change, changes->of, changes->count, sizeof *change, compare);
-    return found != NULL && found->hash == change->hash;
+    return changes->count > 0 &&
+           bsearch(change, changes->of, changes->count, sizeof *change, compare) != NULL;
 }
 
 /* Return whether a range delete has taken the key, after this version and up to this time. */
@@ -199,16 +205,25 @@ static bool prepare_check(void)
             (int)change->key.size, (const char *)change->key.data, change->version.clock.value);
 }
 
+/* Return whether the key has had another value after this change, and up to this time. */
+static bool is_replaced(const struct change *change, uint64_t at_us)
+{
+    const struct change *next = change, *end = model.changes.of + model.changes.count;
+    while (next < end && kv_slice_equal(next->key, change->key) &&
+           kv_timestamp_compare(next->version, change->version) == 0) {
+        next++;
+    }
+    return change->is_interim || (next < end && kv_slice_equal(next->key, change->key) &&
+                                  next->version.clock.value <= at_us);
+}
+
 static void compare_state(uint64_t at_us)
 {
     size_t rows = 0;
     for (size_t i = 0; i < model.changes.count; i++) {
         const struct change *change = &model.changes.of[i];
-        const bool is_replaced = i + 1 < model.changes.count &&
-                                 kv_slice_equal(change[1].key, change->key) &&
-                                 change[1].version.clock.value <= at_us;
-        if (is_replaced || change->version.clock.value > at_us || change->hash == 0 ||
-            (change->date_ms != 0 && change->date_ms <= at_us / 1000) ||
+        if (is_replaced(change, at_us) || change->version.clock.value > at_us ||
+            change->hash == 0 || (change->date_ms != 0 && change->date_ms <= at_us / 1000) ||
             !wire_range_has(historian.range, change->key) ||
             is_cleared(change->key, change->version, at_us)) {
             continue;
