@@ -292,6 +292,7 @@ static void run_call(kv_client *client)
         return;
     }
     const size_t count = os_one_in(4) ? sizeof calls / sizeof calls[0] : 1;
+    (void)kv_client_keep_order(client, false); /* In order, the calls would never share a batch. */
     for (size_t i = 0; i < count; i++) {
         calls[i] = (struct call){.number = record_count_begin(bytes_of(key.of))};
         const kv_status status = kv_submit(client, &op, on_call, &calls[i]);
@@ -299,6 +300,7 @@ static void run_call(kv_client *client)
             on_call(&calls[i], status, NULL);
         }
     }
+    (void)kv_client_keep_order(client, true);
     for (size_t i = 0; i < count; i++) {
         while (!calls[i].is_done) {
             (void)kv_client_run(client, 1000);
