@@ -26,8 +26,9 @@ SYSTEMS = {"procedures": "kv, procedures", "lua": "kv, Lua", "kv": "kv, interact
 CALLS = "procedures", "lua"
 KV_ONLY = "store_kv.c", "procedures.c"
 LIBRARY = ["bench/load/histogram.c", "bench/load/interrupt.c", "bench/load/option_table.c",
-           "bench/load/parse.c", "client/format/parse.c", "multicast/base/assert.c", "multicast/base/bytes.c",
-           "multicast/base/decimal.c", "multicast/base/prng.c"]
+           "bench/load/parse.c", "client/format/parse.c", "multicast/base/assert.c",
+           "multicast/base/bytes.c", "multicast/base/decimal.c", "multicast/base/duration.c",
+           "multicast/base/prng.c"]
 TABLE = "CREATE TABLE tpcc (key text PRIMARY KEY, value text NOT NULL) WITH (fillfactor = 80)"
 SETTINGS = """
 listen_addresses = ''
