@@ -17,6 +17,10 @@ struct server;
  * destroyed. */
 struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener);
 
+/* Before it drains: return for how many microseconds to serve on, so that its Sentinel clients find
+ * another master. NULL is fine. */
+uint64_t server_resign(struct server *server);
+
 /* When gate->draining is set: accept and read no more, and close each connection after its last
  * reply. Returns whether all are closed; run the loop and call it until then. NULL is fine. */
 bool server_drain(struct server *server);

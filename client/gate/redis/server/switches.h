@@ -21,6 +21,9 @@
  *       other, and only on one host. All must have the same gate_access_hash.
  *     - Most deployments have no Sentinel clients. So such a gateway probes, and closes connections
  *       in an outage, only once it or another one has been asked.
+ *     - A master with Sentinel clients *resigns* before it drains: it is no candidate, but serves
+ *       on until the others have had a round. So a client whose connection ends learns the new
+ *       master at its first attempt. Some libraries wait for seconds before their second.
  *     - For a master's name other than `kv`, only the entries with the hash of that name count.
  *
  * Tests. tests/unit/gate/test_switches.c, tests/gate/test_sentinel.py */
@@ -51,6 +54,9 @@ void server_switches_iterate(struct server_switches *switches);
  * candidates. */
 const char *server_switches_candidate(const struct server_switches *switches, const char *name,
                                       uint32_t rank);
+
+/* Resign if that is needed, and return for how many microseconds to serve on; otherwise 0. */
+uint64_t server_switches_resign(struct server_switches *switches);
 
 /* Return true once a draining gateway has told the others, has failed to, or has no need to. */
 bool server_switches_have_ended(const struct server_switches *switches);
