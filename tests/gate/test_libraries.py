@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 import types
 import unittest
@@ -38,18 +39,17 @@ class Clients(test_sentinel.Alone):
         self.addCleanup(process.wait)
         self.addCleanup(os.killpg, process.pid, signal.SIGKILL)
 
-    def gates(self, count):
-        os.environ["KVGATE_OPTIONS"] = ""  # These agree.
-        gates = [Gate(listeners=self.listeners) for _ in range(count)]
+    def gates(self, count, *options, **streams):
+        os.environ["KVGATE_OPTIONS"] = ""  # By default, these agree.
+        gates = [Gate(*options, listeners=self.listeners, **streams) for _ in range(count)]
         for gate in gates:
             self.addCleanup(gate.process.kill)
         return gates
 
-    def await_subscriptions(self, names, observer, watched):
-        """Libraries subscribe after their first command, and the observer must know the other gateway."""
+    def await_subscriptions(self, names, observer):
+        """Libraries subscribe after their first command."""
         wire, count = Wire(observer.redis), sum(SUBSCRIPTIONS.get(name, 0) for name in names)
         until(lambda: wire("client", "list").count(b" sub=1 ") >= count)
-        until(lambda: any(b"$%d" % place(watched.redis)[1] in each for each in wire("sentinel", "sentinels", "kv")[1:]))
 
     def arrival(self, name, gate):
         own = client(self.gate.redis)
@@ -62,7 +62,9 @@ class Clients(test_sentinel.Alone):
         for name in names:
             self.start(name, place(first.redis)[1], place(second.redis)[1])
             self.arrival(name, first)
-        self.await_subscriptions(names, second, first)
+        self.await_subscriptions(names, second)
+        wire = Wire(second.redis)
+        until(lambda: any(b"$%d" % place(first.redis)[1] in each for each in wire("sentinel", "sentinels", "kv")[1:]))
         began = time.monotonic()
         first.process.send_signal(fault)
 
@@ -103,12 +105,15 @@ class Frozen(Clients):
 
 class Bystanders(Clients):
     def test_an_announcement_hardly_disturbs_the_clients_of_a_healthy_gateway(self):
-        used, other = self.gates(2)
+        """Gateways that agree announce nothing while their master is healthy."""
+        log = self.enterContext(tempfile.NamedTemporaryFile())
+        used, other = self.gates(2, test_sentinel.ALONE, stderr=log)
         own, names = client(self.gate.redis), ("jedis", "ioredis-detector", "bullmq-detector", "rueidis")
         for name in names:
             self.start(name, place(used.redis)[1], place(other.redis)[1])
             self.arrival(name, used)
-        self.await_subscriptions(names, used, other)
+        self.await_subscriptions(names, used)
+        until(lambda: f"watching the gateway {other.redis} " in pathlib.Path(log.name).read_text())
         events = Wire(used.redis)
         events("subscribe", "+switch-master")
         other.process.send_signal(signal.SIGSTOP)
