@@ -220,8 +220,6 @@ class Agreeing(Listening):
     def setUp(self):
         self.enterContext(mock.patch.dict(os.environ, KVGATE_OPTIONS=""))
 
-
-class Agreement(Agreeing):
     def await_agreement(self, master, *others):
         for gate in (master, *others):
             rest = {place(each.redis) for each in (master, *others) if each is not gate}
@@ -229,6 +227,8 @@ class Agreement(Agreeing):
             self.assertEqual(Wire(gate.redis)(*ASK), address(*place(master.redis)))
             self.assertEqual(client(gate.redis).sentinel_masters()["kv"]["num-other-sentinels"], len(others))
 
+
+class Agreement(Agreeing):
     def test_gateways_name_the_oldest_one_and_list_each_other(self):
         other_user, alone = self.start("--anonymous=admin"), self.listen(ALONE)
         first, second = self.start(), self.start("--sentinel-agree")
@@ -253,6 +253,15 @@ class Agreement(Agreeing):
         for listener, advice in (("--redis=0.0.0.0:0", "add --sentinel-address"), ("--http=127.0.0.1:0", "add --redis"), (ALONE, "keep one")):
             ended = subprocess.run([program("kvgate"), "--sentinel-agree", "--plaintext", listener], capture_output=True, text=True, timeout=PATIENCE_S)
             self.assertEqual((ended.returncode, advice in ended.stderr), (2, True), ended)
+
+
+class Resigning(Agreeing):
+    def test_a_master_that_stops_is_announced_once(self):
+        first, second, third = self.start(), self.start(), self.listen()
+        self.await_agreement(first, second, third)
+        first.close()
+        second.process.kill()  # Any second event for the first would come before this one's.
+        self.assertEqual([third.events.read(), third.events.read()], [switch(first, second), switch(second, third)])
 
 
 class Names(Agreeing):
