@@ -24,7 +24,7 @@ struct change {
     uint64_t hash; /* 0: the key was removed */
     uint64_t date_ms;
     uint64_t seen_at; /* when the first replica executed it */
-    bool is_interim;  /* Its command has given the key a further value [watches.md, OW15]. */
+    bool is_interim;  /* The same command has given the key a further value [watches.md, OW15]. */
 };
 
 struct changes {
@@ -69,10 +69,11 @@ static void add(struct changes *changes, kv_slice key, kv_timestamp version, con
         changes->capacity = 2 * changes->capacity + 1024;
         changes->of = reallocarray(changes->of, changes->capacity, sizeof *changes->of);
     }
-    struct change *last = changes->count > 0 ? &changes->of[changes->count - 1] : NULL;
-    if (last != NULL && kv_slice_equal(last->key, key) &&
-        kv_timestamp_compare(last->version, version) == 0) {
-        last->is_interim = true; /* If this is another replica's copy, `sort` takes that back. */
+    if (changes->count > 0) {
+        /* If this is another replica's copy, `sort` takes the mark back. */
+        struct change *last = &changes->of[changes->count - 1];
+        last->is_interim |=
+            kv_slice_equal(last->key, key) && kv_timestamp_compare(last->version, version) == 0;
     }
     changes->of[changes->count++] = (struct change){
         copy_of(key), version, value != NULL ? wire_past_hash(*value, (struct wire_life){0}) : 0,
