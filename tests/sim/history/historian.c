@@ -24,7 +24,7 @@ struct change {
     uint64_t hash; /* 0: the key was removed */
     uint64_t date_ms;
     uint64_t seen_at; /* when the first replica executed it */
-    bool is_interim;  /* The same command has given the key a further value [watches.md, OW15]. */
+    bool is_interim;  /* A later step has given the key another value [watches.md, OW15]. */
 };
 
 struct changes {
