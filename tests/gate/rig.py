@@ -90,18 +90,31 @@ def kvctl(*words, **options):
     return subprocess.run([program("kvctl"), *map(str, words)], stdout=subprocess.PIPE, text=True, **{"check": True, **options}).stdout.strip()
 
 
+def current_metrics():
+    """The first node's metrics, with all that it has done so far. They show a copy that is renewed periodically, so wait for the next."""
+    def read():
+        with urllib.request.urlopen(monitor + "/metrics") as answer:
+            return answer.read().decode().splitlines()
+
+    def received(lines):
+        return next(line for line in lines if line.startswith("kv_network_received_bytes_total "))
+
+    monitor = json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["nodes"][0]["monitor"]
+    old = received(read())
+    kvctl("status", "--timeout=30s", check=False)  # Its bytes tell the next copy from the old one.
+    until(lambda: received(read()) != old, pause_s=0.03)
+    return read()
+
+
 def partition_metric(name, label=""):
     """A metric of the first node, summed over its groups without the oracle."""
-    monitor = json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["nodes"][0]["monitor"]
-    with urllib.request.urlopen(monitor + "/metrics") as answer:
-        lines = answer.read().decode().splitlines()
-    lines = [line for line in lines if line.startswith((name + " ", name + "{")) and label in line and 'group="0"' not in line]
+    lines = [line for line in current_metrics() if line.startswith((name + " ", name + "{")) and label in line and 'group="0"' not in line]
     assert lines, f"the node has no metric {name} {label}"
     return sum(float(line.split()[-1]) for line in lines)
 
 
 def partition_count(field):
-    """A count of the first node's partitions. Metrics may be a moment old, but this is not."""
+    """A count of the first node's partitions, from its status."""
     return sum(group["members"][0][field] for group in json.loads(kvctl("status", "-o", "json", "--timeout=30s", check=False))["groups"][1:])
 
 

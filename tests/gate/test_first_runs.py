@@ -73,7 +73,8 @@ class Entries(FirstRuns):
         self.assertEqual(min(self.entries("get", "n", READ) for _ in range(3)), (0, "7"))
         self.assertEqual(kvctl("call", "{a}", "p.get", '"n"', "--read-only"), "7")
         self.assertEqual(Wire(self.gate.redis)("kv.call_ro", "{a}", "p.get", '"n"'), b"$7")
-        until(lambda: partition_metric("kv_group_call_reads_total") >= 3 and partition_metric("kv_group_call_results_held_total") >= 3)
+        for name in "kv_group_call_reads_total", "kv_group_call_results_held_total":
+            self.assertGreaterEqual(partition_metric(name), 3)
 
     def test_a_read_only_call_changes_nothing_and_leaves_no_receipt(self) -> None:
         for name, argument in ("set", ["kept", 1]), ("add", ["kept", 1]), ("signal", None), ("rest", None):
@@ -135,7 +136,6 @@ class Entries(FirstRuns):
         before = reads()
         kvctl("call", "{a}", "p.slow", "--read-only", "--timeout=60s")
         kvctl("call", "{a}", "p.get", '"none"', "--read-only", "--timeout=60s")  # A copy would run before this.
-        until(lambda: reads() >= before + 2)
         self.assertEqual(reads(), before + 2)
 
     def test_the_first_call_after_a_load_may_borrow(self) -> None:

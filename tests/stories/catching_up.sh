@@ -35,7 +35,7 @@ expect_soon 11 "MB left" kvctl status
 expect_soon 10 "MB left" kvctl doctor
 expect_soon 0 "catching up" fetch 3 /readyz
 expect_soon 0 "MB left" fetch 1 /status.json
-has "the metric" 'kv_catch_up_left_bytes{peer="3"}' "$(fetch "$(leader_of 1)" /metrics)"
+expect_soon 0 'kv_catch_up_left_bytes{peer="3"}' fetch "$(leader_of 1)" /metrics
 rm "$KV_LINK_FAULTS"
 await 60 kvctl status
 same "snapshots" 0 "$(snapshots)"

@@ -20,7 +20,7 @@ has "doctor" "node 2 to node 3: round trip " "$(kvctl doctor)"
 if is_timed; then
     await 60 link_is 1 3 '.round_trip_ms >= 140 and .round_trip_ms < 170 and .state == "good"'
     has "doctor" "node 2 to node 3: round trip 7" "$(kvctl doctor)"
-    has "the metrics" $'\nkv_peer_round_trip_seconds{peer="3"} 0.1' "$(metrics 1)"
+    expect_soon 0 $'\nkv_peer_round_trip_seconds{peer="3"} 0.1' metrics 1
 fi
 for name in 'kv_peer_round_trip_seconds{peer="3"} ' 'kv_peer_retransmissions_total{peer="2"}' \
     process_resident_memory_bytes process_virtual_memory_bytes process_open_fds process_max_fds; do
