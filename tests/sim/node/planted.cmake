@@ -77,8 +77,8 @@ mutate(multicast/node/storage/node_transfer.c
   "memcmp(&head, wanted, sizeof head) != 0) {"
   "(memcmp(&head, wanted, sizeof head) != 0 && !PLANTED(RESUME_OTHER_SNAPSHOT))) {")
 mutate(client/survey/recovery.c
-  "add_report(&recovery, note);"
-  "if (!PLANTED(LAG_IGNORED)) { add_report(&recovery, note); }")
+  "for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {"
+  "if (PLANTED(LAG_IGNORED)) { recovery.groups.bits = 0; } for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {")
 
 mutate(multicast/node/membership/node_bootstrap.c
   ": node->membership->bootstrap.agreed && !node_auth_may_not_bootstrap(node)"
