@@ -1,5 +1,6 @@
 """Each gateway is a sentinel that names a master while it can serve, so Redis libraries fail over without a balancer."""
 import concurrent.futures
+import contextlib
 import json
 import os
 import pathlib
@@ -262,6 +263,24 @@ class Resigning(Agreeing):
         first.close()
         second.process.kill()  # Any second event for the first would come before this one's.
         self.assertEqual([third.events.read(), third.events.read()], [switch(first, second), switch(second, third)])
+
+    def test_a_second_signal_leaves_time_for_the_commands_in_flight(self):
+        def increment(wire):
+            with contextlib.suppress(OSError):
+                while wire("incr", "stopped").startswith(b":"):
+                    answered.append(True)
+
+        first, second, answered = self.start(), self.listen(), []
+        self.await_agreement(first, second)
+        with concurrent.futures.ThreadPoolExecutor(32) as pool:
+            for _ in range(32):
+                pool.submit(increment, Wire(first.redis))
+            until(lambda: answered)
+            first.process.terminate()
+            until(lambda: second.events.read() == switch(first, second))  # An earlier test's master may come first.
+            first.close()
+        if TIMED:
+            self.assertEqual((int(kvctl("get", "stopped")), "unanswered" in first.log()), (len(answered), False))
 
 
 class Names(Agreeing):
