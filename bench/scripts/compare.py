@@ -18,6 +18,7 @@ from harness import ratios
 TITLES = {"libkv": "libkv", "http": "HTTP", "listener": "Redis listener", "etcd": "etcd",
           "valkey": "Valkey", "redis": "Redis"}
 # By driver and workload. The Redis protocol cannot list keys in order.
+YCSB = [f"{workload}-64-64" for workload in "abcdef"]
 UNSUPPORTED = ("redis", "e"), ("http", "transfer")
 
 
@@ -83,7 +84,9 @@ def rows(results: Results) -> Iterator[list[object]]:
 
 
 def plot(options: Namespace, results: Results) -> None:
-    commands = f"""set multiplot layout 2,1 title "kv and etcd have three replicas, Valkey has one"
+    ycsb = all(case in YCSB for case in results)
+    title = "YCSB on 64 connections; " * ycsb + "kv and etcd have three replicas, Valkey has one"
+    commands = f"""set multiplot layout 2,1 title "{title}"
         set style data histogram; set style histogram errorbars gap 1; set key outside
         set style fill solid 0.7 border -1; set lmargin 11; set xrange [-0.6:{len(results) - 0.4}]
         """
@@ -94,14 +97,15 @@ def plot(options: Namespace, results: Results) -> None:
             for case, by_system in results.items():
                 figures = [getattr(sample, field) for sample in by_system.get(name, [])] or [0]
                 middle = statistics.median(figures)
-                commands += f'"{case.upper()}" {middle} {min(figures)} {max(figures)}\n'
+                tick = (case[0] if ycsb else case).upper()
+                commands += f'"{tick}" {middle} {min(figures)} {max(figures)}\n'
             commands += "e\n"
     harness.plot(options.picture, "820,620", commands + "unset multiplot\n")
 
 
 def main() -> None:
     parser = harness.parser(__doc__, rounds=3, seconds=2, partitions=2, records=10000,
-                            value_bytes=1000, cases=[f"{workload}-64-64" for workload in "abcdef"])
+                            value_bytes=1000, cases=YCSB)
     parser.add_argument("--systems", nargs="+", choices=TITLES, default=list(TITLES)[:-1],
                         help="default: all but redis")
     parser.add_argument("--picture", type=harness.picture, metavar="FILE.svg")
