@@ -5,7 +5,7 @@
 {"ad3_proposed_call_waits", 3}, /* 4 of 4 */
 {"alarm_ignored", 254}, /* 1 of 4 */
 {"always_settled", 1}, /* 3 of 4 */
-{"backlog_goes_first", 45}, /* 1 of 4 */
+{"backlog_goes_first", 258}, /* 1 of 4 */
 {"bc11_uses_lent_key", 3}, /* 0 of 4 */
 {"bc3_lender_lets_go", 21}, /* 4 of 4 */
 {"bc3_lent_date_ignored", 24}, /* 1 of 4 */
@@ -62,7 +62,7 @@
 {"hw1_floor_stays", 1}, /* 2 of 4 */
 {"hw2_last_change_again", 8}, /* 0 of 4 */
 {"lag_ignored", 1}, /* 4 of 4 */
-{"layer_written_again", 13}, /* 0 of 4 */
+{"layer_written_again", 351}, /* 0 of 4 */
 {"lease_not_renewed", 24}, /* 4 of 4 */
 {"local_ack_before_sync", 1}, /* 4 of 4 */
 {"log_directory_sync", 3}, /* 4 of 4 */

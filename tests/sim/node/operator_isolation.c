@@ -5,8 +5,8 @@
  * scan and further spanning commands are attempted. It returns only when the probes are done.
  *
  * The probes avoid what may wait (docs/guarantees.md). They use keys that nobody has named before
- * the stop, and no scans or watches. No bucket migrates meanwhile. In half of the stops one key is
- * certain to be stuck, and the probes also name keys together with it. */
+ * the stop, and no scans or watches. No bucket migrates meanwhile. In half of the stops one write
+ * waits for a lock, and another is likely to be stuck. The probes then also name their keys. */
 #include <string.h>
 
 #include "client/lib/kv.h"
@@ -35,8 +35,10 @@ struct isolation {
     struct wire_homes homes;
     struct key spanned[2]; /* on a running partition, and on the stopped one */
     struct os_process *spanner;
-    struct key held[2];        /* a write holds the first key, and waits for a lock on the second */
+    struct key held[2];        /* a write of both waits for a lock on the second */
     struct os_process *holder; /* the process of that write, or NULL */
+    struct key busy[2];        /* written without a pause, so the stop often comes before a vote */
+    struct os_process *writer;
     struct key leased;
     kv_token lock, session;
 };
@@ -161,6 +163,25 @@ static int hold(void *context)
     return 0;
 }
 
+static int write_on(void *context)
+{
+    const struct isolation *isolation = context;
+    const kv_bytes keys[] = {bytes_of(&isolation->busy[0]), bytes_of(&isolation->busy[1])};
+    kv_client *client = clients_open(LONG_TTL_MS);
+    for (;;) {
+        (void)kv_mput(client, keys, keys, 2);
+    }
+    return 0;
+}
+
+static void start_writer(struct isolation *isolation)
+{
+    isolation->busy[0] = new_key(isolation, /* stopped */ false);
+    isolation->busy[1] = new_key(isolation, /* stopped */ true);
+    isolation->writer = os_spawn(&world.machines[0], "writer", write_on, isolation);
+    world_identify(isolation->writer);
+}
+
 static void prepare_waits(struct isolation *isolation)
 {
     kv_client *client = clients_open(PROBE_MS);
@@ -176,6 +197,7 @@ static void prepare_waits(struct isolation *isolation)
     isolation->holder = os_spawn(&world.machines[0], "holder", hold, isolation);
     world_identify(isolation->holder);
     os_sleep(OS_SECOND);
+    start_writer(isolation);
 }
 
 /* A command on `busy` and a new key times out. Then the new key has to be free. */
@@ -203,6 +225,7 @@ static void probe_waits(const struct isolation *isolation)
     (void)is_served(isolation, client, "the end of a lease session",
                     release(client, isolation->session));
     probe_beside(isolation, client, KV_OP_MPUT, bytes_of(&isolation->held[0]));
+    probe_beside(isolation, client, KV_OP_MPUT, bytes_of(&isolation->busy[0]));
     const kv_token lock = grant(client, KV_OP_LOCK, bytes_of(&locked));
     probe_beside(isolation, client, os_one_in(2) ? KV_OP_LOCK : KV_OP_MPUT, bytes_of(&locked));
     (void)release(client, lock);
@@ -221,6 +244,7 @@ static void end_waits(const struct isolation *isolation)
 {
     kv_client *client = clients_open(LONG_TTL_MS);
     os_exit(isolation->holder, OS_KILLED);
+    os_exit(isolation->writer, OS_KILLED);
     (void)release(client, isolation->lock);
     kv_client_close(&client);
 }

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "client/lib/admin/kv_directory.h"
+#include "client/lib/kv_pages.h"
 #include "oracle/kvd/replica/application_internal.h"
 #include "partition/kv/kv_machine.h"
 #include "partition/placement/placement_splits.h"
@@ -260,7 +261,8 @@ static void split_beyond(kv_bytes key)
     }
 }
 
-/* Some requests are delayed, so that a part moves between the reads of two partitions. */
+/* Some requests are delayed, so that a part moves between the reads of two partitions. Only a loose
+ * scan relies on B10 alone; any other is read again until it shows one moment. */
 static void scan_until_arrival(kv_client *client, const kv_bytes keys[OWN_KEYS])
 {
     const uint64_t since = os.now;
@@ -269,7 +271,11 @@ static void scan_until_arrival(kv_client *client, const kv_bytes keys[OWN_KEYS])
         kv_result *result = NULL;
         check_progress(since);
         os_count(COUNT_SPLIT_SCANS);
-        require(client, kv_scan(client, keys[0], keys[OWN_KEYS - 1], 0, &result), "a scan");
+        const kv_op scan = {.code = KV_OP_SCAN,
+                            .from = keys[0],
+                            .to = keys[OWN_KEYS - 1],
+                            .number = os_one_in(4) ? 0 : KV_SCAN_LOOSE};
+        require(client, kv_execute(client, &scan, &result), "a scan");
         if (kv_result_count(result) != OWN_KEYS - 1) {
             os_fail("scan", "a scan of a split bucket has %u of %d keys", kv_result_count(result),
                     OWN_KEYS - 1);
@@ -310,6 +316,7 @@ void splits_end(void)
     if (!world.with_splits) {
         return;
     }
+    aging_use_real_ages(); /* Every command below must succeed. */
     for (uint32_t i = 0; i < OWN_KEYS;
          i++) { /* before the keys of all workloads, so they go first */
         (void)snprintf(names[i], sizeof names[i], "!%02u", i);
