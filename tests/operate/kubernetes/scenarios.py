@@ -354,7 +354,7 @@ def trial_with_a_bucket():
     uploader = {"image": "kv", "command": ["sh", "-c", "echo; gzip </backups/backup.kvb | base64 -w 0"]}
     install(replicas=1, security="none", gateway={"replicas": 1, "plaintext": True},
             backup={"schedule": "@daily", "keySecret": "backup-key", "uploader": uploader})
-    sh("kvctl user add app --role writer --password", "secret-word\n")
+    sh("kvctl user add app --role writer --password --yes", "secret-word\n")
     eventually(f"curl -fsS -u app:secret-word -X PUT -d 1 http://trial-gateway.{DOMAIN}:7380/v1/keys/first")
     back_up("upload")
     downloader = {"image": "kv", "command": ["sh", "-c", f"echo {sh('tail -n 1 upload-*.log')} | base64 -d | gunzip >/backups/backup.kvb"]}
