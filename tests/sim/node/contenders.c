@@ -401,15 +401,34 @@ static void run_write(kv_client *client)
     end(&operation, status == KV_NOT_FOUND ? KV_OK : status);
 }
 
-static void run_get(kv_client *client)
+static void get_key(kv_client *client, uint32_t key)
 {
     struct serial_operation operation = begin("get");
-    const uint32_t key = any_key();
     kv_result *result = NULL;
     const kv_status status = kv_get(client, key_of(key), &result);
     serial_read(&operation, key, number_of(kv_result_value(result, 0)));
     end(&operation, status == KV_NOT_FOUND ? KV_OK : status);
     kv_result_free(result);
+}
+
+static void run_get(kv_client *client)
+{
+    get_key(client, any_key());
+}
+
+static void put_key(kv_client *client, uint32_t key)
+{
+    struct serial_operation operation = begin("write");
+    struct value room;
+    end(&operation, kv_put(client, key_of(key), write_new(&operation, key, &room)));
+}
+
+/* [first-runs.md, FR1] The put often lands between the call's first run and its entry. */
+static void run_overtaken_call(kv_client *client)
+{
+    const uint32_t key = any_key();
+    scripts_update_beside(client, key, put_key);
+    get_key(client, key);
 }
 
 static void run_mget(kv_client *client)
@@ -590,6 +609,9 @@ void contenders_stat(kv_client *client)
     kv_result_free(result);
 }
 
+/* In so few seeds, puts aim at the keys of running calls. */
+#define OVERTAKES_ONE_IN 8
+
 /* With calls, every seed also has what shows their versions, dates and snapshots. */
 static void (*const kinds_with_calls[])(kv_client *client) = {
     scripts_run,     scripts_run,     scripts_run, run_dated_write,
@@ -619,6 +641,9 @@ static void work(void)
         const uint64_t kind = os_between(0, KINDS - 1);
         if (world.with_calls && os_one_in(3)) {
             kinds_with_calls[os_between(0, KINDS_WITH_CALLS - 1)](client);
+            if (contenders.think_us % OVERTAKES_ONE_IN == 0) {
+                run_overtaken_call(client);
+            }
             think(4);
         } else if ((contenders.enabled >> kind & 1) != 0) {
             kinds[kind](client);

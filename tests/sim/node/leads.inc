@@ -47,7 +47,7 @@
 {"forgets_right_places", 1}, /* 4 of 4 */
 {"former_home_read_alone", 1}, /* 4 of 4 */
 {"fr1_range_unchecked", 61}, /* 2 of 4 */
-{"fr1_row_unchecked", 25}, /* 1 of 4 */
+{"fr1_row_unchecked", 34}, /* 4 of 4 */
 {"ga3_exemption_forgotten", 1}, /* 4 of 4 */
 {"ga5_line_not_served", 1}, /* 4 of 4 */
 {"get_asks_owner_only", 1}, /* 2 of 4 */

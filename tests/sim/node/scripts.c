@@ -618,6 +618,22 @@ void scripts_run(kv_client *client)
     os_one_in(6) ? run_waiter(client) : run_together(client);
 }
 
+void scripts_update_beside(kv_client *client, uint32_t key,
+                           void (*meanwhile)(kv_client *client, uint32_t key))
+{
+    struct call call;
+    prepare_step(&call, key, (struct script_step){.kind = SCRIPT_GET});
+    call.script.steps[1] = (struct script_step){SCRIPT_PUT, .number = values_new(0)};
+    borrow_key_of_step(&call, 1, key);
+    call.op.step_count = call.borrowed_count = 0; /* The key is in its own tag. */
+    call.script.pause_us = (uint32_t)os_spread(OS_MS, 100 * OS_MS);
+    (void)kv_client_keep_order(client, false);
+    (void)kv_submit(client, &call.op, on_answer, &call);
+    meanwhile(client, key);
+    await_answers(client);
+    (void)kv_client_keep_order(client, true);
+}
+
 void scripts_read_loan(kv_client *client, uint32_t key)
 {
     const kv_slice tag = any_tag().name;

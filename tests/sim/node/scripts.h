@@ -23,6 +23,10 @@ void scripts_begin(void);
 /* Run a few calls on one tag at once, so that they can share a batch. Or let one wait. */
 void scripts_run(kv_client *client);
 
+/* Run one call that reads and then writes that key, while `meanwhile` uses the client. */
+void scripts_update_beside(kv_client *client, uint32_t key,
+                           void (*meanwhile)(kv_client *client, uint32_t key));
+
 /* Run one call on any tag, which borrows that key and reads it. */
 void scripts_read_loan(kv_client *client, uint32_t key);
 
