@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# All replicas of a BFT service meet the same trouble: rows that LMDB refuses, and a start without
+# All replicas of a BFT service meet the same trouble: keys that are hard for LMDB, and a start without
 # their checkpoints. Nothing is lost, and a checkpoint that was set aside is not removed.
-# shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/service/lib.sh
 source "$(dirname "$0")/lib.sh"
 describe process 3 "security: none"
@@ -14,18 +13,18 @@ store() {
     expect 0 service backup backup.kvb --timeout 60s
 }
 files() { stat -c %i at/vault/*/member-*/data/state/data.mdb; }
-are_replaced() { files >now && ! grep -qxF "$before" now; }
 halt_all() { for place in a b c; do halt $place kvd; done; }
 has_all_rows() { same "$1: rows" 44 "$(ask scan --limit 100 | wc -l)"; }
 
-say "LMDB refuses to split a page"
+say "the keys are padded, so LMDB can split a page of short and long ones"
 store 0
 expect 0 ask delete 0
 store
 store "$long"{100..116} z{a..x}
 before="$(files)"
 store "${long}105"000000000{1..3}
-await 60 are_replaced
+store
+same "the files, which a refused write would replace" "$before" "$(files)"
 has_all_rows "unequal keys"
 same "checkpoints that were set aside" "" "$(compgen -G 'at/vault/*/member-*/data/state.wrong')"
 [ "$failures" = 0 ] || done_
