@@ -16,7 +16,8 @@
  * 6. A range within one tag is read from one partition, whose answer says whether that was enough
  *    [tags.md, TG3].
  * 7. The dates of the parts tell whether a page is of one moment. If it must be and is not, it is
- *    read again, and at last from views of its own [placement.md, R13]. */
+ *    read again, and at last from views of its own [placement.md, R13]. A client that has no dates
+ *    would read in vain, so it begins with a probe, which asks each partition for one key. */
 #include "client/core/client_internal.h"
 
 #include <string.h>
@@ -25,7 +26,7 @@
 #include "client/core/views/client_views.h"
 #include "partition/command/dates.h"
 
-/* Reads of a page before it needs views. A new client's first read only learns the dates. */
+/* Reads of a page before it needs views. A probe is one of them. */
 #define CLIENT_SCAN_READS_MAX 3
 
 /* So many scans of a client have views at once. A node has room for few, and would drop those of
@@ -70,6 +71,7 @@ struct client_scan {
 
     /* Rule 7. */
     uint32_t reads; /* of the whole page, so far */
+    bool is_probe;
     struct client_scan_dates {
         bool are_missing, has_changed;
         uint64_t first_end_ms, latest_ms; /* of the rows, or 0; and of the partitions' clocks */
@@ -122,7 +124,8 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
         part->deadline.us -= (operation->deadline.us - client->now.us) / 2;
         client_wake_at(client, part->deadline);
     }
-    if (operation->aimed || from.size > 0 || scan->shares[i].limit < scan->limit) {
+    if (operation->aimed || from.size > 0 || scan->is_probe ||
+        scan->shares[i].limit < scan->limit) {
         struct wire_command *command = client_decode(client, kv_buffer_slice(&operation->command));
         struct client_view view = {0};
         if (operation->aimed) {
@@ -133,7 +136,7 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
         command->view = (struct wire_view){.id = view.id};
         command->keys[0] = from.size > 0 ? from : command->keys[0];
         command->limit = scan->shares[i].limit;
-        command->number = scan->form;
+        command->number = scan->form | (scan->is_probe ? WIRE_SCAN_KEYS : 0);
         wire_command_encode(command, &part->command);
     } else {
         kv_buffer_append(&part->command, operation->command.data, operation->command.size);
@@ -143,6 +146,13 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
     client_route_alone(part, (kv_group_id){(uint16_t)(1 + i)});
     operation->destinations.bits |= part->destinations.bits;
     client_start(client, part);
+}
+
+static bool client_scan_needs_dates(const struct client *client,
+                                    const struct client_operation *operation)
+{
+    const struct client_scan *scan = operation->scan;
+    return operation->is_one_moment && scan->part_count > scan->first + 1 && !client->is_bft;
 }
 
 /* Ask this partition, or all if it is 0, from the start of the range. */
@@ -159,8 +169,10 @@ static void client_scan_begin(struct client *client, struct client_operation *op
     const uint32_t share = holders < 2 || alone.value != 0 || client_scan_is(scan, WIRE_SCAN_COUNT)
                                ? scan->limit
                                : client_scan_likely_rows(scan->limit, holders);
+    scan->is_probe =
+        scan->reads == 0 && !client->has_scan_dates && client_scan_needs_dates(client, operation);
     for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
-        scan->shares[i].limit = share;
+        scan->shares[i].limit = scan->is_probe ? 1 : share;
         scan->shares[i].finished = i < count ? client->groups[1 + i].finished : (kv_timestamp){0};
     }
     scan->refills = 0;
@@ -510,6 +522,7 @@ static void client_scan_take_dates(struct client *client, struct client_scan *sc
         dates->are_missing = true;
         return;
     }
+    client->has_scan_dates |= scan->is_probe;
     const uint64_t end_ms = told[WIRE_DATE_FIRST_END].version.clock.value;
     if (end_ms != 0 && (dates->first_end_ms == 0 || end_ms < dates->first_end_ms)) {
         dates->first_end_ms = end_ms;
@@ -558,8 +571,8 @@ static bool client_scan_maybe_repeat(struct client *client, struct client_operat
     struct client_scan *scan = operation->scan;
     const struct client_scan_dates *dates = &scan->dates;
     const bool has_expired = dates->first_end_ms != 0 && dates->first_end_ms <= dates->latest_ms;
-    if (!operation->is_one_moment || scan->part_count == scan->first + 1 || client->is_bft ||
-        !(dates->are_missing || dates->has_changed || has_expired)) {
+    if (!client_scan_needs_dates(client, operation) ||
+        !(scan->is_probe || dates->are_missing || dates->has_changed || has_expired)) {
         return false;
     }
     scan->reads++;

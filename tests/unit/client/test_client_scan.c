@@ -48,7 +48,7 @@ static struct wire_answer *page_for(const struct bench_send *send)
 {
     static const uint8_t stat[WIRE_ROW_STAT_BYTES];
     static struct wire_answer answer;
-    const bool reverse = send->number != 0;
+    const bool reverse = (send->number & WIRE_SCAN_REVERSE) != 0;
     assert_string_equal(send->keys[0], ""); /* a part is one read, from the start */
     assert_string_equal(send->keys[1], "");
     wire_answer_begin(&answer, WIRE_VERDICT_OK);
@@ -227,6 +227,8 @@ static struct bench *submit_for_one_moment(struct bench *bench, uintptr_t tag)
     return bench;
 }
 
+static int64_t dated_form; /* of the last request that serve_dated has answered */
+
 /* Both partitions answer with these dates. */
 static void serve_dated(struct bench *bench, uint64_t changed, uint64_t finished, uint64_t end_ms)
 {
@@ -236,6 +238,7 @@ static void serve_dated(struct bench *bench, uint64_t changed, uint64_t finished
     for (int i = 0; i < 2; i++) {
         const struct bench_send send = bench_expect_send(bench);
         assert_int_equal(send.op, WIRE_OP_SCAN);
+        dated_form = send.number;
         struct wire_answer *page = page_for(&send);
         for (uint32_t date = 0; date < WIRE_PAGE_DATES; date++) {
             page->places[page->place_count++] = (struct wire_place){
@@ -311,12 +314,30 @@ CASE(a_page_is_read_again_only_if_it_may_have_changed_since_it_was_asked_for)
     (void)submit_for_one_moment(bench, 2);
     serve_dated(bench, 10, 11, UINT64_C(1) << 50);
     assert_page(bench, 2, 1, false);
+    (void)submit_for_one_moment(bench, 3);
+    serve_dated(bench, 12, 12, 0);
+    bench_assert_open(bench, 3);
+    serve_dated(bench, 12, 12, 0);
+    assert_page(bench, 3, 1, false);
+    bench_destroy(&bench);
+}
+
+CASE(a_new_client_learns_the_dates_without_values_and_gives_no_row_of_that_read)
+{
+    struct bench *bench = submit_for_one_moment(NULL, 1);
+    serve_dated(bench, 0, 9, 0);
+    assert_int_equal(dated_form, WIRE_SCAN_KEYS);
+    bench_assert_open(bench, 1);
+    serve_dated(bench, 0, 9, 0);
+    assert_int_equal(dated_form, 0);
+    assert_page(bench, 1, 1, false);
     bench_destroy(&bench);
 }
 
 CASE(a_page_is_read_again_if_a_partition_has_reached_the_expiry_time_of_a_row)
 {
     struct bench *bench = submit_for_one_moment(NULL, 1);
+    serve_dated(bench, 0, 9, 0); /* the probe */
     bench_advance(bench, 1000);
     serve_dated(bench, 0, 9, 1);
     bench_assert_open(bench, 1);
