@@ -54,7 +54,8 @@ uint64_t admit_large_bytes(const struct admit *admit, struct admit_sizes sizes, 
     const bool is_large =
         bytes >= sizes.logged_bytes + LARGE_BYTES || sizes.moved_bytes >= MOVED_BYTES;
     const bool loads_uplink = /* A32 */
-        sizes.reply_bytes >= ADMIT_LARGE_REPLY_BYTES && admit_uplink_limits(&admit->uplink, now);
+        sizes.reply_bytes >= ADMIT_LARGE_REPLY_BYTES &&
+        admit_uplink_writes_max(&admit->uplink, now) != 0;
     return (is_large ? bytes + sizes.work / 2 * sizes.groups : 0) +
            (loads_uplink ? sizes.reply_bytes : 0);
 }
@@ -206,8 +207,8 @@ static bool has_room(const struct admit *admit, kv_instant now)
     for (uint32_t i = 0; i < large->count; i++) {
         bytes += large->running[i].bytes;
     }
-    const bool fills_uplink = admit_uplink_limits(&admit->uplink, now) &&
-                              large->count + admit->uplink.count >= ADMIT_UPLINK_LEAVING_MAX;
+    const uint32_t leaving_max = admit_uplink_writes_max(&admit->uplink, now);
+    const bool fills_uplink = leaving_max != 0 && large->count + admit->uplink.count >= leaving_max;
     return bytes < admit->bytes_max / QUEUE_PART && large->count < ADMIT_LARGE_MAX &&
            !is_at_limit(large) && !fills_uplink;
 }

@@ -9,7 +9,8 @@
  * A32 Many connections can share a narrow link of the node, although each has only one reply under
  *     way, so that A9 sees nothing. When large replies keep missing their deadlines, the node sends
  *     only ADMIT_UPLINK_LEAVING_MAX at a time, so that some of them arrive. It refuses the other
- *     reads with large replies, and treats a write with a large answer as a large command.
+ *     reads with large replies, and treats a write with a large answer as a large command. Such
+ *     writes wait, so their limit ends in steps: released at once, they would fill the link again.
  *
  * Tests. tests/unit/admission/test_uplink.c, tests/sim/bounds/burst.c */
 #ifndef KV_ADMISSION_UPLINK_H
@@ -31,7 +32,11 @@
 #define ADMIT_UPLINK_LEAVING_MAX 4
 #define ADMIT_UPLINK_US          10000000
 
-/* Meanwhile a reply counts only for this time, so that slow clients cannot keep the others out. */
+/* Afterwards the limit for writes doubles at this interval, and ends after so many steps. */
+#define ADMIT_UPLINK_STEP_US 1000000
+#define ADMIT_UPLINK_STEPS   3
+
+/* Under the limit a reply counts only this long, so that slow clients cannot keep others out. */
 #define ADMIT_UPLINK_LEAVING_US 500000
 
 /* A reply is prompt if it was not seen waiting after this time. Such a reply cannot have failed,
@@ -64,6 +69,16 @@ void admit_uplink_observe(struct admit_uplink *uplink, uint32_t i, enum admit_li
 static inline bool admit_uplink_limits(const struct admit_uplink *uplink, kv_instant now)
 {
     return now.us < uplink->limits_until.us;
+}
+
+/* Return how many large replies may leave before a write with such an answer waits; 0: any. */
+static inline uint32_t admit_uplink_writes_max(const struct admit_uplink *uplink, kv_instant now)
+{
+    const uint64_t steps = admit_uplink_limits(uplink, now)
+                               ? 0
+                               : 1 + (now.us - uplink->limits_until.us) / ADMIT_UPLINK_STEP_US;
+    const bool applies = uplink->limits_until.us != 0 && steps <= ADMIT_UPLINK_STEPS;
+    return applies ? (uint32_t)ADMIT_UPLINK_LEAVING_MAX << steps : 0;
 }
 
 /* Return whether a large reply may not leave. */

@@ -97,6 +97,19 @@ CASE(slow_replies_keep_others_out_only_briefly)
     assert_int_equal(uplink.limits_until.us, ends.us);
 }
 
+CASE(the_limit_for_writes_ends_in_steps)
+{
+    assert_int_equal(admit_uplink_writes_max(&uplink, now), 0);
+    end_slowly(ADMIT_UPLINK_FAILURES, ADMIT_LINK_LOST);
+    assert_int_equal(admit_uplink_writes_max(&uplink, now), ADMIT_UPLINK_LEAVING_MAX);
+    now = uplink.limits_until;
+    for (uint32_t step = 1; step <= ADMIT_UPLINK_STEPS; step++) {
+        assert_int_equal(admit_uplink_writes_max(&uplink, now), ADMIT_UPLINK_LEAVING_MAX << step);
+        now = kv_instant_add(now, ADMIT_UPLINK_STEP_US);
+    }
+    assert_int_equal(admit_uplink_writes_max(&uplink, now), 0);
+}
+
 CASE(patient_callers_have_not_failed_however_slow_they_are)
 {
     send_replies(ADMIT_UPLINK_FAILURES);
