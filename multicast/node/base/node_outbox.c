@@ -317,6 +317,10 @@ bool node_outbox_take_local(struct node_outbox *outbox, bool synced, struct wire
         memmove(outbox->filled, outbox->filled + 1, --outbox->filled_count * sizeof *ret);
         return true;
     }
+    /* The frames take turns, so each would keep the memory of the largest vote. */
+    if (ret->bytes.capacity > NODE_OUTBOX_LOCAL_BYTES / 2) {
+        wire_frame_writer_close(ret);
+    }
     struct wire_frame_writer empty = *ret;
     *ret = *taken;
     *taken = empty;
