@@ -132,7 +132,7 @@ struct client_operation {
     enum client_target_choice choice;
     kv_instant submitted, deadline;
     uint64_t patience_us;  /* as in client_submit */
-    const char *cancelled; /* why it ends before its time, or NULL */
+    const char *cancelled; /* the reason of client_cancel, or NULL */
 
     /* The attempt. */
     enum wire_request_mode mode;

@@ -541,7 +541,7 @@ static void client_scan_begin_views(struct client *client, struct client_operati
     struct client_scan *scan = operation->scan;
     client->viewing_scans++;
     scan->views = client_views_new(client, scan->part_count);
-    scan->store_count = scan->key_count;
+    scan->store_count = scan->form == WIRE_SCAN_KEYS ? scan->key_count : 0;
     scan->is_undated = scan->dates.are_missing;
     scan->adds_versions = !client_scan_is(scan, WIRE_SCAN_VERSIONS);
     scan->form |= WIRE_SCAN_VERSIONS;

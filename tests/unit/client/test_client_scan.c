@@ -227,7 +227,7 @@ static struct bench *submit_for_one_moment(struct bench *bench, uintptr_t tag)
     return bench;
 }
 
-static int64_t dated_form; /* of the last request that serve_dated has answered */
+static int64_t dated_form; /* serve_dated has answered this form last. */
 
 /* Both partitions answer with these dates. */
 static void serve_dated(struct bench *bench, uint64_t changed, uint64_t finished, uint64_t end_ms)
