@@ -180,4 +180,26 @@ CASE(the_limit_on_scans_ends_by_itself)
     }
 }
 
+/* Tests KO8 of kv_sequence.h. */
+CASE(operations_with_fixed_deadlines_stop_waiting_for_their_turns_together_and_early)
+{
+    static struct wire_command command;
+    struct bench *bench = *state;
+    const uintptr_t patient = 100;
+    wire_command_begin(&command, WIRE_OP_GET);
+    command.keys[command.key_count++] = kv_slice_of_text("busy");
+    for (uintptr_t tag = patient - 9; tag <= patient; tag++) {
+        const struct client_submit submit = {
+            .command = &command, .is_kept_back = true, .patience_us = tag == patient ? SECOND : 0};
+        assert_int_equal(bench_submit_as(bench, tag, submit, SECOND), STATUS_OK);
+    }
+    bench_advance(bench, 740 * MS);
+    bench_assert_open(bench, patient - 1);
+    bench_advance(bench, 20 * MS);
+    for (uintptr_t tag = patient - 9; tag < patient; tag++) {
+        bench_assert_completed(bench, tag, CLIENT_UNAVAILABLE);
+    }
+    bench_assert_open(bench, patient);
+}
+
 CASES_MAIN(open_bench, close_bench)
