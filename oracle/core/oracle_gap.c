@@ -220,24 +220,28 @@ static void look_at_waiters(struct oracle_line *line)
     }
 }
 
-/* [LG7] Return whether a lock on the fence has used half of its TTL since its last renewal. A
- * holder that has never renewed may never do so, so its half includes what an extension adds. A
- * short TTL must also outlast the extension, and the renewal after it. */
-static bool is_lock_running_out(const struct oracle_machine *machine)
+/* [LG7] Return for how long from now the locks on the fence let the gap go on. That is 0 if one has
+ * used half of its TTL since its last renewal. A holder that has never renewed may never do so, so
+ * its half includes what an extension adds. A short TTL must also outlast the renewal after it. */
+static uint64_t spare_us_of_locks(const struct oracle_machine *machine)
 {
+    uint64_t spare_us = GAP_US_MAX;
     for (const struct oracle_key *key = machine->line.keys; key != NULL; key = key->hh.next) {
         const struct oracle_hold *hold =
             covers(&machine->line.gap.fence, key->name) ? LIST_FIRST(&key->holds) : NULL;
         for (; hold != NULL; hold = LIST_NEXT(hold, link)) {
             const struct oracle_lease *lease = hold->lease;
             const uint64_t added_us = lease->renewals == 0 ? GAP_US_MAX : 0;
-            const uint64_t needed_us = MAX(lease->ttl_us / 2 + added_us, GAP_US_MAX + ANSWER_US);
-            if (lease->held && lease->left < needed_us) {
-                return true;
+            if (!lease->held) {
+                continue;
             }
+            if (lease->left < MAX(lease->ttl_us / 2 + added_us, ANSWER_US)) {
+                return 0;
+            }
+            spare_us = MIN(spare_us, lease->left - ANSWER_US);
         }
     }
-    return false;
+    return spare_us;
 }
 
 /* [LG6] Only a refusal extends the gap, so it soon closes when the fence stops coming. */
@@ -245,10 +249,13 @@ static void maybe_extend(struct oracle_machine *machine)
 {
     struct oracle_gap *gap = &machine->line.gap;
     const uint64_t now = machine->leases.now;
-    const uint64_t closes_at = MIN(now, gap->extends_until) + GAP_US_MAX;
-    if (now < gap->awaits_until && closes_at >= gap->closes_at + REVIEW_US &&
-        HASH_COUNT(machine->line.keys) <= ORACLE_SEARCH_STEPS_MAX &&
-        !is_lock_running_out(machine)) {
+    const uint64_t latest = MIN(now, gap->extends_until) + GAP_US_MAX;
+    if (now >= gap->awaits_until || latest < gap->closes_at + REVIEW_US ||
+        HASH_COUNT(machine->line.keys) > ORACLE_SEARCH_STEPS_MAX) {
+        return;
+    }
+    const uint64_t closes_at = MIN(latest, now + spare_us_of_locks(machine));
+    if (closes_at >= gap->closes_at + REVIEW_US) {
         gap->review_at = MIN(gap->review_at, now + REVIEW_US);
         gap->closes_at = closes_at;
         look_at_waiters(&machine->line);

@@ -30,8 +30,8 @@
  * LG7 A holder may wait in the gap for a second lock, and must not lose its first for that. So if
  *     the lock that opened the gap was never renewed, extensions add at most half of the TTL that
  *     it had left. There is none while a lock on the fence has used half of its TTL since its
- *     last renewal, or, if it was never renewed, would have by the extension's end. Nor is there
- *     one that would leave such a lock less than `ANSWER_US`.
+ *     last renewal, or, if it was never renewed, would have by the extension's end. An extension
+ *     ends earlier if it would leave any such lock less than `ANSWER_US`.
  *
  * Invariants. LG4 A fence's record is marked if and only if exactly one lease has its mark.
  * Threads.    Pure; one thread at a time.

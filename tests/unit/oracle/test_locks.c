@@ -486,6 +486,20 @@ static void a_gap_closes_before_a_renewed_lock_with_a_short_ttl_ends(void **stat
     assert_int_equal(seconds_of_gap_beside(/* renewals */ 1, /* ttl_s */ 3), 2);
 }
 
+/* [LG7] */
+static void a_gap_goes_on_beside_a_short_lock_that_is_renewed_in_time(void **state)
+{
+    (void)state;
+    struct oracle_lease *lease = open_gap_after(30);
+    lease->ttl_us = 3000000;
+    lease->left = 2500000;
+    for (uint32_t second = 0; second < 10; second++) {
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+        pass_us(1000000);
+        assert_true(has_gap());
+    }
+}
+
 static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
 {
     (void)state;
@@ -561,6 +575,7 @@ int main(void)
         TEST(a_gap_leaves_an_unrenewed_lock_half_of_its_ttl),
         TEST(a_gap_closes_soon_after_a_renewal_is_overdue),
         TEST(a_gap_closes_before_a_renewed_lock_with_a_short_ttl_ends),
+        TEST(a_gap_goes_on_beside_a_short_lock_that_is_renewed_in_time),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
         TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),
