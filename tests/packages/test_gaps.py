@@ -82,6 +82,9 @@ class Strict(Gaps):
         self.open_gap()
         self.post("gap/newer")
         self.refuse_delete(1)
+        if TIMED:  # A caller that would wait is refused, however short its attempts are.
+            headers = {"Content-Type": "application/json", "Kv-Would-Wait": "1", "Kv-Queue": "500"}
+            self.assertEqual(exchange(self.gate.http, "POST", "/v1/locks", json.dumps({"key": "gap/willing", "ttl": 600}), headers)[0], 409)
         self.expect_grants(prompt, {"no wait": lambda: self.post("gap/plain"), "30 s": lambda: self.post("gap/long", wait_ms=30000)})
 
 

@@ -131,6 +131,8 @@ static int64_t expected_ms(struct http_request *request, int64_t wait_ms)
     (void)http_queue_ms(request, &ms);
     if (wait_ms > 0 || http_header(request, "Kv-Would-Wait") == NULL) {
         ms = MIN(ms, (uint64_t)(wait_ms > 0 ? wait_ms : WIRE_TRY_LOCK_MS));
+    } else { /* With less, it would pass a gap. A gap refuses it at once, so it waits no longer. */
+        ms = MAX(ms, UINT64_C(2) * WIRE_TRY_LOCK_MS);
     }
     return (int64_t)MAX(ms, ANSWER_MS_MIN);
 }
