@@ -220,22 +220,22 @@ static void look_at_waiters(struct oracle_line *line)
     }
 }
 
-/* [LG7] Return for how long from now the locks on the fence let the gap go on. That is 0 if one has
+/* [LG7] Return for how long from now the locks let the gap go on. That is 0 if one on the fence has
  * used half of its TTL since its last renewal. A holder that has never renewed may never do so, so
- * its half includes what an extension adds. A short TTL must also outlast the renewal after it. */
+ * its half includes what an extension adds. Any lock must also outlast the renewal after it. */
 static uint64_t spare_us_of_locks(const struct oracle_machine *machine)
 {
     uint64_t spare_us = GAP_US_MAX;
     for (const struct oracle_key *key = machine->line.keys; key != NULL; key = key->hh.next) {
-        const struct oracle_hold *hold =
-            covers(&machine->line.gap.fence, key->name) ? LIST_FIRST(&key->holds) : NULL;
-        for (; hold != NULL; hold = LIST_NEXT(hold, link)) {
+        const bool is_covered = covers(&machine->line.gap.fence, key->name);
+        for (const struct oracle_hold *hold = LIST_FIRST(&key->holds); hold != NULL;
+             hold = LIST_NEXT(hold, link)) {
             const struct oracle_lease *lease = hold->lease;
             const uint64_t added_us = lease->renewals == 0 ? GAP_US_MAX : 0;
             if (!lease->held) {
                 continue;
             }
-            if (lease->left < MAX(lease->ttl_us / 2 + added_us, ANSWER_US)) {
+            if (lease->left < MAX(is_covered ? lease->ttl_us / 2 + added_us : 0, ANSWER_US)) {
                 return 0;
             }
             spare_us = MIN(spare_us, lease->left - ANSWER_US);

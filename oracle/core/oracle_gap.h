@@ -19,7 +19,7 @@
  *     have begun in the gap. Gaps stay strict until the fence passes, or stops coming. In a strict
  *     gap a LOCK goes on only if its deadline is less than a second after the gap's latest end, or
  *     if it has `no_wait` and conflicts with a lock that is held or awaited. A gateway states its
- *     caller's `wait_ms` or `Kv-Queue` as that deadline.
+ *     caller's `wait_ms` or `Kv-Queue` as that deadline, except for LG8.
  * LG6 The gap *awaits* the locks that began before it opened, or before it became strict. It does
  *     so until they are twice as old as the lock that opened it, or have `AGE_US_MAX`. While the
  *     oldest lock is awaited, each refusal of the fence *extends* the gap to 2 s from then, for at
@@ -31,7 +31,7 @@
  *     the lock that opened the gap was never renewed, extensions add at most half of the TTL that
  *     it had left. There is none while a lock on the fence has used half of its TTL since its
  *     last renewal, or, if it was never renewed, would have by the extension's end. An extension
- *     ends earlier if it would leave any such lock less than `ANSWER_US`.
+ *     ends earlier if it would leave any lock less than `ANSWER_US`, on whichever keys.
  *
  * Invariants. LG4 A fence's record is marked if and only if exactly one lease has its mark.
  * Threads.    Pure; one thread at a time.

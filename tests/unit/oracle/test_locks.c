@@ -500,6 +500,20 @@ static void a_gap_goes_on_beside_a_short_lock_that_is_renewed_in_time(void **sta
     }
 }
 
+/* [LG7] The holder of that lock may be waiting in the gap for a second one. */
+static void a_gap_closes_before_a_lock_on_other_keys_ends(void **state)
+{
+    (void)state;
+    struct oracle_lease *outside = lock(30000);
+    (void)open_gap_after(30);
+    outside->left = outside->ttl_us = 6000000;
+    for (; has_gap() && outside->left > 0; outside->left -= 1000000) {
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+        pass_us(1000000);
+    }
+    assert_int_equal(outside->left, 1000000);
+}
+
 static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
 {
     (void)state;
@@ -576,6 +590,7 @@ int main(void)
         TEST(a_gap_closes_soon_after_a_renewal_is_overdue),
         TEST(a_gap_closes_before_a_renewed_lock_with_a_short_ttl_ends),
         TEST(a_gap_goes_on_beside_a_short_lock_that_is_renewed_in_time),
+        TEST(a_gap_closes_before_a_lock_on_other_keys_ends),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
         TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),
