@@ -20,6 +20,9 @@
 #include "client/request/request_lock.h"
 #include "partition/command/try_lock.h"
 
+/* A gap refuses an attempt that states this time, although some of it passes on the way. */
+#define REFUSABLE_MS (WIRE_TRY_LOCK_MS + 1000)
+
 /* A caller that has neither acknowledged nor refused a response's head by then gets its grant. */
 #define ACKNOWLEDGE_US_MAX  1000000
 #define ACKNOWLEDGE_POLL_MS 2
@@ -131,21 +134,26 @@ static int64_t expected_ms(struct http_request *request, int64_t wait_ms)
     (void)http_queue_ms(request, &ms);
     if (wait_ms > 0 || http_header(request, "Kv-Would-Wait") == NULL) {
         ms = MIN(ms, (uint64_t)(wait_ms > 0 ? wait_ms : WIRE_TRY_LOCK_MS));
-    } else { /* With less, it would pass a gap. A gap refuses it at once, so it waits no longer. */
-        ms = MAX(ms, UINT64_C(2) * WIRE_TRY_LOCK_MS);
     }
     return (int64_t)MAX(ms, ANSWER_MS_MIN);
 }
 
-/* [lock-waits.md, LG8] To a caller that would wait, a gap is like a lock. */
-static kv_status try_lock(struct request_caller *caller, struct kvctl_operation *operation,
+/* [lock-waits.md, LG8] To a caller that would wait, a gap is like a lock. Its attempt must state
+ * enough time to be refused, or it would pass; but none states more than the gateway's timeout. */
+static kv_status try_lock(struct http_request *request, struct kvctl_operation *operation,
                           kv_token *ret)
 {
+    struct request_caller *caller = &request->caller.base;
+    const int64_t asked_ms = operation->op.number;
+    if (operation->timeout_ms == 0 && http_header(request, "Kv-Would-Wait") != NULL &&
+        request->caller.gate->timeout_ms >= REFUSABLE_MS) {
+        operation->op.number = MAX(asked_ms, REFUSABLE_MS);
+    }
     const kv_status status = request_grant(caller, operation, /* waits */ false, ret);
     if (status != KV_BUSY || operation->op.number <= WIRE_TRY_LOCK_MS) {
         return status;
     }
-    operation->op.number = WIRE_TRY_LOCK_MS;
+    operation->op.number = MIN(asked_ms, WIRE_TRY_LOCK_MS);
     if (strstr(caller->reason.error, WIRE_WHY_GAP) == NULL) {
         return request_grant(caller, operation, /* waits */ false, ret);
     }
@@ -170,7 +178,7 @@ static void lock(struct http_request *request, struct kvctl_operation *operation
     }
     operation->op.number = expected_ms(request, operation->timeout_ms);
     const bool queues = operation->timeout_ms > 0 && http_header(request, "Kv-Queue") != NULL;
-    kv_status status = queues ? KV_LOCKED : try_lock(&caller->base, operation, &token);
+    kv_status status = queues ? KV_LOCKED : try_lock(request, operation, &token);
     const bool waits = status == KV_LOCKED && operation->timeout_ms > 0 && !caller->abandoned;
     if (waits && gate_caller_begin_wait(caller, /* for_lock */ true) != KV_OK) {
         http_send_failure(request, KV_BUSY, /* wrote */ false);
