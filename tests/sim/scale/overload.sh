@@ -41,8 +41,7 @@ expect "executed for each answered one" "$executed" "<= 1.2"
 overload "MPUTs" 5 0.5 keys=10 connections=64
 expect "executed for each answered one" "$executed" "<= 1.2"
 overload "PUTs of unrelated callers" 2 0.75 connections=64 ordered=0
-# Puts that wait for one key leave as a transaction, which joins no bundle.
-overload "PUTs in order" 2 0.6 connections=64
+overload "PUTs in order" 2 0.75 connections=64
 overload "MGETs" 2 0.75 keys=10 get=1 connections=64
 overload "MPUTs on two partitions" 2 0.5 partitions=2 apart=1 keys=2 span=100 connections=16
 overload "Locks" 4 0.6 locks=1 records=50000 connections=16
