@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "client/lib/kv.h"
+#include "client/lib/kv_read.h"
 
 #define TEXT(text) kv_bytes_of(text, strlen(text))
 #define OK(call)   assert_int_equal(call, KV_OK)
@@ -456,7 +457,8 @@ static void dawdle(void *context, kv_status status, kv_result *result)
     (void)poll(NULL, 0, 100);
 }
 
-/* [KO4] Each read shares a key only with its neighbours. Together they outlast the timeout. */
+/* [KO4] Each read shares a key only with its neighbours. Together they outlast the timeout. The
+ * last is a transaction that only reads, as a pipe submits it. */
 static void a_chain_that_makes_progress_does_not_time_out(void **state)
 {
     (void)state;
@@ -469,9 +471,14 @@ static void a_chain_that_makes_progress_does_not_time_out(void **state)
         const kv_bytes pair[] = {{&names[i], 1}, {&names[i + 1], 1}};
         OK(kv_submit(client, &(kv_op){KV_OP_MGET, .keys = pair, .count = 2}, dawdle, &all[i]));
     }
+    const kv_step get = kv_step_of(KV_STEP_GET, (kv_bytes){&names[24], 1}, (kv_bytes){0});
+    struct outcome last = {0};
+    const kv_op txn = {KV_OP_TXN, .steps = &get, .step_count = 1};
+    OK(kv_submit_read(client, &txn, /* shared */ false, note, &last));
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         OK(await(&all[i]));
     }
+    OK(await(&last));
 }
 
 static void a_transaction_reads_what_was_submitted_before_it(void **state)
