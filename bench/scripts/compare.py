@@ -17,8 +17,8 @@ from harness import ratios
 
 TITLES = {"libkv": "libkv", "http": "HTTP", "listener": "Redis listener", "etcd": "etcd",
           "valkey": "Valkey", "redis": "Redis"}
-# By driver and workload. The Redis protocol cannot list keys in order.
 YCSB = [f"{workload}-64-64" for workload in "abcdef"]
+# By driver and workload. The Redis protocol cannot list keys in order.
 UNSUPPORTED = ("redis", "e"), ("http", "transfer")
 
 
