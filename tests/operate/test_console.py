@@ -5,7 +5,6 @@ import http.client
 import http.server
 import json
 import threading
-import time
 import urllib.parse
 import urllib.request
 
@@ -18,7 +17,7 @@ MARKUP = '<img src=x onerror="document.title=1"><script>alert(1)</script>&amp;'
 class Proxy(http.server.BaseHTTPRequestHandler):
     """It serves a gateway under /kv/, with another Host. Any other path is an empty page.
 
-    Each answer is late by `delay_s`, and that of a write also waits for `released`."""
+    The answer to a write waits for `released`."""
 
     def relay(self):
         if not self.path.startswith("/kv/"):
@@ -29,7 +28,6 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         connection.request(self.command, self.path[len("/kv"):], body or None, {k: v for k, v in self.headers.items() if k != "Host"})
         self.server.paths.append(self.path)
         with connection.getresponse() as answer:
-            time.sleep(self.server.delay_s)
             if self.command != "GET" and "/where" not in self.path:
                 self.server.released.wait()
             if self.command == "PUT" and self.server.answers_to_lose > 0:
@@ -62,7 +60,7 @@ class Console(Case):
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
         server.gateway, server.paths, server.answers_to_lose = self.gate["http"][len("http://"):], [], 0
         server.url, server.handle_error = f"http://127.0.0.1:{server.server_port}", lambda *_: None
-        server.delay_s, server.released = 0, threading.Event()
+        server.released = threading.Event()
         server.released.set()
         self.addCleanup(server.released.set)
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -71,8 +69,13 @@ class Console(Case):
 
     def open_slowly(self, key):
         proxy = self.proxy()
-        proxy.delay_s = 0.4
-        return self.open(key, proxy.url + "/kv/console/"), proxy
+        page = self.open(key, proxy.url + "/kv/console/")
+        page.shows("#key h2", key)
+        page.call("Network.enable")
+        page.call("Network.emulateNetworkConditions", offline=False, latency=400, downloadThroughput=-1, uploadThroughput=-1)
+        took_ms = page.value("(async (began) => (await fetch(location.pathname), performance.now() - began))(performance.now())")
+        self.assertGreater(took_ms, 300, "the browser's link is not slow")
+        return page, proxy
 
     def put(self, key, value):
         self.assertIn(fetch(f"{self.gate['http']}/v1/key?key={urllib.parse.quote(key)}", method="PUT", data=value)[0], (200, 201))

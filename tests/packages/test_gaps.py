@@ -79,12 +79,19 @@ class Strict(Gaps):
     def test_a_strict_gap_delays_no_first_try_beyond_its_callers_time(self):
         prompt = {**package_locks(self.clients(), wait=0, timeout=1 if TIMED else 60), "300 ms": lambda: self.post("gap/short", wait_ms=300),
                   "--timeout": lambda: kvctl("lock", "gap/hasty", "--timeout", "1s" if TIMED else "60s")}
+
+        def willing(gate, key):
+            headers = {"Content-Type": "application/json", "Kv-Would-Wait": "1", "Kv-Queue": "500"}
+            return exchange(gate.http, "POST", "/v1/locks", json.dumps({"key": key, "ttl": 600}), headers)[0]
+
+        if TIMED:  # No gap can refuse the attempts of this gateway, so they must pass.
+            hasty = self.another_gate("--timeout", "2900ms")
+            prompt["hasty gateway"] = lambda: self.assertEqual(willing(hasty, "gap/passing"), 201)
         self.open_gap()
         self.post("gap/newer")
         self.refuse_delete(1)
         if TIMED:  # A caller that would wait is refused, however short its attempts are.
-            headers = {"Content-Type": "application/json", "Kv-Would-Wait": "1", "Kv-Queue": "500"}
-            self.assertEqual(exchange(self.gate.http, "POST", "/v1/locks", json.dumps({"key": "gap/willing", "ttl": 600}), headers)[0], 409)
+            self.assertEqual(willing(self.gate, "gap/willing"), 409)
         self.expect_grants(prompt, {"no wait": lambda: self.post("gap/plain"), "30 s": lambda: self.post("gap/long", wait_ms=30000)})
 
 
@@ -124,6 +131,10 @@ class Overlaps(Gaps):
         super().setUp()
         self.gate = self.another_gate()  # A first attempt has only the default timeout.
 
+    def age_ms(self, prefix):
+        locks = json.loads(exchange(self.gate.http, "GET", "/v1/locks")[1])["result"]
+        return max((lock["age_ms"] for lock in locks if prefix in str(lock)), default=0)
+
     def move_beside(self, workers, seconds):
         """A worker is a function that takes a lock, and one that releases it. The workers begin in turn, so their locks always overlap."""
         def repeat(name, take, release):
@@ -139,7 +150,7 @@ class Overlaps(Gaps):
             try:
                 for name, worker in enumerate(workers):
                     jobs.append(threads.submit(repeat, name, *worker))
-                    time.sleep(seconds / len(workers))
+                    until(lambda name=name: self.age_ms(f"{{t}}/{name}/") >= 1000 * seconds / len(workers))
                 target = "2" if kvctl("where", "{t}/data").split()[1] == "1" else "1"
                 kvctl("move", "--tag", "{t}", "--to", target, "--yes", "--timeout", "3m")
             finally:
