@@ -246,10 +246,14 @@ void replica_pass_requests(struct replica *replica)
 {
     const struct bft_status status = bft_status(replica->core);
     const uint32_t leader = bft_leader_of(&replica->list, status.term);
+    /* [rule 7] The others have executed most of what such a replica holds. Its copies would fill
+     * their queues, make them suspect each leader, and lengthen the log that it must catch up on. */
+    const bool is_behind = status.certified > replica->executed;
     for (struct replica_request *request = TAILQ_FIRST(&replica->requests), *next; request != NULL;
          request = next) {
         const uint64_t waited_us = replica->now.us - request->came.us;
-        const bool due = !request->committed && kv_instant_reached(request->pass_at, replica->now);
+        const bool due =
+            !is_behind && !request->committed && kv_instant_reached(request->pass_at, replica->now);
         next = TAILQ_NEXT(request, link);
         if (!status.serves || (due && is_outdated(replica, request))) {
             replica_drop_request(replica, request);

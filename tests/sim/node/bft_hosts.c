@@ -124,6 +124,17 @@ OS_WRAP(bft_new, struct bft *,
     return __real_bft_new(&small, list, counter, saved, now);
 }
 
+/* [rule 7] */
+OS_WRAP(replica_send, void,
+        (struct replica * replica, uint32_t to, const struct bft_message *message),
+        (replica, to, message))
+{
+    if (message->kind == BFT_REQUEST && bft_status(replica->core).certified > replica->executed) {
+        os_fail("forwarding", "a replica that is behind a checkpoint forwards a packet");
+    }
+    __real_replica_send(replica, to, message);
+}
+
 OS_WRAP(log_open, enum status,
         (const struct log_settings *settings, struct log **ret, struct file_error *error),
         (settings, ret, error))
