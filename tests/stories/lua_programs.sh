@@ -74,6 +74,14 @@ expect 0 kvctl cluster restart 2 --timeout 60s
 await 60 cmp "$KV_CLUSTER"/node-{1,2}/data/PROGRAMS
 runs_version 3
 
+say "a node that cannot save them is named too, because a restart would undo the load"
+copy="$KV_CLUSTER/node-2/data/PROGRAMS"
+rm "$copy" && mkdir "$copy"
+echo "-- changed" >>app.lua
+expect 0 kvctl procedures load app.lua --timeout 5s; has "the warning" "node 2 has not confirmed" "$err"
+rmdir "$copy"
+await 60 cmp "$KV_CLUSTER"/node-{1,2}/data/PROGRAMS
+
 say "a backup has the programs"
 expect 0 kvctl backup all.kvb --timeout 60s
 expect 0 kvctl cluster destroy

@@ -40,8 +40,8 @@ static void warn_of_node(void *context, uint32_t node)
 {
     const struct kvctl_elastic *elastic = context;
     kvctl_warn(elastic->options,
-               "%s: node %u has not confirmed the change; it gets it when it hears from the "
-               "others, and may run the old version until then",
+               "%s: node %u has not confirmed the change; it may run the old version until it "
+               "has heard from the others and its disk has room",
                elastic->command->name, node);
 }
 

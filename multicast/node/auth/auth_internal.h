@@ -58,7 +58,7 @@ struct node_auth {
     struct node_programs {
         struct wire_programs table;
         uint64_t hashes[WIRE_PROGRAMS_MAX]; /* one for each source */
-        bool is_unsaved;
+        uint64_t saved_version;
         kv_instant ask_at; /* The node does not ask for a newer table before this time. */
     } programs;
 
