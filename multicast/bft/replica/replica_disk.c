@@ -287,6 +287,7 @@ static void install_snapshot(struct replica *replica, const char *sender)
     replica->cut = BFT_CUT_NONE;
     replica->follows_snapshot = true;
     replica_drop_open(replica);
+    replica_drop_requests(replica); /* The skipped entries may have them. Their senders repeat. */
     replica_journal_say(replica->application.journal,
                         "installed the snapshot at index %" PRIu64 " from %s", replica->executed,
                         sender);

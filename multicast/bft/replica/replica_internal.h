@@ -226,6 +226,7 @@ bool replica_receive(struct replica *replica);
 
 /* replica_requests.c */
 void replica_drop_request(struct replica *replica, struct replica_request *request);
+void replica_drop_requests(struct replica *replica);
 /* Queue a packet that has been checked, unless the queue has it or is full. */
 void replica_hold(struct replica *replica, kv_slice packet, uint64_t route, uint64_t pass_after_us);
 /* [rule 32] Keep an executed request, and queue it again when one of its waiting calls has

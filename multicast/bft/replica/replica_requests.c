@@ -50,6 +50,15 @@ void replica_drop_request(struct replica *replica, struct replica_request *reque
     kv_free(request);
 }
 
+void replica_drop_requests(struct replica *replica)
+{
+    for (struct replica_request *request = TAILQ_FIRST(&replica->requests), *next; request != NULL;
+         request = next) {
+        next = TAILQ_NEXT(request, link);
+        replica_drop_request(replica, request);
+    }
+}
+
 /* A copy that comes on another link counts as a different request. Otherwise a Byzantine replica
  * that is faster than the client would get its answer. */
 static bool is_held(struct replica *replica, kv_slice packet, uint64_t route)
@@ -247,17 +256,16 @@ void replica_pass_requests(struct replica *replica)
     const struct bft_status status = bft_status(replica->core);
     const uint32_t leader = bft_leader_of(&replica->list, status.term);
     /* [rule 7] The others have executed most of what such a replica holds. Its copies would fill
-     * their queues, make them suspect each leader, and lengthen the log that it must catch up on. */
+     * their queues, make them suspect each leader, and lengthen the log that it lacks. */
     const bool is_behind = status.certified > replica->executed;
     for (struct replica_request *request = TAILQ_FIRST(&replica->requests), *next; request != NULL;
          request = next) {
         const uint64_t waited_us = replica->now.us - request->came.us;
-        const bool due =
-            !is_behind && !request->committed && kv_instant_reached(request->pass_at, replica->now);
+        const bool due = !request->committed && kv_instant_reached(request->pass_at, replica->now);
         next = TAILQ_NEXT(request, link);
         if (!status.serves || (due && is_outdated(replica, request))) {
             replica_drop_request(replica, request);
-        } else if (due) {
+        } else if (due && !is_behind) {
             /* Only the replica that the client has sent it to tells all, or it would circulate for
              * ever. */
             const uint32_t to =

@@ -124,7 +124,16 @@ OS_WRAP(bft_new, struct bft *,
     return __real_bft_new(&small, list, counter, saved, now);
 }
 
-/* [rule 7] */
+/* [rule 7] Copies of packets that the others have executed would flood them. */
+OS_WRAP(replica_step, bool, (struct replica * replica, struct bft_event event), (replica, event))
+{
+    if (event.kind == BFT_EVENT_SAVED && replica->request_count > 0 &&
+        event.certificate->at.index > bft_status(replica->core).commit) {
+        os_fail("forwarding", "a replica keeps its packets although it skips entries");
+    }
+    return __real_replica_step(replica, event);
+}
+
 OS_WRAP(replica_send, void,
         (struct replica * replica, uint32_t to, const struct bft_message *message),
         (replica, to, message))
