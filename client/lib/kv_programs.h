@@ -17,8 +17,8 @@ extern "C" {
 #pragma GCC visibility push(default)
 #endif
 
-/* This gets each node that has not confirmed a change in time, as one that is down. Such a node may
- * run the old version until it hears from the others. */
+/* This gets each node that has not confirmed a change in time, as one that is down or out of space.
+ * Such a node may run the old version until it recovers. */
 typedef void (*kv_unconfirmed_cb)(void *context, uint32_t node);
 
 /* `hash` tells versions apart. It is the XXH3-64 of the source. */

@@ -58,7 +58,8 @@
 
 /* ---- Procedures ---- */
 
-#define NOTE_PROGRAMS     "programs"   /* the saved version of the Lua programs, unless it is 0 */
+#define NOTE_PROGRAMS     "programs"   /* the version of the Lua programs, unless it is 0 */
+#define NOTE_UNSAVED      "unsaved"    /* "programs" while the disk lacks that version */
 #define NOTE_PROGRAM      "program.%u" /* NAME HEX_HASH BYTES of each of them, numbered from 0 */
 
 #define NOTE_CALLS        "calls"        /* CALLS REDONE, and BATCHES for each mode */

@@ -78,7 +78,7 @@ say "a node that cannot save them is named too, because a restart would undo the
 copy="$KV_CLUSTER/node-2/data/PROGRAMS"
 rm "$copy" && mkdir "$copy"
 echo "-- changed" >>app.lua
-expect 0 kvctl procedures load app.lua --timeout 5s; has "the warning" "node 2 has not confirmed" "$err"
+expect 0 kvctl procedures load app.lua --timeout 60s; has "the warning" "node 2 has not confirmed" "$err"
 rmdir "$copy"
 await 60 cmp "$KV_CLUSTER"/node-{1,2}/data/PROGRAMS
 
