@@ -181,6 +181,17 @@ static void let_callers_go(void)
     }
 }
 
+/* A drawn patience may be so short that healthy groups veto each of kvctl's markers. */
+static void back_up_beside_waiters(void)
+{
+    const struct world_text command = world_format("backup %s.kvb", scene.texts[FIRST]);
+    if (world.isolation != WORLD_ISOLATION_DEFAULT) {
+        operator_insist(command.of);
+    } else if (os_join(operator_kvctl("%s", command.of)) != 0) {
+        os_fail("locks", "a backup fails while locks wait");
+    }
+}
+
 static void probe_beside_waiters(void)
 {
     kv_client *client = scene.client;
@@ -190,8 +201,8 @@ static void probe_beside_waiters(void)
     (void)expect(client, "a write of a waiter's other key", write_of(WANTED, 2), KV_OK);
     (void)expect(client, "a read of a waiter's other key",
                  (kv_op){.code = KV_OP_GET, .key = scene.keys[WANTED]}, KV_OK);
-    if (os_one_in(4) && os_join(operator_kvctl("backup %s.kvb", scene.texts[FIRST])) != 0) {
-        os_fail("locks", "a backup fails while locks wait");
+    if (os_one_in(4)) {
+        back_up_beside_waiters();
     }
 }
 
