@@ -12,7 +12,7 @@
 #include "tests/sim/search.h"
 
 /* Most histories take a few hundred. Beyond this the search gives up, without a verdict. */
-#define STATES_MAX 200000
+#define STATES_MAX 1000000
 
 /* A key without items is absent. */
 struct value {
