@@ -19,7 +19,7 @@ case "$version" in
     0.10) commit=76773870ee9908c2b56ec0b2d635483cd6a4a1a1 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
     0.11) commit=8a57a600444be45aaa891a84c3949ae3188baf93 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
     0.12) commit=90ef89d22843fadd17dd2f69b84615472da55c87 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
-    0.13) commit=c15b21cdfe025e8ba4012fb35c46b703c2853ceb targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
+    0.13) commit=5b483d3742bf9398b85cd497c6853e078817affd targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
     *) echo "unknown version '$version': the released ones are 0.1 to 0.13" >&2; exit 2 ;;
 esac
 [ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags ${targets[*]}" ] && exit 0
