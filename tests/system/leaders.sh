@@ -34,6 +34,8 @@ counter=$!
 say "one saturated node spreads the leaders, and its load is forgotten with it"
 KV_SPREAD_LEADERS=1 expect 0 kvctl cluster restart 3 --timeout 60s
 await 90 leaders_are 1,2,3,1
+# [LT3] Leaders gather only when the load has fallen to half, so it needs a peak.
+expect 0 kvbench counter --clients 64 --seconds 2 --timeout 60s
 expect 0 kvctl cluster kill 3
 await 90 leaders_are 1,1,1,1
 
