@@ -36,7 +36,7 @@ class Values(WebCase):
         stream = self.watch(f"prefix={key}&previous=true")
         stream.readline()
         write()
-        kvctl("put", key + "/end", "end")
+        kvctl("create", key + "/end", "end", "--on", kvctl("where", key, check=False).split()[1])  # Only one partition's changes have an order.
         changes = list(itertools.takewhile(lambda change: change.get("value") != "end", events(stream)))
         values = [change.get("value") for change in changes]
         self.assertNotIn("gap", [change["event"] for change in changes])
