@@ -58,6 +58,15 @@ class Http(Case):
         self.expect(412, "POST", "/v1/txn", '{"ops":[["delete","e"]]}', If_Match='"x"', **JSON)
         self.expect(200, "GET", "/v1/keys/e")
 
+    def test_a_write_passes_over_no_condition(self):
+        self.expect(201, "PUT", "/v1/keys/guarded", "old")
+        for form in "", '""', '"*"', 'W/"", ,':
+            self.expect(400, "PUT", "/v1/keys/guarded", "new", If_None_Match=form)
+            self.expect(400, "DELETE", "/v1/keys/guarded", If_None_Match=form)
+        self.expect(400, "PUT", "/v1/keys/guarded", "new", If_Unmodified_Since="Sat, 01 Jan 2000 00:00:00 GMT")
+        self.expect(400, "POST", "/v1/txn", '{"ops":[["put","guarded","new"]]}', If_None_Match="*", **JSON)
+        self.assertEqual(kvctl("get", "guarded"), "old")
+
     def status_of(self, request):
         wire = Wire(self.gate.http)
         wire.send(request)

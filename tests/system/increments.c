@@ -207,6 +207,12 @@ CASE(a_key_outside_the_lock_is_named)
     expect_failure(kv_tx_commit(tx), KV_LOCK_LOST, "does not cover the key 'order/10'");
 }
 
+CASE(a_zero_token_does_not_stand_for_no_lock)
+{
+    kv_tx_use_lock(tx, (kv_token){0});
+    expect_failure(INCR("a", 1), KV_INVALID, "zero token");
+}
+
 CASE(a_lock_that_has_ended_blames_no_key)
 {
     const kv_bytes key = TEXT("a");

@@ -103,7 +103,9 @@ static void raise_key(kv_token token, struct outcome *outcome)
 
 static kv_status rewrite(kv_tx *tx, void *token)
 {
-    kv_tx_use_lock(tx, *(kv_token *)token);
+    if (((kv_token *)token)->clock != 0) {
+        kv_tx_use_lock(tx, *(kv_token *)token);
+    }
     (void)kv_tx_execute(tx, &(kv_op){KV_OP_GET, .key = key}, NULL);
     if (((kv_token *)token)->clock == 0) {
         OK(kv_put(other, key, key)); /* a quicker rival */

@@ -48,6 +48,40 @@ const HOLDS = { lock: 'token', lease: 'token', leader: 'guard' };
 
 const plain = (/** @type {string} */ name) => name.replace(/[_-]/g, '').toLowerCase();
 
+/** A write depends on these options. Each has those that may take its place.
+ * @type {Record<string, string[]>} */
+const GUARDS = {
+  ifVersion: ['ifAbsent'],
+  guards: [],
+  lock: [],
+  leader: [],
+  lease: ['ttl', 'keepTtl'],
+};
+const READS = ['get', 'mget'];
+
+/** A guard that is named without a value is what a missing key or a forgotten lock leaves.
+ * @param {string} operation @param {object} options @param {Record<string, any>} taken */
+function refuseDroppedGuards(operation, options, taken) {
+  if (READS.includes(operation)) return;
+  const named = Object.keys(options).map(plain);
+  for (const [name, substitutes] of Object.entries(GUARDS)) {
+    const isNamed = name in taken && (name in options || named.includes(plain(name)));
+    // An empty version is a condition, which fails.
+    if (!isNamed || taken[name] || (name === 'ifVersion' && taken[name] === '')) continue;
+    if (!substitutes.some((other) => taken[other])) {
+      const remedy =
+        name === 'ifVersion'
+          ? `${operation === 'put' ? 'use ifAbsent' : 'skip it'} if the key was missing`
+          : 'give it a value, or leave the option out';
+      throw new TypeError(
+        `the ${name} of ${operation} is ${JSON.stringify(taken[name])}, ` +
+          `so the write would not depend on it; ${remedy}`,
+      );
+    }
+    taken[name] = undefined;
+  }
+}
+
 /** Refuse the options of an operation that takes none. As a callback, it may get an index, an event
  * or the name of a signal instead.
  * @param {string} operation @param {unknown} options */
@@ -71,13 +105,7 @@ export function checked(operation, options) {
     if (!name) throw new TypeError(`${operation} has no option "${given}"; it takes ${takes}`);
     if (taken[name] === undefined) taken[name] = value;
   }
-  const isNamed = Object.keys(options).some((name) => plain(name) === 'ifversion');
-  if (isNamed && known.includes('ifVersion') && taken.ifVersion === undefined && !taken.ifAbsent) {
-    throw new TypeError(
-      `the ifVersion of ${operation} is undefined, so the write would have no condition; ` +
-        `${operation === 'put' ? 'use ifAbsent' : 'skip it'} if the key was missing`,
-    );
-  }
+  refuseDroppedGuards(operation, options, taken);
   for (const [name, field] of Object.entries(HOLDS)) {
     if (taken[name] && !taken[name][field]) {
       throw new TypeError(`the option "${name}" takes what lock, lease or elect gave, after await`);

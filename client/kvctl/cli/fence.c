@@ -50,7 +50,7 @@ enum kvctl_exit kvctl_fence_begin(const struct kvctl_command *command,
     last_check = KV_OK;
     const bool reads = is_read_only || (command->keys == KVCTL_KEYS_READ &&
                                         !kvctl_given(options, KVCTL_OPTION_STALE));
-    if (text != NULL && text[0] != '\0' && !sends_token && (command_writes || reads) &&
+    if (text != NULL && !sends_token && (command_writes || reads) &&
         !format_token_parse(text, &fence.token)) {
         kvctl_fence_end();
         return refuse_token(options, text);

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 from ._forms import awaited, held, listed, streamed
+from ._guards import OMITTED
 from ._holds import Leadership, Lock
 from ._operations import Operations
 from ._transact import Transaction
@@ -52,8 +53,8 @@ class Client(Operations):
         function: Callable[[Transaction], T],
         *,
         prefix: Data = "",
-        lock: Lock | None = None,
-        leader: Leadership | None = None,
+        lock: Lock = OMITTED,
+        leader: Leadership = OMITTED,
         timeout: float | None = None,
     ) -> T:
         """Run a function that reads within `prefix`, and commit it; repeat on a conflict."""
@@ -118,8 +119,8 @@ class AsyncClient:
         function: Callable[[AsyncTransaction], Awaitable[T]],
         *,
         prefix: Data = "",
-        lock: Lock | None = None,
-        leader: Leadership | None = None,
+        lock: Lock = OMITTED,
+        leader: Leadership = OMITTED,
         timeout: float | None = None,
     ) -> T:
         """Run an async function, and commit its writes; repeat on a conflict."""

@@ -137,8 +137,8 @@ function abortedAfter(seconds) {
 function optionsOf(c) {
   const same = ['stale', 'shared', 'ordered', 'listing', 'after', 'previous', 'start', 'end', 'limit', 'reverse', 'page'].map((name) => [name, c[name]]);
   return { ...Object.fromEntries(same), ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), timeout: ms(c.timeout), keysOnly: c.keys_only,
-    at: ms(c.at), since: ms(c.since), signal: c.cancel && abortedAfter(c.cancel), ...(c.if_version && { ifVersion: c.if_version }),
-    ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
+    at: ms(c.at), since: ms(c.since), signal: c.cancel && abortedAfter(c.cancel), ...('if_version' in c && { ifVersion: c.if_version }),
+    ifAbsent: c.if_absent, ...Object.fromEntries(['lock', 'lease', 'leader'].filter((name) => name in c).map((name) => [name, holds.get(c[name])])) };
 }
 
 async function execute(command) {
