@@ -13,26 +13,33 @@ static_assert(2 * CALLS_MAX * (sizeof(uint64_t) + sizeof(uint16_t)) <= KV_VALUE_
 
 /* Behind a batch, the last WITHDRAW may still wait in the tag's queue, for any time. */
 static bool is_being_withdrawn(const struct calls_tag *tag, const struct calls_entry *entry,
-                               kv_instant now)
+                               struct calls_informant informant)
 {
-    return entry->named_at.us != 0 &&
+    return entry->named_at.us != 0 && entry->named_at.us >= informant.leads_since.us &&
            (tag->closing.batches + tag->closing.borrowing > 0 ||
-            !kv_instant_reached(kv_instant_add(entry->named_at, AGAIN_US), now));
+            !kv_instant_reached(kv_instant_add(entry->named_at, AGAIN_US), informant.now));
 }
 
 void calls_callers_mark(struct calls_table *table, struct calls_informant informant)
 {
     for (struct calls_tag *tag = table->tags; tag != NULL; tag = tag->hh.next) {
         struct calls_entry *entry;
+        const bool expected_caller = tag->closing.expects_caller;
         tag->closing.least_present = CALLS_CALLER_WAITS;
+        tag->closing.expects_caller = false;
         TAILQ_FOREACH(entry, &tag->entries, link)
         {
-            entry->caller = entry->until_us == 0 || is_being_withdrawn(tag, entry, informant.now)
+            entry->caller = entry->until_us == 0 || is_being_withdrawn(tag, entry, informant)
                                 ? CALLS_CALLER_WAITS
                                 : informant.caller_of(informant.context, entry->id);
+            if (entry->caller == CALLS_CALLER_EXPECTED) {
+                entry->caller = CALLS_CALLER_WAITS;
+                tag->closing.expects_caller = true;
+            }
             tag->closing.least_present = MAX(tag->closing.least_present, entry->caller);
         }
-        if (calls_callers_are_due(tag, /* closes */ false)) {
+        if (calls_callers_are_due(tag, /* closes */ false) ||
+            (expected_caller && !tag->closing.expects_caller)) {
             calls_table_stir(table, tag, true);
         }
     }

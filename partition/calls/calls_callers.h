@@ -11,6 +11,9 @@
  *     nothing are parked again.
  * Q16 A caller whose connection has closed may be about to reconnect. Its call is withdrawn only
  *     just before the tag's next CLOSE, which could run it.
+ * Q17 A new leader cannot tell a caller that is looking for it from one that has gone. So it closes
+ *     no batch of the tag until it has heard that caller, or counts it as cut off. Callers thus
+ *     keep their places, and no call runs for one that this leader has never heard.
  *
  * Tests. tests/unit/calls/test_closer.c, tests/gate/test_waiting_calls.py, tests/sim/sim_calls.c */
 #ifndef PARTITION_CALLS_CALLS_CALLERS_H
@@ -23,6 +26,7 @@ struct calls_informant {
     enum calls_caller (*caller_of)(const void *context, kv_message_id id);
     const void *context;
     kv_instant now;
+    kv_instant leads_since; /* An earlier WITHDRAW may have been lost with its leadership. */
 };
 
 /* Mark each call that has a wait limit with the state of its caller. The marks are not replicated,
@@ -34,6 +38,13 @@ static inline bool calls_callers_are_due(const struct calls_tag *tag, bool close
 {
     return tag->closing.least_present == CALLS_CALLER_GONE ||
            (closes && tag->closing.least_present == CALLS_CALLER_CUT_OFF);
+}
+
+/* [Q17] A table without waiting calls is not marked, so its marks are out of date. */
+static inline bool calls_callers_are_expected(const struct calls_table *table,
+                                              const struct calls_tag *tag)
+{
+    return tag->closing.expects_caller && table->waiting > 0;
 }
 
 /* Append the value of that WITHDRAW to *ret. */

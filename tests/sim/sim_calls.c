@@ -159,7 +159,7 @@ void sim_calls_check(struct sim *sim, const struct sim_member *member)
         return;
     }
     calls_callers_mark(kv_machine_calls(&member->machine),
-                       (struct calls_informant){guess_caller, &sim->now, {sim->now}});
+                       (struct calls_informant){guess_caller, &sim->now, .now = {sim->now}});
     if (store_get(machine->rows, kv_slice_of_text("{0}q"), &(struct kv_map_row){0})) {
         sim_report_fail(&sim->report, "once",
                         "group %u has a taker who waits, and something to take",

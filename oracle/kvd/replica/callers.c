@@ -15,7 +15,8 @@
  * every batch, and thousands take only a few percent of the node's thread. */
 #define CHECK_US_PER_CALL 2
 
-/* Callers have this long to find a new leader. One that takes longer may lose its place. */
+/* [Q17] Callers have this long to find a new leader, and their tags wait for them meanwhile. One
+ * that takes longer may lose its place. */
 #define FINDS_LEADER_US 3000000
 
 struct check {
@@ -34,7 +35,7 @@ static enum calls_caller caller_of(const void *context, kv_message_id id)
         return CALLS_CALLER_GONE;
     }
     if (caller.heard_at.us < check->leads_since.us) {
-        return check->port->now.us < heard_us + FINDS_LEADER_US ? CALLS_CALLER_WAITS
+        return check->port->now.us < heard_us + FINDS_LEADER_US ? CALLS_CALLER_EXPECTED
                                                                 : CALLS_CALLER_CUT_OFF;
     }
     return caller.has_given_up ? CALLS_CALLER_GONE
@@ -56,6 +57,7 @@ void application_check_callers(struct application *application, const struct nod
     if (table->waiting > 0 && kv_instant_reached(callers->check_at, port->now)) {
         const struct check check = {port, callers->leads_since};
         callers->check_at = kv_instant_add(port->now, (uint64_t)CHECK_US_PER_CALL * table->count);
-        calls_callers_mark(table, (struct calls_informant){caller_of, &check, port->now});
+        calls_callers_mark(
+            table, (struct calls_informant){caller_of, &check, port->now, callers->leads_since});
     }
 }

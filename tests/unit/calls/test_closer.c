@@ -110,7 +110,7 @@ static bool withdraws(struct calls_table *table, const struct machine_lead *lead
 {
     static struct calls_closer closer = {.sweep_at = {UINT64_MAX}};
     struct wire_plan plan;
-    calls_callers_mark(table, (struct calls_informant){caller_of, callers, lead->now});
+    calls_callers_mark(table, (struct calls_informant){caller_of, callers, .now = lead->now});
     struct calls_tag *tag = calls_closer_next(&closer, table, lead, &plan);
     if (tag == NULL || plan.count > 0) {
         return false;
@@ -162,6 +162,36 @@ CASE(a_call_without_a_caller_is_withdrawn_before_it_runs_and_passes_on_its_signa
 
     kv_buffer_close(&named);
     calls_table_clear(&table);
+    engine_destroy(&engine);
+}
+
+/* [Q17] */
+CASE(a_new_leader_runs_no_call_of_a_tag_until_it_knows_who_still_waits)
+{
+    static const struct wire_directory directory = {.homes.tags = true};
+    static struct calls_closer closer = {.sweep_at = {UINT64_MAX}};
+    struct engine *engine = engine_new((kv_group_id){1}, kv_machine_new((kv_group_id){1}, 1), 0);
+    const struct machine_lead lead = {.engine = engine, .directory = &directory, .now = {1}};
+    raise_level(engine, WIRE_LEVEL_WITHDRAWN_CALLS);
+    for (int is_back = 0; is_back <= 1; is_back++) {
+        enum calls_caller callers[] = {CALLS_CALLER_EXPECTED, CALLS_CALLER_WAITS};
+        const struct calls_informant informant = {caller_of, callers, .now = lead.now};
+        struct calls_table table;
+        struct wire_plan plan;
+        calls_table_init(&table);
+        struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
+        park(&table, tag, 2);
+        tag->closing.expected = 1;
+        calls_table_stir(&table, tag, true);
+        calls_callers_mark(&table, informant);
+        assert_null(calls_closer_next(&closer, &table, &lead, &plan));
+
+        callers[0] = is_back ? CALLS_CALLER_WAITS : CALLS_CALLER_CUT_OFF;
+        calls_callers_mark(&table, informant);
+        assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
+        assert_int_equal(plan.count > 0, is_back); /* a CLOSE, or else a WITHDRAW */
+        calls_table_clear(&table);
+    }
     engine_destroy(&engine);
 }
 
