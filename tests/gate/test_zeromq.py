@@ -9,6 +9,8 @@ from rig import PATIENCE_S, Case, Wire, kvctl
 
 
 class ZeroMQ(Case):
+    cluster = (*Case.cluster, "--tags")
+
     def setUp(self):
         self.socket = zmq.Context.instance().socket(zmq.DEALER)
         self.socket.rcvtimeo = 1000 * PATIENCE_S
@@ -27,6 +29,37 @@ class ZeroMQ(Case):
         example = pathlib.Path(__file__).parents[2] / "docs/examples/zeromq.py"
         self.assertEqual(subprocess.check_output([sys.executable, example, self.gate.zeromq], timeout=PATIENCE_S),
                          b"put: ok\nvisits: 1000\nseen: greeting hello\n")
+
+    def answers_to(self, requests):
+        for number, request in enumerate(requests):
+            self.socket.send_json({"id": number, **request})
+        return sorted((self.next() for _ in requests), key=lambda answer: answer["id"])
+
+    def test_a_key_keeps_its_order_through_full_lanes(self):
+        """The requests are many more than the lanes take, and each shares a key with one of another lane."""
+        keys = [f"o{n}" for n in range(8)]
+        forms = (lambda key, other: {"op": "incr", "key": key},
+                 lambda key, other: {"op": "txn", "ops": [["incr", key], ["get", other]]},
+                 lambda key, other: {"op": "incr", "key": key})
+        names = [keys[n * n % 5] for n in range(3000)]
+        answers = self.answers_to([forms[n % 3](key, keys[5 + n % 2]) for n, key in enumerate(names)])
+        for key in set(names):
+            sums = [int(answer["rows"][0][1] if "rows" in answer else answer["result"]) for answer, name in zip(answers, names) if name == key]
+            self.assertEqual(sums, list(range(1, len(sums) + 1)))
+
+    def test_a_queue_on_one_key_delays_no_other_connection_and_no_holder(self):
+        token = kvctl("lock", "{q}held", "--ttl=10m")
+        for number in range(1500):
+            self.socket.send_json({"id": number, "op": "incr", "key": "{q}held"})
+        self.assertEqual(self.ask(id="holder", op="put", key="{q}held", value="10", lock_token=token)["id"], "holder")
+        other = zmq.Context.instance().socket(zmq.DEALER)
+        other.rcvtimeo = self.socket.rcvtimeo
+        other.connect(self.gate.zeromq)
+        other.send_json({"op": "get", "key": "{q}held", "stale": True})
+        self.assertEqual((other.recv_json()["status"], self.socket.poll(0)), ("ok", 0))
+        kvctl("unlock", token)
+        self.assertEqual(sorted((answer["id"], int(answer["result"])) for answer in (self.next() for _ in range(1500))),
+                         [(number, number + 11) for number in range(1500)])
 
     def test_a_watch_ends_and_resumes(self):
         positions = self.ask(id=1, op="watch", prefix="w")["positions"]

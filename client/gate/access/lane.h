@@ -46,29 +46,52 @@ static inline uint32_t gate_lane_of(uint64_t partitions)
                : KV_GROUPS_MAX + (uint32_t)(partitions % GATE_SPANNING_LANES);
 }
 
-static inline uint64_t gate_partitions_of_steps(const kv_client *client, const kv_step *steps,
-                                                uint32_t count)
+typedef void gate_key_visitor(void *context, kv_bytes key);
+
+static inline bool gate_each_key_of_steps(const kv_step *steps, uint32_t count,
+                                          gate_key_visitor *visit, void *context)
 {
-    uint64_t partitions = 0;
+    bool is_all = true;
     for (uint32_t i = 0; i < count; i++) {
-        partitions |= gate_partition_set(client, steps[i].key);
+        visit(context, steps[i].key);
+        is_all = is_all && steps[i].code != KV_GUARD_RANGE && steps[i].code != KV_STEP_DELETE_RANGE;
     }
-    return partitions;
+    return is_all;
+}
+
+/* Visit the keys that an operation names. Return false if it also has a range. */
+static inline bool gate_each_key(const kv_op *op, gate_key_visitor *visit, void *context)
+{
+    bool is_all = op->code != KV_OP_SCAN;
+    is_all &= gate_each_key_of_steps(op->guards, op->guard_count, visit, context);
+    is_all &= gate_each_key_of_steps(op->steps, op->step_count, visit, context);
+    is_all &= gate_each_key_of_steps(op->otherwise, op->otherwise_count, visit, context);
+    if (op->key.size > 0) {
+        visit(context, op->key);
+    }
+    for (uint32_t i = 0; op->key.size == 0 && op->keys != NULL && i < op->count; i++) {
+        visit(context, op->keys[i]);
+    }
+    return is_all;
+}
+
+struct gate_partitions {
+    const kv_client *client;
+    uint64_t set;
+};
+
+static inline void gate_add_partition(void *context, kv_bytes key)
+{
+    struct gate_partitions *partitions = context;
+    partitions->set |= gate_partition_set(partitions->client, key);
 }
 
 /* Operations without keys, such as scans, share a lane. */
 static inline uint32_t gate_lane_of_operation(const kv_client *client, const kv_op *op)
 {
-    uint64_t partitions = gate_partitions_of_steps(client, op->guards, op->guard_count) |
-                          gate_partitions_of_steps(client, op->steps, op->step_count) |
-                          gate_partitions_of_steps(client, op->otherwise, op->otherwise_count);
-    if (op->key.size > 0) {
-        partitions |= gate_partition_set(client, op->key);
-    }
-    for (uint32_t i = 0; op->key.size == 0 && op->keys != NULL && i < op->count; i++) {
-        partitions |= gate_partition_set(client, op->keys[i]);
-    }
-    return gate_lane_of(partitions);
+    struct gate_partitions partitions = {.client = client};
+    (void)gate_each_key(op, gate_add_partition, &partitions);
+    return gate_lane_of(partitions.set);
 }
 
 /* One user's windows. Zero has none. All lanes of several partitions share one, because the least

@@ -7,7 +7,7 @@
  * has it.
  *
  * A request first passes its window, and then needs room in its lane. It is *parked* while it
- * waits: for the window in its peer's backlog, and for room in the lane. [gate.md, R47, R56] */
+ * waits for either (zeromq_backlog.c). [gate.md, R47, R56] */
 #include "client/gate/zeromq/zeromq.h"
 
 #include <errno.h>
@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/queue.h>
 #include <sys/stat.h>
+#include <xxhash.h>
 #include <zmq.h>
 
 #include "client/format/json_text.h"
@@ -27,8 +28,8 @@
 #include "client/gate/access/lane.h"
 #include "client/gate/access/shared.h"
 #include "client/gate/zeromq/zeromq_internal.h"
+#include "client/lib/operations/kv_callers.h"
 #include "client/request/request.h"
-#include "multicast/base/hash_table.h"
 
 /* Operations in flight for all peers: what a client takes. A lane may have as many as are free. */
 #define OUTSTANDING_MAX 1024
@@ -47,34 +48,6 @@
 /* The size of all answers that libzmq holds; beyond it a large one is replaced by an error. */
 #define HELD_BYTES_MAX  (256 * GATE_MIB)
 #define SMALL_BYTES_MAX 1024
-
-/* A request has a place from its arrival until its answer. */
-struct place {
-    struct lane *lane;
-    struct window *window; /* NULL if the request bypasses the windows */
-    struct window_ticket ticket;
-    uint64_t arrived_us;
-    uint64_t due_us; /* The request waits for its window until then. */
-    json_t *id;      /* With this, a refusal need not parse the request again. */
-};
-
-struct parked {
-    STAILQ_ENTRY(parked) in_list;
-    struct place *place;
-    size_t envelope_size, line_size, counted_bytes;
-    uint8_t bytes[]; /* the used part of its envelope, and its line */
-};
-
-/* A peer has a backlog in a lane while its first request there waits for a window. Only that one
- * has a ticket. */
-struct backlog {
-    struct backlog_name {
-        const struct lane *lane;
-        uint8_t peer[ENVELOPE_FRAME_BYTES_MAX];
-    } name;
-    struct parked_list parked;
-    UT_hash_handle hh;
-};
 
 /* An iteration takes requests for at most this time. Parsing ITERATION_MAX large ones takes
  * seconds, in which the windows would see no answers, and open. */
@@ -137,8 +110,8 @@ struct sent zeromq_answer(const struct envelope *to, json_t *json)
     return (struct sent){bytes, failure == EHOSTUNREACH};
 }
 
-/* Free a place. ROUTER tells that a caller has given up only when its answer cannot be sent. */
-static void leave(struct place *place, bool peer_has_gone, const struct window_answer *answered)
+/* ROUTER tells that a caller has given up only when its answer cannot be sent. */
+void zeromq_leave(struct place *place, bool peer_has_gone, const struct window_answer *answered)
 {
     if (place == NULL) {
         return;
@@ -196,7 +169,8 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *json
     const struct sent sent = zeromq_answer(&running->to, json);
     const struct window_answer answered = {kv_now_us() - running->began_us, running->patience_us,
                                            sent.bytes};
-    leave(running->place, sent.peer_has_gone, status >= KV_OK ? &answered : NULL);
+    zeromq_end_behind(running->to.server, running->place);
+    zeromq_leave(running->place, sent.peer_has_gone, status >= KV_OK ? &answered : NULL);
     if (running->is_waiting_call) {
         LIST_REMOVE(running, in_list);
     }
@@ -208,7 +182,7 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *json
 
 /* ---- Requests ---- */
 
-static bool has_room(const struct zeromq_server *server, const struct lane *lane)
+bool zeromq_has_room(const struct zeromq_server *server, const struct lane *lane)
 {
     return lane->count + kv_client_outstanding(server->client) < OUTSTANDING_MAX &&
            lane->bytes < gate_scaled(server->gate, LANE_BYTES_MAX);
@@ -219,31 +193,8 @@ static bool takes_requests(const struct zeromq_server *server)
 {
     return !server->gate->draining &&
            gate_share_bytes(&server->parked) < gate_scaled(server->gate, PARKED_BYTES_MAX) &&
-           (has_room(server, &server->lanes[0]) ||
+           (zeromq_has_room(server, &server->lanes[0]) ||
             kv_client_partition_of(server->client, kv_bytes_of("k", 1)) != 0);
-}
-
-/* The text is kept and parsed again, because it is much smaller than its operation. */
-static void park(const struct envelope *from, kv_slice line, struct place *place,
-                 struct parked_list *list)
-{
-    const size_t used = offsetof(struct envelope, frames) + from->count * sizeof from->frames[0];
-    struct parked *parked = kv_alloc(sizeof *parked + used + line.size);
-    *parked = (struct parked){.place = place, .envelope_size = used, .line_size = line.size};
-    memcpy(mempcpy(parked->bytes, from, used), line.data, line.size);
-    STAILQ_INSERT_TAIL(list, parked, in_list);
-    parked->counted_bytes = used + line.size + gate_json_bytes(place->id);
-    gate_share_set(&from->server->parked,
-                   gate_share_bytes(&from->server->parked) + parked->counted_bytes);
-}
-
-/* The caller frees it. */
-static struct parked *unpark(struct zeromq_server *server, struct parked_list *list)
-{
-    struct parked *parked = STAILQ_FIRST(list);
-    STAILQ_REMOVE_HEAD(list, in_list);
-    gate_share_set(&server->parked, gate_share_bytes(&server->parked) - parked->counted_bytes);
-    return parked;
 }
 
 /* While a request waits for room, those in flight must go on and give theirs back. */
@@ -264,66 +215,27 @@ static struct place *place_new(const struct envelope *from, const struct kvctl_o
                             .id = json_incref(operation->id),
                             .arrived_us = from->arrived_us,
                             .due_us = from->arrived_us + 1000 * timeout_ms};
-    /* A create or move must not overtake the earlier writes of its key. */
     if (gate_is_plain_data(&operation->op) || gate_is_plain_placement(&operation->op)) {
         place->window = gate_window_of(&server->windows, lane, gate_is_write(&operation->op));
     }
     return place;
 }
 
-/* A request that spans partitions must not overtake its peer's earlier ones for one of them. */
-static bool follows_another(const struct zeromq_server *server, const struct backlog_name *name,
-                            unsigned size, const struct place *place)
+/* The client keeps the order of each peer apart. What it submits by itself later, such as a scan's
+ * next page, belongs to no order. */
+static bool try_submit(struct running *running, struct kvctl_operation *operation)
 {
-    const struct lane *spanning = server->lanes + KV_GROUPS_MAX;
-    if (server->backlogs == NULL || place->lane < spanning) {
-        return false;
+    const struct envelope *from = &running->to;
+    kv_client *client = from->server->client;
+    const uint32_t kept_back = kv_client_kept_back(client);
+    kv_client_order_for(client, XXH3_64bits(from->frames[0], from->sizes[0]) | 1);
+    const bool is_taken =
+        request_submit(client, REQUEST_GATE_JSON, operation, on_done, running, &running->request);
+    kv_client_order_for(client, 0);
+    if (kv_client_kept_back(client) > kept_back) { /* Such a request has not ended yet. */
+        zeromq_note_behind(from, running->place);
     }
-    struct backlog_name other = *name;
-    for (other.lane = server->lanes; other.lane < spanning; other.lane++) {
-        struct backlog *backlog = NULL;
-        HASH_FIND(hh, server->backlogs, &other, size, backlog);
-        if (backlog != NULL &&
-            STAILQ_FIRST(&backlog->parked)->place->arrived_us <= place->arrived_us) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Return the backlog in which a new request has to wait for its window, or NULL. */
-static struct backlog *enter_window(const struct envelope *from, kv_slice line, struct place *place)
-{
-    struct backlog *backlog = NULL;
-    struct backlog_name name = {.lane = place->lane};
-    const unsigned size = (unsigned)offsetof(struct backlog_name, peer) + from->sizes[0];
-    memcpy(name.peer, from->frames[0], from->sizes[0]);
-    HASH_FIND(hh, from->server->backlogs, &name, size, backlog);
-    if (backlog != NULL) {
-        return backlog;
-    }
-    if (!follows_another(from->server, &name, size, place)) {
-        window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + line.size, kv_now_us());
-    }
-    if (place->ticket.state != WINDOW_RUNS) {
-        backlog = kv_alloc_zero(1, sizeof *backlog);
-        backlog->name = name;
-        STAILQ_INIT(&backlog->parked);
-        HASH_ADD(hh, from->server->backlogs, name, size, backlog);
-    }
-    return backlog;
-}
-
-/* Return whether a new request has been parked. */
-static bool maybe_park(const struct envelope *from, kv_slice line, struct place *place)
-{
-    struct lane *lane = place->lane;
-    struct backlog *backlog = place->window == NULL ? NULL : enter_window(from, line, place);
-    if (backlog == NULL && STAILQ_EMPTY(&lane->parked) && has_room(from->server, lane)) {
-        return false;
-    }
-    park(from, line, place, backlog != NULL ? &backlog->parked : &lane->parked);
-    return true;
+    return is_taken;
 }
 
 /* This takes the share and the place. */
@@ -345,8 +257,7 @@ static void submit(const struct envelope *from, struct kvctl_operation *operatio
     place->lane->count++;
     place->lane->bytes += gate_share_bytes(share);
     share->ticket = (struct admission_ticket){0};
-    while (!request_submit(client, REQUEST_GATE_JSON, operation, on_done, running,
-                           &running->request)) {
+    while (!try_submit(running, operation)) {
         (void)kv_client_run(client, -1);
     }
 }
@@ -364,8 +275,8 @@ static json_t *turned_away_json(const struct envelope *from,
                                         : "the cluster has not answered this gateway yet");
 }
 
-/* Only a request that has been parked has a place, which this takes. */
-static void on_request(const struct envelope *from, kv_slice line, struct place *place)
+/* A new request has no place yet. */
+void zeromq_start(const struct envelope *from, kv_slice line, struct place *place)
 {
     kv_client *client = from->server->client;
     struct kvctl_operation operation = {0};
@@ -382,18 +293,18 @@ static void on_request(const struct envelope *from, kv_slice line, struct place 
     const kv_status admitted = gate_account_admits(from->server->account);
     if (parsed == GATE_LINE_BUSY) {
         const struct sent sent = zeromq_answer(from, gate_busy_json(&share, &operation));
-        leave(place, sent.peer_has_gone, /* answered */ NULL);
+        zeromq_leave(place, sent.peer_has_gone, /* answered */ NULL);
     } else if (parsed != GATE_LINE_READY) {
         zeromq_on_other(from, &operation);
-        leave(place, /* peer_has_gone */ false, /* answered */ NULL);
+        zeromq_leave(place, /* peer_has_gone */ false, /* answered */ NULL);
     } else if (admitted != KV_OK) {
         const struct sent sent = zeromq_answer(from, turned_away_json(from, &operation, admitted));
-        leave(place, sent.peer_has_gone, /* answered */ NULL);
+        zeromq_leave(place, sent.peer_has_gone, /* answered */ NULL);
     } else if (place != NULL) {
         submit(from, &operation, &share, place);
     } else {
         place = place_new(from, &operation);
-        if (!maybe_park(from, line, place)) {
+        if (!zeromq_maybe_park(from, line, &operation, place)) {
             submit(from, &operation, &share, place);
         }
     }
@@ -401,83 +312,12 @@ static void on_request(const struct envelope *from, kv_slice line, struct place 
     format_operation_close(&operation);
 }
 
-static struct envelope envelope_of(const struct parked *parked)
+void zeromq_expire(const struct envelope *from, struct place *place)
 {
-    struct envelope from = {0};
-    memcpy(&from, parked->bytes, parked->envelope_size);
-    return from;
-}
-
-static void expire(struct zeromq_server *server, struct parked *parked)
-{
-    const struct envelope from = envelope_of(parked);
     json_t *busy = gate_busy_json(&(struct gate_share){.refusal = GATE_BACKLOG_TEXT},
-                                  &(struct kvctl_operation){.id = parked->place->id});
-    gate_log_limit(&server->gate->backlog_logged_us, GATE_BACKLOG_TEXT);
-    leave(parked->place, zeromq_answer(&from, busy).peer_has_gone, /* answered */ NULL);
-    kv_free(parked);
-}
-
-/* Refuse a backlog's first request, or pass it to its lane. Return false if it still waits. */
-static bool advance(struct zeromq_server *server, struct backlog *backlog)
-{
-    struct parked *first = STAILQ_FIRST(&backlog->parked);
-    struct place *place = first->place;
-    const uint64_t now_us = kv_now_us();
-    if (now_us >= place->due_us) {
-        expire(server, unpark(server, &backlog->parked));
-        return true;
-    }
-    if (place->ticket.state == WINDOW_OUTSIDE) {
-        if (follows_another(server, &backlog->name, backlog->hh.keylen, place)) {
-            return false;
-        }
-        window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + first->line_size, now_us);
-    }
-    while (place->ticket.state == WINDOW_WAITS) {
-        if (window_next(place->window, now_us) == NULL) {
-            return false;
-        }
-    }
-    STAILQ_REMOVE_HEAD(&backlog->parked, in_list);
-    STAILQ_INSERT_TAIL(&place->lane->parked, first, in_list);
-    return true;
-}
-
-/* The peers take turns. One pass can make room for a backlog that it has already seen. */
-static void serve_backlogs(struct zeromq_server *server)
-{
-    for (bool has_advanced = true; has_advanced;) {
-        has_advanced = false;
-        for (struct backlog *next = server->backlogs; next != NULL;) {
-            struct backlog *backlog = next;
-            next = backlog->hh.next;
-            has_advanced |= advance(server, backlog);
-            if (STAILQ_EMPTY(&backlog->parked)) {
-                HASH_DELETE(hh, server->backlogs, backlog);
-                kv_free(backlog);
-            }
-        }
-    }
-}
-
-static void start_parked(struct zeromq_server *server)
-{
-    for (uint32_t i = 0; i < GATE_LANES && gate_share_bytes(&server->parked) > 0; i++) {
-        struct lane *lane = &server->lanes[i];
-        while (!STAILQ_EMPTY(&lane->parked) && has_room(server, lane)) {
-            struct parked *parked = unpark(server, &lane->parked);
-            const struct place *place = parked->place;
-            if (place->window != NULL && place->window->limits && kv_now_us() >= place->due_us) {
-                expire(server, parked); /* The overload showed only after it had passed. */
-                continue;
-            }
-            const struct envelope from = envelope_of(parked);
-            on_request(&from, kv_slice_of(parked->bytes + parked->envelope_size, parked->line_size),
-                       parked->place);
-            kv_free(parked);
-        }
-    }
+                                  &(struct kvctl_operation){.id = place->id});
+    gate_log_limit(&from->server->gate->backlog_logged_us, GATE_BACKLOG_TEXT);
+    zeromq_leave(place, zeromq_answer(from, busy).peer_has_gone, /* answered */ NULL);
 }
 
 /* False: there is no message. One whose envelope is beyond the limits cannot be answered. */
@@ -499,8 +339,8 @@ static bool receive(struct zeromq_server *server)
     if (size >= 0 && fits) {
         from.arrived_us = kv_now_us();
         from.fd = zmq_msg_get(&frame, ZMQ_SRCFD);
-        on_request(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)),
-                   /* place */ NULL);
+        zeromq_start(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)),
+                     /* place */ NULL);
     }
     zmq_msg_close(&frame);
     return size >= 0;
@@ -544,8 +384,7 @@ static void *run_thread(void *context)
         }
         withdraw_deserted_calls(server);
         (void)kv_client_run(server->client, 0);
-        serve_backlogs(server);
-        start_parked(server);
+        zeromq_serve_backlogs(server);
         server->drained = server->gate->draining && gate_share_bytes(&server->parked) == 0 &&
                           kv_client_outstanding(server->client) == 0;
         for (uint32_t i = server->watcher_count; i-- > 0;) {
@@ -593,9 +432,7 @@ struct zeromq_server *zeromq_server_new(struct gate *gate, int listener)
     server->gate = gate;
     server->account = gate->anonymous;
     server->parked = gate_share_of(gate, server->account);
-    for (uint32_t i = 0; i < GATE_LANES; i++) {
-        STAILQ_INIT(&server->lanes[i].parked);
-    }
+    TAILQ_INIT(&server->backlogs);
     server->runs = bind_socket(server, listener) &&
                    gate_account_take_early(server->account, &server->client) == KV_OK &&
                    pthread_create(&server->thread, NULL, run_thread, server) == 0;
@@ -610,15 +447,6 @@ bool zeromq_server_is_drained(const struct zeromq_server *server)
     return server == NULL || server->drained;
 }
 
-static void drop_parked(struct zeromq_server *server, struct parked_list *list)
-{
-    while (!STAILQ_EMPTY(list)) {
-        struct parked *parked = unpark(server, list);
-        leave(parked->place, /* peer_has_gone */ false, /* answered */ NULL);
-        kv_free(parked);
-    }
-}
-
 void zeromq_server_destroy(struct zeromq_server **server)
 {
     struct zeromq_server *closed = *server;
@@ -631,17 +459,7 @@ void zeromq_server_destroy(struct zeromq_server **server)
     while (closed->watcher_count > 0) {
         zeromq_remove_watcher(closed, 0);
     }
-    for (struct lane *lane = closed->lanes; lane < closed->lanes + GATE_LANES; lane++) {
-        drop_parked(closed, &lane->parked);
-    }
-    struct backlog *next = closed->backlogs;
-    HASH_CLEAR(hh, closed->backlogs);
-    while (next != NULL) {
-        struct backlog *backlog = next;
-        next = backlog->hh.next;
-        drop_parked(closed, &backlog->parked);
-        kv_free(backlog);
-    }
+    zeromq_drop_backlogs(closed);
     kv_client_close(&closed->client);
     gate_windows_close(&closed->windows);
     zmq_close(closed->socket);

@@ -49,12 +49,20 @@ struct watcher {
     kv_status status;
 };
 
-STAILQ_HEAD(parked_list, parked);
+/* A request has a place from its arrival until its answer. */
+struct place {
+    struct lane *lane;
+    struct window *window; /* NULL if the request bypasses the windows */
+    struct window_ticket ticket;
+    uint64_t arrived_us;
+    uint64_t due_us;     /* The request waits for its window until then. */
+    json_t *id;          /* With this, a refusal need not parse the request again. */
+    struct peer *behind; /* the peer, if the client has kept it behind an earlier request */
+};
 
 struct lane {
     uint32_t count; /* requests in flight */
     size_t bytes;   /* the total of those requests' shares */
-    struct parked_list parked;
 };
 
 struct zeromq_server {
@@ -68,7 +76,9 @@ struct zeromq_server {
     atomic_size_t held_bytes;
     struct lane lanes[GATE_LANES];
     struct gate_windows windows;
-    struct backlog *backlogs;
+    struct peer *peers;             /* those with a request that waits */
+    TAILQ_HEAD(, backlog) backlogs; /* in the order of their turns */
+    uint64_t parked_serial;
     LIST_HEAD(, running) waiting_calls;
     uint64_t look_at_us; /* the next check of their connections */
     struct gate_share parked;
@@ -90,6 +100,31 @@ struct sent {
 
 /* Frees the answer. */
 struct sent zeromq_answer(const struct envelope *to, json_t *json);
+
+bool zeromq_has_room(const struct zeromq_server *server, const struct lane *lane);
+
+/* Run a request that has been parked, or refuse it. Both take the place. */
+void zeromq_start(const struct envelope *from, kv_slice line, struct place *place);
+void zeromq_expire(const struct envelope *from, struct place *place);
+
+/* Free a place. `answered` is NULL if the store has given no answer. */
+void zeromq_leave(struct place *place, bool peer_has_gone, const struct window_answer *answered);
+
+/* ---- zeromq_backlog.c ---- */
+
+/* Return true if a new request has to wait. Its backlog then has its place. */
+bool zeromq_maybe_park(const struct envelope *from, kv_slice line,
+                       const struct kvctl_operation *operation, struct place *place);
+
+/* Start or refuse the parked requests whose time has come. */
+void zeromq_serve_backlogs(struct zeromq_server *server);
+
+/* [ZO3] The client has kept this request behind an earlier one; such a request has ended. */
+void zeromq_note_behind(const struct envelope *from, struct place *place);
+void zeromq_end_behind(struct zeromq_server *server, struct place *place);
+
+/* Free all parked requests, without answers. */
+void zeromq_drop_backlogs(struct zeromq_server *server);
 
 /* ---- zeromq_watch.c ---- */
 
