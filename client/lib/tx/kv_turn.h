@@ -3,7 +3,7 @@
  * this tree; no part of libkv's interface. [docs/internals/protocol/turns.md]
  *
  * A turn is only a hint, so nothing here fails: without a turn, a transaction runs as it always
- * may. These functions block, and leave the client's error as it was. */
+ * may. Taking and ending block, and leave the client's error as it was, unless they are submitted. */
 #ifndef CLIENT_LIB_TX_KV_TURN_H
 #define CLIENT_LIB_TX_KV_TURN_H
 
@@ -42,6 +42,15 @@ struct kv_turn_wish {
 /* Wait for a turn. The result is zero if there is none to be had in time, or if an attempt would
  * outlast it. */
 struct kv_turn_grant kv_turn_take(kv_client *client, const struct kv_turn_wish *wish);
+
+/* As kv_turn_take, but `done` gets the result, perhaps at once. The turn covers no whole tags, and
+ * the wish has no `is_wanted`. It may wait for as long as an operation. */
+typedef void kv_turn_done(void *context, struct kv_turn_grant turn);
+void kv_turn_submit_take(kv_client *client, const struct kv_turn_wish *wish, kv_turn_done *done,
+                         void *context);
+
+/* End a turn, if it is one, without waiting for an answer, and set it to zero. */
+void kv_turn_submit_end(kv_client *client, struct kv_turn_grant *turn);
 
 /* Let the client's requests name this turn from now on, as in wire_request; 0: none. */
 void kv_turn_name(kv_client *client, uint64_t turn);

@@ -255,6 +255,7 @@ static void on_failure(struct script_run *run, const char *error)
     }
     if (gate_round_has_guesses(batch)) {
         batch->misses = GATE_MISSES_MAX; /* The last try must not depend on a guess. */
+        batch->priority.shuns_guesses = true;
     }
     const bool gets_another_try = batch->scattered && !batch->task->has_failed;
     batch->task->failure = gets_another_try ? NULL : error;
