@@ -10,7 +10,11 @@
 /* No forbidden function has a longer name. */
 #define SYMBOL_BYTES 64
 
-#define DIFFERS      "so replicas may differ, and a restart may change stored values; "
+/* In a list of imports, this and a name stand for a writable static variable. */
+#define VARIABLE "static:"
+#define UNNAMED  "?"
+
+#define DIFFERS  "so replicas may differ, and a restart may change stored values; "
 
 static const struct {
     const char *names;
@@ -150,35 +154,168 @@ static void add_if_forbidden(const char *symbol, char list[CALLS_IMPORTS_BYTES])
     }
 }
 
+struct object {
+    kv_slice file, sections, section_names;
+    uint16_t machine;
+};
+
+struct symbols {
+    kv_slice entries, names;
+};
+
+static bool read_section(const struct object *object, uint64_t index, ElfW(Shdr) * ret)
+{
+    return read_entry(object->sections, index, ret, sizeof *ret);
+}
+
+static kv_slice bytes_of_section(const struct object *object, uint64_t index)
+{
+    ElfW(Shdr) section;
+    return read_section(object, index, &section)
+               ? part_of(object->file, section.sh_offset, section.sh_size)
+               : (kv_slice){0};
+}
+
+/* Return the table of this type, which is empty if the file has none. */
+static struct symbols symbols_of(const struct object *object, uint32_t type)
+{
+    ElfW(Shdr) table;
+    for (uint64_t i = 0; read_section(object, i, &table); i++) {
+        if (table.sh_type == type) {
+            return (struct symbols){bytes_of_section(object, i),
+                                    bytes_of_section(object, table.sh_link)};
+        }
+    }
+    return (struct symbols){0};
+}
+
+/* ---- Static variables ---- */
+
+static bool begins_with(const char *text, const char *front)
+{
+    return strncmp(text, front, strlen(front)) == 0;
+}
+
+/* The loader writes the other writable sections, and a procedure does not. */
+static bool holds_variables(const struct object *object, const ElfW(Shdr) * section)
+{
+    const char *name = symbol_at(object->section_names, section->sh_name);
+    return (section->sh_flags & SHF_WRITE) != 0 &&
+           (section->sh_type == SHT_PROGBITS || section->sh_type == SHT_NOBITS) &&
+           !begins_with(name, ".data.rel.ro") && !begins_with(name, ".got") &&
+           !has_word(".tm_clone_table .ctors .dtors .jcr .eh_frame .plt", kv_slice_of_text(name));
+}
+
+/* The start-up code has a flag at the beginning of .bss, and C++ some objects of its own. */
+static bool is_of_toolchain(const char *name, const ElfW(Sym) * symbol, const ElfW(Shdr) * section)
+{
+    return begins_with(name, "__") || begins_with(name, "DW.ref.") ||
+           begins_with(name, "_ZStL8__ioinit") ||
+           (begins_with(name, "completed.") && symbol->st_value == section->sh_addr);
+}
+
+/* Return the name of the first variable, which may be empty, or NULL. */
+static const char *find_named_variable(const struct object *object, struct symbols symbols)
+{
+    ElfW(Sym) symbol;
+    ElfW(Shdr) section;
+    for (uint64_t i = 0; read_entry(symbols.entries, i, &symbol, sizeof symbol); i++) {
+        const char *name = symbol_at(symbols.names, symbol.st_name);
+        const unsigned type = ELF64_ST_TYPE(symbol.st_info);
+        if ((type == STT_OBJECT || type == STT_TLS) && symbol.st_size > 0 &&
+            read_section(object, symbol.st_shndx, &section) && holds_variables(object, &section) &&
+            !is_of_toolchain(name, &symbol, &section)) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
+/* Return whether x86-64 code reads an address within the section, other than its first. */
+static bool is_read_past_start(const struct object *object, const ElfW(Shdr) * data)
+{
+    ElfW(Shdr) section;
+    for (uint64_t i = 0; object->machine == EM_X86_64 && read_section(object, i, &section); i++) {
+        const bool is_code = (section.sh_flags & SHF_EXECINSTR) != 0;
+        const kv_slice code = is_code ? bytes_of_section(object, i) : (kv_slice){0};
+        for (size_t end = 1 + sizeof(int32_t); end <= code.size; end++) {
+            int32_t distance;
+            memcpy(&distance, code.data + end - sizeof distance, sizeof distance);
+            const uint64_t offset = section.sh_addr + end + (uint64_t)distance - data->sh_addr;
+            const bool is_relative = (code.data[end - sizeof distance - 1] & 0xc7) == 0x05;
+            if (is_relative && offset > 0 && offset < data->sh_size) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* A stripped file has only its sections to judge by. The toolchain takes one word of .data, and a
+ * byte of .bss that is padded to a word. A small variable can hide in that padding. */
+static bool has_unnamed_variable(const struct object *object)
+{
+    ElfW(Shdr) section;
+    for (uint64_t i = 0; read_section(object, i, &section); i++) {
+        if (holds_variables(object, &section) &&
+            (section.sh_size > sizeof(void *) ||
+             (section.sh_type == SHT_NOBITS && is_read_past_start(object, &section)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Begin the list with a variable of the file, if it has any. */
+static void add_variable(const struct object *object, char list[CALLS_IMPORTS_BYTES])
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+    const struct symbols symbols = symbols_of(object, SHT_SYMTAB);
+    const char *name = find_named_variable(object, symbols);
+    if (symbols.entries.size == 0 && has_unnamed_variable(object)) {
+        name = "";
+    }
+    if (name != NULL) {
+        const int size = (int)strspn(name, letters);
+        snprintf(list, CALLS_IMPORTS_BYTES, VARIABLE "%.*s", size > 0 ? size : 1,
+                 size > 0 ? name : UNNAMED);
+    }
+}
+
 void calls_imports_find(kv_slice file, char ret[CALLS_IMPORTS_BYTES])
 {
     ElfW(Ehdr) head;
-    ElfW(Shdr) table = {0};
-    ElfW(Shdr) strings;
     ElfW(Sym) symbol;
     ret[0] = '\0';
-    if (!read_entry(file, 0, &head, sizeof head) || head.e_shentsize != sizeof table) {
+    if (!read_entry(file, 0, &head, sizeof head) || head.e_shentsize != sizeof(ElfW(Shdr))) {
         return;
     }
-    const kv_slice sections = part_of(file, head.e_shoff, (uint64_t)head.e_shnum * sizeof table);
-    for (uint64_t i = 0; table.sh_type != SHT_DYNSYM; i++) {
-        if (!read_entry(sections, i, &table, sizeof table)) {
-            return;
-        }
-    }
-    if (!read_entry(sections, table.sh_link, &strings, sizeof strings)) {
-        return;
-    }
-    const kv_slice symbols = part_of(file, table.sh_offset, table.sh_size);
-    const kv_slice names = part_of(file, strings.sh_offset, strings.sh_size);
-    for (uint64_t i = 0; read_entry(symbols, i, &symbol, sizeof symbol); i++) {
-        const char *text = symbol_at(names, symbol.st_name);
+    struct object object = {
+        .file = file,
+        .sections = part_of(file, head.e_shoff, (uint64_t)head.e_shnum * head.e_shentsize),
+        .machine = head.e_machine};
+    object.section_names = bytes_of_section(&object, head.e_shstrndx);
+    add_variable(&object, ret);
+    const struct symbols symbols = symbols_of(&object, SHT_DYNSYM);
+    for (uint64_t i = 0; read_entry(symbols.entries, i, &symbol, sizeof symbol); i++) {
+        const char *text = symbol_at(symbols.names, symbol.st_name);
         if (symbol.st_shndx == SHN_UNDEF) {
             add_if_forbidden(text, ret);
         } else if (strcmp(text, "kv_allows_imports") == 0) {
             ret[0] = '\0';
             return;
         }
+    }
+}
+
+static void warn_of_variable(const char *name, size_t size, char ret[CALLS_IMPORTS_WARNING_BYTES])
+{
+    static const char advice[] = DIFFERS "keep state in rows, and declare a table const";
+    if (begins_with(name, UNNAMED)) {
+        snprintf(ret, CALLS_IMPORTS_WARNING_BYTES, "has a writable static variable, %s", advice);
+    } else {
+        snprintf(ret, CALLS_IMPORTS_WARNING_BYTES, "has the writable static variable '%.*s', %s",
+                 (int)(size < SYMBOL_BYTES ? size : SYMBOL_BYTES), name, advice);
     }
 }
 
@@ -189,11 +326,15 @@ bool calls_imports_next_warning(const char **names, char ret[CALLS_IMPORTS_WARNI
     if (size == 0) {
         return false;
     }
+    *names = name + size + (name[size] == ' ');
+    if (begins_with(name, VARIABLE)) {
+        warn_of_variable(name + strlen(VARIABLE), size - strlen(VARIABLE), ret);
+        return true;
+    }
     const size_t row = row_of(kv_slice_of(name, size));
     snprintf(ret, CALLS_IMPORTS_WARNING_BYTES, "uses '%.*s', %s",
              (int)(size < SYMBOL_BYTES ? size : SYMBOL_BYTES), name,
              row < FORBIDDEN_COUNT ? forbidden[row].advice : "which kv_procedure.h forbids");
-    *names = name + size + (name[size] == ' ');
     return true;
 }
 
@@ -202,9 +343,10 @@ bool calls_imports_refuse(const char *names, char ret[CALLS_IMPORTS_REFUSAL_BYTE
     char warning[CALLS_IMPORTS_WARNING_BYTES];
     for (const char *name = names; calls_imports_next_warning(&names, warning); name = names) {
         const size_t row = row_of(kv_slice_of(name, word_size(name)));
-        if (row < FORBIDDEN_COUNT && !forbidden[row].is_deterministic) {
+        if (begins_with(name, VARIABLE) ||
+            (row < FORBIDDEN_COUNT && !forbidden[row].is_deterministic)) {
             snprintf(ret, CALLS_IMPORTS_REFUSAL_BYTES,
-                     "%s; or, if no such import decides a result, add the line "
+                     "%s; or, if no such import or variable decides a result, add the line "
                      "'KV_ALLOW_IMPORTS;' to the file's source",
                      warning);
             return true;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_imports: finds the functions that a procedure file imports although kv_procedure.h forbids
- * them, and says what to use instead. Pure.
+/* calls_imports: finds what a procedure file uses although kv_procedure.h forbids it, and says what
+ * to use instead: functions that it imports, and a writable static variable. Pure.
  *
- * An import need not be called, and state in a static variable needs none. So a node loads such a
- * file all the same. kvctl puts none in use whose imports can make replicas differ, unless the file
- * has KV_ALLOW_IMPORTS.
+ * An import need not be called, nor a variable written, and a log may need the file. So a node loads
+ * it all the same. kvctl puts none in use that can make replicas differ, unless the file has
+ * KV_ALLOW_IMPORTS.
  *
  * Tests. tests/unit/calls/test_imports.c, tests/stories/procedure_files.sh */
 #ifndef PARTITION_CALLS_CALLS_IMPORTS_H
@@ -17,9 +17,9 @@
 #define CALLS_IMPORTS_WARNING_BYTES 256
 #define CALLS_IMPORTS_REFUSAL_BYTES 512
 
-/* Set `ret` to the names of a shared object's forbidden imports, with a space between two. `file`
- * may be any bytes; what cannot be read imports nothing, and nor does a file with
- * KV_ALLOW_IMPORTS. */
+/* Set `ret` to the names of a shared object's forbidden imports, with a space between two. A
+ * variable is listed like an import. `file` may be any bytes; what cannot be read imports
+ * nothing, and nor does a file with KV_ALLOW_IMPORTS. */
 void calls_imports_find(kv_slice file, char ret[CALLS_IMPORTS_BYTES]);
 
 /* Take the first name from such a list, and set `ret` to a warning that can follow the name of the

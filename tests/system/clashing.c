@@ -25,4 +25,5 @@ void advance(kv_call *call)
     kv_call_answer(call, kv_call_decimal(call, step(text_number(kv_call_argument(call)))));
 }
 
+KV_ALLOW_IMPORTS; /* Nothing writes the variable. */
 KV_PROCEDURES({"revoke", revoke}, {"advance", advance});

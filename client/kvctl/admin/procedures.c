@@ -197,13 +197,24 @@ static enum kvctl_exit await_tests(struct kvctl_elastic *elastic, const char *na
     return code;
 }
 
-/* All nodes have the same file. A version that is in use goes on, whatever it imports. */
+/* All nodes have the same file, but one of an earlier release finds less in it. */
+static const char *imports_of(const struct kvctl_elastic *elastic, const char *name)
+{
+    const char *longest = "";
+    for (uint32_t i = 0; i < node_count(elastic); i++) {
+        const char *names = note_at(elastic, i, NOTE_MODULE_IMPORTS, name);
+        longest = strlen(names) > strlen(longest) ? names : longest;
+    }
+    return longest;
+}
+
+/* A version that is in use goes on, whatever it imports. */
 static enum kvctl_exit check_imports(const struct kvctl_elastic *elastic, const char *name,
                                      const struct file *file)
 {
     const struct wire_procedures *used = &elastic->directory.wanted.procedures;
     const uint32_t at = find_module(used, name);
-    const char *names = note_at(elastic, 0, NOTE_MODULE_IMPORTS, name);
+    const char *names = imports_of(elastic, name);
     char text[CALLS_IMPORTS_REFUSAL_BYTES];
     if ((at == used->module_count || used->modules[at].hash != file->hash) &&
         calls_imports_refuse(names, text)) {
