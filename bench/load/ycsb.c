@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "bench/load/parse.h"
+#include "client/format/guess.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 
@@ -207,15 +208,24 @@ static bool set_value(struct bench_settings *settings, const struct meaning *mea
     KV_UNREACHABLE();
 }
 
-/* Case is ignored here, so that a note can give the right spelling. */
 static const struct meaning *find_meaning(const char *name)
 {
     for (size_t i = 0; i < COUNT_OF(meanings); i++) {
-        if (strcasecmp(name, meanings[i].name) == 0) {
+        if (strcmp(name, meanings[i].name) == 0) {
             return &meanings[i];
         }
     }
     return NULL;
+}
+
+/* YCSB's files also have the properties of other programs, so only a near miss is a mistake. */
+static const char *guess_name(const char *name)
+{
+    struct format_guess guess = {0};
+    for (size_t i = 0; i < COUNT_OF(meanings); i++) {
+        format_guess_try(&guess, name, meanings[i].name, meanings[i].name);
+    }
+    return guess.meant;
 }
 
 static bool is_overridden(enum bench_option option, const bool given[BENCH_OPTIONS])
@@ -235,9 +245,6 @@ static const char *why_ignored(const struct bench_property *property, const stru
 {
     if (meaning == NULL) {
         return "kvbench has no such setting";
-    }
-    if (strcmp(property->name, meaning->name) != 0) {
-        return "the name must be in lower case";
     }
     if (meaning->kind == KIND_ALWAYS && strcasecmp(property->value, "true") != 0) {
         return "kvbench always reads, writes and verifies whole records";
@@ -263,6 +270,12 @@ static bool apply(const struct bench_property *property, bool given[BENCH_OPTION
     uint64_t zero;
 
     bench_property_show(property, shown);
+    const char *meant = meaning == NULL ? guess_name(property->name) : NULL;
+    if (meant != NULL) {
+        snprintf(error, BENCH_ERROR_BYTES, "%s: there is no such property; did you mean %s?", shown,
+                 meant);
+        return false;
+    }
     if (why != NULL) {
         note_ignored(settings, shown, why);
         return true;

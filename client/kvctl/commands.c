@@ -111,6 +111,21 @@ static bool names_only_cluster(const struct kvctl_options *options)
     return options->argument_count == 0;
 }
 
+/* Return the option that would end a command line with success, although that has work to do. Such
+ * an option is often a key or value from a variable. */
+static const char *find_stray_option(const struct kvctl_command *command,
+                                     const struct kvctl_options *options)
+{
+    if (command == NULL || command->run == kvctl_run_version || command->run == kvctl_run_help) {
+        return NULL;
+    }
+    if (kvctl_given(options, KVCTL_OPTION_VERSION)) {
+        return "-V or --version";
+    }
+    const bool has_arguments = kvctl_arguments_of(command, options).count > 0;
+    return has_arguments && kvctl_given(options, KVCTL_OPTION_HELP) ? "-h or --help" : NULL;
+}
+
 static enum kvctl_exit run(const struct kvctl_options *options, const char *error)
 {
     const bool help = kvctl_given(options, KVCTL_OPTION_HELP);
@@ -118,6 +133,13 @@ static enum kvctl_exit run(const struct kvctl_options *options, const char *erro
         kvctl_command_find(options->arguments, options->argument_count);
     if (error[0] != '\0') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s", error);
+    }
+    const char *stray = find_stray_option(command, options);
+    if (stray != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "%s: nothing was done, because of %s; see 'kvctl help %s', and put -- "
+                          "before a key or value that begins with '-'",
+                          command->name, stray, command->name);
     }
     if (kvctl_given(options, KVCTL_OPTION_VERSION)) {
         return kvctl_run_version(command, options);

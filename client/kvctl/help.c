@@ -7,7 +7,7 @@
 #include "client/kvctl/commands.h"
 #include "client/kvctl/cli/report.h"
 #include "multicast/base/limits.h"
-#include "client/kvctl/cli/guess.h"
+#include "client/format/guess.h"
 
 /* Where the program's version comes from: the build gives it. */
 #ifndef KVCTL_VERSION
@@ -299,7 +299,7 @@ static const char *guess_command(const char *first, const char *both)
                                             {"lease grant", "session open"},
                                             {"lease end", "session end"},
                                             {"lease revoke", "session end"}};
-    struct kvctl_guess guess = {0};
+    struct format_guess guess = {0};
     const struct kvctl_command *command;
     for (size_t i = 0; i < sizeof(elsewhere) / sizeof(elsewhere[0]); i++) {
         if (strcasecmp(first, elsewhere[i][0]) == 0) {
@@ -308,19 +308,19 @@ static const char *guess_command(const char *first, const char *both)
     }
     if (strcasecmp(first, "lease") == 0) {
         for (size_t i = 0; i < sizeof(leases) / sizeof(leases[0]); i++) {
-            kvctl_guess_try(&guess, both, leases[i][0], leases[i][1]);
+            format_guess_try(&guess, both, leases[i][0], leases[i][1]);
         }
         return guess.meant != NULL ? guess.meant : "session";
     }
     for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
         if (kvctl_command_words(command) == 1) { /* first, so that these win a tie */
-            kvctl_guess_try(&guess, first, command->name, command->name);
+            format_guess_try(&guess, first, command->name, command->name);
         }
     }
     for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
         const char *name = command->name, *space = strchr(name, ' ');
-        kvctl_guess_try(&guess, first, space == NULL ? name : space + 1, name);
-        kvctl_guess_try(&guess, both, name, name);
+        format_guess_try(&guess, first, space == NULL ? name : space + 1, name);
+        format_guess_try(&guess, both, name, name);
     }
     return guess.meant;
 }

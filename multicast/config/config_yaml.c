@@ -141,8 +141,7 @@ static size_t find_next_document(yaml_parser_t *parser)
     }
 }
 
-static bool check(yaml_parser_t *parser, kv_slice text, struct config_yaml_error *error,
-                  struct config_yaml_error *warning)
+static bool check(yaml_parser_t *parser, kv_slice text, struct config_yaml_error *error)
 {
     struct pass pass = {0};
     bool good = true;
@@ -156,12 +155,10 @@ static bool check(yaml_parser_t *parser, kv_slice text, struct config_yaml_error
         yaml_event_delete(&event);
     }
     const size_t next = good ? find_next_document(parser) : 0;
-    if (next != 0) {
-        describe(warning, next,
-                 "a second YAML document begins here and is ignored; remove the '---' if it is "
-                 "meant to count");
-    }
-    return good;
+    return next == 0 ? good
+                     : refuse(error, next,
+                              "a second YAML document begins here, and only one can count; remove "
+                              "the '---', or all that follows it");
 }
 
 bool config_yaml_load(kv_slice text, yaml_document_t *ret, struct config_yaml_error *error,
@@ -177,7 +174,7 @@ bool config_yaml_load(kv_slice text, yaml_document_t *ret, struct config_yaml_er
             return refuse(error, 1, "no memory for the YAML parser");
         }
         yaml_parser_set_input_string(&parser, text.data, text.size);
-        good = round == 0 ? check(&parser, text, error, warning)
+        good = round == 0 ? check(&parser, text, error)
                           : yaml_parser_load(&parser, ret) != 0 || explain(&parser, text, error);
         yaml_parser_delete(&parser);
     }

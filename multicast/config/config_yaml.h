@@ -15,7 +15,7 @@ struct config_yaml_error {
     char text[192];
 };
 
-/* Parse the first YAML document of a text, of modest depth and size; the caller deletes *ret.
+/* Parse the only YAML document of a text, of modest depth and size; the caller deletes *ret.
  *
  * *warning is always set, with line 0 for none. It names what is probably not read as its author
  * meant it. Callers print it even if they fail, because it may be the cause. */

@@ -166,7 +166,7 @@ class Collections(Case):
     def test_an_export_of_the_past_that_would_lack_a_database_is_refused(self) -> None:
         file = pathlib.Path(self.work, "past")
         kvctl("keep-history", "past:", "--for", "1h")
-        self.addCleanup(kvctl, "keep-history", "past:", "--off")
+        self.addCleanup(kvctl, "keep-history", "past:", "--off", "--yes")
         self.three.set("past:k", "in database 3")
         kvctl("export", "-q", "--prefix=past:", file)
         with self.assertRaises(subprocess.CalledProcessError):

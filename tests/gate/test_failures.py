@@ -168,7 +168,7 @@ class Failures(FailureCase):
         self.restart(3, KVD_OPTIONS="--election-ms 60000", KV_FAILPOINTS="wal.before_sync=delay:5@1+,wal.after_sync=delay:600000@40")
         self.addCleanup(kvctl, "cluster", "kill", 3)
         self.await_error("IN_DOUBT", "put", self.keys[2][0], "1")
-        self.await_error("is overloaded", "put", self.keys[2][0], "-", input="x" * 1000000)
+        self.await_error("is overloaded", "put", self.keys[2][0], "-", "--read-files", input="x" * 1000000)
         self.check("overload", "put", self.take(2))
 
     def test_a_full_disk(self):

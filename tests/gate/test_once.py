@@ -188,7 +188,7 @@ class Thaws(OnceCase):
         for turn in range(10):
             keys, refused = [f"thawed/{turn}/{i}" for i in range(24)], threading.Semaphore(0)
             token = self.expect(201, "POST", "/v1/locks", {"keys": keys[::2], "ttl": "10m"})["lock_token"]
-            kvctl("freeze", "", "--timeout=60s")
+            kvctl("freeze", "", "--yes", "--timeout=60s")
             with ThreadPoolExecutor(len(keys)) as pool:
                 once = pool.map(add, keys, itertools.cycle([{"lock_token": token}, {}]), itertools.repeat(refused))
                 self.assertTrue(all(refused.acquire(timeout=PATIENCE_S) for _ in keys))

@@ -52,7 +52,7 @@ class Alerts(Case):
 
     def test_each_alert_fires_for_its_cause(self):
         def write(size=1):
-            return kvctl("put", "k", "-", input="v" * size, code=None, timeout="2s")
+            return kvctl("put", "k", "-", "--read-files", input="v" * size, code=None, timeout="2s")
 
         def lead():
             return kvctl("leader", "transfer", 1, code=None, timeout="5s")

@@ -75,7 +75,7 @@ class Standby(TwoSites):
         self.assertEqual(dict(app.violations), {})
 
         self.mirror.kill()
-        kvctl("freeze", "", "--timeout", f"{PATIENCE_S}s")
+        kvctl("freeze", "", "--yes", "--timeout", f"{PATIENCE_S}s")
         self.there("mirror", self.work + "/cluster", "--once")
         self.there("promote")
         self.assertEqual(self.there("scan", "--prefix", app.bank), kvctl("scan", "--prefix", app.bank))
@@ -114,7 +114,7 @@ class Switch(TwoSites):
                 for _ in range(old.random("switch").randint(2, 8)):
                     old.await_progress()
                 with old.restricted():
-                    kvctl("freeze", "", patience)
+                    kvctl("freeze", "", "--yes", patience)
                     counters.await_refusals()
                     counters.gate = gate
                     self.there("mirror", self.work + "/cluster", "--once")

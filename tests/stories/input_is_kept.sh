@@ -74,14 +74,14 @@ refused "$good# Gr\xfc\xdfe\n" "6: invalid"
 expect 0 kvctl get k --cluster "$work/marked.yaml"
 same "warnings about an empty document and a comment" "" "$err"
 
-say "what version 0.2 read is still read, with a warning"
+say "a second document is not passed over"
 for rest in 'security: keys' '[not: YAML'; do
     { cat "$KV_CLUSTER/cluster.yaml" && printf -- '---\n%s\n' "$rest"; } >"$work/two.yaml"
-    expect 0 kvctl get k --cluster "$work/two.yaml"
+    expect 2 kvctl get k --cluster "$work/two.yaml"
     has "kvctl" "a second YAML document" "$err"
     expect 78 kvd --config "$work/two.yaml" --node 9 --dir "$work/none"
     has "kvd" "a second YAML document" "$err"
-    has "kvd has read the first" "has no node 9" "$err"
+    same "kvd has not gone on" 0 "$(grep -c "has no node 9" <<<"$err")"
 done
 printf '%b' 'service: vault\nkind: crash\nfaults: 1\nplaces:\n' >"$work/service.yaml"
 for i in 1 2 3; do

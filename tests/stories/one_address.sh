@@ -66,7 +66,7 @@ await 30 has_seen first
 same "a scan" 12 "$("${outside[@]}" kvctl scan --count-only --timeout 30s)"
 same "an export" 12 "$("${outside[@]}" kvctl export --timeout 30s | grep -c first)"
 head -c 1000000 /dev/urandom >"$work/large"
-for key in large{1..4}; do expect 0 "${outside[@]}" kvctl put "$key" - --timeout 30s <"$work/large"; done
+for key in large{1..4}; do expect 0 "${outside[@]}" kvctl put "$key" - --read-files --timeout 30s <"$work/large"; done
 expect 0 "${outside[@]}" kvctl backup "$work/backup.kvb"
 expect 0 kvctl backup check "$work/backup.kvb"
 

@@ -36,7 +36,7 @@ say "values are exact: stdin, files, empty, binary"
 head -c 100000 /dev/urandom >"$work/bytes"
 expect 0 kvctl put --read-files blob "@$work/bytes"
 kvctl get --raw blob | cmp -s - "$work/bytes" || complain "the bytes of a file came back different"
-kvctl put -q blob2 - <"$work/bytes" && kvctl get --raw blob2 | cmp -s - "$work/bytes" ||
+kvctl put -q blob2 - --read-files <"$work/bytes" && kvctl get --raw blob2 | cmp -s - "$work/bytes" ||
     complain "the bytes of stdin came back different"
 expect 0 kvctl put empty ""; expect 0 kvctl get empty; same "empty value" "" "$out"
 expect 0 kvctl put --encoding hex 00ff 0a00

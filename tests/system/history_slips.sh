@@ -22,7 +22,13 @@ expect 0 kvctl keep-history 'cfg/*' --literal --for 7d
 expect 2 kvctl keep-history 'cfg/*' --literal --for 7m
 has "the earlier limit" "are 7d" "$err"
 expect 0 kvctl keep-history 'cfg/*' --literal --for 7m --yes
-expect 0 kvctl keep-history 'cfg/*' --literal --off
+expect 2 kvctl keep-history 'cfg/*' --literal --off
+has "what --off costs" "discards" "$err"
+has "the history stays" "kept for 7m" "$(kvctl keep-history)"
+expect 0 kvctl keep-history 'cfg/*' --literal --off --yes
+expect 2 kvctl freeze ''
+has "an empty prefix" "--yes" "$err"
+same "frozen prefixes" "" "$(kvctl freeze -q)"
 expect 0 kvctl keep-history '' --for 7d
 oldest="${out##* }"
 TZ=Europe/Berln expect 2 kvctl history app/a --since "${oldest%Z}"

@@ -32,7 +32,7 @@ expect 4 kvctl create "$key" Bob; has "create" EXISTS "$err"
 expect 4 kvctl create "$key" Bob --on 2; same "nothing on stdout" "" "$out"
 expect 0 kvctl get "$key"; same "its value" Ada "$out"
 expect 0 kvctl create empty; expect 0 kvctl get empty; same "without a value" "" "$out"
-printf 'from stdin' | kvctl create -q piped - --on 2 || complain "create from stdin"
+printf 'from stdin' | kvctl create -q piped - --read-files --on 2 || complain "create from stdin"
 expect 0 kvctl get piped; same "its value" "from stdin" "$out"
 same "the oracle counts" 1 "$(kvctl partition list -o json | jq '.result[2].placed')"
 expect 0 kvctl create least --least-loaded

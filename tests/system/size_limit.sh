@@ -9,7 +9,7 @@ head -c 1000000 /dev/zero | tr '\0' v >"$work/value"
 fill() {
     local i
     for i in $(seq "$2"); do
-        kvctl put "$1$i" - --timeout 60s -q <"$work/value" || return
+        kvctl put "$1$i" - --read-files --timeout 60s -q <"$work/value" || return
     done
 }
 space() { { kvctl doctor -o json || true; } | strict_jq -c '.result[] | select(.check == "space")'; }

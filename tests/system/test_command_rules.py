@@ -204,7 +204,7 @@ class Rules(unittest.TestCase):
                     said += terminal.read(4096)
                 terminal.write(b"n\n")
                 self.assertEqual(process.wait(PATIENCE_S), code)
-        must("echo y | kvctl undo h/k && kvctl keep-history h/ --off", KV_CLUSTER="other")
+        must("echo y | kvctl undo h/k && kvctl keep-history h/ --off --yes", KV_CLUSTER="other")
 
     def test_a_question_takes_one_line_and_only_yes_agrees(self):
         must("kvctl put {asked} 1")

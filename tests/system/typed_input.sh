@@ -42,7 +42,7 @@ await 30 only_long
 say "limits are named"
 expect 8 kvctl put "$(printf '%02000d' 0)" v; has "key" "at most 480" "$err"
 expect 1 kvctl pipe <<<"{\"op\":\"get\",\"key\":\"$(printf '%0481d' 0)\"}"; has "pipe" "at most 480" "$out"
-expect 0 kvctl put full - < <(head -c 1048576 /dev/zero)
+expect 0 kvctl put full - --read-files < <(head -c 1048576 /dev/zero)
 expect 8 kvctl append full x; has "append" 1048576 "$err"
 expect 2 kvctl put k v --ttl 50d; has "ttl" "49 days" "$err"
 expect 2 kvctl lock k --ttl 2d; has "lock" "one day" "$err"

@@ -156,7 +156,7 @@ expect 0 kvctl keep-history app/ --forget
 expect 0 kvctl backup "$work/forgotten.kvb"
 expect 1 grep -c erased-value "$work/forgotten.kvb"
 same "the secret" "" "$(kvctl history -q app/secret)"
-expect 0 kvctl keep-history app/ --off
+expect 0 kvctl keep-history app/ --off --yes
 expect 7 kvctl history app/a
 
 say "--forget does not succeed while a partition cannot confirm it"

@@ -85,6 +85,11 @@ static enum kvctl_exit confirm(const struct kvctl_options *options,
     if (around->own == KV_MIRRORED) {
         effect = "a mirror writes this prefix, and must stop; 'kvctl promote' is the safe way";
     } else if (around->prefix.size == 0 && kind != KV_THAWED) {
+        if (!kvctl_is_typed(options) && !kvctl_given(options, KVCTL_OPTION_YES)) {
+            return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "freeze: nothing was changed, because the empty prefix freezes all "
+                              "keys; add --yes if you mean that");
+        }
         effect = "the empty prefix freezes all keys";
     } else {
         return KVCTL_EXIT_OK;
@@ -189,15 +194,6 @@ enum kvctl_exit kvctl_run_freeze(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "freeze: give a PREFIX, alone or with either --allow-deletes or --off; "
                           "or nothing, to list the prefixes");
-    }
-    const char *word = has_prefix ? kvctl_arguments_of(command, options).words[0] : "";
-    if (!thaws && !kvctl_given(options, KVCTL_OPTION_LITERAL) &&
-        (strcmp(word, "list") == 0 || strcmp(word, "off") == 0)) {
-        return kvctl_fail(
-            options, KVCTL_EXIT_USAGE,
-            "freeze: '%s' would be taken as a prefix; 'kvctl freeze' lists the prefixes, 'kvctl "
-            "freeze PREFIX --off' thaws one, and --literal freezes this one",
-            word);
     }
     const kv_freeze_kind frozen = allows_deletes ? KV_FROZEN_BUT_DELETES : KV_FROZEN;
     struct kv_buffer prefix = {0};

@@ -96,6 +96,27 @@ static bool has_pattern(const struct kvctl_command *command, const struct kvctl_
            strchr(arguments.words[0], '*') != NULL;
 }
 
+/* A command that --off undoes sets something for a prefix. Return the prefix if it is a word with
+ * which other programs switch or list a setting, or else NULL. */
+static const char *find_switch_word(const struct kvctl_command *command,
+                                    const struct kvctl_options *options)
+{
+    static const char *const words[] = {"on",      "off", "true", "false",  "enable",
+                                        "disable", "all", "list", "status", "show"};
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    if (!has_prefix_argument(command) || !command->options[KVCTL_OPTION_OFF] ||
+        arguments.count == 0 || kvctl_given(options, KVCTL_OPTION_OFF) ||
+        kvctl_given(options, KVCTL_OPTION_LITERAL) || options->encoding != KVCTL_ENCODING_UTF8) {
+        return NULL;
+    }
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (strcasecmp(arguments.words[0], words[i]) == 0) {
+            return arguments.words[0];
+        }
+    }
+    return NULL;
+}
+
 enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
                                     const struct kvctl_options *options)
 {
@@ -122,6 +143,14 @@ enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
                           "%s: a prefix is not a pattern; give just the text before the *, or add "
                           "--literal if the keys contain the * itself",
                           command->name);
+    }
+    const char *word = find_switch_word(command, options);
+    if (word != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "%s: '%s' would be taken as a prefix; give the keys' prefix, with --off "
+                          "to end its setting, or add --literal if they begin with this word; see "
+                          "'kvctl help %s'",
+                          command->name, word, command->name);
     }
     return check_repeats(command, options);
 }

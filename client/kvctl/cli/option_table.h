@@ -37,7 +37,8 @@
       PARSED(format_encoding_parse, encoding, "utf8, hex, base64 or escape"),                      \
       "encoding of keys and values: utf8 (default), hex, base64 or escape")                        \
     X(LITERAL, "literal", 0, NULL, SWITCH, "take the words as typed, also '-', '@' and '*'")       \
-    X(READ_FILES, "read-files", 0, NULL, SWITCH, "read a value '@FILE' from that file")            \
+    X(READ_FILES, "read-files", 0, NULL, SWITCH,                                                   \
+      "read '@FILE' from that file, and '-' from stdin")                                           \
     X(STALE, "stale", 0, NULL, SWITCH, "read from any replica: faster, but may be out of date")    \
     X(RAW, "raw", 0, NULL, SWITCH, "print only the value's bytes, without a newline")              \
     X(LIMIT, "limit", 0, "ROWS", NUMBER(limit, UINT32_MAX),                                        \

@@ -45,13 +45,13 @@ static const struct kvctl_command commands[] = {
      .keys = KVCTL_KEYS_READ, .has_table = true},
     {"put", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_PUT,
      kvctl_run_data, "set a key to a value",
-     "VALUE is stored as given. '-' reads it from stdin and, with --read-files, '@FILE' from a "
-     "file, byte for byte, including any final newline. A value that begins with @ needs "
-     "--read-files or --literal.\n"
+     "VALUE is stored as given. With --read-files, '-' reads it from stdin and '@FILE' from a "
+     "file, byte for byte, including any final newline. Such a value needs --read-files or "
+     "--literal.\n"
      "\n"
      "  kvctl put user:1 Ada\n"
      "  kvctl put --read-files picture @picture.png\n"
-     "  date | kvctl put now -\n"
+     "  date | kvctl put --read-files now -\n"
      "  kvctl put --literal handle @ada            the value is '@ada'\n"
      "  kvctl put -- -key -value                   both begin with '-'\n"
      "  kvctl put --encoding hex 00ff 0a           key and value in hex\n"

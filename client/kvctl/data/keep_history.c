@@ -105,9 +105,9 @@ static void print_lines(const struct kvctl_options *options, const struct listin
     fputs(listing->count == 0 ? "no history is kept\n" : "", stdout);
 }
 
-/* Ask a person before recorded changes are discarded. A script needs --yes for a lower limit,
- * which may be a slip. Only the map is read, because a setting can change while a partition is
- * down. */
+/* Ask a person before recorded changes are discarded. A script needs --yes unless it says --forget,
+ * because a lower limit or --off does not show that. Only the map is read, because a setting can
+ * change while a partition is down. */
 static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *client,
                                kv_slice prefix, uint64_t age_ms, unsigned flags)
 {
@@ -131,7 +131,13 @@ static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *c
     (void)snprintf(limits, sizeof limits, "%llu%s and %llu MiB",
                    (unsigned long long)(old.age_ms / unit.ms), unit.name,
                    (unsigned long long)(old.bytes_max / MIB));
-    if (flags == 0 && !kvctl_is_typed(options) && !kvctl_given(options, KVCTL_OPTION_YES)) {
+    const bool is_meant = kvctl_is_typed(options) || kvctl_given(options, KVCTL_OPTION_YES);
+    if (flags != 0 && !is_meant && !kvctl_given(options, KVCTL_OPTION_FORGET)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "keep-history: --off also discards the changes that have been kept, for "
+                          "good; add --yes if you mean that");
+    }
+    if (flags == 0 && !is_meant) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "keep-history: the limits are %s, and a lower one discards the changes "
                           "beyond it at once; add --yes if you mean that",

@@ -5,7 +5,7 @@ places() { ctl where moved1 moved2 made1 made2; }
 
 fill() {
     for i in $(seq 200); do echo "{\"op\":\"put\",\"key\":\"$1$i\",\"value\":\"v$i\"}"; done | ctl pipe &&
-        ctl put "$1large" - < <(yes "$1 large" | head -c 300000) &&
+        put_stdin "$1large" < <(yes "$1 large" | head -c 300000) &&
         ctl put "$1empty" "" && ctl incr "$1number" 7 &&
         ctl put --encoding escape "$1\\x00\\xff" '\x00' && ctl put "$1ttl" 1 --ttl 60m && ctl delete "${1}5" &&
         ctl put "moved$2" m && ctl move "moved$2" --to $((3 - $(ctl where -q "moved$2"))) &&

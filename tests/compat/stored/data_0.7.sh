@@ -6,7 +6,7 @@ rows() { ctl scan --prefix row --limit 9999; }
 # fill NAME: the gateway has delivered two entries of the stream NAME, and the first is acknowledged.
 fill() {
     seq 2000 | jq -c "{op: \"put\", key: \"row-$1-\\(.)\", value: tostring}" | ctl pipe >/dev/null &&
-        ctl put "row-$1-large" - < <(yes "$1" | head -c 600000) &&
+        put_stdin "row-$1-large" < <(yes "$1" | head -c 600000) &&
         ctl put "expiring-$1" 1 --ttl 1h && ctl put "expiring-$1" 2 --keep-ttl &&
         ctl watch keep-previous "$1/" &&
         redis -e xgroup create "$1" workers 0 mkstream &&

@@ -34,6 +34,8 @@ end_all() {
 trap end_all EXIT
 
 ctl() { kvctl --timeout 60s "$@"; }
+# put_stdin KEY: releases before 0.13 have no --read-files.
+put_stdin() { if kvctl help put | grep -e --read-files >/dev/null; then ctl put "$1" - --read-files; else ctl put "$1" -; fi; }
 at_source() { KV_CLUSTER="$work/source" "$@"; }
 gate_address() { sed -n "s/^$1 //p" "$KV_CLUSTER/gate/addresses"; }
 redis() { redis-cli --no-auth-warning -u "redis://${login:-}$(gate_address redis)" "$@"; }

@@ -10,7 +10,7 @@ write() {
     describe_service "security: keys"
     expect 0 service deploy --anyway
     expect 0 ctl pipe < <(jq -nc 'range(100) | {op: "put", key: "row\(.)", value: "\(.)"}')
-    expect 0 ctl put row-large - < <(yes large | head -c 500000)
+    expect 0 put_stdin row-large < <(yes large | head -c 500000)
     expect 0 ctl txn <<<$'get row-large\nput row-seen 1'
     record receipt ctl get --receipt row1
     if ! is_before 0.3; then

@@ -50,7 +50,7 @@ GROUPS = {
         "kvctl move --prefix live/ --to 2; kvctl move --prefix live/ --home",
     ],
     "Settings": [
-        "kvctl keep-history live/ --for 2d; kvctl keep-history other/ --for 1h; kvctl keep-history other/ --forget; kvctl keep-history other/ --off",
+        "kvctl keep-history live/ --for 2d; kvctl keep-history other/ --for 1h; kvctl keep-history other/ --forget; kvctl keep-history other/ --off --yes",
         "kvctl watch keep-previous live/; kvctl watch keep-previous live/ --off",
         "kvctl log debug --slow 1ms; kvctl log info; kvctl workers 2",
         "kvctl workers auto; kvctl compact",

@@ -219,7 +219,7 @@ static void drive_in_circumstance(void)
     case CIRCUMSTANCE_HISTORY:
         cluster_kvctl("keep-history k --for 1d");
         drive();
-        cluster_kvctl("keep-history k --off");
+        cluster_kvctl("keep-history k --off --yes");
         break;
     case CIRCUMSTANCE_AWAY:
         drive_without_follower();

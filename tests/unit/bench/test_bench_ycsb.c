@@ -167,10 +167,9 @@ static void every_ignored_property_is_named(void **state)
 {
     (void)state;
     parse_valid(
-        "run -p table=t -p recordCount=5 -p readallfields=true -p writeallfields=false "
+        "run -p table=t -p readallfields=true -p writeallfields=false "
         "-p fieldcount=2 --value-bytes 9 -p workload=com.yahoo.ycsb.workloads.CoreWorkload");
     assert_string_equal(notes, "kvbench: ignored table=t (kvbench has no such setting)\n"
-                               "kvbench: ignored recordCount=5 (the name must be in lower case)\n"
                                "kvbench: ignored writeallfields=false (kvbench always reads, "
                                "writes and verifies whole records)\n"
                                "kvbench: ignored fieldcount=2 (an option overrides it)\n");
@@ -207,6 +206,8 @@ static void a_property_that_one_file_sets_twice_is_named(void **state)
 static void what_cannot_be_run_is_refused(void **state)
 {
     static const char *const wrong[][2] = {
+        {"run -p readproprtion=1", "did you mean readproportion?"},
+        {"run -p recordCount=5", "did you mean recordcount?"},
         {"run -target", "argument missing: -target"},
         {"run -p", "argument missing: -p"},
         {"run -p x", "-p \"x\": must be NAME=VALUE"},

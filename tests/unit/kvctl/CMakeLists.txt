@@ -9,7 +9,7 @@ kv_test(unit kvctl_json_text test_json_text.c LIBS kv_format)
 kv_test(unit kvctl_moment test_moment.c LIBS kv_format)
 kv_test(unit kvctl_options test_options.c LIBS kvctl_fake)
 kv_test(unit kvctl_many_options test_many_options.c
-  ${cli}/command.c ${cli}/guess.c ${cli}/options.c ${cli}/report.c LIBS kv_format)
+  ${cli}/command.c ${cli}/options.c ${cli}/report.c LIBS kv_format)
 target_compile_options(test_unit_kvctl_many_options PRIVATE -include ${CMAKE_CURRENT_SOURCE_DIR}/many_options.h)
 kv_test(unit kvctl_operation test_operation.c LIBS kvctl_fake)
 kv_test(unit kvctl_commands test_commands.c LIBS kvctl_fake)

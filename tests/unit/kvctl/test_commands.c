@@ -97,12 +97,18 @@ static void a_wrong_command_line_does_nothing_and_ends_with_2(void **state)
     assert_run(run("scan", "--prefix", "a*"), 2, "", "not a pattern");
     assert_run(run("ls", "a*b"), 2, "", "not a pattern");
     assert_run(run("watch", "keep-previous"), 2, "", "--show");
-    assert_run(run("freeze", "off"), 2, "", "PREFIX --off");
+    assert_run(run("freeze", "off"), 2, "", "with --off");
+    assert_run(run("freeze", "on"), 2, "", "taken as a prefix");
+    assert_run(run("keep-history", "all", "--for", "1d"), 2, "", "taken as a prefix");
+    assert_run(run("watch", "keep-previous", "ON"), 2, "", "taken as a prefix");
+    assert_run(run("put", "a", "-h"), 2, "", "put -- before");
+    assert_run(run("put", "--help", "1"), 2, "", "put -- before");
+    assert_run(run("put", "a", "-V"), 2, "", "put -- before");
     assert_run(run("undo", "--prefix", "", "--since", "1m"), 2, "", "--all");
     assert_run(run("lock", "a", "--strict"), 2, "", "after --");
     assert_run(run("session", "open", "--no-strict"), 2, "", "after --");
     assert_run(run("scan", "--prefix", "a*", "--literal"), 0, "", "");
-    assert_run(run("cas", "a", "-", "-"), 2, "", "only one value");
+    assert_run(run("cas", "a", "-", "-", "--read-files"), 2, "", "only one value");
     assert_run(run("get", "a", "--endpoints", "x:1", "--cluster", "y"), 2, "",
                "cannot be combined");
     assert_run(run("scan"), 0, "", "");
@@ -121,10 +127,12 @@ static void values_come_from_arguments_files_and_stdin(void **state)
     assert_run(run("mput", "b", "1", "a", word), 2, "", "--read-files");
     assert_run(run("cas", "a", word, "1"), 2, "", "--read-files");
     assert_run(run("call", "{t}", "echo", word), 2, "", "--read-files");
+    assert_run(run_with("next row\n", "put", "a", "-"), 2, "", "--read-files to read stdin");
+    assert_run(run_with("next row\n", "create", "a", "-"), 2, "", "--read-files to read stdin");
     assert_run(run("scan"), 0, "", "");
     assert_run(run("put", "--read-files", "a", word), 0, "OK\n", "");
     assert_run(run("get", "61", "--encoding", "hex"), 0, "6100620a\n", "");
-    assert_run(run_with("from stdin\n", "put", "a", "-"), 0, "OK\n", "");
+    assert_run(run_with("from stdin\n", "put", "a", "-", "--read-files"), 0, "OK\n", "");
     assert_run(run("get", "\\x61", "--encoding", "escape"), 0, "from stdin\\n\n", "");
     assert_run(run("put", "--literal", "a", word), 0, "OK\n", "");
     assert_run(run("get", "a", "--raw"), 0, word, "");

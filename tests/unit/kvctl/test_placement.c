@@ -43,7 +43,7 @@ static void a_key_is_created_where_it_was_asked_for(void **state)
     assert_run(run("where", "-q", "b"), 0, "1\n", "");
     assert_run(run("create", "c", "--least-loaded"), 0, "OK\n", "");
     assert_run(run("where", "-q", "c"), 0, "2\n", "");
-    assert_run(run_with("in", "create", "d", "-", "-q"), 0, "", "");
+    assert_run(run_with("in", "create", "d", "-", "-q", "--read-files"), 0, "", "");
     assert_run(run("get", "d", "--raw"), 0, "in", "");
     assert_run(run("create", "e", "--literal", "@x"), 0, "OK\n", "");
     assert_run(run("get", "e"), 0, "@x\n", "");

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* guess: a slip is a letter that is wrong, missing, too many, or swapped with its neighbour. Case
  * is none. */
-#include "client/kvctl/cli/guess.h"
+#include "client/format/guess.h"
 
 #include <string.h>
 
@@ -40,13 +40,13 @@ static size_t slips_between(const char *a, size_t a_size, const char *b, size_t 
     return slips[a_size][b_size];
 }
 
-void kvctl_guess_try(struct kvctl_guess *guess, const char *typed, const char *spelling,
-                     const char *meant)
+void format_guess_try(struct format_guess *guess, const char *typed, const char *spelling,
+                      const char *meant)
 {
     const size_t size = strnlen(spelling, GUESS_BYTES_MAX);
     const size_t slips = slips_between(typed, strnlen(typed, GUESS_BYTES_MAX), spelling, size);
     if (slips <= (size < GUESS_LONG_BYTES ? 1U : 2U) &&
         (guess->meant == NULL || slips < guess->slips)) {
-        *guess = (struct kvctl_guess){meant, slips};
+        *guess = (struct format_guess){meant, slips};
     }
 }
