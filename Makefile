@@ -170,7 +170,7 @@ reference: all ## regenerate the tables in docs/reference, and the list of unsup
 ##@ Benchmark
 .PHONY: bench
 
-LAST_RELEASE := 0.12
+LAST_RELEASE := 0.13
 RELEASE_BUILD = $(BUILD)/optimized-$(LAST_RELEASE)
 NAME :=
 ARGS :=

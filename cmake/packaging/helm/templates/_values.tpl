@@ -51,7 +51,7 @@ collects those that are merely unused in .Values._warnings.
 {{- include "kv.size" (list $ $values "storage") }}
 {{- include "kv.size" (list $ $backup "backup.storage") }}
 {{- if not (kindIs "string" $values.image) }}
-{{- fail "image must be one string, such as example.org/kv:0.13.0" }}
+{{- fail "image must be one string, such as example.org/kv:0.14.0" }}
 {{- end }}
 {{- if and $values.certManagerIssuer (kindIs "string" $values.certManagerIssuer) }}
 {{- fail "certManagerIssuer is a string; set certManagerIssuer.name" }}
