@@ -12,6 +12,7 @@
 #include "client/core/client_internal.h"
 #include "client/core/client_overload.h"
 #include "partition/command/bundle.h"
+#include "partition/command/lifetime.h"
 
 /* What became of the leg's latest sending, rather than of an older one. */
 static bool client_is_latest(const struct client_leg *leg, kv_node_id from)
@@ -479,16 +480,28 @@ static void client_on_answered(struct client *client, struct client_operation *o
     }
 }
 
+static const char *client_why_malformed(struct client *client,
+                                        const struct client_operation *operation)
+{
+    if (operation->op == WIRE_OP_CALL && operation->read_only) {
+        return "a read-only call needs feature level 47; finish the upgrade to 0.13, or call "
+               "without that mark";
+    }
+    if (operation->op == WIRE_OP_TXN &&
+        wire_command_needs_lifetimes(client_decode(client, kv_buffer_slice(&operation->command)))) {
+        return "a step's own lease, or its TTL within a deleted range, needs feature level 50; "
+               "finish the upgrade to 0.14";
+    }
+    return CLIENT_WHY_MALFORMED;
+}
+
 /* This sending is not a valid command to the node: it was not ordered, and never will be. */
 static void client_on_malformed(struct client *client, struct client_operation *operation,
                                 struct client_leg *leg, kv_node_id from)
 {
-    const bool is_too_new = operation->op == WIRE_OP_CALL && operation->read_only;
     client_resolve(leg, from);
     client_fail(client, operation, client_is_in_doubt(operation) ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
-                is_too_new ? "a read-only call needs feature level 47; finish the upgrade to 0.13, "
-                             "or call without that mark"
-                           : CLIENT_WHY_MALFORMED);
+                client_why_malformed(client, operation));
 }
 
 /* The other legs will hear the same; only then is it sure that none was ordered. */

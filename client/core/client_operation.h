@@ -117,7 +117,7 @@ struct client_operation {
     enum wire_op op;
     bool in_order;  /* ordered even if it only reads: it is about a lock, or runs under one */
     bool read_only; /* changes no value: never in doubt for its caller */
-    bool stale_ok, shared, checks_ends, skips_count, leaves_early, is_one_moment, may_extend;
+    bool stale_ok, shared, skips_count, leaves_early, is_one_moment, may_extend;
     uint32_t budget_ms_max;
     uint64_t turn;
     uint8_t apart_tries; /* that an MGET has left to take each group's part from any member */

@@ -14,7 +14,8 @@
 
 #include "partition/command/borrowing.h"
 
-/* More JSON values than any field can use: a cas step with three operands in hex has eight. */
+/* More JSON values than any field can use: a cas step with three operands in hex has eight.
+ * One with a lifetime has two more, but counts as two steps. */
 #define FIELD_VALUES_MAX ((size_t)9 * KV_TXN_STEPS_MAX)
 
 /* JSON values of one request that are parsed without a look at the available memory. */
@@ -438,7 +439,7 @@ bool operation_ttl(struct kvctl_operation *operation, const json_t *json, int64_
     if (json_is_string(json) && format_life_parse(json_string_value(json), ret_ms)) {
         return true;
     }
-    if (!operation_integer(operation, "ttl", json, 0, KVCTL_LIFE_MS_MAX / 1000, &seconds)) {
+    if (!operation_integer(operation, "ttl", json, 1, KVCTL_LIFE_MS_MAX / 1000, &seconds)) {
         return REFUSE(operation, "\"ttl\" must be " KVCTL_LIFE_FORM);
     }
     *ret_ms = seconds * 1000;
@@ -614,7 +615,7 @@ static bool grant_parse(struct kvctl_operation *operation, bool locks)
                            ? integer_parse(operation, "ttl_ms", 1, KV_LOCK_TTL_MS_MAX, &ttl_ms)
                            : json_object_get(operation->request, "ttl_ms") == NULL &&
                                  operation_ttl(operation, ttl, &ttl_ms);
-    if (!valid || ttl_ms == 0 || ttl_ms > KV_LOCK_TTL_MS_MAX) {
+    if (!valid || ttl_ms > KV_LOCK_TTL_MS_MAX) {
         return REFUSE(
             operation,
             "give either \"ttl\", such as 10 or \"500ms\", or \"ttl_ms\"; from 1 ms to one day");

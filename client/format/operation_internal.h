@@ -20,7 +20,7 @@ bool operation_bytes(struct kvctl_operation *operation, const char *field, const
 bool operation_integer(struct kvctl_operation *operation, const char *field, const json_t *json,
                        int64_t min, int64_t max, int64_t *ret);
 
-/* A TTL as seconds or as a duration, in milliseconds; 0 is none. */
+/* A TTL as seconds or as a duration, in milliseconds. It is at least 1. */
 bool operation_ttl(struct kvctl_operation *operation, const json_t *json, int64_t *ret_ms);
 
 /* operation_txn.c: the guards and steps of a transaction, into operation->txn and op. */

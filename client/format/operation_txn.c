@@ -3,7 +3,8 @@
  *
  *   {"op": "txn", "guards": [["eq", "a", "1"], ...], "ops": [["incr", "b", -5], ...], "else": [...]}
  *
- * Each guard or step is [word, key, operand...]; the words are those of the text form. */
+ * Each guard or step is [word, key, operand...]; the words are those of the text form. A step that
+ * sets its key may end with {"ttl": ...}, {"ttl_ms": ...} or {"lease": ...}. */
 #include <string.h>
 
 #include "client/format/operation_internal.h"
@@ -44,14 +45,43 @@ static bool hex_of(struct kvctl_operation *operation, struct step_place place,
 static bool ttl_of(struct kvctl_operation *operation, struct step_place place, const json_t *json,
                    int64_t *ret_ms)
 {
-    return (operation_ttl(operation, json, ret_ms) && *ret_ms > 0) ||
+    return operation_ttl(operation, json, ret_ms) ||
            REFUSE(operation, "\"%s\"[%zu]: a TTL is " KVCTL_LIFE_FORM, place.field, place.index);
 }
 
-static bool operands_parse(struct kvctl_operation *operation, struct step_place place,
-                           const struct kvctl_step_form *form, const json_t *json, kv_step *step)
+/* Return the object that ends a step, unless it is a key or value in hex. */
+static const json_t *options_of(const json_t *step)
 {
-    const size_t size = json_array_size(json);
+    const json_t *last = json_array_get(step, json_array_size(step) - 1);
+    return json_is_object(last) && json_object_get(last, "hex") == NULL ? last : NULL;
+}
+
+static bool lifetime_parse(struct kvctl_operation *operation, struct step_place place,
+                           const json_t *options, struct format_lifetime *ret)
+{
+    const json_t *ttl = json_object_get(options, "ttl");
+    const json_t *ttl_ms = json_object_get(options, "ttl_ms");
+    const char *lease = json_string_value(json_object_get(options, "lease"));
+    const bool is_one = json_object_size(options) == 1;
+    if (is_one && ttl != NULL) {
+        return ttl_of(operation, place, ttl, &ret->ttl_ms);
+    }
+    if (is_one && ttl_ms != NULL) {
+        return operation_integer(operation, "ttl_ms", ttl_ms, 1, KVCTL_LIFE_MS_MAX, &ret->ttl_ms);
+    }
+    return json_object_size(options) == 0 ||
+           (is_one && lease != NULL && format_token_parse(lease, &ret->lease)) ||
+           REFUSE(operation,
+                  "\"%s\"[%zu]: a step may end with one option: {\"ttl\":\"5m\"}, {\"ttl_ms\":500} "
+                  "or {\"lease\":\"1732700000000.0\"}",
+                  place.field, place.index);
+}
+
+/* `size` counts the step's elements without its options. */
+static bool operands_parse(struct kvctl_operation *operation, struct step_place place,
+                           const struct kvctl_step_form *form, const json_t *json, size_t size,
+                           kv_step *step)
+{
     const size_t wanted = 2 + format_operand_count(form->operands);
     const bool optional = form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE && size == 2;
     const json_t *first = json_array_get(json, 2);
@@ -87,7 +117,7 @@ static bool operands_parse(struct kvctl_operation *operation, struct step_place 
 }
 
 static bool step_parse(struct kvctl_operation *operation, struct step_place place, bool guard,
-                       const json_t *json, kv_step *ret)
+                       const json_t *json, kv_step *ret, struct format_lifetime *ret_lifetime)
 {
     const json_t *word = json_array_get(json, 0); /* NULL if json is no array */
     if (!json_is_string(word)) {
@@ -107,7 +137,13 @@ static bool step_parse(struct kvctl_operation *operation, struct step_place plac
                       guard ? "guard" : "step", json_string_value(word));
     }
     ret->code = form->code;
-    return operands_parse(operation, place, form, json, ret) &&
+    /* In the place of an operand, an object is a wrong value. */
+    const size_t least = form->code == KV_STEP_INCR ? 2 : 2 + format_operand_count(form->operands);
+    const size_t size = json_array_size(json);
+    const json_t *options =
+        format_step_takes_lifetime(form->code) && size > least ? options_of(json) : NULL;
+    return operands_parse(operation, place, form, json, size - (options != NULL), ret) &&
+           (options == NULL || lifetime_parse(operation, place, options, ret_lifetime)) &&
            (!format_step_lacks_bounds(ret) ||
             REFUSE(operation, "\"%s\"[%zu]: " KVCTL_NO_BOUNDS_TEXT, place.field, place.index));
 }
@@ -122,12 +158,14 @@ bool operation_txn(struct kvctl_operation *operation)
         }
         for (size_t i = 0; i < json_array_size(steps); i++) {
             kv_step step = {0};
+            struct format_lifetime lifetime = {0};
             if (!step_parse(operation, (struct step_place){fields[part], i},
-                            part == KVCTL_TXN_GUARDS, json_array_get(steps, i), &step)) {
+                            part == KVCTL_TXN_GUARDS, json_array_get(steps, i), &step, &lifetime)) {
                 return false;
             }
-            if (!format_txn_add(&operation->txn, (enum kvctl_txn_part)part, &step)) {
-                return REFUSE(operation, "more than %d guards and steps", KV_TXN_STEPS_MAX);
+            if (!format_txn_add(&operation->txn, (enum kvctl_txn_part)part, &step) ||
+                !format_txn_add_lifetime(&operation->txn, (enum kvctl_txn_part)part, lifetime)) {
+                return REFUSE(operation, KVCTL_TOO_MANY_STEPS_FORMAT, KV_TXN_STEPS_MAX);
             }
         }
     }

@@ -7,6 +7,7 @@
 
 #include "client/format/parse.h"
 #include "client/format/reserved.h"
+#include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 
 #define X(code, word, operands, synopsis, text)                                                    \
@@ -14,8 +15,6 @@
 static const struct kvctl_step_form guards[] = {KVCTL_GUARD_MAP(X)};
 static const struct kvctl_step_form steps[] = {KVCTL_STEP_MAP(X)};
 #undef X
-
-_Static_assert(WIRE_RANGES_MAX <= 32, "`continued` has a bit for each range");
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -101,10 +100,22 @@ static bool add_step(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_s
     }
     const size_t count = txn->counts[part];
     if ((count & (count - 1)) == 0) { /* the capacity is the next power of two */
-        txn->steps[part] =
-            kv_realloc(txn->steps[part], (count == 0 ? 1 : 2 * count) * sizeof *step);
+        const size_t capacity = count == 0 ? 1 : 2 * count;
+        txn->steps[part] = kv_realloc(txn->steps[part], capacity * sizeof *step);
+        txn->continued[part] = kv_realloc(txn->continued[part], capacity * sizeof(bool));
     }
+    txn->continued[part][count] = false;
     txn->steps[part][txn->counts[part]++] = *step;
+    return true;
+}
+
+static bool add_second_half(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
+{
+    KV_ASSERT(txn->counts[part] > 0);
+    if (!add_step(txn, part, step)) {
+        return false;
+    }
+    txn->continued[part][txn->counts[part] - 2] = true;
     return true;
 }
 
@@ -143,13 +154,32 @@ bool format_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_st
     if (format_split_range_delete(step, halves) == 1) {
         return add_step(txn, part, &halves[0]);
     }
-    txn->continued[part] |= UINT32_C(1) << row;
-    return add_step(txn, part, &halves[0]) && add_step(txn, part, &halves[1]);
+    return add_step(txn, part, &halves[0]) && add_second_half(txn, part, &halves[1]);
 }
 
-bool format_txn_is_continued(uint32_t continued, uint32_t row)
+bool format_step_takes_lifetime(kv_step_code code)
 {
-    return row < WIRE_RANGES_MAX && (continued & UINT32_C(1) << row) != 0;
+    return code == KV_STEP_PUT || code == KV_STEP_PUT_IF_ABSENT || code == KV_STEP_CAS ||
+           code == KV_STEP_INCR || code == KV_STEP_APPEND;
+}
+
+bool format_txn_add_lifetime(struct kvctl_txn *txn, enum kvctl_txn_part part,
+                             struct format_lifetime lifetime)
+{
+    if (lifetime.ttl_ms == 0 && lifetime.lease.clock == 0) {
+        return true;
+    }
+    const kv_step *last = &txn->steps[part][txn->counts[part] - 1];
+    KV_ASSERT(format_step_takes_lifetime(last->code));
+    const kv_step half = lifetime.ttl_ms != 0
+                             ? kv_step_number(KV_STEP_LAST, last->key, lifetime.ttl_ms)
+                             : kv_step_lease(last->key, lifetime.lease);
+    return add_second_half(txn, part, &half);
+}
+
+bool format_txn_is_continued(const struct kvctl_txn *txn, enum kvctl_txn_part part, uint32_t row)
+{
+    return row < txn->counts[part] && txn->continued[part][row];
 }
 
 bool format_txn_writes(const struct kvctl_txn *txn)
@@ -177,10 +207,17 @@ const kv_step *format_failed_step(const struct kvctl_txn *txn, int64_t number,
     while (ranges < txn->counts[part] && txn->steps[part][ranges].code == KV_STEP_DELETE_RANGE) {
         ranges++;
     }
-    const uint64_t at = ranges + named / 2;
+    if (ranges + named / 2 >= txn->counts[part]) {
+        return NULL;
+    }
+    uint32_t at = ranges + (uint32_t)(named / 2);
+    at -= at > 0 && txn->continued[part][at - 1];
     *ret_part = part;
-    *ret_index = (uint32_t)at - (uint32_t)__builtin_popcount(txn->continued[part]);
-    return at < txn->counts[part] ? &txn->steps[part][at] : NULL;
+    *ret_index = at;
+    for (uint32_t i = 0; i < at; i++) {
+        *ret_index -= txn->continued[part][i];
+    }
+    return &txn->steps[part][at];
 }
 
 void format_txn_fill(const struct kvctl_txn *txn, kv_op *op)
@@ -198,6 +235,7 @@ void format_txn_close(struct kvctl_txn *txn)
 {
     for (unsigned part = 0; part < KVCTL_TXN_PARTS; part++) {
         kv_free(txn->steps[part]);
+        kv_free(txn->continued[part]);
     }
     kv_buffer_close(&txn->bytes);
     memset(txn, 0, sizeof(*txn));

@@ -8,6 +8,7 @@
  *       incr account:2 5
  *     else                                steps, if one does not
  *       get account:1
+ *       put refused:1 5 ttl=10m            a step that sets its key may end with ttl= or lease=
  *
  * One guard or step per line. Words are separated by blanks; '...' is taken as it is, in "..." stand \n
  * \r \t \\ \" and \xNN, and pieces without a blank between them are one word, as in a shell. A word
@@ -76,6 +77,9 @@ enum kvctl_operands {
 #define KVCTL_NO_BOUNDS_TEXT                                                                       \
     "delete-range has two empty bounds; to delete all keys, write delete-all"
 
+#define KVCTL_TOO_MANY_STEPS_FORMAT                                                                \
+    "more than %d guards and steps; a step with its own TTL or lease counts twice"
+
 /* Return whether the word is that of the step delete-all, which has no key. */
 bool format_is_delete_all(const char *word);
 
@@ -113,8 +117,8 @@ enum kvctl_txn_part {
 struct kvctl_txn {
     kv_step *steps[KVCTL_TXN_PARTS];
     uint32_t counts[KVCTL_TXN_PARTS];
-    uint32_t continued[KVCTL_TXN_PARTS]; /* bit N: step N + 1 is the second half of step N */
-    bool has_else;                       /* also if it is empty */
+    bool *continued[KVCTL_TXN_PARTS]; /* for each step: the next one is its second half */
+    bool has_else;                    /* also if it is empty */
     struct kv_buffer bytes;
     char error[240]; /* why it is none */
 };
@@ -123,8 +127,21 @@ struct kvctl_txn {
  * become two steps (reserved.h), whose rows are shown as one. */
 bool format_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step);
 
-/* Whether the row after this one belongs to the same step; `continued` is that of the branch. */
-bool format_txn_is_continued(uint32_t continued, uint32_t row);
+/* A step's own TTL or lease. Zero is neither. */
+struct format_lifetime {
+    int64_t ttl_ms;
+    kv_token lease;
+};
+
+/* Return whether a step of this code may have one. */
+bool format_step_takes_lifetime(kv_step_code code);
+
+/* Give the part's last step a lifetime, as a second half that has no row. False as above. */
+bool format_txn_add_lifetime(struct kvctl_txn *txn, enum kvctl_txn_part part,
+                             struct format_lifetime lifetime);
+
+/* Whether the row after this one belongs to the same step. Any row may be asked for. */
+bool format_txn_is_continued(const struct kvctl_txn *txn, enum kvctl_txn_part part, uint32_t row);
 
 /* Read a text, with keys and values in an encoding. False: error says why, with the line. Close it
  * in any case. */

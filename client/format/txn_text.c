@@ -14,8 +14,8 @@
 #include "multicast/base/limits.h"
 #include "client/format/input.h"
 
-/* Words of the longest line: cas KEY EXPECT VALUE, and one that is too many. */
-#define WORDS_MAX 5
+/* Words of the longest line: cas KEY EXPECT VALUE ttl=TTL, and one that is too many. */
+#define WORDS_MAX 6
 
 /* Bytes of a word that a message shows. */
 #define SHOWN_BYTES_MAX 40
@@ -235,7 +235,8 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     const bool optional = form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE && reader->word_count == 2;
     const kv_bytes *words = reader->words + 2;
     if (reader->word_count != 2 + format_operand_count(form->operands) && !optional) {
-        return REFUSE(reader, "usage: %s KEY%s%s", form->word, form->synopsis,
+        return REFUSE(reader, "usage: %s KEY%s%s%s", form->word, form->synopsis,
+                      format_step_takes_lifetime(form->code) ? " [ttl=TTL | lease=ID]" : "",
                       reader->commented ? "; # starts a comment, so quote such a word" : "");
     }
     if (reader->words[1].size == 0 && form->operands < KVCTL_OPERANDS_TO) {
@@ -273,7 +274,36 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     return false;
 }
 
-static bool read_step(struct reader *reader, bool guard, kv_step *ret)
+/* Return what follows the name at the start of the word, or NULL. */
+static const char *option_of(kv_bytes word, const char *name)
+{
+    const char *text = word.data;
+    return strlen(text) == word.size && strncasecmp(text, name, strlen(name)) == 0
+               ? text + strlen(name)
+               : NULL;
+}
+
+/* Take a last word ttl=TTL or lease=ID away. In the place of an operand, it is that operand. */
+static bool take_lifetime(struct reader *reader, const struct kvctl_step_form *form,
+                          struct format_lifetime *ret)
+{
+    const uint32_t operands =
+        form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE ? 0 : format_operand_count(form->operands);
+    if (!format_step_takes_lifetime(form->code) || reader->word_count <= 2 + operands) {
+        return true;
+    }
+    const kv_bytes last = reader->words[reader->word_count - 1];
+    const char *ttl = option_of(last, "ttl="), *lease = option_of(last, "lease=");
+    reader->word_count -= ttl != NULL || lease != NULL;
+    if (ttl != NULL && !format_life_parse(ttl, &ret->ttl_ms)) {
+        return REFUSE(reader, "%s: a TTL is " KVCTL_LIFE_FORM, form->word);
+    }
+    return lease == NULL || format_token_parse(lease, &ret->lease) ||
+           REFUSE(reader, "%s: a lease is an id such as 1732700000000.0", form->word);
+}
+
+static bool read_step(struct reader *reader, bool guard, kv_step *ret,
+                      struct format_lifetime *ret_lifetime)
 {
     const char *word = reader->words[0].data;
     const bool whole = strlen(word) == reader->words[0].size;
@@ -292,7 +322,7 @@ static bool read_step(struct reader *reader, bool guard, kv_step *ret)
                       shown(reader->words[0]));
     }
     ret->code = form->code;
-    return take_operands(reader, form, ret) &&
+    return take_lifetime(reader, form, ret_lifetime) && take_operands(reader, form, ret) &&
            (!format_step_lacks_bounds(ret) || REFUSE(reader, "%s", KVCTL_NO_BOUNDS_TEXT));
 }
 
@@ -300,18 +330,19 @@ static bool take_step(struct reader *reader)
 {
     const bool guard = reader->section == SECTION_IF;
     kv_step step = {0};
-    if (!read_step(reader, guard, &step)) {
+    struct format_lifetime lifetime = {0};
+    if (!read_step(reader, guard, &step, &lifetime)) {
         return false;
     }
     if (reader->section == SECTION_START) {
         reader->section = SECTION_THEN;
     }
-    return format_txn_add(reader->txn,
-                          guard                             ? KVCTL_TXN_GUARDS
-                          : reader->section == SECTION_THEN ? KVCTL_TXN_THEN
-                                                            : KVCTL_TXN_ELSE,
-                          &step) ||
-           REFUSE(reader, "more than %d guards and steps", KV_TXN_STEPS_MAX);
+    const enum kvctl_txn_part part = guard                             ? KVCTL_TXN_GUARDS
+                                     : reader->section == SECTION_THEN ? KVCTL_TXN_THEN
+                                                                       : KVCTL_TXN_ELSE;
+    return (format_txn_add(reader->txn, part, &step) &&
+            format_txn_add_lifetime(reader->txn, part, lifetime)) ||
+           REFUSE(reader, KVCTL_TOO_MANY_STEPS_FORMAT, KV_TXN_STEPS_MAX);
 }
 
 /* if, then, else. */

@@ -7,6 +7,7 @@ import (
 	"encoding"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"net/url"
 	"reflect"
 	"strings"
@@ -48,6 +49,19 @@ func flag(value bool) string {
 
 func milliseconds(d time.Duration) int64 { return (d + time.Millisecond - 1).Milliseconds() }
 
+// A number without a unit counts nanoseconds. A year in seconds, or a day in milliseconds, is then
+// shorter than this.
+const unitlessBelow = 100 * time.Millisecond
+
+func checkTTL(ttl time.Duration) error {
+	if ttl <= 0 || ttl >= unitlessBelow || ttl%time.Millisecond == 0 {
+		return nil
+	}
+	const text = "the TTL is only %v, because a number counts nanoseconds; write %d*time.Second, " +
+		"or whole milliseconds"
+	return fail(ErrInvalid, "INVALID", fmt.Sprintf(text, ttl, int64(ttl)))
+}
+
 func target(path, key string, query params) string {
 	values := url.Values{}
 	for name, value := range query {
@@ -69,6 +83,8 @@ func encode(word any) any {
 		return word
 	case time.Duration:
 		return TTL(word).value
+	case Option:
+		return params{word.name: word.value}
 	case json.Marshaler, encoding.TextMarshaler, json.Number:
 		return word
 	}

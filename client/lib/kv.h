@@ -209,11 +209,12 @@ typedef enum kv_step_code {
     KV_STEP_LAST = 10,    /* the same, number: ms from now. Both replace a ttl or session */
     KV_STEP_REPLACE = 11, /* value; as PUT, but it lasts as long as before */
     /* key and value: from and to; row: how many keys went, as text. It must come before the other steps of its list, and those
-     * within the range must be PUT or DELETE. */
+     * within the range must be DELETE, or PUT with at most its END, LAST or LEASE. */
     KV_STEP_DELETE_RANGE = 12,
     /* Only as the `steps` of KV_OP_CALL: the procedure may use this key of another tag. */
     KV_STEP_BORROW = 18,
     KV_STEP_BORROW_READ = 19, /* it may only read the key */
+    KV_STEP_LEASE = 20,       /* made by kv_step_lease; as END, but it is gone with that lease */
     KV_GUARD_EXISTS = 40,
     KV_GUARD_ABSENT = 41,
     KV_GUARD_EQ = 42,       /* value */

@@ -20,6 +20,14 @@ extern "C" {
 kv_status kv_submit_lock(kv_client *client, const kv_bytes *keys, uint32_t count,
                          const kv_lock_options *options, kv_done done, void *context);
 kv_status kv_submit_session_open(kv_client *client, uint32_t ttl_ms, kv_done done, void *context);
+
+/* Return a step that binds one key to a lease. Put it after the step that writes the key. A
+ * transaction may name 16 different leases. KV_SESSION_ENDED: one of them has ended. */
+static inline kv_step kv_step_lease(kv_bytes key, kv_token lease)
+{
+    const bool fits = lease.clock < INT64_MAX / 64 && lease.group < 64;
+    return kv_step_number(KV_STEP_LEASE, key, fits ? (int64_t)(lease.clock * 64 + lease.group) : 0);
+}
 kv_status kv_submit_unlock(kv_client *client, kv_token token, kv_done done, void *context);
 kv_status kv_submit_session_close(kv_client *client, kv_token session, kv_done done, void *context);
 

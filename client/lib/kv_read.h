@@ -70,11 +70,6 @@ static inline bool kv_is_plain_read(const kv_op *op)
     return reads;
 }
 
-/* The `number` of an MGET whose caller compares the number of the result with its own clock. That
- * is the earliest expiry time of the keys, or 0. Then keys that expire need no log entry, even in
- * several partitions. [placement.md, R11] */
-#define KV_MGET_CHECKS_ENDS 1
-
 /* The `number` of a TXN that gives up its wait for a lock about a second before its deadline. In a
  * healthy cluster it then ends as KV_UNAVAILABLE, and not in doubt. [lock-waits.md, LW8] */
 #define KV_TXN_LEAVES_EARLY (-1)

@@ -9,11 +9,12 @@
 
 /* The options of a command that its kv_op does not carry. */
 struct kv_variant {
-    bool shared, unrelated;                             /* as in kv_sharing */
-    const bool *firsts;                                 /* as in kv_sharing */
-    bool keeps_place, takes_place;                      /* [kv_sequence.h, KO6] */
-    bool apart, checks_ends, skips_count, leaves_early; /* as in client_submit */
-    uint32_t budget_ms_max;                             /* as in client_submit */
+    bool shared, unrelated;                /* as in kv_sharing */
+    const bool *firsts;                    /* as in kv_sharing */
+    bool keeps_place, takes_place;         /* [kv_sequence.h, KO6] */
+    bool apart, skips_count, leaves_early; /* as in client_submit */
+    bool means_lifetime;    /* The caller has given the TXN's TTL or lease with each write. */
+    uint32_t budget_ms_max; /* as in client_submit */
     enum wire_form form;
     bool lists_receipts;   /* a scan in reverse gets WIRE_SCAN_RECEIPTS */
     kv_slice receipt;      /* that field of a call (receipt.h) */

@@ -68,6 +68,9 @@
 /* Longest ttl of a key: what 32 bits of milliseconds hold, 49 days. */
 #define KV_KEY_TTL_MS_MAX UINT32_MAX
 
+/* Different leases that one transaction names. Each takes a queue, and a check of its owner. */
+#define KV_TXN_LEASES_MAX 16
+
 /* Commands of one session that are not yet covered by its floor: what a replica must remember for it. */
 #define KV_SESSION_OUTSTANDING_MAX 1024
 

@@ -28,7 +28,8 @@ static bool opens_free(struct engine *engine, const struct engine_event *event)
                                             .id = entry->id,
                                             .floor = entry->floor,
                                             .time_us = engine->clock.now_us,
-                                            .lined = engine->level.number >= REPLAY_LEVEL_LINE};
+                                            .lined = engine->level.number >= REPLAY_LEVEL_LINE,
+                                            .dated = engine->level.number >= WIRE_LEVEL_LIFETIMES};
     struct engine_record *record;
     if (session == NULL || engine->gate.closed ||
         kv_group_set_has(entry->destinations, KV_GROUP_ORACLE) ||

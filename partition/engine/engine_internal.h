@@ -95,7 +95,7 @@ struct engine_run {
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
     kv_timestamp impatient_from; /* serial from which it waits for no lock [L10]; zero: none */
-    bool lined, in_order;        /* as in machine_context */
+    bool lined, dated, in_order; /* as in machine_context */
     bool inside_waits;           /* it has a token, and not its turn inside */
     bool releases, mere, keeps, brings, moves, lends;
     bool yields; /* it moves keys, and a lock's holder may overtake it [lock-waits-old.md, L8] */

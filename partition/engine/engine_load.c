@@ -267,7 +267,8 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
                                             .id = run->id,
                                             .floor = run->entry->floor,
                                             .time_us = run->time_us,
-                                            .lined = run->lined};
+                                            .lined = run->lined,
+                                            .dated = run->dated};
     if (!engine_open(engine, run->body, &context)) {
         return false;
     }
@@ -391,7 +392,8 @@ static struct engine_veto engine_load_veto(struct kv_le_reader *reader, uint8_t 
 static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
 {
     const uint8_t first = kv_le_read_u8(reader);
-    const unsigned state = first & ~(ENGINE_SAVED_LINED | ENGINE_SAVED_RECORDED);
+    const unsigned state =
+        first & ~(ENGINE_SAVED_LINED | ENGINE_SAVED_RECORDED | ENGINE_SAVED_DATED);
     const uint8_t refusal = kv_le_read_u8(reader);
     const uint8_t verdict = kv_le_read_u8(reader);
     const uint8_t flags = kv_le_read_u8(reader);
@@ -429,6 +431,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     run->timestamp = timestamp;
     run->serial = serial;
     run->lined = (first & ENGINE_SAVED_LINED) != 0;
+    run->dated = (first & ENGINE_SAVED_DATED) != 0;
     run->veto = veto;
     run->impatient_from = impatient_from;
     run->index.value = index;

@@ -141,6 +141,7 @@ void engine_run_open(struct engine *engine, struct engine_run *run)
         .serial = run->serial,
         .time_us = run->time_us,
         .lined = run->lined,
+        .dated = run->dated,
         .in_order = run->in_order,
         .read = run->local,
         .again = true,

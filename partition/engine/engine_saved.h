@@ -31,6 +31,9 @@
 /* With this bit in its state, a run has its u64 position after its ordered time. */
 #define ENGINE_SAVED_RECORDED 64u
 
+/* Another flag in that byte; from WIRE_LEVEL_LIFETIMES on. */
+#define ENGINE_SAVED_DATED 32u
+
 /* The other flags of a record. From REPLAY_LEVEL_BOUNDS on, one that runs has its bits `trimmed`. */
 #define ENGINE_SAVED_COMPLETE 1u
 #define ENGINE_SAVED_TRIMMED  6u

@@ -153,9 +153,8 @@ static void add_effect(const struct kv_machine *machine, const struct wire_step 
     const struct wire_command *command = &machine->command;
     const bool is_here =
         command->owner_count == 0 || command->owners[step->key] == machine->group.value;
-    const bool copies = step->kind == WIRE_STEP_APPEND || step->kind == WIRE_STEP_END ||
-                        step->kind == WIRE_STEP_LAST || step->kind == WIRE_STEP_RECORD ||
-                        step->kind == WIRE_STEP_RECORD_KEPT;
+    const bool copies = step->kind == WIRE_STEP_APPEND || wire_step_sets_lifetime(step->kind) ||
+                        step->kind == WIRE_STEP_RECORD || step->kind == WIRE_STEP_RECORD_KEPT;
     struct kv_map_row row;
     if (is_here && (copies || step->kind == WIRE_STEP_GET) &&
         store_stat(machine->rows, command->keys[step->key], &row)) {

@@ -102,10 +102,10 @@ struct kv_machine {
 
     struct machine_context context; /* of the command that is open */
     struct wire_command command;
-    bool keeps;                                     /* what keys are bound to matters to it */
-    struct kv_bond given;                           /* what it binds the keys to that it sets */
-    uint8_t session_variable[KV_KEY_BYTES_MAX + 1]; /* of the session that it is about */
-    bool stale;                                     /* the vote given last is a NO */
+    bool keeps;           /* what keys are bound to matters to it */
+    struct kv_bond given; /* what it binds the keys to that it sets */
+    uint8_t lease_variables[KV_TXN_LEASES_MAX][KV_KEY_BYTES_MAX + 1]; /* of those that it names */
+    bool stale;                     /* the vote given last is a NO */
     bool plain;                     /* it is a plain OK [S8], and the command has been open since */
     bool executed;                  /* it has been done */
     bool mine[KV_COMMAND_KEYS_MAX]; /* this partition is the owner that the command names */

@@ -3,28 +3,42 @@
  *
  * 1. A command that binds to a session takes the session's own queue, for reading; beginning and end of the session take it for writing. So
  *    whoever was delivered before the end has bound its keys when the end executes, and nobody binds one behind it.
- * 2. A ttl is counted from the delivery of its command, in the ordered time of this partition. Two TICKs at most that come
- *    behind may tell of time from before it, so that much is added. */
+ * 2. A ttl becomes a date, counted from its command's timestamp. Old logs and BFT services have durations instead. Those count from
+ *    the delivery, in the ordered time of this partition. Two later TICKs at most may tell of time from before it, so that much is added.
+ * 3. A read has the time of the last delivery. After an outage that time is old, so the read waits for a TICK if it could show a key
+ *    whose date has passed meanwhile. [K11] */
 #include <string.h>
 
 #include <sys/param.h>
 
+#include "partition/command/lifetime.h"
 #include "partition/kv/kv_internal.h"
 
 #define SLACK_US (2 * MACHINE_TIME_COUNTED_US_MAX)
 
-static void add_variable(struct kv_machine *machine, kv_timestamp session, bool write,
-                         struct machine_footprint *footprint)
+/* [K11] TICKs come every 0.1 s before a date, so no read waits in a group that works. */
+#define OVERDUE_MS 250
+
+static void add_leases(struct kv_machine *machine, const struct wire_leases *leases, bool write,
+                       struct machine_footprint *footprint)
 {
-    memcpy(machine->session_variable, &session.clock.value, sizeof(session.clock.value));
-    memcpy(machine->session_variable + sizeof(session.clock.value), &session.group.value,
-           sizeof(session.group.value));
-    footprint->variables[footprint->count++] = (struct machine_variable){
-        .key = kv_slice_of(machine->session_variable, sizeof(machine->session_variable)),
-        .write = write};
+    for (uint32_t i = 0; i < leases->count; i++) {
+        const kv_timestamp lease = leases->of[i];
+        uint8_t *name = machine->lease_variables[i];
+        memcpy(name, &lease.clock.value, sizeof lease.clock.value);
+        memcpy(name + sizeof lease.clock.value, &lease.group.value, sizeof lease.group.value);
+        footprint->variables[footprint->count++] = (struct machine_variable){
+            .key = kv_slice_of(name, sizeof machine->lease_variables[i]), .write = write};
+    }
     if (machine->group.value > machine->partitions) {
         placement_take_births(false, footprint); /* which brings the sessions of before */
     }
+}
+
+static void take_lease(struct kv_machine *machine, kv_timestamp lease,
+                       struct machine_footprint *footprint)
+{
+    add_leases(machine, &(struct wire_leases){1, {lease}}, /* write */ true, footprint);
 }
 
 /* Ordered time at which it has lasted for `us`, at the least. */
@@ -34,10 +48,9 @@ static uint64_t time_after(const struct kv_machine *machine, uint64_t us)
     return us < UINT64_MAX - SLACK_US - now ? now + us + SLACK_US : UINT64_MAX;
 }
 
-/* An export or an import has only 32 bits for a ttl, but any end. */
 static void give_ttl(struct kv_machine *machine, uint64_t ms)
 {
-    if (ms <= KV_KEY_TTL_MS_MAX) {
+    if (!machine->context.dated && ms <= KV_KEY_TTL_MS_MAX) {
         machine->given.until_us = time_after(machine, UINT64_C(1000) * ms);
     } else {
         machine->given.end_ms = (uint64_t)kv_unix_ms(machine->context.timestamp) + ms;
@@ -59,12 +72,14 @@ void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footpri
     if (command->ttl_ms > 0 && command->ttl_ms != WIRE_TTL_KEPT && wire_op_sets(command->op)) {
         give_ttl(machine, command->ttl_ms);
     }
-    if (wire_command_has_session(command)) {
-        add_variable(machine, command->session, false, footprint);
+    if (wire_command_has_leases(command)) {
+        struct wire_leases leases;
+        (void)wire_command_leases(command, &leases);
+        add_leases(machine, &leases, /* write */ false, footprint);
     } else if (command->op == WIRE_OP_SESSION_BEGIN) {
-        add_variable(machine, machine->context.timestamp, true, footprint);
+        take_lease(machine, machine->context.timestamp, footprint);
     } else if (wire_op_ends_session(command->op)) {
-        add_variable(machine, command->token, true, footprint);
+        take_lease(machine, command->token, footprint);
     } else if (command->op == WIRE_OP_TICK) {
         footprint->passes_us = (uint64_t)command->number;
         footprint->since = command->token;
@@ -96,10 +111,54 @@ int64_t kv_bond_left_ms(const struct kv_bond *bond, struct machine_moment moment
 enum wire_verdict kv_lives_vote(const struct kv_machine *machine)
 {
     const struct wire_command *command = &machine->command;
-    return wire_command_has_session(command) && command->op != WIRE_OP_EXPIRE &&
-                   !kv_session_is_alive(&machine->bonds, command->session)
-               ? WIRE_VERDICT_SESSION_ENDED
-               : WIRE_VERDICT_OK;
+    if (!wire_command_has_leases(command) || command->op == WIRE_OP_EXPIRE) {
+        return WIRE_VERDICT_OK;
+    }
+    struct wire_leases leases;
+    (void)wire_command_leases(command, &leases);
+    for (uint32_t i = 0; i < leases.count; i++) {
+        if (!kv_session_is_alive(&machine->bonds, leases.of[i])) {
+            return WIRE_VERDICT_SESSION_ENDED;
+        }
+    }
+    return WIRE_VERDICT_OK;
+}
+
+uint64_t kv_machine_overdue_ms(const struct machine *machine, kv_timestamp cursor)
+{
+    const struct kv_machine *kv = machine->state;
+    if (kv->expires.next_end_ms == UINT64_MAX) {
+        return 0;
+    }
+    const uint64_t wall_ms = kv_wall_us(kv) / 1000;
+    const uint64_t until_ms = wall_ms - MIN(wall_ms, OVERDUE_MS);
+    return until_ms > kv_unix_ms(cursor) && until_ms >= kv->expires.next_end_ms ? until_ms : 0;
+}
+
+bool kv_machine_shows_overdue(const struct machine *machine, const struct wire_command *read,
+                              kv_timestamp cursor, uint64_t until_ms)
+{
+    const struct kv_machine *kv = machine->state;
+    const uint64_t from_ms = kv_unix_ms(cursor);
+    KV_ASSERT(from_ms < until_ms);
+    const int64_t undated = WIRE_VIEW_POSITION | WIRE_VIEW_UNDATED;
+    if (read->op == WIRE_OP_VIEW ? (read->number & undated) != 0 : wire_command_has_view(read)) {
+        return false; /* A view keeps its moment, and these two do not depend on dates. */
+    }
+    if (read->op == WIRE_OP_SCAN || read->op == WIRE_OP_VIEW) {
+        return kv_bond_may_end_between(&kv->bonds, wire_command_range(read), NULL, from_ms,
+                                       until_ms);
+    }
+    if (read->op == WIRE_OP_CALL || read->ranges.count > 0) {
+        return kv_bond_may_end_between(&kv->bonds, (struct wire_range){0}, NULL, from_ms, until_ms);
+    }
+    for (uint32_t i = 0; wire_op_is_access(read->op) && i < read->key_count; i++) {
+        const uint64_t end_ms = kv_bond_of(&kv->bonds, read->keys[i]).end_ms;
+        if (end_ms > from_ms && end_ms <= until_ms) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void kv_lives_execute(struct kv_machine *machine)

@@ -2,6 +2,7 @@
 /* kv_machine: the slots of machine.h. */
 #include "partition/command/frozen.h"
 #include "partition/kv/kv_fetch.h"
+#include "partition/command/lifetime.h"
 #include "partition/kv/kv_internal.h"
 
 /* A read that is not ordered touches this partition only, whatever else it could mean. */
@@ -61,6 +62,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     if (context->level < WIRE_LEVEL_GRANTS &&
         (command->caller.name.size > 0 ||
          (command->is_read_only && context->level < WIRE_LEVEL_FIRST_RUNS))) {
+        return false;
+    }
+    if (context->level < WIRE_LEVEL_LIFETIMES && wire_command_needs_lifetimes(command)) {
         return false;
     }
     if (context->read) {

@@ -167,13 +167,11 @@ static struct kv_state old_state_of(struct kv_machine *machine, kv_slice key,
     return state.present ? state : (struct kv_state){0};
 }
 
-/* [watches.md, OW12] A key that is past its date counts as absent, except for its own expiry. */
+/* [watches.md, OW12] A key that is past its date counts too, because no watch has seen it go. */
 static struct wire_previous previous_of(struct kv_machine *machine, kv_slice key,
                                         struct kv_state state)
 {
-    const bool is_hidden = machine->command.op != WIRE_OP_EXPIRE &&
-                           kv_bond_hides(&state.bond, machine->context.timestamp);
-    if (!state.present || is_hidden) {
+    if (!state.present) {
         return (struct wire_previous){.known = true};
     }
     if (!kv_changes_take_previous(&machine->changes, machine->context.position, state.value.size)) {

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "partition/command/guard.h"
+#include "partition/command/lifetime.h"
 #include "partition/kv/kv_internal.h"
 
 static void step_set(struct kv_outcome *ret, kv_slice value)
@@ -114,24 +115,31 @@ static void step_stat(struct kv_machine *machine, const struct kv_state *before,
     }
 }
 
-/* END and LAST. The row is set anew, so that it gets another version; not from its own bytes (store.h). */
-static void step_end(struct kv_machine *machine, const struct wire_step *step,
-                     const struct kv_state *before, struct kv_outcome *ret)
+static struct kv_bond bond_of_step(const struct kv_machine *machine, const struct wire_step *step)
 {
+    if (step->kind == WIRE_STEP_BIND) {
+        return (struct kv_bond){.session = wire_step_lease(step)};
+    }
     const bool lasts = step->kind == WIRE_STEP_LAST;
     int64_t end_ms;
-    if (!before->present) {
-        ret->verdict = WIRE_VERDICT_NOT_FOUND;
-        return;
-    }
     if (__builtin_add_overflow(step->number, lasts ? kv_unix_ms(machine->context.timestamp) : 0,
                                &end_ms)) {
         end_ms = INT64_MAX;
     }
+    return !lasts && end_ms == 0 ? KV_BOND_NONE
+                                 : (struct kv_bond){.end_ms = end_ms < 1 ? 1 : (uint64_t)end_ms};
+}
+
+/* The row is set again, so that it gets another version; not from its own bytes (store.h). */
+static void step_lifetime(struct kv_machine *machine, const struct wire_step *step,
+                          const struct kv_state *before, struct kv_outcome *ret)
+{
+    if (!before->present) {
+        ret->verdict = WIRE_VERDICT_NOT_FOUND;
+        return;
+    }
     step_set(ret, kv_arena_copy(&machine->arena, before->value));
-    ret->after.bond = !lasts && end_ms == 0
-                          ? KV_BOND_NONE
-                          : (struct kv_bond){.end_ms = end_ms < 1 ? 1 : (uint64_t)end_ms};
+    ret->after.bond = bond_of_step(machine, step);
 }
 
 /* [gate.md, R17] */
@@ -161,6 +169,7 @@ static bool needs_value(const struct kv_machine *machine, const struct wire_step
     case WIRE_STEP_ADVANCE:
     case WIRE_STEP_END:
     case WIRE_STEP_LAST:
+    case WIRE_STEP_BIND:
     case WIRE_GUARD_LT:
     case WIRE_GUARD_GT:
         return true;
@@ -258,7 +267,8 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step, struc
         return;
     case WIRE_STEP_END:
     case WIRE_STEP_LAST:
-        step_end(machine, step, before, ret);
+    case WIRE_STEP_BIND:
+        step_lifetime(machine, step, before, ret);
         return;
     case WIRE_STEP_REPLACE:
         step_change(machine, ret, step->value);

@@ -14,6 +14,7 @@
 #include "multicast/wire/packer.h"
 #include "multicast/wire/release.h"
 #include "partition/command/call.h"
+#include "partition/command/lifetime.h"
 
 static void add_key(struct kv_buffer *keys, kv_slice name)
 {
@@ -47,7 +48,7 @@ static bool passes(const struct wire_entry *entry, const struct wire_command *co
     const bool crosses = kv_group_set_count(entry->destinations) > 1;
     return on_keys && !wire_command_has_token(command) && !kv_message_id_is_execution(entry->id) &&
            !kv_group_set_has(entry->destinations, KV_GROUP_ORACLE) &&
-           !(crosses && wire_command_has_session(command));
+           !(crosses && wire_command_has_leases(command));
 }
 
 enum order_passing placement_classify(void *context, const struct wire_entry *entry,
@@ -68,8 +69,12 @@ enum order_passing placement_classify(void *context, const struct wire_entry *en
     for (uint32_t i = 0; i < command->ranges.count; i++) {
         add_key(ret_keys, wire_tag_of(command->ranges.of[i].range.from));
     }
-    if (wire_command_has_session(command)) {
-        add_lease_session(ret_keys, command->session);
+    if (wire_command_has_leases(command)) {
+        struct wire_leases leases;
+        (void)wire_command_leases(command, &leases);
+        for (uint32_t i = 0; i < leases.count; i++) {
+            add_lease_session(ret_keys, leases.of[i]);
+        }
     }
     if (wire_op_ends_session(command->op)) {
         add_lease_session(ret_keys, command->token);

@@ -9,17 +9,21 @@ endforeach()
 
 # Programs keep working: the previous release is built from the repository's history. Without that
 # history, these tests are skipped.
-set(version 0.12)
-set(released ${PROJECT_BINARY_DIR}/released-${version})
-kv_compute(compat build_${version} bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${version} ${released})
-set_tests_properties(compat.build_${version} PROPERTIES FIXTURES_SETUP released_${version})
-foreach(test backups rolling service too_old upgrade_calls waiting)
-  kv_script(compat ${test}_${version} ${test}.sh ARGS ${version} TIMEOUT 600
-    ENV KV_RELEASED=${released} KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
-  set_tests_properties(compat.${test}_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
-endforeach()
+function(kv_compat_with version)
+  set(released ${PROJECT_BINARY_DIR}/released-${version})
+  kv_compute(compat build_${version} bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${version} ${released})
+  set_tests_properties(compat.build_${version} PROPERTIES FIXTURES_SETUP released_${version})
+  foreach(test ${ARGN})
+    kv_script(compat ${test}_${version} ${test}.sh ARGS ${version} TIMEOUT 600
+      ENV KV_RELEASED=${released} KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
+    set_tests_properties(compat.${test}_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
+  endforeach()
 
-# The released packages run their own scenarios against today's gateways.
-set(old_tests ${released}/released/tests)
-kv_python(compat packages_${version} test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
-set_tests_properties(compat.packages_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
+  # The released packages run their own scenarios against today's gateways.
+  set(old_tests ${released}/released/tests)
+  kv_python(compat packages_${version} test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
+  set_tests_properties(compat.packages_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
+endfunction()
+
+kv_compat_with(0.12 backups rolling service too_old upgrade_calls waiting)
+kv_compat_with(0.13 rolling service upgrade_calls)

@@ -8,6 +8,7 @@
 release="$1"
 case "$release" in
     0.12) held=44 ;;
+    0.13) held=49 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()
@@ -82,9 +83,21 @@ roll new
 roll old
 roll new
 
+say "below level 50 a TTL is a duration, which is kept, and a step has no lease of its own"
+lease="$(kvctl session open --ttl 10m --timeout 20s)"
+expect 0 "${bins[old]}/kvctl" put duration 1 --ttl 1h --timeout 20s
+expect 0 kvctl txn --timeout 20s <<<"put dated 1 ttl=1h"
+refusal="$(kvctl txn --timeout 20s <<<"put leased 1 lease=$lease" 2>&1)"
+has "the refusal" "needs feature level 50" "$refusal"
+
 say "the level rises"
 expect 0 kvctl upgrade --timeout 60s
 await 20 status_is '.level == .nodes[0].level_max'
+expect 0 kvctl txn --timeout 20s <<<"put leased 1 lease=$lease"
+expect 0 "${bins[old]}/kvctl" put date 1 --ttl 1h --timeout 20s
+same "the rows with a date in the old export" "date dated" \
+    "$("${bins[old]}/kvctl" export --prefix d --timeout 20s | jq -r 'select(.expires_at_ms).key' | xargs)"
+same "and in the new one" "date dated duration" "$(kvctl export --prefix d --timeout 20s | jq -r 'select(.expires_at_ms).key' | xargs)"
 use_programs
 touch "$work/stop"
 wait "$banker"

@@ -8,6 +8,7 @@
 
 case "$1" in
     0.12) held=44 ;;
+    0.13) held=49 ;;
 esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 trap 'touch "$work/stop"; jobs -p | xargs -r kill 2>/dev/null; finish' EXIT

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
-#include "partition/command/command.h"
+#include "partition/command/lifetime.h"
 
 /* A key, by its number. */
 struct life {
@@ -22,6 +22,7 @@ struct check {
     struct sim_report *report;
     struct check_lives_found *found;
     uint64_t rate;
+    enum check_lives_ttls ttls;
     struct wire_command *command;
     struct wire_answer *answer;
     struct life *lives;
@@ -54,21 +55,44 @@ static bool read_operation(struct check *check, const struct history_operation *
     return true;
 }
 
+/* A step's own lease replaces the lifetime that the command gives. */
+static struct life life_of(const struct history_operation *operation,
+                           const struct wire_command *command, uint32_t key)
+{
+    struct life life = {.set = operation,
+                        .session = command->session,
+                        .ttl_us = (uint64_t)command->ttl_ms * 1000,
+                        .gone = UINT64_MAX};
+    for (uint32_t s = 0; s < wire_command_step_count(command); s++) {
+        if (command->steps[s].key == key && command->steps[s].kind == WIRE_STEP_BIND) {
+            life.session = wire_step_lease(&command->steps[s]);
+            life.ttl_us = 0;
+        }
+    }
+    return life;
+}
+
 static void note_set(struct check *check, const struct history_operation *operation)
 {
     const struct wire_command *command = check->command;
     for (uint32_t i = 0; i < command->key_count; i++) {
         uint32_t number;
-        const bool brief = check_lives_is_brief(command->keys[i], &number);
-        if (brief && (command->ttl_ms > 0 || wire_command_has_session(command))) {
+        if (!check_lives_is_brief(command->keys[i], &number)) {
+            continue;
+        }
+        const struct life life = life_of(operation, command, i);
+        if (life.ttl_us > 0 || life.session.clock.value != 0) {
             KV_ASSERT(number < check->count && check->lives[number].set == NULL);
-            check->lives[number] = (struct life){.set = operation,
-                                                 .session = command->session,
-                                                 .ttl_us = (uint64_t)command->ttl_ms * 1000,
-                                                 .gone = UINT64_MAX};
+            check->lives[number] = life;
             check->found->bound++;
         }
     }
+}
+
+static bool is_after_date(const struct history_operation *operation, const struct life *life)
+{
+    return operation->timestamp.clock.value / 1000 >=
+           (life->set->timestamp.clock.value + life->ttl_us) / 1000;
 }
 
 static void note_all(struct check *check)
@@ -118,6 +142,14 @@ static void check_gone(struct check *check, const struct history_operation *oper
                        const struct life *life, uint32_t number)
 {
     uint64_t from = life->set->asked_us, ttl = life->ttl_us;
+    if (ttl > 0 && check->ttls != CHECK_LIVES_DURATIONS && is_after_date(operation, life)) {
+        return;
+    }
+    if (ttl > 0 && check->ttls == CHECK_LIVES_DATES) {
+        sim_report_fail(check->report, "lives", "client %u does not find key %u before its date",
+                        operation->client, number);
+        return;
+    }
     if (life->session.clock.value != 0) {
         from = session_lasts(check, life->session, operation->answered, &ttl);
     }
@@ -136,9 +168,11 @@ static void check_ended(struct check *check, const struct history_operation *ope
     enum wire_verdict verdict;
     uint32_t number;
     if (read_operation(check, operation, &verdict) && verdict == WIRE_VERDICT_SESSION_ENDED &&
-        wire_command_has_session(check->command) &&
+        wire_command_has_leases(check->command) &&
         check_lives_is_brief(check->command->keys[0], &number)) {
-        const struct life life = {.set = operation, .session = check->command->session};
+        struct wire_leases leases;
+        KV_ASSERT(wire_command_leases(check->command, &leases) && leases.count == 1);
+        const struct life life = {.set = operation, .session = leases.of[0]};
         check_gone(check, operation, &life, number);
     }
 }
@@ -162,16 +196,22 @@ static void check_read(struct check *check, const struct history_operation *oper
     } else if (verdict == WIRE_VERDICT_OK && operation->asked > life->gone) { /* 2 */
         sim_report_fail(check->report, "lives", "client %u finds key %u, which had gone",
                         operation->client, number);
+    } else if (verdict == WIRE_VERDICT_OK && check->ttls == CHECK_LIVES_DATES && life->ttl_us > 0 &&
+               is_after_date(operation, life)) {
+        sim_report_fail(check->report, "lives", "client %u finds key %u after its date",
+                        operation->client, number);
     }
 }
 
 void check_lives_run(const struct history *history, uint64_t clock_rate_permille,
-                     struct sim_report *report, struct check_lives_found *ret)
+                     enum check_lives_ttls ttls, struct sim_report *report,
+                     struct check_lives_found *ret)
 {
     struct check check = {.history = history,
                           .report = report,
                           .found = ret,
                           .rate = clock_rate_permille,
+                          .ttls = ttls,
                           .command = kv_alloc_zero(1, sizeof(*check.command)),
                           .answer = kv_alloc_zero(1, sizeof(*check.answer)),
                           .count = 2 * history->count + 2}; /* an operation makes two at most */

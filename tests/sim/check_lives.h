@@ -3,7 +3,8 @@
  * set once, and nobody deletes it.
  *
  * We check, at the end of a run:
- *   1. A key with a ttl is there until its ttl has passed, by the fastest clock there is; one that is bound to a session until its ttl has
+ *   1. A key with a ttl is there until its ttl has passed: by the timestamps if that is a date, and otherwise by the fastest clock there
+ *      is. No answer with a timestamp after a date shows its key. One that is bound to a session until its ttl has
  *      passed since the session was renewed last, unless somebody asked for the session's end. Until then no
  *      command is told that the session has ended.
  *   2. A key that has gone does not come back.
@@ -21,8 +22,12 @@ struct check_lives_found {
     uint64_t bound, gone; /* keys that were set; answers that there is none (any more) */
 };
 
+/* How the cluster stores a ttl. While its level rises, it may be either. */
+enum check_lives_ttls { CHECK_LIVES_DURATIONS, CHECK_LIVES_DATES, CHECK_LIVES_EITHER };
+
 void check_lives_run(const struct history *history, uint64_t clock_rate_permille,
-                     struct sim_report *report, struct check_lives_found *ret);
+                     enum check_lives_ttls ttls, struct sim_report *report,
+                     struct check_lives_found *ret);
 
 /* Whether this is one of the keys, and its number. */
 bool check_lives_is_brief(kv_slice key, uint32_t *ret_number);

@@ -48,6 +48,26 @@ static void give_life(struct sim *sim, const struct sim_client *client)
     }
 }
 
+/* Turn an MPUT with a lease into a TXN with a ttl, in which one key has that lease as its own. */
+static void bind_one_key(struct sim *sim)
+{
+    struct wire_command *command = &sim->work.command;
+    const kv_timestamp lease = command->session;
+    const uint32_t first = kv_slice_compare(command->keys[0], command->keys[1]) > 0;
+    const kv_slice keys[] = {command->keys[first], command->keys[!first]};
+    wire_command_begin(command, WIRE_OP_TXN);
+    for (uint32_t i = 0; i < 2; i++) {
+        command->keys[command->key_count++] = keys[i];
+        command->steps[i] = (struct wire_step){WIRE_STEP_PUT, i, .value = kv_slice_of_text("v")};
+    }
+    command->steps[2] = (struct wire_step){
+        WIRE_STEP_BIND, happens(sim, 50),
+        .number = (int64_t)(lease.clock.value * KV_GROUPS_MAX + lease.group.value)};
+    command->branch_count[WIRE_BRANCH_THEN] = 3;
+    command->ttl_ms = ttl(sim);
+    wire_command_mark_uses(command);
+}
+
 static void draw_set(struct sim *sim, const struct sim_client *client)
 {
     struct wire_command *command = &sim->work.command;
@@ -63,6 +83,10 @@ static void draw_set(struct sim *sim, const struct sim_client *client)
             (uint16_t)(1 + kv_prng_below(&sim->workload, sim->parameters.partitions));
     }
     give_life(sim, client);
+    if (two && wire_command_has_session(command) && !sim->parameters.durations &&
+        happens(sim, 70)) {
+        bind_one_key(sim);
+    }
 }
 
 bool sim_life_draw(struct sim *sim, const struct sim_client *client)

@@ -23,11 +23,12 @@ static kv_clock wall_clock(const struct sim *sim, const struct sim_node *node)
 }
 
 /* The state begins as if a LEVEL had preceded the log. kvsim-node orders real ones. */
-static void begin_at_top_level(struct sim_member *member)
+static void begin_at_level(const struct sim *sim, struct sim_member *member)
 {
-    member->engine->level = (struct wire_level){WIRE_VERSION, {1}};
+    const uint16_t level = sim->parameters.durations ? WIRE_LEVEL_LIFETIMES - 1 : WIRE_VERSION;
+    member->engine->level = (struct wire_level){level, {1}};
     if (member->machine.ops->raised != NULL) {
-        member->machine.ops->raised(member->machine.state, WIRE_VERSION);
+        member->machine.ops->raised(member->machine.state, level);
     }
 }
 
@@ -61,7 +62,7 @@ void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
     member->order = order_new(&settings, sim_node_now(sim, node));
     member->machine = sim_machine_new(sim, group);
     member->engine = engine_new(group, member->machine, (uint32_t)sim->parameters.sessions_max);
-    begin_at_top_level(member);
+    begin_at_level(sim, member);
     member->executed = 0;
     member->durable = 0;
     uint64_t every = sim->parameters.snapshot_us;

@@ -281,6 +281,7 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     } else if (profile == SIM_PROFILE_SPLIT) {
         draw_split(&prng, ret);
     }
+    ret->durations = ret->lives_percent > 0 && seed % 2 == 1; /* as in old logs and BFT services */
     if (profile == SIM_PROFILE_LOCKS && kv_prng_chance(&prng, 1, 3)) {
         draw_healthy(&prng, ret);
     }

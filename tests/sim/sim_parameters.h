@@ -77,6 +77,7 @@
     X(trim_bytes, "what trimming a command must save; 0: as in kvd")                               \
     X(wide_value_bytes, "the size of the values of `wide`; 0: a few bytes")                        \
     X(bare_bytes, "from which size the first SOFTs have no body; 0: as in kvd")                    \
+    X(durations, "1: the level is one at which a ttl is stored as a duration")                     \
     X(heal_weight, "all links mended")                                                             \
     X(flap_us, "longest life of a cut; 0: until the next heal")                                    \
     X(crash_weight, "a node crashes and loses a part of what it had not synced")                   \

@@ -475,7 +475,9 @@ static void final_checks(struct sim *sim)
     sim->counters.locks_lost = found.lost;
     sim->counters.locks_refused = found.refused;
     struct check_lives_found lives;
-    check_lives_run(&sim->history, sim->parameters.clock_rate_permille, &sim->report, &lives);
+    check_lives_run(&sim->history, sim->parameters.clock_rate_permille,
+                    sim->parameters.durations ? CHECK_LIVES_DURATIONS : CHECK_LIVES_DATES,
+                    &sim->report, &lives);
     sim->counters.brief_keys = lives.bound;
     sim->counters.brief_keys_gone = lives.gone;
     if ((sim->parameters.locks_percent > 0 || sim->parameters.elastic_us > 0 ||

@@ -22,6 +22,7 @@ export const OPERATIONS = {
   move: CALL,
   where: CALL,
   txn: [...CALL, ...LIFETIMES, 'guards', 'otherwise', 'lock', 'leader'],
+  step: ['ttl', 'lease'],
   transact: [...CALL, 'prefix', 'lock', 'leader'],
   call: [...CALL, 'wait', 'borrow', 'borrowRead', 'readOnly'],
   callJson: [...CALL, 'wait', 'borrow', 'borrowRead', 'readOnly'],
@@ -45,6 +46,8 @@ export const OPERATIONS = {
 /** A hold is recognized by this field.
  * @type {Record<string, string>} */
 const HOLDS = { lock: 'token', lease: 'token', leader: 'guard' };
+
+const DURATIONS = ['ttl', 'wait', 'timeout', 'attemptTimeout'];
 
 const plain = (/** @type {string} */ name) => name.replace(/[_-]/g, '').toLowerCase();
 
@@ -106,6 +109,13 @@ export function checked(operation, options) {
     if (taken[name] === undefined) taken[name] = value;
   }
   refuseDroppedGuards(operation, options, taken);
+  for (const name of DURATIONS) {
+    if (taken[name] instanceof Date) {
+      throw new TypeError(
+        `the option "${name}" takes milliseconds, not a Date; give date - Date.now()`,
+      );
+    }
+  }
   for (const [name, field] of Object.entries(HOLDS)) {
     if (taken[name] && !taken[name][field]) {
       throw new TypeError(`the option "${name}" takes what lock, lease or elect gave, after await`);

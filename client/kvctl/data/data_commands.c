@@ -18,7 +18,12 @@
 
 #define X(code, word, operands, synopsis, text) "  " word " KEY" synopsis "\n      " text "\n"
 /* The help on guards and steps, from their tables. */
-#define TXN_TEXT "Guards:\n" KVCTL_GUARD_MAP(X) "\nSteps:\n" KVCTL_STEP_MAP(X)
+#define TXN_TEXT "Guards:\n" KVCTL_GUARD_MAP(X) "\nSteps:\n" KVCTL_STEP_MAP(X) LIFETIME_TEXT
+
+#define LIFETIME_TEXT                                                                              \
+    "\nA step that sets its key may end with ttl=TTL or lease=ID, as in 'put seat ann ttl=5m'. "   \
+    "--ttl and --lease apply to all keys that are set, so they are refused if an incr or append "  \
+    "stands beside a write of another key.\n"
 
 #define DELETE_ALL_TEXT                                                                            \
     "An empty bound of delete-range is no bound, and one of the two must be given. The step "      \

@@ -31,10 +31,11 @@ static void print_text(const struct kvctl_request *request, bool held, const kv_
         const bool present = kv_result_present(result, i);
         char room[KVCTL_DELETED_TEXT_BYTES];
         kv_bytes value = present ? kv_result_value(result, i) : kv_bytes_of(NULL, 0);
-        if (i > 0 && format_txn_is_continued(request->txn.continued[part], i - 1)) {
+        if (i > 0 && format_txn_is_continued(&request->txn, part, i - 1)) {
             continue;
         }
-        if (format_txn_is_continued(request->txn.continued[part], i)) {
+        if (format_txn_is_continued(&request->txn, part, i) &&
+            request->txn.steps[part][i].code == KV_STEP_DELETE_RANGE) {
             value = kvctl_deleted_text(result, i, room);
         }
         const bool known = i < request->txn.counts[part];

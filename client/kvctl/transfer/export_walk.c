@@ -17,6 +17,7 @@
 #include "client/kvctl/transfer/key_text.h"
 #include "client/kvctl/cli/command.h"
 #include "client/lib/kv_cursor.h"
+#include "multicast/base/clock.h"
 #include "partition/command/call.h"
 
 /* The ttl of a row that lasts as long as a lease. */
@@ -182,8 +183,8 @@ static struct kvctl_life life_of(const kv_result *page, uint32_t row)
     struct kvctl_life life = {.expires_at_ms = kv_result_end(page, row),
                               .lease = ttl_ms == TTL_LEASE};
     if (life.expires_at_ms == 0 && ttl_ms >= 0) {
-        /* A key at the very end of its ttl must not become one without any. */
-        life.ttl_ms = ttl_ms > 0 ? ttl_ms : 1;
+        /* An earlier release has stored a duration, which must not begin again at the import. */
+        life.expires_at_ms = (int64_t)(kv_unix_us() / 1000) + ttl_ms;
     }
     return life;
 }

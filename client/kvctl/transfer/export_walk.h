@@ -15,7 +15,7 @@
 
 /* When a row expires. A zeroed one never does. */
 struct kvctl_life {
-    int64_t ttl_ms, expires_at_ms;
+    int64_t expires_at_ms;
     bool lease;
 };
 

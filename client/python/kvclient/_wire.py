@@ -5,13 +5,15 @@ import json
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._errors import Conflict, Denied, Error, InDoubt, Invalid, Lost, ProcedureError, Unavailable
 from ._zones import unix_time, with_zone
 
 Data = str | bytes
-Step = Sequence[Data | int]
+# A step that sets its key may end with {"ttl": seconds} or {"lease": lease}.
+Step = Sequence[Data | int | Mapping[str, Any]]
 # A number is a Unix time, and a text is as for kvctl, such as "10m" for that long ago.
 Moment = datetime | float | str
 Query = Mapping[str, Data | None]

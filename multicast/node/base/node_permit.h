@@ -4,6 +4,7 @@
 #ifndef KV_NODE_NODE_PERMIT_H
 #define KV_NODE_NODE_PERMIT_H
 
+#include "multicast/base/limits.h"
 #include "multicast/wire/users.h"
 
 /* An audit entry has a few words and names. */
@@ -15,7 +16,9 @@ struct node_permit {
     bool is_direct;  /* The sender has the user's own certificate, and so is no gateway. */
     /* The application may replace the body by one that shows less, valid until the next call. */
     kv_slice body;
-    kv_timestamp lease;    /* result: the lease that keys are bound to, which must be the user's */
+    /* result: the leases that keys are bound to, which must be the user's */
+    uint32_t lease_count;
+    kv_timestamp leases[KV_TXN_LEASES_MAX];
     const char *forbidden; /* result: the reason for a refusal, as a fixed text */
     /* The application sets this text for the audit log. It has no key, value or password. */
     char audit_entry[NODE_AUDIT_ENTRY_BYTES];

@@ -96,6 +96,8 @@ void node_port_dismiss(const struct node_port *port, kv_message_id id);
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);
 /* The body is not a valid read. */
 void node_port_refuse_read(const struct node_port *port, uint64_t token);
+/* The read cannot be answered yet, so its client sends it again after a pause. */
+void node_port_defer_read(const struct node_port *port, uint64_t token);
 /* If a running read is a resend of the running read `first`, end it unanswered, and return true. */
 bool node_port_drop_copy(const struct node_port *port, uint64_t token, uint64_t first);
 void node_port_refuse_stuck_read(const struct node_port *port, uint64_t token, kv_slice why);

@@ -247,12 +247,22 @@ struct node_log_marks node_port_log_marks(const struct node_port *port)
     return (struct node_log_marks){raft_last(order_raft(order)), order_delivered_through(order)};
 }
 
-void node_port_refuse_read(const struct node_port *port, uint64_t token)
+static void end_with(const struct node_port *port, uint64_t token, enum wire_outcome outcome)
 {
     struct node_member *member = port->member;
     struct node_read *read = running_read(member, token);
-    node_answer_outcome(port->node, &read->route, member->group, read->id, WIRE_OUTCOME_MALFORMED);
+    node_answer_outcome(port->node, &read->route, member->group, read->id, outcome);
     end_read(member, read);
+}
+
+void node_port_refuse_read(const struct node_port *port, uint64_t token)
+{
+    end_with(port, token, WIRE_OUTCOME_MALFORMED);
+}
+
+void node_port_defer_read(const struct node_port *port, uint64_t token)
+{
+    end_with(port, token, WIRE_OUTCOME_BUSY);
 }
 
 bool node_port_drop_copy(const struct node_port *port, uint64_t token, uint64_t first)

@@ -3,10 +3,13 @@
  * client. */
 #include "oracle/kvd/replica/permit.h"
 
+#include <string.h>
+
 #include "multicast/wire/level.h"
 #include "oracle/core/oracle_machine.h"
 #include "oracle/kvd/replica/audit_entry.h"
 #include "partition/command/borrowing.h"
+#include "partition/command/lifetime.h"
 #include "partition/command/receipt.h"
 #include "partition/command/rights.h"
 
@@ -49,8 +52,11 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle, uint
         audit_entry_write(command, oracle == NULL ? NULL : oracle_machine_directory(oracle),
                           permit->audit_entry);
     }
-    if (permit->user->role < WIRE_USER_ADMIN) {
-        permit->lease = command->session;
+    if (permit->user->role < WIRE_USER_ADMIN && wire_command_has_leases(command)) {
+        struct wire_leases leases;
+        (void)wire_command_leases(command, &leases);
+        permit->lease_count = leases.count;
+        memcpy(permit->leases, leases.of, leases.count * sizeof *leases.of);
     }
     const bool restricted = permit->user->prefix_count > 0;
     if (command->op == WIRE_OP_SESSIONS && restricted) {

@@ -26,14 +26,10 @@ static_assert(HISTORY_STEP_ROWS < KV_COMMAND_KEYS_MAX, "the rows of one step fit
 
 /* ---- Watches ---- */
 
-/* [watches.md, OW12] A key that is past its date counts as absent, except for its own expiry. */
+/* [watches.md, OW12] */
 static struct wire_previous previous_of(const struct history_record *record)
 {
-    const bool was_hidden = record->kind != WIRE_CHANGE_EXPIRED &&
-                            record->old_life.kind == WIRE_LIFE_DATE &&
-                            record->old_life.end_ms <= kv_unix_ms(record->version);
-    return was_hidden ? (struct wire_previous){.known = true}
-                      : (struct wire_previous){true, record->old_version, record->old};
+    return (struct wire_previous){true, record->old_version, record->old};
 }
 
 /* [H16] */

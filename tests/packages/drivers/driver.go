@@ -161,13 +161,22 @@ func (c command) options() (options []kv.Option) {
 func moment(unix float64) time.Time { return time.UnixMicro(int64(unix*1e6 + 0.5)) }
 
 func steps(all []kv.Step) []kv.Step {
-	for _, step := range all {
+	for n, step := range all {
 		for i, word := range step {
 			if word, ok := word.(string); ok && i < 2 {
 				step[i] = namedString(raw(word))
 			} else if ok {
 				step[i] = namedBytes(raw(word))
 			}
+		}
+		if own, has := step[len(step)-1].(object); has { // This also compiles with releases that lack With.
+			var lifetime kv.Option
+			if lease, isLease := own["lease"].(string); isLease {
+				lifetime = kv.WithLease(holdOf(lease))
+			} else {
+				lifetime = kv.TTL(seconds(own["ttl"].(float64)))
+			}
+			all[n] = any(step[:len(step)-1]).(interface{ With(kv.Option) kv.Step }).With(lifetime)
 		}
 	}
 	return all

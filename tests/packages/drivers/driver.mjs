@@ -8,7 +8,9 @@ const say = (fields) => console.log(JSON.stringify(fields));
 const raw = (text) => Buffer.from(text, 'latin1');
 const text = (data) => data ? data.toString('latin1') : null;
 const ms = (seconds) => seconds === undefined ? undefined : 1000 * seconds;
-const steps = (words = []) => words.map((step) => step.map((word) => /[\x80-\xff]/.test(word) ? raw(word) : word));
+const wordOf = (word) => word.lease ? { lease: holds.get(word.lease) } : word.ttl !== undefined ? { ttl: ms(word.ttl) } :
+  /[\x80-\xff]/.test(word) ? raw(word) : word;
+const steps = (words = []) => words.map((step) => step.map(wordOf));
 const entry = (found) => found && { key: text(found.key), value: text(found.value), version: found.version, expires: Boolean(found.expires) };
 
 const config = JSON.parse(process.argv[2]);

@@ -64,7 +64,12 @@ def raw(word):
 
 
 def steps(words):
-    return [[word if str(word).isascii() else raw(word) for word in step] for step in words]
+    def read(word):
+        if isinstance(word, dict) and "lease" in word:
+            return {"lease": holds[word["lease"]]}
+        return word if str(word).isascii() else raw(word)
+
+    return [list(map(read, step)) for step in words]
 
 
 async def keep(granted):

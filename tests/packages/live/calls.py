@@ -153,9 +153,11 @@ class Card(contextlib.ExitStack):
     def fence(self, *keys):
         return self.given(lock=lambda: self.take_lock(*keys), leader=self.take_leader)
 
-    def write(self, op, **fields):
+    def write(self, op, step_lease=None, **fields):
+        lease = step_lease or fields.get("lease")
+
         def expect(*runs):
-            self.app.writes[self.key] = Write(self, op, runs, "lease" in fields)
+            self.app.writes[self.key] = Write(self, op, runs, bool(lease))
 
         expect(0, 1)
         try:
@@ -165,8 +167,8 @@ class Card(contextlib.ExitStack):
                 expect(0)
             raise
         expect(1)
-        if "lease" in fields and op != "incr":
-            self.check_kept(fields["lease"], self.key)
+        if lease and op != "incr":
+            self.check_kept(lease, self.key)
         return result
 
     def play_put(self):
@@ -189,14 +191,14 @@ class Card(contextlib.ExitStack):
 
     def play_txn(self):
         (source, target), amount = self.random.sample(self.accounts, 2), self.random.randint(1, 9)
-        lifetime = self.lifetime()
-        steps = [["put", self.key, self.name]]
+        lifetime, own = self.lifetime(), self.given("step.", ttl=self.random.choice([0.01, 0.2, 1.5]), lease=self.take_lease)
+        steps = [["put", self.key, self.name, *[own] * bool(own)]]
         if not lifetime.keys() & {"ttl", "lease"}:
             steps += [["incr", source, -amount], ["incr", target, amount]]
         fields = {"then": steps, **self.given(guards=[["at-least", source, amount]])}
         if self.has("otherwise"):
             fields = {"guards": [["absent", source]], "then": [["incr", source, 1]], "otherwise": steps}
-        result = self.write("txn", **fields, **lifetime, **self.fence(source, target))
+        result = self.write("txn", own.get("lease"), **fields, **lifetime, **self.fence(source, target))
         self.check(result["held"] != self.has("otherwise"), "a result is right", result)
 
     def play_transact(self):

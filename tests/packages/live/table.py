@@ -1,6 +1,7 @@
 """The calls and options that the application draws, and the check that the packages have no others."""
 import inspect
 import json
+import os
 import re
 import subprocess
 
@@ -23,7 +24,7 @@ CALLS = {
     "create": [],
     "move": [],
     "where": [],
-    "txn": [*LIFETIMES, "guards", "otherwise", "lock", "leader"],
+    "txn": [*LIFETIMES, "guards", "otherwise", "lock", "leader", "step.ttl", "step.lease"],
     "transact": ["prefix", "lock", "leader", "tx.get", "tx.mget", "tx.items", "tx.put", "tx.put.ttl", "tx.put.keep_ttl", "tx.delete",
                  "tx.incr", *(f"tx.items.{option}" for option in RANGE)],
     "lock": ["ttl", "wait", "shared"],
@@ -34,7 +35,8 @@ CALLS = {
     "close": [],
 }
 # A call has at most one option of each list.
-EXCLUSIVE = [LIFETIMES, ["if_version", "if_absent"], ["lock", "stale", "at"], ["lock", "leader"], ["lock", "lease"], ["leader", "otherwise"],
+EXCLUSIVE = [[*LIFETIMES, "step.ttl", "step.lease"], ["lock", "step.lease"],
+             ["if_version", "if_absent"], ["lock", "stale", "at"], ["lock", "leader"], ["lock", "lease"], ["leader", "otherwise"],
              ["listing", "after", "since"], ["tx.put.ttl", "tx.put.keep_ttl"], ["keep_ttl", "if_absent"],
              *(["lock", option] for option in CALLS["transact"] if option.startswith("tx.items"))]
 
@@ -62,7 +64,8 @@ GO_STRUCTS = {"Config": "client", "Range": "items", "Watching": "watch", "Lockin
 def options_of(call, language):
     if call == "history" and language == "go":
         return []
-    return [option for option in CALLS[call] if (option, language) != ("page", "go")]
+    is_released = "KV_RELEASED" in os.environ  # Then the packages or the cluster have no lifetimes for steps.
+    return [option for option in CALLS[call] if (option, language) != ("page", "go") and not (is_released and option.startswith("step."))]
 
 
 def deck(random, language):
@@ -112,5 +115,7 @@ def names_in_go():
 def has_row(name):
     name = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
     name = re.sub(r" (timeout|signal|stop)$", "", name)
-    call, _, option = ("transact " + name.replace(" ", ".") if name.startswith("tx.") else name).partition(" ")
+    owner = "transact " if name.startswith("tx.") else "txn " if name.startswith("step ") else ""
+    call, _, option = (owner + name.replace(" ", ".") if owner else name).partition(" ")
+    call = "txn" if call == "step" else call
     return call in CALLS and option in ["", *CALLS[call]] or any(re.fullmatch(pattern, name) for pattern in EXEMPT)

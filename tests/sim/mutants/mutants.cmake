@@ -395,9 +395,9 @@ mutate(partition/kv/kv_vote.c
 
 # life_session_unqueued [locks.md, K3]
 mutate(partition/kv/kv_lives.c
-  "        add_variable(machine, command->session, false, footprint);"
+  "        add_leases(machine, &leases, /* write */ false, footprint);"
   "        if (!PLANTED(LIFE_SESSION_UNQUEUED)) {
-            add_variable(machine, command->session, false, footprint);
+            add_leases(machine, &leases, false, footprint);
         }")
 
 # life_short [locks.md, K4]
@@ -407,6 +407,11 @@ mutate(partition/kv/kv_lives.c
   "    const uint64_t now = machine->context.time_us;
     us -= PLANTED(LIFE_SHORT) ? us / 4 + SLACK_US : 0;
     return us <")
+
+# life_undated [locks.md, K3]
+mutate(partition/engine/engine_load.c
+  "    run->dated = (first & ENGINE_SAVED_DATED) != 0;"
+  "    run->dated = (first & ENGINE_SAVED_DATED) != 0 && !PLANTED(LIFE_UNDATED);")
 
 # life_time_of_execution [locks.md, K4]
 mutate(partition/engine/engine_run.c

@@ -116,6 +116,22 @@ static void expect_expiry(void)
     expect_key("short-lived", KV_NOT_FOUND);
 }
 
+/* [locks.md, K11] The first read comes before any TICK of the new leaders. */
+static void expect_expiry_in_outage(void)
+{
+    const kv_op put = {KV_OP_PUT, .key = {"outage", 6}, .ttl_ms = SHORT_TTL_MS};
+    provoked_expect_ok(client, kv_execute(client, &put, NULL));
+    for (uint32_t i = 0; i < world.nodes; i++) {
+        host_disable(&world.hosts[i], /* gracefully */ false);
+    }
+    os_sleep(SHORT_TTL_MS * OS_MS + 2 * AHEAD_US_MAX);
+    for (uint32_t i = 0; i < world.nodes; i++) {
+        host_enable(&world.hosts[i]);
+    }
+    expect_key("outage", KV_NOT_FOUND);
+    operator_settle();
+}
+
 static void expect_note(bool expected)
 {
     struct os_process *kvctl = operator_kvctl("status -o json");
@@ -367,6 +383,7 @@ void clocks_run(void)
     if (history_start_us() != since_us) {
         os_fail("clocks", "the history has lost changes that are younger than its age");
     }
+    expect_expiry_in_outage();
     wake_all_machines();
     if (world.replicas == 1 && world.nodes >= 3) {
         expect_compensated_skew();

@@ -101,7 +101,6 @@ static const struct {
     [FORM_GET_STAT] = {.scope = COUNT_IN_GATEWAYS},
     [FORM_GET_STAT_ONLY] = {.scope = COUNT_IN_GATEWAYS},
     [FORM_MGET_STATS] = {.scope = COUNT_IN_GATEWAYS},
-    [FORM_MGET_ENDS] = {.scope = COUNT_IN_GATEWAYS},
     [FORM_MGET_ENDS_STATS] = {.scope = COUNT_IN_GATEWAYS},
     [FORM_BUNDLE_STATS] = {.scope = COUNT_IN_GATEWAYS},
     [OP_COPY] = {.is_rare = true},
@@ -111,7 +110,8 @@ static const struct {
     [OP_SESSION_END_PART] = {.is_rare = true},
     [FORM_MOVE_OWN] = {.is_rare = true},
     [OP_MAP] = {.exemption = "no program sends it, because a WELCOME has the map"},
-    [FORM_MGET_STAMPED] = {.exemption = "clients send MGET_DATED instead, from feature level 19"},
+    [FORM_MGET_STAMPED] = {.exemption = "clients send MGET_ENDS instead"},
+    [FORM_MGET_DATED] = {.exemption = "only clients of 0.13 send it"},
 };
 
 static void note_step(enum wire_step_kind kind, bool *has)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/lib/admin/kv_inspect.h"
+#include "multicast/wire/level.h"
 #include "tests/sim/check_lives.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/workload.h"
@@ -32,6 +33,11 @@ static struct key key_of(const char *prefix, uint32_t number)
 static kv_bytes bytes_of(const struct key *key)
 {
     return kv_bytes_of(key->text, strlen(key->text));
+}
+
+static bool has_lifetimes(const kv_client *client)
+{
+    return !world.bft && kv_client_level(client) >= WIRE_LEVEL_LIFETIMES;
 }
 
 static void move_sometimes(kv_client *client, kv_bytes key)
@@ -84,7 +90,10 @@ void expiry_run_lease(kv_client *client)
     }
     const struct key key = key_of(CHECK_LIVES_PREFIX, ++brief_count);
     put.key = put.value = bytes_of(&key);
-    if (kv_execute(client, &put, NULL) == KV_OK) {
+    const kv_step steps[] = {kv_step_of(KV_STEP_PUT, put.key, put.value),
+                             kv_step_lease(put.key, put.session)};
+    const kv_op own = {.code = KV_OP_TXN, .steps = steps, .step_count = 2};
+    if (kv_execute(client, has_lifetimes(client) && brief_count % 2 ? &own : &put, NULL) == KV_OK) {
         os_count(COUNT_LEASED);
         move_sometimes(client, put.key);
         clients_let_run(client, os_spread(OS_MS, 2 * OS_MS * ttl_ms));
@@ -122,11 +131,17 @@ void expiry_run_date(kv_client *client)
     static uint32_t count;
     const struct key key = key_of("dated", ++count);
     const uint64_t lasts_ms = os_spread(20, 1000);
-    const kv_step steps[] = {kv_step_of(KV_STEP_PUT, bytes_of(&key), bytes_of(&key)),
-                             kv_step_number(KV_STEP_LAST, bytes_of(&key), (int64_t)lasts_ms),
-                             {.code = KV_STEP_STAT, .key = bytes_of(&key)}};
+    const bool has_step = !has_lifetimes(client) || count % 2;
+    const kv_step stat = {.code = KV_STEP_STAT, .key = bytes_of(&key)};
+    const kv_step steps[] = {
+        kv_step_of(KV_STEP_PUT, bytes_of(&key), bytes_of(&key)),
+        has_step ? kv_step_number(KV_STEP_LAST, bytes_of(&key), (int64_t)lasts_ms) : stat, stat};
+    const kv_op op = {KV_OP_TXN, .steps = steps, .step_count = 3, .ttl_ms = (uint32_t)lasts_ms};
     kv_result *result = NULL;
-    if (kv_txn(client, NULL, 0, steps, 3, NULL, 0, &result) == KV_OK) {
+    if (kv_execute(client, &op, &result) == KV_OK) {
+        if (kv_result_end(result, 2) != (int64_t)(kv_result_timestamp(result) / OS_MS + lasts_ms)) {
+            os_fail("date", "a TTL has not become a date");
+        }
         move_sometimes(client, bytes_of(&key));
         for (int i = 0; i < 2; i++) {
             clients_let_run(client, os_between(0, lasts_ms * OS_MS));

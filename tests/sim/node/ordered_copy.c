@@ -93,7 +93,9 @@ static void check_details(const struct row *row, uint32_t place, const kv_commit
     if (details->expired != expires) {
         os_fail("ordered", "a change of key %u has the wrong flag for an expiry", place);
     }
-    if (ordered.previous &&
+    /* A listing lacks a key whose date has passed, although its removal is still to come. */
+    const bool may_be_hidden = place == ORDERED_EXPIRING && row->version.clock.value == 0;
+    if (ordered.previous && !may_be_hidden &&
         (details->existed != row->present || ordered_number(details->previous) != row->value ||
          (row->present && details->previous_version != row->version.clock.value))) {
         os_fail("ordered", "the previous value of key %u is not that of the copy", place);

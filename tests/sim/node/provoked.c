@@ -115,7 +115,7 @@ static void read_dated_keys(kv_client *client)
     const kv_step steps[] = {{KV_STEP_GET, .key = keys[PROVOKED_NEAR]},
                              {KV_STEP_GET, .key = keys[PROVOKED_FAR]},
                              {KV_STEP_STAT, .key = keys[PROVOKED_FAR]}};
-    const kv_op reads[] = {{KV_OP_MGET, .keys = keys, .count = 2, .number = KV_MGET_CHECKS_ENDS},
+    const kv_op reads[] = {{KV_OP_MGET, .keys = keys, .count = 2},
                            {KV_OP_TXN, .steps = steps, .step_count = 3}};
     struct writer writer;
     provoked_expect_ok(client, kv_txn(client, NULL, 0, dates, 2, NULL, 0, NULL));

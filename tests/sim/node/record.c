@@ -7,9 +7,11 @@
 #include "client/format/reserved.h"
 #include "multicast/base/assert.h"
 #include "partition/command/bundle.h"
+#include "partition/command/lifetime.h"
 #include "tests/sim/check_linear.h"
 #include "tests/sim/check_lives.h"
 #include "tests/sim/check_locks.h"
+#include "tests/sim/node/world.h"
 
 #define PENDING_MAX 512
 
@@ -170,8 +172,9 @@ static void on_submit(const struct client_submit *submit)
     if (command->op == WIRE_OP_PUT && wire_command_has_token(command)) {
         last_used[RECORD_LOCK] = command->token;
     }
-    if (wire_command_has_session(command)) {
-        last_used[RECORD_LEASE] = command->session;
+    struct wire_leases leases;
+    if (wire_command_leases(command, &leases) && leases.count > 0) {
+        last_used[RECORD_LEASE] = leases.of[0];
     }
     const size_t prefix_size = strlen(RECORD_SESSION_PREFIX);
     if (command->op == WIRE_OP_PUT && command->keys[0].size >= prefix_size &&
@@ -350,7 +353,9 @@ void record_check(uint32_t drift_permille)
     check_linear_keys(&linear, report);
     check_linear_close(&linear);
     check_locks_run(&history, drift_permille, report, &(struct check_locks_found){0});
-    check_lives_run(&history, drift_permille, report, &(struct check_lives_found){0});
+    check_lives_run(&history, drift_permille,
+                    world.bft ? CHECK_LIVES_DURATIONS : CHECK_LIVES_EITHER, report,
+                    &(struct check_lives_found){0});
     if (report->failed) {
         os_finish();
     }

@@ -69,7 +69,7 @@ static void first_round(struct bench *bench, struct bench_send ret[PARTITIONS])
 {
     begin(bench);
     submit(bench, mget());
-    expect_round(bench, WIRE_MGET_DATED, ret);
+    expect_round(bench, WIRE_MGET_ENDS, ret);
     answer(bench, &ret[0], 11, "one");
     bench_expect_nothing(bench);
     answer(bench, &ret[1], 22, "two");
@@ -149,7 +149,7 @@ CASE(a_partition_that_gives_no_stamp_has_the_read_ordered)
     struct bench_send sends[PARTITIONS];
     begin(bench);
     submit(bench, mget());
-    expect_round(bench, WIRE_MGET_DATED, sends);
+    expect_round(bench, WIRE_MGET_ENDS, sends);
     bench_answer(bench, &sends[0], WIRE_VERDICT_DEFERRED);
     expect_ordered(bench);
 }
@@ -160,7 +160,7 @@ CASE(only_the_silent_partition_is_asked_again)
     struct bench_send sends[PARTITIONS];
     begin(bench);
     submit(bench, mget());
-    expect_round(bench, WIRE_MGET_DATED, sends);
+    expect_round(bench, WIRE_MGET_ENDS, sends);
     answer(bench, &sends[0], 11, "one");
     assert_int_equal(bench_next_request(bench, SECOND).group.value, 2);
     assert_int_equal(bench_next_request(bench, SECOND).group.value, 2);
@@ -195,7 +195,7 @@ static void answer_dated(struct bench *bench, const struct bench_send *send, uin
 static void begin_dated(struct bench *bench, uint64_t token, struct bench_send ret[PARTITIONS])
 {
     assert_int_equal(bench_submit_command(bench, token, mget(), SECOND, false), STATUS_OK);
-    expect_round(bench, WIRE_MGET_DATED, ret);
+    expect_round(bench, WIRE_MGET_ENDS, ret);
 }
 
 /* [R10] Partition 1 says that it has finished up to 10, and partition 2 up to 20. */
@@ -241,7 +241,7 @@ CASE(an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time)
     (void)bench_begin_session(bench, PARTITIONS);
     const uint64_t end_ms = bench->now.us / 1000 + 2;
     for (uintptr_t tag = 2; tag > 0; tag--) {
-        const struct client_submit submit = {.command = mget(), .checks_ends = true};
+        const struct client_submit submit = {.command = mget()};
         assert_int_equal(bench_submit_as(bench, tag, submit, SECOND), STATUS_OK);
         expect_round(bench, WIRE_MGET_ENDS, sends);
         answer_expiring(bench, &sends[0], end_ms);

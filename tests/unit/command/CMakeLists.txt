@@ -2,6 +2,7 @@ kv_test(unit command_codec test_command.c command_equal.c LIBS kv_support kv_com
 kv_test(unit command_footprint test_footprint.c command_equal.c LIBS kv_support kv_command)
 kv_test(unit command_op test_op.c LIBS kv_command)
 kv_test(unit command_borrowing test_borrowing.c LIBS kv_command)
+kv_test(unit command_lifetime test_lifetime.c LIBS kv_command)
 kv_test(unit command_trim test_trim.c LIBS kv_command)
 kv_test(unit rights test_rights.c LIBS kv_command)
 target_compile_definitions(test_unit_rights PRIVATE PAGE="${PROJECT_SOURCE_DIR}/docs/internals/permissions.md")

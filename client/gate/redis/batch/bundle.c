@@ -186,7 +186,6 @@ void gate_bundle_begin(struct gate_batch *batch)
         op = (kv_op){.code = KV_OP_MGET,
                      .keys = queue->keys,
                      .count = count,
-                     .number = KV_MGET_CHECKS_ENDS,
                      .deadline_us = is_shared_read(batch) ? kv_now_us() + patience_us : 0};
     }
     (batch->writes ? gate_batch_submit_parts : gate_batch_submit)(batch, GATE_PHASE_BUNDLE, &op,
