@@ -61,16 +61,15 @@ class Forms(WebCase):
     def test_every_route_takes_ninety_days(self):
         for ttl in "90d", 90 * DAY_S, str(90 * DAY_S):
             self.send("PUT", f"/v1/keys/t/put?ttl={ttl}", 1).getresponse().read()
-            self.txn(["put", "t/txn", "1"], ["incr", "t/incr"], ttl=ttl)
+            self.txn(["put", "t/txn", "1"], ["incr", "t/incr", {"ttl": ttl}], ttl=ttl)
             self.txn(["put", "t/step", "1"], ["expire", "t/step", ttl])
             self.assertEqual(self.pipe(op="mput", pairs={"t/a": "1", "t/b": "1"}, ttl=ttl)["status"], "ok")
             self.assertEqual(self.pipe(op="create", key="t/new", ttl_ms=90 * DAY_S * 1000)["status"], "ok")
             for key in "put", "txn", "incr", "step", "a", "b", "new":
                 self.assertAlmostEqual(int(self.header("t/" + key, "Kv-End")) / 1000 - time.time(), 90 * DAY_S, delta=300)
             self.expect(200, "DELETE", "/v1/keys?prefix=t/")
-        self.txn(["put", "t/permanent", "1"], ttl=0)
-        self.assertIsNone(json.loads(kvctl("ttl", "t/permanent", "-o", "json"))["ttl_ms"])
-        self.txn(["put", "t/k", "1"], ttl="50000d", status=400)
+        for ttl in 0, "50000d":
+            self.txn(["put", "t/k", "1"], ttl=ttl, status=400)
         self.expect(400, "POST", "/v1/leases", {"ttl": "90d"})
 
     def test_a_write_can_keep_the_ttl_or_the_lease(self):

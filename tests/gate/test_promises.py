@@ -1,6 +1,8 @@
 """The Redis listener does what the client asked for, and nothing else."""
+import os
 import socket
 import struct
+import unittest.mock
 from concurrent.futures import ThreadPoolExecutor
 
 from rig import Case, Wire, client, kvctl, pack, until
@@ -48,19 +50,6 @@ class Promises(Case):
         self.assertEqual(Wire(self.started["redis"])("mset", "late", 1, *(word for key in keys for word in (key, "new"))), b"+OK")
         release()
         self.assertEqual([self.wire.read() for _ in range(8)], [b"$-1", *[b"$new"] * 6, b":-1"])
-
-    def test_every_command_sees_a_native_ttl(self) -> None:
-        """After APPEND the gateway guesses the key. After the next put that guess fails, and a commit reads the key."""
-        for commands, wanted in [("ttl k", [True]), ("rename k to; ttl to", [b"+OK", True]), ("copy k to replace; ttl to", [b":1", True]),
-                                 ("expire k 9 nx; expire k 9 gt; expire k 9999 lt; expire k 99 xx", [b":0", b":0", b":0", b":1"]),
-                                 ("persist k; ttl k", [b":1", b":-1"]), ("getex k persist; ttl k", [b"$v", b":-1"]),
-                                 ("eval return(redis.call('ttl','k')) 0", [True])]:
-            for is_guessed in (True, False):
-                kvctl("put", "k", "v", "--ttl=1h")
-                if is_guessed:
-                    self.wire("append", "k", "")
-                replies = [self.wire(*each.split()) for each in commands.split(";")]
-                self.assertEqual([(each[:1] == b":" and 3000 < int(each[1:]) <= 3600) or each for each in replies], wanted, commands)
 
     def test_a_copy_that_would_lose_its_lease_is_refused(self) -> None:
         lease = kvctl("session", "open", "--ttl=10m")
@@ -143,3 +132,26 @@ class Promises(Case):
             self.assertEqual(self.pipeline(f"multi; {each}; ttl x; exec")[-1][1:-1], [reply] * 6)
         fill()
         self.assertEqual(self.pipeline(f"msetnx {keys.replace(' ', ' 1 ')} 1; del {keys}"), [b":0", b":6"])
+
+
+class Durations(Case):
+    """Below feature level 50 a TTL is stored as a duration, and an upgraded cluster keeps those."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, KV_LEVEL_MAX="49"))
+        super().setUpClass()
+        cls.wire = Wire(cls.gate.redis)
+
+    def test_every_command_sees_a_duration(self) -> None:
+        """After APPEND the gateway guesses the key. After the next put that guess fails, and a commit reads the key."""
+        for commands, wanted in [("ttl k", [True]), ("rename k to; ttl to", [b"+OK", True]), ("copy k to replace; ttl to", [b":1", True]),
+                                 ("expire k 9 nx; expire k 9 gt; expire k 9999 lt; expire k 99 xx", [b":0", b":0", b":0", b":1"]),
+                                 ("persist k; ttl k", [b":1", b":-1"]), ("getex k persist; ttl k", [b"$v", b":-1"]),
+                                 ("eval return(redis.call('ttl','k')) 0", [True])]:
+            for is_guessed in (True, False):
+                kvctl("put", "k", "v", "--ttl=1h")
+                if is_guessed:
+                    self.wire("append", "k", "")
+                replies = [self.wire(*each.split()) for each in commands.split(";")]
+                self.assertEqual([(each[:1] == b":" and 3000 < int(each[1:]) <= 3600) or each for each in replies], wanted, commands)

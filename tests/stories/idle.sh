@@ -16,7 +16,8 @@ check_ttl() {
     if is_timed; then same "the TTL, $left ms, is not too long" 1 $((left <= 3600000 - (before - written) + 1000)); fi
 }
 
-KV_MEMORY_MIB=256 start --nodes 3 --partitions 8
+# At this level the keys get durations, which need TICKs as leases do. Upgraded clusters still have some.
+KV_LEVEL_MAX=49 KV_MEMORY_MIB=256 start --nodes 3 --partitions 8
 expect 0 kvctl doctor
 has "the doctor" "recent changes for watches 4 MiB a partition" "$out"
 for key in a b c d e f g h; do expect 0 kvctl put "$key" 1 --ttl 24h; done

@@ -4,8 +4,9 @@ import os
 import pathlib
 import shutil
 import threading
+import unittest
 
-from rig import kvctl, until
+from rig import kvctl, program, until
 from scenarios import same
 
 from . import COLUMNS, Promise
@@ -20,7 +21,6 @@ SERVES = Promise("A group serves while two of its three replicas can reach each 
 CLOCKS = Promise("None of this depends on clocks.")
 READABLE = Promise("Data stay readable")
 
-CLOCKS.exempt(COLUMNS, "Only nodes date commands. The simulators give them wrong clocks, and check the rows above.")
 READABLE.exempt(COLUMNS, "Only nodes read stored formats. The tests compat.stored.* open those of each release.")
 
 
@@ -48,6 +48,21 @@ def a_read_sees_each_acknowledged_write_and_never_half_of_a_transaction(stage):
             values = stage.front.mget(keys)
             seen = int(values[0])
             assert set(values) == {values[0]} and seen >= least, (values, least)
+
+
+@CLOCKS.holds_in()
+def that_also_holds_while_the_leader_has_a_wrong_clock(stage):
+    def lead_with_wrong_clock():
+        clock = pathlib.Path(stage.case.work) / "clock"
+        clock.write_bytes((365 * 86400).to_bytes(8, "little"))
+        kvctl("cluster", "restart", 1, "--timeout=60s", env={**os.environ, "LD_PRELOAD": shim, "CLOCK_SHIM": str(clock)})
+        stage.case.addCleanup(cluster, "restart", 1)
+        kvctl("leader", "transfer", 1, "--to=1", "--timeout=60s")
+
+    if not os.path.exists(shim := program("libclock_shim.so")):
+        raise unittest.SkipTest("a build with a sanitizer cannot preload a library")
+    stage.together(lead_with_wrong_clock)
+    a_read_sees_each_acknowledged_write_and_never_half_of_a_transaction(stage)
 
 
 @ONCE.holds_in()
