@@ -10,12 +10,19 @@
 
 static_assert(KV_NODES_MAX < NET_CLIENT_SLOTS_MAX, "the id of a peer is a slot");
 
+struct bypass {
+    struct names_endpoint endpoint;
+    struct link *link; /* NULL until bytes have had to wait */
+};
+
 struct direct {
     struct link_set *set;
     struct link *made[NET_CLIENT_SLOTS_MAX];
-    /* In a server, the link on which each peer's frames arrive. */
-    uint64_t admitted[NET_CLIENT_SLOTS_MAX];
-    uint64_t last; /* the link of the last frame */
+    /* In a server, the link of each peer's last frame, and the other one before it. One of the two
+     * may be the peer's bypass. */
+    uint64_t admitted[NET_CLIENT_SLOTS_MAX], admitted_before[NET_CLIENT_SLOTS_MAX];
+    struct bypass *bypasses; /* by slot; NULL in a client */
+    uint64_t last;           /* the link of the last frame */
 };
 
 static void *direct_open(const struct link_settings *settings)
@@ -33,6 +40,7 @@ static void direct_close(void *self)
 {
     struct direct *direct = self;
     link_set_destroy(&direct->set);
+    kv_free(direct->bypasses);
     kv_free(direct);
 }
 
@@ -71,6 +79,10 @@ static void direct_disconnect(void *self, uint32_t slot)
         link_close(direct->made[slot]);
         direct->made[slot] = NULL;
     }
+    if (direct->bypasses != NULL && direct->bypasses[slot].link != NULL) {
+        link_close(direct->bypasses[slot].link);
+        direct->bypasses[slot].link = NULL;
+    }
 }
 
 static enum status direct_connect(void *self, uint32_t slot, const char *text)
@@ -83,6 +95,9 @@ static enum status direct_connect(void *self, uint32_t slot, const char *text)
     }
     direct_disconnect(direct, slot);
     direct->made[slot] = link_connect(direct->set, &endpoint, slot);
+    if (direct->bypasses != NULL) {
+        direct->bypasses[slot].endpoint = endpoint;
+    }
     return STATUS_OK;
 }
 
@@ -100,6 +115,33 @@ bool direct_move(void *self, uint32_t from, uint32_t to, const char *text)
     return true;
 }
 
+/* ---- Bypasses ---- */
+
+void direct_prepare_bypass(void *self, uint32_t slot)
+{
+    struct direct *direct = self;
+    struct bypass *bypass = &direct->bypasses[slot];
+    if (bypass->link == NULL && direct->made[slot] != NULL) {
+        bypass->link = link_connect(direct->set, &bypass->endpoint, slot);
+    }
+}
+
+static bool has_queue(struct link *link)
+{
+    return link_waiting(link) > 0 || link_is_behind(link);
+}
+
+bool direct_bypass(void *self, uint32_t slot, kv_slice frame)
+{
+    struct direct *direct = self;
+    if (direct->made[slot] == NULL || !has_queue(direct->made[slot])) {
+        return false;
+    }
+    direct_prepare_bypass(direct, slot);
+    struct link *link = direct->bypasses[slot].link;
+    return !has_queue(link) && link_send(link, NET_PROMPT, frame);
+}
+
 /* ---- Insight ---- */
 
 static size_t direct_waiting(const void *self, uint32_t slot)
@@ -112,11 +154,13 @@ static struct net_flow direct_flow(void *self, uint32_t slot)
     const struct direct *direct = self;
     struct link *made = direct->made[slot];
     const struct link *admitted = link_find(direct->set, direct->admitted[slot]);
+    const struct link *before = link_find(direct->set, direct->admitted_before[slot]);
     if (made == NULL) {
         return (struct net_flow){0};
     }
     return (struct net_flow){.behind = link_is_behind(made),
-                             .arriving = link_is_arriving(admitted != NULL ? admitted : made)};
+                             .arriving = link_is_arriving(admitted != NULL ? admitted : made) ||
+                                         (before != NULL && link_is_arriving(before))};
 }
 
 static const char *direct_why(const void *self, uint32_t slot)
@@ -131,7 +175,7 @@ static bool direct_is_gone(const void *self, uint32_t slot)
            link_find(direct->set, direct->admitted[slot]) == NULL;
 }
 
-/* One link for each peer is trusted, so those who claim to be one cannot take memory without
+/* Two links for each peer are trusted, so those who claim to be one cannot take memory without
  * end. */
 static void direct_admit(void *self, const struct net_route *route, uint32_t slot)
 {
@@ -140,11 +184,12 @@ static void direct_admit(void *self, const struct net_route *route, uint32_t slo
     if (link == NULL || link_id(link) == direct->admitted[slot]) {
         return;
     }
-    struct link *before = link_find(direct->set, direct->admitted[slot]);
-    if (before != NULL) {
-        link_trust(before, false);
+    struct link *oldest = link_find(direct->set, direct->admitted_before[slot]);
+    if (oldest != NULL) {
+        link_trust(oldest, false);
     }
     link_trust(link, true);
+    direct->admitted_before[slot] = direct->admitted[slot];
     direct->admitted[slot] = link_id(link);
     if (direct->made[slot] != NULL) {
         link_hurry(direct->made[slot]);
@@ -168,7 +213,11 @@ static void *server_open(const struct net_settings *settings, uint64_t *dropped_
     links.refusal = settings->refusal;
     links.refusal_context = settings->refusal_context;
     links.slots_are_nodes = true;
-    return direct_open(&links);
+    struct direct *direct = direct_open(&links);
+    if (direct != NULL) {
+        direct->bypasses = kv_alloc_zero(KV_NODES_MAX + 1, sizeof *direct->bypasses);
+    }
+    return direct;
 }
 
 static int server_bind(void *self, const union names_address *address)

@@ -12,6 +12,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/net/link.h"
+#include "multicast/net/net_bypass.h"
 #include "multicast/net/net_faults.h"
 #include "multicast/net/net_internal.h"
 
@@ -479,6 +480,29 @@ struct net_quality net_server_quality(const struct net_server *server, kv_node_i
         quality.retransmissions += server->faults[peer.value].dropped;
     }
     return quality;
+}
+
+/* An injected fault stands for the line itself, which no connection gets around. */
+static bool has_bypass(const struct net_server *server, uint32_t slot)
+{
+    return has_links(server) && (server->faults == NULL || !hinders(&server->faults[slot].fault));
+}
+
+bool net_server_bypass(struct net_server *server, kv_node_id peer, kv_slice frame)
+{
+    const uint32_t slot = slot_of(peer);
+    const bool sent = has_bypass(server, slot) && direct_bypass(server->self, slot, frame);
+    if (sent) {
+        count_sent(server, sent, frame.size);
+    }
+    return sent;
+}
+
+void net_server_prepare_bypass(struct net_server *server, kv_node_id peer)
+{
+    if (has_bypass(server, slot_of(peer))) {
+        direct_prepare_bypass(server->self, slot_of(peer));
+    }
 }
 
 void net_server_guess(struct net_server *server, const struct net_route *route, kv_node_id peer)

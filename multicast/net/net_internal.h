@@ -111,6 +111,10 @@ struct link *direct_link_of(const void *self, const struct net_route *route);
 struct link *direct_link_in(const void *self, uint32_t slot);
 struct net_route direct_route_of(const struct link *link);
 
+/* As those of net_bypass.h. */
+bool direct_bypass(void *self, uint32_t slot, kv_slice frame);
+void direct_prepare_bypass(void *self, uint32_t slot);
+
 /* As net_client_move, for a connected and a free slot. False: the endpoint has no valid form. */
 bool direct_move(void *self, uint32_t from, uint32_t to, const char *text);
 

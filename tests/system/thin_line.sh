@@ -43,7 +43,7 @@ is_replaced_within() {
     local began
     before=$(elections)
     "${@:2}"
-    began=$(now_ms)
+    began=${began:-$(now_ms)} # The command may have set it.
     await 40 has_elected
     echo "  $(($(now_ms) - began)) ms"
     ! is_timed || same "within $1 ms" 1 $(($(now_ms) - began < $1))
@@ -92,11 +92,14 @@ for sender in 1 2; do
     fill
     is_replaced_within 5000 damage
 done
-if [ -n "${KV_KILL:-}" ]; then
-    say "the leader is killed, and the votes wait behind another partition's data"
-    open 2
-    limit 2mbit
-    fill
-    is_replaced_within 40000 kvctl cluster kill 1 -q
-fi
+kill_and_write() {
+    kvctl cluster kill 1 -q
+    began=$(now_ms)
+    expect 0 kvctl put '{a}row' another --endpoints "$endpoints" --timeout 60s
+}
+say "the leader is killed, and neither the votes nor the next write wait behind another partition's data"
+open 2
+limit 2mbit
+fill
+is_replaced_within 2600 kill_and_write
 done_

@@ -3,9 +3,15 @@
 #include "multicast/node/base/node_outbox.h"
 
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/net/net_bypass.h"
+
+/* An APPEND that overtakes entries of its group is rejected, and they are sent again. That is worth
+ * it for this many bytes, which may have queued before the link was known to be slow. */
+#define OVERTAKEN_BYTES_MAX (8 * 1024)
 
 void node_outbox_open(struct node_outbox *outbox, struct net_server *net, kv_cluster_id cluster,
                       kv_node_id self)
@@ -41,14 +47,48 @@ static void begin_to_peer(const struct node_outbox *outbox, kv_node_id peer,
     wire_frame_set_level(frame, outbox->level);
 }
 
+static kv_slice finish_for_peer(const struct node_outbox *outbox, kv_node_id peer,
+                                struct wire_frame_writer *frame)
+{
+    frame->stamp = outbox->stamped[peer.value] ? outbox->stamp : (struct wire_stamp){0};
+    return wire_frame_finish(frame);
+}
+
+/* An older node would take the second connection for the peer's only one. */
+static bool has_bypass(const struct node_outbox *outbox, kv_node_id peer)
+{
+    return outbox->level.number >= WIRE_LEVEL_LIFETIMES && !outbox->muted[peer.value] &&
+           !kv_node_equal(peer, outbox->self);
+}
+
+void node_outbox_note_flow(struct node_outbox *outbox, kv_node_id peer, bool is_behind)
+{
+    struct node_outbox_line *line = &outbox->lines[peer.value];
+    if (is_behind && has_bypass(outbox, peer)) {
+        line->is_slow = true;
+        net_server_prepare_bypass(outbox->net, peer);
+    } else if (net_server_waiting(outbox->net, peer) == 0) {
+        *line = (struct node_outbox_line){0};
+    }
+}
+
+static bool try_bypass(struct node_outbox *outbox, kv_node_id peer, kv_slice frame)
+{
+    return outbox->lines[peer.value].is_slow && has_bypass(outbox, peer) &&
+           frame.size <= NODE_OUTBOX_PROMPT_BYTES_MAX &&
+           net_server_bypass(outbox->net, peer, frame);
+}
+
 static void send_to_peer(struct node_outbox *outbox, kv_node_id peer,
                          struct wire_frame_writer *frame)
 {
     if (frame->count > 0 && !outbox->muted[peer.value]) {
-        frame->stamp = outbox->stamped[peer.value] ? outbox->stamp : (struct wire_stamp){0};
-        net_server_send_peer(outbox->net, peer,
-                             frame == &outbox->alone.frame ? NET_BULK : NET_PROMPT,
-                             wire_frame_finish(frame));
+        const bool is_alone = frame == &outbox->alone.frame;
+        const bool has_waited = !is_alone && frame != &outbox->at_once[peer.value];
+        const kv_slice bytes = finish_for_peer(outbox, peer, frame);
+        if (!has_waited || !try_bypass(outbox, peer, bytes)) {
+            net_server_send_peer(outbox->net, peer, is_alone ? NET_BULK : NET_PROMPT, bytes);
+        }
     }
     frame->count = 0;
 }
@@ -82,6 +122,20 @@ static struct cargo cargo_of(const struct wire_message *message)
     return (struct cargo){0};
 }
 
+static size_t bytes_of_entries(const struct wire_append *append)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < append->count; i++) {
+        bytes += append->entries[i]->body_size;
+    }
+    return bytes;
+}
+
+static bool is_bare(const struct wire_append *append)
+{
+    return append->count == 0 && append->previous_index.value == 0;
+}
+
 static bool is_bulk(struct node_outbox *outbox, const struct wire_message *message)
 {
     if (message->kind == WIRE_MESSAGE_RELAY) {
@@ -93,18 +147,13 @@ static bool is_bulk(struct node_outbox *outbox, const struct wire_message *messa
     }
     const struct wire_append *append = &message->as.append;
     kv_group_set *groups = &outbox->bulk[message->to.value].groups;
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < append->count; i++) {
-        bytes += append->entries[i]->body_size;
-    }
     if (groups->bits != 0 && net_server_waiting(outbox->net, message->to) == 0) {
         groups->bits = 0;
     }
-    if (bytes > NODE_OUTBOX_PROMPT_BYTES_MAX) {
+    if (bytes_of_entries(append) > NODE_OUTBOX_PROMPT_BYTES_MAX) {
         groups->bits |= kv_group_set_of(message->group).bits;
     }
-    const bool bare = append->count == 0 && append->previous_index.value == 0;
-    return !bare && kv_group_set_has(*groups, message->group);
+    return !is_bare(append) && kv_group_set_has(*groups, message->group);
 }
 
 static uint64_t digest_of(const struct wire_message *message, const struct cargo *cargo)
@@ -156,6 +205,49 @@ static enum status send_bulk(struct node_outbox *outbox, const struct wire_messa
     return status;
 }
 
+static bool is_vote(const struct wire_message *message)
+{
+    return message->kind == WIRE_MESSAGE_VOTE_REQUEST || message->kind == WIRE_MESSAGE_VOTE_REPLY;
+}
+
+static bool may_overtake(const struct node_outbox_line *line, const struct wire_message *message)
+{
+    if (message->kind != WIRE_MESSAGE_APPEND) {
+        return is_vote(message) || message->kind == WIRE_MESSAGE_APPEND_REPLY;
+    }
+    const struct wire_append *append = &message->as.append;
+    return is_bare(append) || (line->queued_bytes[message->group.value] < OVERTAKEN_BYTES_MAX &&
+                               bytes_of_entries(append) <= NODE_OUTBOX_PROMPT_BYTES_MAX);
+}
+
+/* False: the message has to take the link. */
+static bool send_by_bypass(struct node_outbox *outbox, const struct wire_message *message)
+{
+    const kv_node_id peer = message->to;
+    struct node_outbox_line *line = &outbox->lines[peer.value];
+    struct wire_frame_writer *frame = &outbox->alone.frame;
+    bool sent = false;
+    if (line->is_slow && may_overtake(line, message)) {
+        begin_to_peer(outbox, peer, frame);
+        sent = wire_frame_add(frame, message) == STATUS_OK &&
+               try_bypass(outbox, peer, finish_for_peer(outbox, peer, frame));
+        frame->count = 0;
+    }
+    return sent;
+}
+
+/* A large APPEND begins a queue itself. */
+static void note_queued(struct node_outbox *outbox, const struct wire_message *message,
+                        bool is_large)
+{
+    struct node_outbox_line *line = &outbox->lines[message->to.value];
+    if (message->kind == WIRE_MESSAGE_APPEND && message->as.append.count > 0 &&
+        (is_large || line->is_slow || net_server_waiting(outbox->net, message->to) > 0)) {
+        uint32_t *bytes = &line->queued_bytes[message->group.value];
+        *bytes = (uint32_t)MIN(*bytes + bytes_of_entries(&message->as.append), OVERTAKEN_BYTES_MAX);
+    }
+}
+
 static bool can_wait(enum wire_message_kind kind)
 {
     return kind == WIRE_MESSAGE_DONE || kind == WIRE_MESSAGE_FORGET ||
@@ -170,7 +262,15 @@ static enum status add_direct(struct node_outbox *outbox, const struct wire_mess
     struct wire_frame_writer *frame =
         after_sync ? &outbox->after_sync[peer.value] : &outbox->at_once[peer.value];
     const bool may_leave = !after_sync && !kv_node_equal(peer, outbox->self);
-    if (may_leave && is_bulk(outbox, message)) {
+    outbox->lines[peer.value].is_slow |= is_vote(message); /* An election waits for no tick. */
+    if (may_leave && send_by_bypass(outbox, message)) {
+        return STATUS_OK;
+    }
+    const bool takes_bulk_lane = may_leave && is_bulk(outbox, message);
+    if (may_leave) {
+        note_queued(outbox, message, takes_bulk_lane);
+    }
+    if (takes_bulk_lane) {
         return send_bulk(outbox, message, inner);
     }
     if (frame->bytes.size >= NET_FRAME_BYTES_WANTED && may_leave) {

@@ -5,7 +5,10 @@
  * gathered by route. Everything is encoded when it is added, so nothing borrows from effects.
  *
  * A large message leaves at once, alone, in the bulk lane. Raft wants a group's APPENDs in order, so while one of them may wait there the
- * next ones follow it; only bare heartbeats overtake. A large message between groups, which timers repeat, is not sent while it still waits. */
+ * next ones follow it; only bare heartbeats overtake. A large message between groups, which timers repeat, is not sent while it still waits.
+ *
+ * An election must not wait behind data. So while the link to a peer is slow, Raft's small messages take the bypass (net_bypass.h), and so
+ * do small frames that have waited for the sync. The APPENDs of a group do not, once more than a few of its entries have had to queue on the link. */
 #ifndef KV_NODE_OUTBOX_H
 #define KV_NODE_OUTBOX_H
 
@@ -57,6 +60,10 @@ struct node_outbox {
         kv_group_set groups; /* whose APPENDs may wait in it */
         uint64_t bytes;      /* that it was ever given */
     } bulk[KV_NODES_MAX + 1];
+    struct node_outbox_line {
+        bool is_slow;
+        uint32_t queued_bytes[KV_GROUPS_MAX]; /* a group's entries that may wait in the link */
+    } lines[KV_NODES_MAX + 1];
     struct node_outbox_leaving {
         uint64_t digest; /* of the message and its addressee */
         uint64_t end;    /* of it, in the bytes of its lane */
@@ -82,6 +89,9 @@ bool node_outbox_is_relayed(enum wire_message_kind kind);
 
 /* Send a small message to another node at once, in a frame of its own, even if that is muted. */
 void node_outbox_send_alone(struct node_outbox *outbox, const struct wire_message *message);
+
+/* Tell at each tick whether the link to a peer is behind, as in net_flow. */
+void node_outbox_note_flow(struct node_outbox *outbox, kv_node_id peer, bool is_behind);
 
 /* Add an answer to a client. */
 void node_outbox_answer(struct node_outbox *outbox, const struct net_route *route,

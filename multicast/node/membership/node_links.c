@@ -180,6 +180,9 @@ static void tell_members(struct node *node, kv_node_id peer, size_t backlog, boo
     const bool crowded = link->crowded && backlog >= CROWDED_BYTES;
     const struct net_flow flow =
         with_flows ? net_server_flow(node->net, peer) : (struct net_flow){0};
+    if (with_flows) {
+        node_outbox_note_flow(&node->outbox, peer, flow.behind);
+    }
     if (full == link->full && crowded == link->crowded && !(with_flows && (full || crowded)) &&
         !flow.behind && !flow.arriving) {
         return;

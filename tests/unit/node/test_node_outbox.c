@@ -33,6 +33,23 @@ size_t __wrap_net_server_waiting(const struct net_server *server, kv_node_id pee
     return waiting;
 }
 
+bool __wrap_net_server_bypass(struct net_server *server, kv_node_id peer, kv_slice frame);
+void __wrap_net_server_prepare_bypass(struct net_server *server, kv_node_id peer);
+
+bool __wrap_net_server_bypass(struct net_server *server, kv_node_id peer, kv_slice frame)
+{
+    (void)server, (void)peer, (void)frame;
+    if (waiting > 0) {
+        lanes[strlen(lanes)] = 'y';
+    }
+    return waiting > 0;
+}
+
+void __wrap_net_server_prepare_bypass(struct net_server *server, kv_node_id peer)
+{
+    (void)server, (void)peer;
+}
+
 static int begin(void **state)
 {
     (void)state;
@@ -76,6 +93,47 @@ static void vote(uint64_t sequence)
         .to = {2},
         .as.signal = {.id.sequence = sequence, .verdict = 1, .payload = {body, LARGE}}};
     assert_int_equal(node_outbox_add(&outbox, &message, false), STATUS_OK);
+}
+
+static void ask_for_vote(bool after_sync)
+{
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_VOTE_REQUEST, .group = {3}, .to = {2}, .as.vote_request.term = {1}};
+    assert_int_equal(node_outbox_add(&outbox, &message, after_sync), STATUS_OK);
+}
+
+CASE(an_election_bypasses_the_data_of_other_groups_but_no_group_its_own_entries)
+{
+    outbox.level = (struct wire_level){WIRE_VERSION, {1}};
+    append(1, LARGE);
+    append(2, MIDDLE);
+    append(3, SMALL);
+    assert_sent("Bp");
+    ask_for_vote(/* after_sync */ false);
+    ask_for_vote(/* after_sync */ true);
+    node_outbox_send(&outbox, /* synced */ true);
+    append(3, SMALL);
+    append(1, 0);
+    assert_sent("yyyy");
+    append(1, SMALL);
+    append(2, SMALL);
+    assert_sent("Bp");
+
+    waiting = 0;
+    node_outbox_note_flow(&outbox, (kv_node_id){2}, /* is_behind */ false);
+    append(1, LARGE);
+    append(4, 0);
+    assert_sent("Bp");
+    node_outbox_note_flow(&outbox, (kv_node_id){2}, /* is_behind */ true);
+    append(2, SMALL);
+    assert_sent("y");
+}
+
+CASE(a_node_of_an_earlier_level_gets_no_second_connection)
+{
+    append(1, LARGE);
+    ask_for_vote(/* after_sync */ false);
+    assert_sent("Bp");
 }
 
 CASE(appends_of_a_group_never_overtake_each_other)
