@@ -6,7 +6,8 @@
  * which it has such requests, and the backlogs take turns.
  *
  * ZO1 A request goes behind those of its backlog. If it shares a key with one of another backlog,
- *     it also waits for all of its peer's older ones. A range shares a key with everything.
+ *     it also waits for all of its peer's older ones. A range counts as all keys, but two reads need
+ *     no order if one has a range.
  * ZO2 Requests under a lock have backlogs of their own, and wait for no request without one,
  *     because that may be waiting for the lock [KO2].
  * ZO3 A request that the client keeps behind an earlier one is no load on the store, so it leaves
@@ -37,7 +38,8 @@ struct parked {
     struct place *place;
     uint64_t serial;
     bool follows_all; /* [ZO1] */
-    bool is_wide;     /* All later requests follow it, so it mentions no keys. */
+    bool is_wide;     /* The request has a range or a token, and mentions no keys. */
+    bool writes;      /* or has a token */
     struct kv_buffer mentions;
     size_t envelope_size, line_size, counted_bytes;
     uint8_t bytes[]; /* the used part of its envelope, and its line */
@@ -58,7 +60,7 @@ struct peer {
     uint8_t name[ENVELOPE_FRAME_BYTES_MAX];
     LIST_HEAD(, backlog) backlogs;
     struct mention *mentions;
-    uint32_t wide_count;
+    uint32_t counts[2][2]; /* the parked requests, by `is_wide` and `writes` */
     uint32_t behind_count;
     uint16_t behind_counts[GATE_LANES];
     UT_hash_handle hh;
@@ -153,7 +155,11 @@ static bool meets_others(const struct peer *peer, const struct backlog *own,
 {
     size_t count;
     const struct mention *mentions = mentions_of(request, &count);
-    bool meets = request->is_wide || peer->wide_count > 0;
+    bool meets = false;
+    for (int is_wide = !request->is_wide; is_wide <= 1; is_wide++) {
+        meets |= peer->counts[is_wide][true] > 0 ||
+                 (request->writes && peer->counts[is_wide][false] > 0);
+    }
     for (size_t i = 0; i < count && !meets; i++) {
         const struct mention *found = find_mention(peer, mentions[i].hash);
         meets = found != NULL && found->backlog != own;
@@ -236,7 +242,7 @@ static void park(const struct envelope *from, kv_slice line, const struct parked
     parked->envelope_size = used;
     memcpy(mempcpy(parked->bytes, from, used), line.data, line.size);
     STAILQ_INSERT_TAIL(&backlog->parked, parked, in_backlog);
-    peer->wide_count += parked->is_wide;
+    peer->counts[parked->is_wide][parked->writes]++;
     struct mention *mentions = mentions_of(parked, &count);
     for (struct mention *mention = mentions; count-- > 0; mention++) {
         unlist(peer, find_mention(peer, mention->hash));
@@ -257,8 +263,10 @@ bool zeromq_maybe_park(const struct envelope *from, kv_slice line,
     const struct peer *peer = find_peer(from);
     struct backlog *backlog = find_backlog(peer, place->lane, has_token);
     const bool has_backlogs = peer != NULL && !LIST_EMPTY(&peer->backlogs);
-    struct parked request = {
-        .place = place, .serial = ++server->parked_serial, .line_size = line.size};
+    struct parked request = {.place = place,
+                             .serial = ++server->parked_serial,
+                             .writes = has_token || gate_is_write(&operation->op),
+                             .line_size = line.size};
     if (has_backlogs) {
         request.is_wide = list_keys(operation, &request.mentions);
         request.follows_all = meets_others(peer, backlog, &request);
@@ -288,7 +296,7 @@ static struct parked *unpark(struct zeromq_server *server, struct backlog *backl
         unlist(peer, &mentions[i]);
     }
     kv_buffer_close(&parked->mentions);
-    peer->wide_count -= parked->is_wide;
+    peer->counts[parked->is_wide][parked->writes]--;
     gate_share_set(&server->parked, gate_share_bytes(&server->parked) - parked->counted_bytes);
     STAILQ_REMOVE_HEAD(&backlog->parked, in_backlog);
     TAILQ_REMOVE(&server->backlogs, backlog, in_turn);
