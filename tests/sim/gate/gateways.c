@@ -71,6 +71,21 @@ OS_WRAP(gate_queue_steps_max, uint32_t, (const struct gate_queue *queue), (queue
     return gateways.steps_max != 0 ? gateways.steps_max : __real_gate_queue_steps_max(queue);
 }
 
+/* Often as if a lock had been in vain, so that scripts take turns. */
+OS_WRAP(gate_priority_take, void, (struct gate_batch * batch), (batch))
+{
+    batch->priority.has_locked |= os_one_in(2);
+    __real_gate_priority_take(batch);
+}
+
+OS_WRAP(kv_turn_name, void, (kv_client * client, uint64_t turn), (client, turn))
+{
+    if (turn != 0 && own_gateway() != NULL) {
+        os_count(COUNT_GATE_TURNS);
+    }
+    __real_kv_turn_name(client, turn);
+}
+
 /* A stall ends early if the channel is woken. */
 static void stall(const char *where, const void *channel, uint64_t us)
 {
@@ -137,10 +152,11 @@ static void maybe_stall_commit(struct gateway *gateway, const struct gate_batch 
     }
 }
 
-/* As if another client locked one of its keys at each try, until it takes the lock itself. */
+/* As if another client locked one of its keys at each try, until it takes a lock or a turn. */
 static bool is_unlucky(const struct gate_batch *batch, const kv_op *op)
 {
     return gateways.rages && gateways.unlucky_one_in != 0 && op->no_wait && op->guard_count > 0 &&
+           batch->priority.turn.id == 0 &&
            TAILQ_FIRST(&batch->tasks)->deadline_us % gateways.unlucky_one_in == 0;
 }
 

@@ -9,7 +9,7 @@
  *
  * Gateways are killed, stopped, paused and cut off, and their clocks jump. gateways.c also
  * steers them into narrow windows: it holds a commit back until a sweeper is about to act, makes
- * small commits staged, and makes rounds lose until they take a lock.
+ * small commits staged, and makes rounds lose until they take a lock or a turn.
  *
  * Unless a partition stops at the end, a third process then runs what lies below HTTP
  * (requests.c): the admission with tiny budgets, the shared clients, client/request and the

@@ -21,6 +21,7 @@ enum count_scope {
 
 /* X(NAME, SCOPE, "what is counted") */
 #define COUNT_MAP(X)                                                                               \
+    X(BYPASSED, CLUSTER, "frames that took a bypass")                                              \
     X(APART, CLUSTER, "clusters with a group on nodes of its own")                                 \
     X(DISTANT, CLUSTER, "distant groups")                                                          \
     X(ZONES, CLUSTER, "clusters with zones and delays between them")                               \
@@ -126,6 +127,7 @@ enum count_scope {
     X(GATE_WATCH_HELD, GATEWAYS, "EXECs that ran after a WATCH")                                   \
     X(GATE_WATCH_BROKEN, GATEWAYS, "EXECs that failed after a WATCH")                              \
     X(GATE_LOCKS, GATEWAYS, "locks of rounds")                                                     \
+    X(GATE_TURNS, GATEWAYS, "commits of rounds in a turn")                                         \
     X(GATE_STAGED, GATEWAYS, "TXNs that stage pages")                                              \
     X(GATE_FETCHES, GATEWAYS, "fetches of pages")                                                  \
     X(GATE_RECORDS, GATEWAYS, "tries of sweepers to change a record")                              \
