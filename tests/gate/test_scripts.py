@@ -3,7 +3,6 @@ import hashlib
 import os
 from concurrent.futures import ThreadPoolExecutor
 
-from redis import ResponseError
 
 from rig import Case, Wire, client, kvctl, pack, until
 
@@ -71,12 +70,7 @@ class Scripts(Case):
         def add(address):
             own = client(address)
             for _ in range(30):
-                while True:
-                    try:
-                        own.eval("redis.call('set', 'n:' .. #redis.call('keys', 'n:*') .. ':' .. ARGV[1], 1)", 0, os.urandom(8).hex())
-                        break
-                    except ResponseError as error:
-                        self.assertRegex(str(error), "^TRYAGAIN")
+                own.eval("redis.call('set', 'n:' .. #redis.call('keys', 'n:*') .. ':' .. ARGV[1], 1)", 0, os.urandom(8).hex())
 
         list(ThreadPoolExecutor(4).map(add, [self.gate.redis, self.started["redis"]] * 2))
         self.assertEqual(sorted(int(key.split(b":")[1]) for key in self.redis.keys("n:*")), list(range(120)))

@@ -176,16 +176,55 @@ static kv_status run_lease(kv_op_code, const json_t *line, json_t **ret)
     return status;
 }
 
+static kv_status run_wait_call(kv_op_code code, const json_t *line, json_t **ret)
+{
+    const kv_op op = {.code = code,
+                      .key = bytes_of(json_object_get(line, "key")),
+                      .expect = bytes_of(json_object_get(line, "procedure")),
+                      .number = 1000 * json_integer_value(json_object_get(line, "wait"))};
+    *ret = json_null();
+    return kv_execute(client, &op, NULL);
+}
+
+static void add_value(void *values, kv_status status, kv_result *result)
+{
+    json_array_append_new(values,
+                          status == KV_OK ? text_of(kv_result_value(result, 0)) : json_null());
+}
+
+/* Submit a put and a get of each key at once, and give what the gets have read. */
+static kv_status run_pipeline(kv_op_code code, const json_t *line, json_t **ret)
+{
+    const kv_op all = op_of(code, line);
+    kv_status status = KV_OK;
+    *ret = json_array();
+    for (uint32_t i = 0; i < all.count && status == KV_OK; i++) {
+        const kv_op get = {.code = KV_OP_GET, .key = all.keys[i]};
+        status = kv_submit(client, &(kv_op){code, .key = get.key, .value = all.value}, NULL, NULL);
+        status = status == KV_OK ? kv_submit(client, &get, add_value, *ret) : status;
+    }
+    while (kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, -1);
+    }
+    return status;
+}
+
 /* `run` sets its result also after a failure. */
 static const struct command {
     const char *name;
     kv_op_code code;
     kv_status (*run)(kv_op_code code, const json_t *line, json_t **ret);
 } commands[] = {
-    {"get", KV_OP_GET, run_op},       {"mget", KV_OP_MGET, run_op},
-    {"put", KV_OP_PUT, run_op},       {"mput", KV_OP_MPUT, run_op},
-    {"incr", KV_OP_INCR, run_op},     {"txn", KV_OP_TXN, run_txn},
-    {"items", KV_OP_SCAN, run_items}, {"lease", KV_OP_SESSION, run_lease},
+    {"get", KV_OP_GET, run_op},
+    {"mget", KV_OP_MGET, run_op},
+    {"put", KV_OP_PUT, run_op},
+    {"mput", KV_OP_MPUT, run_op},
+    {"incr", KV_OP_INCR, run_op},
+    {"txn", KV_OP_TXN, run_txn},
+    {"items", KV_OP_SCAN, run_items},
+    {"lease", KV_OP_SESSION, run_lease},
+    {"wait_call", KV_OP_CALL, run_wait_call},
+    {"pipeline", KV_OP_PUT, run_pipeline},
 };
 
 static json_t *execute(const json_t *line)

@@ -400,6 +400,9 @@ func (c command) run(ctx context.Context) (result any, err error) {
 	case "call":
 		answer, err := client.Call(ctx, "{tag}", "procedure", []byte(raw(c.Value)), 0)
 		return text(answer), err
+	case "wait_call":
+		answer, err := client.Call(ctx, c.Key, c.Procedure, nil, seconds(*c.Wait))
+		return text(answer), err
 	case "borrow": // The driver must also compile with packages before 0.11.
 		method := reflect.ValueOf(client).MethodByName("CallBorrowing")
 		borrowed := reflect.New(method.Type().In(4)).Elem()

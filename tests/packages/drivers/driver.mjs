@@ -118,6 +118,7 @@ const COMMANDS = {
   add: (line, options) => client.transact((tx) => add(tx, line), { ...options, prefix: line.prefix }),
   close: () => client.close(),
   shutdown: (_, options) => client.shutdown(options),
+  wait_call: ({ key, procedure }, { wait }) => client.call(key, procedure, '', { wait }).then(text),
   call: ({ value }) => client.call('{tag}', 'procedure', raw(value)).then(text),
   borrow: ({ keys: [from, to, ...borrowRead], procedure, value }) =>
     client.call('{teller}', procedure, value, { borrow: [from, to], borrowRead }).then(text),
@@ -148,9 +149,10 @@ async function execute(command) {
     const result = await COMMANDS[command.op](command, optionsOf(command));
     return result === undefined ? null : result;
   } catch (error) {
-    if (!(error instanceof KvError)) throw error;
-    say({ text: error.text });
-    return { error: error.name, code: error.code, not_executed: error instanceof NotExecuted };
+    const isSlip = error instanceof TypeError;
+    if (!(error instanceof KvError) && !isSlip) throw error;
+    say({ text: isSlip ? error.message : error.text });
+    return { error: error.name, code: error.code, not_executed: isSlip || error instanceof NotExecuted };
   }
 }
 

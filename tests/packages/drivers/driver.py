@@ -182,6 +182,9 @@ async def execute(op, cancel=None, id=None, **line):
     except kvclient.Error as error:
         say(text=error.text)
         return {"error": type(error).__name__, "code": error.code, "not_executed": isinstance(error, kvclient.NotExecuted)}
+    except TypeError as error:
+        say(text=str(error))
+        return {"error": "TypeError", "not_executed": True}
 
 
 def spawn(lines):
@@ -210,6 +213,7 @@ COMMANDS = {
     "txn": txn,
     "add": lambda keys, amounts, **fields: transact(lambda tx: add(tx, keys, amounts), **fields),
     "call": lambda value: client.call("{tag}", "procedure", value),
+    "wait_call": lambda key, procedure, wait: client.call(key.decode(), procedure, wait=wait),
     "borrow": lambda keys, procedure, value: client.call("{teller}", procedure, value, borrow=keys[:2], borrow_read=keys[2:]),
     "lock": lambda keys, **fields: keep(client.lock(*keys, **fields)),
     "lease": lambda **fields: keep(client.lease(**fields)),

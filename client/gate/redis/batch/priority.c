@@ -11,7 +11,7 @@
  *    - A round that gets no turn, or takes longer than one, goes on with locks.
  *    - A round that has still not committed after TRIES_MAX tries fails as not executed.
  *
- * Tests. tests/gate/test_scripts.py, the simulator in
+ * Tests. tests/gate/test_scripts.py, tests/packages/promises/callers.py, the simulator in
  * tests/sim/gate/run.h */
 #include <sys/param.h>
 
