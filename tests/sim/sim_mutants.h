@@ -224,7 +224,6 @@
       "who binds to a session does not take its queue")                                            \
     X(LIFE_TIME_OF_EXECUTION, life_time_of_execution, CORE,                                        \
       "a ttl counts from where a member executes the command")                                     \
-    X(LIFE_UNDATED, life_undated, CORE, "a command that is loaded stores its ttl as a duration")   \
     X(LIFE_SHORT, life_short, CORE, "a ttl is a quarter shorter")                                  \
     X(LIFE_FORWARD_LOST, life_forward_lost, CORE,                                                  \
       "the oracle does not order what others ask it for")

@@ -408,11 +408,6 @@ mutate(partition/kv/kv_lives.c
     us -= PLANTED(LIFE_SHORT) ? us / 4 + SLACK_US : 0;
     return us <")
 
-# life_undated [locks.md, K3]
-mutate(partition/engine/engine_load.c
-  "    run->dated = (first & ENGINE_SAVED_DATED) != 0;"
-  "    run->dated = (first & ENGINE_SAVED_DATED) != 0 && !PLANTED(LIFE_UNDATED);")
-
 # life_time_of_execution [locks.md, K4]
 mutate(partition/engine/engine_run.c
   "        .time_us = run->time_us,"

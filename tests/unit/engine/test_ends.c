@@ -3,6 +3,7 @@
  * cluster. Time is what timestamps say. */
 #include <string.h>
 
+#include "multicast/wire/level.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/commands.h"
 
@@ -132,6 +133,48 @@ CASE(a_version_holds_across_a_move_and_not_across_a_new_end)
     run_by(together, WIRE_POLICY_EXCHANGE, 2, guard);
     assert_int_equal(together->answer.number, 0);
     assert_true(is_seen_at(together, 2, END_MS));
+}
+
+/* A put of the key with a TTL, which waits for the vote of partition 2. */
+static void begin_timed_put(struct together *together)
+{
+    struct wire_command *command = command_begin(together, WIRE_OP_TXN);
+    command_add_key(command, KEY, 1);
+    command_add_key(command, together_key(2, 0), 2);
+    command->ttl_ms = COMMAND_TTL_MS;
+    command->steps[0] = (struct wire_step){.kind = WIRE_GUARD_ABSENT, .key = 1};
+    command->steps[1] = (struct wire_step){.kind = WIRE_STEP_PUT, .value = kv_slice_of_text("8")};
+    command->guard_count = 1;
+    command->branch_count[WIRE_BRANCH_THEN] = 1;
+    wire_command_mark_uses(command);
+    order(together, next_id());
+}
+
+/* The partition saves the put while it waits. Then it runs, and the timestamps leap ahead. */
+static bool outlasts_a_leap(struct together *together)
+{
+    for (unsigned m = 0; m < TOGETHER_MEMBERS; m++) {
+        apply_all(together, &together->members[1][m]);
+        together_restart(together, &together->members[1][m]);
+    }
+    assert_string_equal(value_at(together, KEY, 1), "7");
+    run_for(together, AWHILE_US);
+    assert_string_equal(value_at(together, KEY, 1), "8");
+    return is_seen_at(together, 1, 100 * COMMAND_TTL_MS);
+}
+
+CASE(a_ttl_that_was_delivered_below_the_level_of_dates_is_a_duration)
+{
+    begin_timed_put(*state);
+    order_level(*state, WIRE_LEVEL_LIFETIMES);
+    assert_true(outlasts_a_leap(*state));
+}
+
+CASE(a_ttl_is_a_date_also_if_its_command_waits_through_a_restart)
+{
+    order_level(*state, WIRE_LEVEL_LIFETIMES);
+    begin_timed_put(*state);
+    assert_false(outlasts_a_leap(*state));
 }
 
 CASES_MAIN(setup, command_teardown)
