@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_aim: where the requests of a snapshot, and bundles, go. They are not routed by their keys.
- * [snapshots.md, SN6, SN9] */
+ * [snapshots.md, SN6, SN9] Also what a scan needs of its moment. */
 #ifndef CLIENT_CORE_CLIENT_AIM_H
 #define CLIENT_CORE_CLIENT_AIM_H
+
+#include <stddef.h>
 
 #include "multicast/base/ids.h"
 
@@ -21,6 +23,21 @@ struct client_aim {
     /* Any other command goes to this group: to its leader, or as a stale read to `node` alone. */
     kv_group_id group;
     kv_node_id node;
+
+    /* The command is a notice: it goes to each of the views, and has no completion. */
+    bool is_notice;
+};
+
+/* What the caller of a SCAN needs of its page. [placement.md, R13, R14] */
+struct client_paging {
+    bool is_one_moment;
+    bool may_extend; /* it has the default timeout, which long links may prolong */
+    /* The caller reads on until it has this many rows. A page that leaves it short is read from
+     * views if the caller keeps those, and is otherwise given as it is, of any moments. */
+    uint32_t rows_wanted;
+    bool keeps_views; /* the caller takes over any views, and closes them; or it has them already */
+    bool needs_views; /* even for a page that is the last */
+    size_t bytes_max; /* larger answers of the partitions end it as too large; 0: no limit */
 };
 
 #endif

@@ -162,6 +162,9 @@ void client_on_no(struct client *client, struct client_operation *operation, str
     case CLIENT_ROLE_CONSULT: /* The read has waited for a key that is moving. */
         client_consult_on_refusal(client);
         return;
+    case CLIENT_ROLE_NOTICE:
+        client_release(client, operation);
+        return;
     case CLIENT_ROLE_END:
         client_settle(client, operation);
         client_release(client, operation);

@@ -97,6 +97,7 @@ void client_check(const struct client *client)
     uint32_t outstanding = 0;
     uint32_t abandoned = 0;
     uint32_t parts = 0;
+    uint32_t notices = 0;
     const struct client_consult *consult = &client->consult;
     for (uint32_t i = 0; i < client->pool_end; i++) {
         const struct client_operation *operation = client->pool[i];
@@ -109,9 +110,11 @@ void client_check(const struct client *client)
         abandoned += in_use && (operation->role == CLIENT_ROLE_ABANDONED ||
                                 operation->role == CLIENT_ROLE_GIVE_BACK);
         parts += in_use && operation->role == CLIENT_ROLE_PART;
+        notices += in_use && operation->role == CLIENT_ROLE_NOTICE;
         KV_ASSERT((in_use && operation->role == CLIENT_ROLE_CONSULT) ==
                   (operation == consult->question)); /* C7 */
     }
+    KV_ASSERT(notices == client->notices && notices <= CLIENT_NOTICES_MAX);
     KV_ASSERT(outstanding == client->outstanding &&
               outstanding <= client->outstanding_max + CLIENT_BEYOND_MAX); /* C5 */
     KV_ASSERT(abandoned == client->abandoned && abandoned <= CLIENT_ABANDONED_MAX);

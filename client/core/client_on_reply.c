@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "client/core/client_internal.h"
+#include "client/core/views/client_notices.h"
 #include "client/core/client_overload.h"
 #include "partition/command/bundle.h"
 #include "partition/command/lifetime.h"
@@ -335,6 +336,9 @@ static void client_on_verdict(struct client *client, struct client_operation *op
         break;
     case CLIENT_ROLE_PART:
         client_scan_on_part(client, operation, reply);
+        return;
+    case CLIENT_ROLE_NOTICE:
+        client_notices_on_answer(client, operation);
         return;
     case CLIENT_ROLE_OPEN:
         client_on_opened(client, operation, reply);

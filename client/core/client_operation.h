@@ -46,6 +46,7 @@ enum client_operation_role {
     CLIENT_ROLE_ABANDONED, /* an ordered one in doubt, resent for the sake of the floor */
     CLIENT_ROLE_SCAN,      /* submitted; its parts do the work */
     CLIENT_ROLE_PART,      /* of a scan, for one partition */
+    CLIENT_ROLE_NOTICE,    /* closes or renews a view, or waits for one that it will close */
     CLIENT_ROLE_OPEN,      /* registers a session */
     CLIENT_ROLE_GIVE_BACK, /* unlocks what was granted when its caller had given up */
     CLIENT_ROLE_END,       /* ends a session */
@@ -117,7 +118,8 @@ struct client_operation {
     enum wire_op op;
     bool in_order;  /* ordered even if it only reads: it is about a lock, or runs under one */
     bool read_only; /* changes no value: never in doubt for its caller */
-    bool stale_ok, shared, skips_count, leaves_early, is_one_moment, may_extend;
+    bool stale_ok, shared, skips_count, leaves_early;
+    struct client_paging paging;
     uint32_t budget_ms_max;
     uint64_t turn;
     uint8_t apart_tries; /* that an MGET has left to take each group's part from any member */

@@ -17,7 +17,9 @@
  *    [tags.md, TG3].
  * 7. The dates of the parts tell whether a page is of one moment. If it must be and is not, it is
  *    read again, and at last from views of its own [placement.md, R13]. A client that has no dates
- *    would read in vain, so it begins with a probe, which asks each partition for one key. */
+ *    would read in vain, so it begins with a probe, which asks each partition for one key.
+ * 8. A page that its caller will continue is read from views too, which the caller then keeps. So
+ *    is a count that takes several answers [placement.md, R14]. */
 #include "client/core/client_internal.h"
 
 #include <string.h>
@@ -29,8 +31,8 @@
 /* Reads of a page before it needs views. A probe is one of them. */
 #define CLIENT_SCAN_READS_MAX 3
 
-/* So many scans of a client have views at once. A node has room for few, and would drop those of
- * other snapshots. */
+/* No scan opens views while this many of its client have some. A node has room for few, and would
+ * drop those of other snapshots. */
 #define CLIENT_SCAN_VIEWING_MAX 16
 
 /* Refills that estimate what is missing. Any later one asks for the whole page, and is the last. */
@@ -77,9 +79,11 @@ struct client_scan {
         uint64_t first_end_ms, latest_ms; /* of the rows, or 0; and of the partitions' clocks */
     } dates;
     struct client_views *views; /* NULL: it needs none */
+    bool awaits_views;          /* it needs them, and waits for its client to have room */
     bool is_undated;            /* It has views because a node of release 0.12 tells no dates. */
     bool adds_versions;         /* because views are read only with those */
-    uint64_t store_count;       /* the last `key_count` before, because views give none */
+    bool lacks_key_count;       /* a view has told none */
+    uint64_t store_count;       /* the last `key_count` before, for that case */
 };
 
 static bool client_scan_is(const struct client_scan *scan, int64_t bit)
@@ -148,11 +152,18 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
     client_start(client, part);
 }
 
+/* Return whether the scan must still find its moment. */
+static bool client_scan_seeks_moment(const struct client *client,
+                                     const struct client_operation *operation)
+{
+    return operation->paging.is_one_moment && !operation->aimed && !client->is_bft;
+}
+
 static bool client_scan_needs_dates(const struct client *client,
                                     const struct client_operation *operation)
 {
     const struct client_scan *scan = operation->scan;
-    return operation->is_one_moment && scan->part_count > scan->first + 1 && !client->is_bft;
+    return client_scan_seeks_moment(client, operation) && scan->part_count > scan->first + 1;
 }
 
 /* Ask this partition, or all if it is 0, from the start of the range. */
@@ -186,7 +197,8 @@ static void client_scan_rest(struct client *client, struct client_operation *ope
                              uint64_t rest_us)
 {
     operation->wake = kv_instant_add(client->now, rest_us);
-    if (kv_instant_reached(operation->deadline, operation->wake)) {
+    /* A scan that has sent nothing may still be in its submission, where nothing completes. */
+    if (kv_instant_reached(operation->deadline, operation->wake) && operation->sendings > 0) {
         client_fail(client, operation, CLIENT_UNAVAILABLE,
                     "the range kept changing, and its writers could not be paused for long enough; "
                     "try again, or use a smaller range");
@@ -195,16 +207,44 @@ static void client_scan_rest(struct client *client, struct client_operation *ope
     if (operation->state != CLIENT_OPERATION_PAUSED) {
         client_set_state(operation, CLIENT_OPERATION_PAUSED);
     }
-    client_wake_at(client, operation->wake);
+    client_wake_at(client, kv_instant_min(operation->wake, operation->deadline));
+}
+
+static void client_scan_add_versions(struct client_scan *scan)
+{
+    scan->adds_versions = !client_scan_is(scan, WIRE_SCAN_VERSIONS);
+    scan->form |= WIRE_SCAN_VERSIONS;
+}
+
+static void client_scan_begin_views(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    const kv_group_id alone = {scan->tries > 0 ? (uint16_t)scan->part_count : 0};
+    client->viewing_scans++;
+    scan->awaits_views = false;
+    scan->views = client_views_new(client, MAX(scan->part_count, client->partitions), alone);
+    scan->store_count = scan->form == WIRE_SCAN_KEYS ? scan->key_count : 0;
+    scan->is_undated = scan->dates.are_missing;
+    client_scan_add_versions(scan);
+    if (operation->paging.may_extend) { /* [snapshots.md, SN8] */
+        const uint64_t pause_us = CLIENT_ROUNDS_PAUSE_ROUND_TRIPS * client_round_trip_us(client);
+        operation->deadline = kv_instant_add(operation->deadline, WIRE_VIEW_PAUSE_COST * pause_us);
+    }
 }
 
 /* Rule 7: begin the next read of the page, or the next round of its views. No part is out. */
 static void client_scan_go_on(struct client *client, struct client_operation *operation)
 {
     struct client_scan *scan = operation->scan;
+    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) { /* A scan that waits holds no page. */
+        kv_buffer_close(&scan->answers[i]);
+    }
+    if (scan->awaits_views && client->viewing_scans < CLIENT_SCAN_VIEWING_MAX) {
+        client_scan_begin_views(client, operation);
+    }
     struct client_views *views = scan->views;
     const uint32_t count = views != NULL ? views->rounds.count : scan->part_count;
-    if (client->parts + count > CLIENT_PARTS_MAX) {
+    if (scan->awaits_views || client->parts + count > CLIENT_PARTS_MAX) {
         client_scan_rest(client, operation, CLIENT_PAUSE_US);
         return;
     }
@@ -219,7 +259,7 @@ static void client_scan_go_on(struct client *client, struct client_operation *op
         kv_buffer_append(&operation->body, views->of + 1, count * sizeof *views->of);
         memset(scan->needed, 0, sizeof scan->needed);
     }
-    client_scan_begin(client, operation, (kv_group_id){0}, count);
+    client_scan_begin(client, operation, views != NULL ? views->alone : (kv_group_id){0}, count);
 }
 
 void client_scan_start(struct client *client, struct client_operation *operation)
@@ -253,7 +293,20 @@ void client_scan_start(struct client *client, struct client_operation *operation
     operation->scan = scan;
     scan->rows = kv_alloc_zero(scan->limit, sizeof *scan->rows);
     client_set_state(operation, CLIENT_OPERATION_GATHERING);
-    client_scan_begin(client, operation, alone, count);
+    if (operation->aimed && operation->paging.keeps_views) {
+        client->viewing_scans++;
+        client_scan_add_versions(scan);
+    }
+    const bool counts_several = client_scan_is(scan, WIRE_SCAN_COUNT) && count > 1 && !alone.value;
+    scan->awaits_views = client_scan_seeks_moment(client, operation) &&
+                         (operation->paging.needs_views || counts_several);
+    if (!scan->awaits_views) {
+        client_scan_begin(client, operation, alone, count);
+        return;
+    }
+    scan->tries = alone.value != 0;
+    scan->part_count = alone.value != 0 ? alone.value : count;
+    client_scan_go_on(client, operation);
 }
 
 /* [TG3] The only partition that was asked does not have the whole range. */
@@ -280,12 +333,19 @@ void client_scan_drop(struct client *client, struct client_operation *operation)
             scan->left--;
         }
     }
-    client_views_drop(client, scan != NULL ? scan->views : NULL);
+    client_views_close(client, operation, scan != NULL ? scan->views : NULL);
 }
 
 bool client_scan_has_views(const struct client_operation *operation)
 {
-    return operation->scan != NULL && operation->scan->views != NULL;
+    return operation->scan != NULL &&
+           (operation->scan->views != NULL || (operation->aimed && operation->paging.keeps_views));
+}
+
+const struct client_aim *client_scan_kept_views(const struct client_operation *operation)
+{
+    const struct client_views *views = operation->scan != NULL ? operation->scan->views : NULL;
+    return views != NULL && views->phase == CLIENT_VIEWS_OPEN ? &views->aim : NULL;
 }
 
 void client_scan_free(struct client_operation *operation)
@@ -294,7 +354,7 @@ void client_scan_free(struct client_operation *operation)
     if (scan == NULL) {
         return;
     }
-    for (uint32_t i = scan->first; i < scan->part_count; i++) {
+    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
         kv_buffer_close(&scan->answers[i]);
     }
     kv_free(scan->views);
@@ -347,6 +407,7 @@ static void client_scan_merge(struct client *client, struct client_scan *scan,
     scan->more = scan->more || page->more || a < scan->row_count || b < page->row_count;
     scan->row_count = count;
     scan->key_count += (uint64_t)page->number;
+    scan->lacks_key_count |= page->hint != WIRE_VIEW_TELLS_COUNT;
     memcpy(scan->rows, client->merged, count * sizeof *scan->rows);
     if (page->more) {
         const kv_slice last = page->rows[page->row_count - 1].key;
@@ -363,6 +424,7 @@ static void client_scan_merge_all(struct client *client, struct client_scan *sca
     const struct wire_answer *page = client->answer;
     scan->row_count = 0;
     scan->key_count = 0;
+    scan->lacks_key_count = false;
     scan->more = false;
     scan->has_horizon = false;
     for (uint32_t i = scan->first; i < scan->part_count; i++) {
@@ -465,7 +527,8 @@ static void client_scan_finish(struct client *client, struct client_operation *o
     wire_answer_begin(client->answer, WIRE_VERDICT_OK);
     wire_answer_reserve(client->answer, scan->row_count);
     client->answer->more = scan->more;
-    client->answer->number = (int64_t)(scan->views != NULL ? scan->store_count : scan->key_count);
+    client->answer->number = 
+        (int64_t)(operation->aimed && scan->lacks_key_count ? scan->store_count : scan->key_count);
     client->answer->row_count = scan->row_count;
     memcpy(client->answer->rows, scan->rows, scan->row_count * sizeof *scan->rows);
     const bool alone = scan->part_count == scan->first + 1;
@@ -536,21 +599,6 @@ static void client_scan_take_dates(struct client *client, struct client_scan *sc
     }
 }
 
-static void client_scan_begin_views(struct client *client, struct client_operation *operation)
-{
-    struct client_scan *scan = operation->scan;
-    client->viewing_scans++;
-    scan->views = client_views_new(client, scan->part_count);
-    scan->store_count = scan->form == WIRE_SCAN_KEYS ? scan->key_count : 0;
-    scan->is_undated = scan->dates.are_missing;
-    scan->adds_versions = !client_scan_is(scan, WIRE_SCAN_VERSIONS);
-    scan->form |= WIRE_SCAN_VERSIONS;
-    if (operation->may_extend) { /* [snapshots.md, SN8] */
-        const uint64_t pause_us = CLIENT_ROUNDS_PAUSE_ROUND_TRIPS * client_round_trip_us(client);
-        operation->deadline = kv_instant_add(operation->deadline, WIRE_VIEW_PAUSE_COST * pause_us);
-    }
-}
-
 /* A node of release 0.12 refuses a view that is wider than the user's prefixes. */
 static void client_scan_do_without_views(struct client *client, struct client_operation *operation)
 {
@@ -561,23 +609,39 @@ static void client_scan_do_without_views(struct client *client, struct client_op
     scan->views = NULL;
     scan->form &= scan->adds_versions ? ~(int64_t)WIRE_SCAN_VERSIONS : ~(int64_t)0;
     scan->adds_versions = false;
-    operation->is_one_moment = false;
+    operation->paging.is_one_moment = false;
     client_scan_rest(client, operation, 0);
 }
 
-/* Rule 7. Returns true if the merged page will not do, and is read again. */
+/* Rule 8: return whether a page that has more is sure to leave its caller short of rows. */
+static bool client_scan_leaves_short(const struct client_operation *operation)
+{
+    const struct client_scan *scan = operation->scan;
+    return client_scan_certain_rows(scan) < operation->paging.rows_wanted &&
+           client_scan_find_short(scan).bits == 0;
+}
+
+/* Rules 7 and 8. Returns true if the merged page will not do, and is read again. */
 static bool client_scan_maybe_repeat(struct client *client, struct client_operation *operation)
 {
     struct client_scan *scan = operation->scan;
     const struct client_scan_dates *dates = &scan->dates;
     const bool has_expired = dates->first_end_ms != 0 && dates->first_end_ms <= dates->latest_ms;
-    if (!client_scan_needs_dates(client, operation) ||
+    const bool goes_on = scan->more && client_scan_seeks_moment(client, operation) &&
+                         !scan->is_probe && client_scan_leaves_short(operation);
+    if (goes_on && operation->paging.keeps_views) { /* rule 8 */
+        scan->awaits_views = true;
+        client_scan_go_on(client, operation);
+        return true;
+    }
+    if (goes_on || !client_scan_needs_dates(client, operation) ||
         !(scan->is_probe || dates->are_missing || dates->has_changed || has_expired)) {
         return false;
     }
     scan->reads++;
     const bool needs_views = scan->reads >= CLIENT_SCAN_READS_MAX || dates->are_missing;
-    if (needs_views && client->viewing_scans == CLIENT_SCAN_VIEWING_MAX) {
+    if (needs_views && client->viewing_scans >= CLIENT_SCAN_VIEWING_MAX) {
+        /* Another scan's pause may quieten the range, so the page is read again meanwhile. */
         client_scan_rest(client, operation, CLIENT_PAUSE_US);
         return true;
     }
@@ -592,9 +656,7 @@ static bool client_scan_maybe_repeat(struct client *client, struct client_operat
 static void client_scan_follow_views(struct client *client, struct client_operation *operation)
 {
     const struct client_views *views = operation->scan->views;
-    if (views->phase == CLIENT_VIEWS_CLOSED) {
-        client_scan_finish(client, operation, /* reply */ NULL);
-    } else if (views->phase == CLIENT_VIEWS_RESTING && views->gap_us > 0) {
+    if (views->phase == CLIENT_VIEWS_RESTING && views->gap_us > 0) {
         client_scan_rest(client, operation, views->gap_us);
     } else if (views->left == 0) {
         client_scan_go_on(client, operation);
@@ -605,7 +667,6 @@ static void client_scan_follow_views(struct client *client, struct client_operat
 static void client_scan_reopen(struct client *client, struct client_operation *operation)
 {
     client_scan_drop(client, operation);
-    operation->scan->views->phase = CLIENT_VIEWS_RESTING;
     client_scan_rest(client, operation, CLIENT_PAUSE_US);
 }
 
@@ -643,12 +704,38 @@ static void client_scan_on_page(struct client *client, struct client_operation *
     if (client_scan_maybe_repeat(client, operation) || client_scan_refill(client, operation)) {
         return;
     }
-    if (scan->views == NULL) {
-        client_scan_finish(client, operation, reply);
-        return;
+    if (!operation->paging.keeps_views) {
+        client_views_close(client, operation, scan->views);
     }
-    client_views_close(client, operation, scan->views);
-    client_scan_follow_views(client, operation);
+    client_scan_finish(client, operation, scan->views == NULL ? reply : NULL);
+}
+
+static bool client_scan_is_too_large(const struct client_operation *operation)
+{
+    size_t bytes = 0;
+    for (uint32_t i = operation->scan->first; i < operation->scan->part_count; i++) {
+        bytes += operation->scan->answers[i].size;
+    }
+    return operation->paging.bytes_max != 0 && bytes > operation->paging.bytes_max;
+}
+
+/* Add up the answer to a count, and ask for the rest. False: the count begins again. */
+static bool client_scan_count_on(struct client *client, struct client_operation *operation,
+                                 uint32_t part)
+{
+    struct client_scan *scan = operation->scan;
+    if (client_scan_seeks_moment(client, operation) &&
+        (client->answer->more || scan->part_count > scan->first + 1)) { /* rule 8 */
+        client_scan_drop(client, operation);
+        scan->awaits_views = true;
+        client_scan_go_on(client, operation);
+        return false;
+    }
+    wire_digest_add(&scan->digest, wire_digest_read(client->answer->rows[0].value.data));
+    if (client->answer->more) {
+        client_scan_ask(client, operation, part, client->answer->rows[0].key);
+    }
+    return true;
 }
 
 void client_scan_on_part(struct client *client, struct client_operation *part,
@@ -672,6 +759,10 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
         client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be decoded");
         return;
     }
+    if (client_scan_is_too_large(operation)) {
+        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_LARGE);
+        return;
+    }
     scan->arrived[part->part] = reply->timestamp;
     if (!operation->aimed && scan->tries == 0) {
         client_scan_note(scan, part->part, client->answer);
@@ -687,11 +778,9 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
         client_scan_redirect(client, operation);
         return;
     }
-    if (client_scan_is(scan, WIRE_SCAN_COUNT)) {
-        wire_digest_add(&scan->digest, wire_digest_read(client->answer->rows[0].value.data));
-        if (client->answer->more) {
-            client_scan_ask(client, operation, part->part, client->answer->rows[0].key);
-        }
+    if (client_scan_is(scan, WIRE_SCAN_COUNT) &&
+        !client_scan_count_on(client, operation, part->part)) {
+        return;
     }
     if (scan->left == 0 && client_scan_ask_again(client, operation) && scan->left == 0) {
         client_scan_on_page(client, operation, reply);

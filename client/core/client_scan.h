@@ -11,9 +11,11 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
 /* A part has failed. Return true if its scan goes on without it; the part is then released. */
 bool client_scan_forgives(struct client *client, struct client_operation *part,
                           enum client_result result);
-/* Release the parts that are left and the merge. */
+/* Release the parts that are left, and close any views. */
 void client_scan_drop(struct client *client, struct client_operation *scan);
 bool client_scan_has_views(const struct client_operation *scan);
+/* Return the views that an answered scan leaves to its caller, or NULL. */
+const struct client_aim *client_scan_kept_views(const struct client_operation *scan);
 void client_scan_free(struct client_operation *scan);
 
 #endif

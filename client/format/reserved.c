@@ -12,6 +12,18 @@ struct wire_range format_reserved_range(void)
                                kv_slice_of(REDIS_OWN_END, sizeof REDIS_OWN_END - 1)};
 }
 
+struct wire_range format_with_reserved(struct wire_range range)
+{
+    const struct wire_range reserved = format_reserved_range();
+    if (kv_slice_compare(reserved.from, range.from) < 0) {
+        range.from = reserved.from;
+    }
+    if (range.to.size > 0 && kv_slice_compare(reserved.to, range.to) > 0) {
+        range.to = reserved.to;
+    }
+    return range;
+}
+
 struct wire_range format_hidden_range(bool all)
 {
     return all ? (struct wire_range){REDIS_OWN_KEY("I"), REDIS_OWN_KEY("J")}

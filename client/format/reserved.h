@@ -25,6 +25,9 @@ static inline kv_bytes format_bytes(kv_slice slice)
 /* The range of the reserved keys. Its bounds are static. */
 struct wire_range format_reserved_range(void);
 
+/* Return the smallest range that contains this one and the reserved keys. */
+struct wire_range format_with_reserved(struct wire_range range);
+
 /* Return the range that a reader leaves out: the reserved keys, or if it asks for `all`, only the
  * receipts of requests among them (request_receipt.h). Its bounds are static. */
 struct wire_range format_hidden_range(bool all);

@@ -188,7 +188,7 @@ typedef enum kv_op_code {
  * `steps` may borrow up to 1000 keys with other tags; such a call cannot wait. */
     KV_OP_CALL,
     KV_OP_SCAN_REVERSE, /* as SCAN, from the end; the next page has the last key as `to` */
-    KV_OP_COUNT, /* the result number counts the keys from `from` to `to`; exact in a snapshot or transaction */
+    KV_OP_COUNT, /* the result number counts the keys from `from` to `to`, at one moment */
     /* Delete the keys from `from` to `to` at one moment; the result number counts them. KV_TOO_LARGE above 10,000 in one partition;
      * KV_LOCKED if one of them is locked. */
     KV_OP_DELETE_RANGE
@@ -253,6 +253,10 @@ typedef struct kv_token {
     uint64_t clock;
     uint32_t group;
 } kv_token;
+
+/* As the `number` of a scan, count or cursor: it need not show one moment. It then takes no snapshot,
+ * and never pauses writers. */
+#define KV_SCAN_LOOSE (-1)
 
 /* One operation. Only the fields of its code are read. */
 typedef struct kv_op {
@@ -645,7 +649,9 @@ const char *kv_client_stats_json(kv_client *client);
 /* ---- Cursors: a range, page by page ----
  * `op` is a SCAN, SCAN_REVERSE or KEYS, and is copied; its `limit` is the size of a page. Opening
  * reads nothing. After a failure (KV_INVALID, KV_TOO_LARGE, or KV_CLOSED for lack of memory), *ret is
- * NULL. A cursor must not be read once its client, snapshot or transaction is gone. */
+ * NULL. A cursor must not be read once its client, snapshot or transaction is gone.
+ * All pages show one moment. Beyond one page, a client's cursor takes a snapshot, which it renews
+ * whenever the client runs; KV_SNAPSHOT_TOO_OLD if that is lost. See also KV_SCAN_LOOSE. */
 typedef struct kv_cursor kv_cursor;
 
 kv_status kv_cursor_open(kv_client *client, const kv_op *op, kv_cursor **ret);

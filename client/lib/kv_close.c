@@ -4,7 +4,7 @@
 
 #include "client/core/client_closing.h"
 #include "client/lib/admin/kv_inspect.h"
-#include "client/lib/kv_internal.h"
+#include "client/lib/snapshots/kv_snapshot_internal.h"
 
 /* Enough for a change of leader. A lock whose withdrawal is lost keeps its keys for its ttl. */
 #define WITHDRAW_WAIT_US 2000000
@@ -31,6 +31,7 @@ static void kv_free_client(kv_client *client)
         kv_free(call->place_of);
         kv_free(call);
     }
+    kv_renewal_close(client);
     kv_fork_close(&client->fork);
     kv_locks_close(client);
     kv_sealed_close(&client->sealed);
@@ -54,6 +55,7 @@ static void kv_close_work(kv_client *client, void *unused)
 {
     (void)unused;
     kv_send_bundles(client, /* all */ true);
+    kv_renewal_release_all(client);
     kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_CLOSE, .now = kv_now()});
 }
 

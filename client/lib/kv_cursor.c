@@ -134,6 +134,9 @@ void kv_cursor_close(kv_cursor **cursor)
 {
     if (*cursor != NULL) {
         (void)kv_cursor_finish(*cursor);
+        if ((*cursor)->close != NULL) {
+            (*cursor)->close((*cursor)->source);
+        }
         free(*cursor);
         *cursor = NULL;
     }

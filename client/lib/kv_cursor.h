@@ -21,6 +21,7 @@ kv_reader kv_read_with_receipts;
 struct kv_cursor {
     kv_reader *read;
     void *source;
+    void (*close)(void *source); /* for kv_cursor_close; may be NULL */
     kv_op op;  /* reads the next page */
     bool more; /* there may be one */
     kv_status status;
@@ -29,7 +30,7 @@ struct kv_cursor {
 };
 
 /* The bounds of `op` are borrowed for the life of the cursor. A prefix is copied, and its
- * pages are KV_SCAN_LOOSE (kv_pages.h). */
+ * pages are KV_SCAN_LOOSE, unless the reader has a moment of its own. */
 void kv_cursor_init(kv_cursor *cursor, kv_reader *read, void *source, const kv_op *op);
 void kv_cursor_init_prefix(kv_cursor *cursor, kv_reader *read, void *source, kv_op_code code,
                            kv_bytes prefix);

@@ -2,12 +2,10 @@
 /* kv_snapshot: opens a snapshot by asking all partitions until nothing has changed between two
  * rounds, and reads its views. [docs/internals/protocol/snapshots.md, SN6 to SN10] */
 #include "client/core/views/client_rounds.h"
-#include "client/lib/history/kv_past.h"
-#include "client/lib/kv_internal.h"
+#include "client/lib/snapshots/kv_snapshot_internal.h"
 #include "multicast/base/little_endian.h"
 
 #include <endian.h>
-#include <sodium.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -17,34 +15,6 @@
 
 /* A read waits this long for a view that it asks only to keep it alive. */
 #define TOUCH_WAIT_US 1000000
-
-/* A name is "s" and, in base64url: u8 flags, each bound with its u16 size, and for each view u16
- * node, u64 id and, for a watch, u64 position. From this bit on, the flags count the partitions
- * before the first view. With NAME_PAST, a u64 time follows the flags. */
-#define NAME_PAST        2U
-#define NAME_FIRST_SHIFT 2
-#define NAME_BYTES_MAX   (1 + 8 + 2 * (2 + KV_KEY_BYTES_MAX) + KV_GROUPS_MAX * 18)
-#define NAME_ENCODING    sodium_base64_VARIANT_URLSAFE_NO_PADDING
-
-struct kv_snapshot {
-    kv_client *client;
-    unsigned flags;
-    struct wire_range range;
-    uint64_t opener;
-    struct kv_past past;   /* `at_us` is 0 in a snapshot of the present */
-    uint64_t forks;        /* This was kv_forks in the process that opened or attached it. */
-    uint64_t touched_us;   /* when every view was last asked */
-    uint32_t first, count; /* The partitions from `first` up to `count` have its views. */
-    struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next two */
-    uint64_t positions[KV_GROUPS_MAX];
-    struct reply {
-        bool pending;
-        kv_status status;
-        kv_result *result;
-    } replies[KV_GROUPS_MAX];
-    uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
-    char name[1 + sodium_base64_ENCODED_LEN(NAME_BYTES_MAX, NAME_ENCODING)];
-};
 
 /* ---- Requests to several groups at once ---- */
 
@@ -255,6 +225,14 @@ static kv_slice keep_bound(uint8_t to[KV_KEY_BYTES_MAX], const void *data, size_
     return kv_slice_of(to, size);
 }
 
+static void keep_range(kv_snapshot *snapshot, struct wire_range asked)
+{
+    uint8_t room[WIRE_RANGE_ROOM_BYTES];
+    const struct wire_range range = wire_range_fit(asked, room);
+    snapshot->range.from = keep_bound(snapshot->from, range.from.data, range.from.size);
+    snapshot->range.to = keep_bound(snapshot->to, range.to.data, range.to.size);
+}
+
 static void make_name(kv_snapshot *snapshot)
 {
     const kv_slice bounds[] = {snapshot->range.from, snapshot->range.to};
@@ -366,11 +344,7 @@ static kv_status open_snapshot(kv_client *client, kv_bytes from, kv_bytes to, un
     }
     kv_snapshot *snapshot = *ret;
     snapshot->flags = flags;
-    uint8_t room[WIRE_RANGE_ROOM_BYTES];
-    const struct wire_range range =
-        wire_range_fit((struct wire_range){{from.data, from.size}, {to.data, to.size}}, room);
-    snapshot->range.from = keep_bound(snapshot->from, range.from.data, range.from.size);
-    snapshot->range.to = keep_bound(snapshot->to, range.to.data, range.to.size);
+    keep_range(snapshot, (struct wire_range){{from.data, from.size}, {to.data, to.size}});
     snapshot->opener = kv_random();
     snapshot->past.at_us = at_us;
     if (at_us != 0) {
@@ -390,6 +364,21 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
                            kv_snapshot **ret)
 {
     return open_snapshot(client, from, to, flags, /* at_us */ 0, ret);
+}
+
+kv_snapshot *kv_snapshot_of_views(kv_client *client, struct wire_range range,
+                                  const struct client_aim *views)
+{
+    kv_snapshot *snapshot = kv_alloc_zero(1, sizeof *snapshot);
+    snapshot->client = client;
+    snapshot->forks = kv_forks();
+    snapshot->touched_us = kv_now_us();
+    snapshot->first = MAX(views->group.value, 1);
+    snapshot->count = views->view_count;
+    memcpy(snapshot->views + 1, views->views, views->view_count * sizeof *views->views);
+    keep_range(snapshot, range);
+    make_name(snapshot);
+    return snapshot;
 }
 
 /* [history.md, H11] The positions of a snapshot for a watch say which changes it shows. */
@@ -442,6 +431,7 @@ const char *kv_snapshot_name(const kv_snapshot *snapshot)
 void kv_snapshot_detach(kv_snapshot **snapshot)
 {
     if (*snapshot != NULL) {
+        kv_renewal_stop(*snapshot);
         kv_past_close(&(*snapshot)->past);
     }
     kv_free(*snapshot);
@@ -581,21 +571,30 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
                         &(kv_result){.count = lookup->count, .rows = lookup->rows}, ret);
 }
 
-static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+struct client_aim kv_snapshot_aim(const kv_snapshot *snapshot)
 {
-    kv_client *client = snapshot->client;
-    struct wire_command *command = client->command;
+    return (struct client_aim){.views = snapshot->views + 1,
+                               .view_count = snapshot->count,
+                               .group = {snapshot->first > 1 ? (uint16_t)snapshot->first : 0}};
+}
+
+void kv_snapshot_narrow(kv_snapshot *snapshot)
+{
+    struct wire_command *command = snapshot->client->command;
     const struct wire_range range = wire_range_common(wire_command_range(command), snapshot->range);
-    const struct client_aim aim = {.views = snapshot->views + 1,
-                                   .view_count = snapshot->count,
-                                   .group = {snapshot->first > 1 ? (uint16_t)snapshot->first : 0}};
     command->keys[0] = range.from;
     command->keys[1] = range.to;
-    command->number |= WIRE_SCAN_VERSIONS;
+    snapshot->touched_us = kv_now_us();
+}
+
+static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+{
+    const struct client_aim aim = kv_snapshot_aim(snapshot);
     const struct kv_sending sending = {
         .deadline_us = op->deadline_us, .aim = &aim, .counts = op->code == KV_OP_COUNT};
-    snapshot->touched_us = kv_now_us();
-    return kv_execute_command(client, sending, ret);
+    kv_snapshot_narrow(snapshot);
+    snapshot->client->command->number |= WIRE_SCAN_VERSIONS;
+    return kv_execute_command(snapshot->client, sending, ret);
 }
 
 /* A node that has left the cluster will never answer. One that refuses connections is not running,
@@ -609,6 +608,11 @@ static bool has_lost_a_node(const kv_snapshot *snapshot)
                kv_is_gone(snapshot->client, node);
     }
     return lost;
+}
+
+bool kv_snapshot_is_lost(const kv_snapshot *snapshot, kv_status status)
+{
+    return status == KV_SNAPSHOT_TOO_OLD || (status == KV_UNAVAILABLE && has_lost_a_node(snapshot));
 }
 
 kv_status kv_snapshot_read_views(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
@@ -630,10 +634,9 @@ kv_status kv_snapshot_read_views(kv_snapshot *snapshot, const kv_op *op, kv_resu
     } else if (status == KV_OK) {
         status = read_range(snapshot, op, ret);
     }
-    if (status == KV_SNAPSHOT_TOO_OLD || (status == KV_UNAVAILABLE && has_lost_a_node(snapshot))) {
-        kv_set_error(client,
-                     "a node has dropped its part of the snapshot: it was closed, unread "
-                     "for a minute or over a limit, or the node stopped or lost its replica");
+    if (kv_snapshot_is_lost(snapshot, status)) {
+        kv_set_error(client, "a node has dropped its part of the snapshot: it was "
+                             "closed, " KV_SNAPSHOT_LOST_TEXT);
         return KV_SNAPSHOT_TOO_OLD;
     }
     return status;

@@ -3,6 +3,7 @@
 #ifndef CLIENT_LIB_KV_VARIANT_H
 #define CLIENT_LIB_KV_VARIANT_H
 
+#include "client/core/client_aim.h"
 #include "client/lib/kv.h"
 #include "multicast/base/bytes.h"
 #include "partition/command/forms.h"
@@ -16,6 +17,8 @@ struct kv_variant {
     bool means_lifetime;    /* The caller has given the TXN's TTL or lease with each write. */
     uint32_t budget_ms_max; /* as in client_submit */
     enum wire_form form;
+    struct client_paging paging; /* `is_one_moment` and `may_extend` follow from the operation */
+    struct kv_moment *moment;    /* takes over a scan's views */
     bool lists_receipts;   /* a scan in reverse gets WIRE_SCAN_RECEIPTS */
     kv_slice receipt;      /* that field of a call (receipt.h) */
     int64_t locks_number;  /* the `number` of a LOCKS (forms.h) */

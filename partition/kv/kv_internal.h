@@ -201,6 +201,7 @@ void kv_execute_keys(struct kv_machine *machine);
 
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret);
 void kv_read_scan(struct kv_machine *machine, struct wire_answer *ret);
+uint64_t kv_count_rows(const struct kv_machine *machine); /* without the receipts of calls */
 
 /* ---- kv_pages.c ---- */
 

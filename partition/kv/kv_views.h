@@ -34,6 +34,7 @@ struct kv_view {
     struct machine_moment moment; /* by which expiry is judged */
     struct kv_map *kept[KV_VIEW_STORES];
     uint64_t bytes; /* that it would keep if it were alone; 0: no row of the range has changed */
+    uint64_t keys;  /* in the whole partition, at that moment */
     uint64_t used;  /* kv_views.uses at its last request */
     uint32_t idle;  /* sweeps since then */
     bool read;

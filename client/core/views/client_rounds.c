@@ -51,7 +51,8 @@ void client_rounds_take(struct client_rounds *rounds, uint32_t group,
         /* [SN6] A view that was renewed while no rows changed anywhere may keep its date. */
         rounds->keeps_date[group] |= answer->more && rounds->number > ROUNDS_STRICT;
         rounds->rows_changed |= !answer->more && answer->number != view->id;
-        rounds->is_stable &= answer->has_view && answer->number == view->id;
+        /* [SN6] The only partition's view is a snapshot at once. */
+        rounds->is_stable &= answer->has_view && (answer->number == view->id || rounds->count == 1);
     }
     if (answer->has_view) {
         view->id = answer->number;

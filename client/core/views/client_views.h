@@ -12,14 +12,14 @@ enum client_views_phase {
     CLIENT_VIEWS_OPENING,
     CLIENT_VIEWS_RESUMING,
     CLIENT_VIEWS_RESTING, /* no request is out; begin a round after `gap_us` */
-    CLIENT_VIEWS_OPEN,    /* no request is out */
-    CLIENT_VIEWS_CLOSING,
-    CLIENT_VIEWS_CLOSED
+    CLIENT_VIEWS_OPEN     /* no request is out */
 };
 
 struct client_views {
     enum client_views_phase phase;
     struct client_rounds rounds;
+    kv_group_id alone;     /* the only partition that has the range, or 0 [tags.md, TG4] */
+    struct client_aim aim; /* for those who read the views, once they are open */
     uint64_t opener, gap_us;
     uint32_t left;                                 /* parts without an answer */
     struct client_operation *parts[KV_GROUPS_MAX]; /* by group, as is the next */
@@ -27,7 +27,8 @@ struct client_views {
 };
 
 /* The result is RESTING, and for kv_free. */
-struct client_views *client_views_new(struct client *client, uint32_t partitions);
+struct client_views *client_views_new(struct client *client, uint32_t partitions,
+                                      kv_group_id alone);
 
 /* The client must have room for a part for each partition. */
 void client_views_begin_round(struct client *client, struct client_operation *scan,
@@ -40,10 +41,9 @@ bool client_views_can_spare(const struct client_views *views, const struct clien
 void client_views_on_part(struct client *client, struct client_views *views,
                           struct client_operation *part, bool is_answered);
 
+/* Close the views and end any pause, without waiting for answers. They are then RESTING, and
+ * can be opened again. `views` may be NULL. */
 void client_views_close(struct client *client, struct client_operation *scan,
                         struct client_views *views);
-
-/* Release the parts that are left. The nodes' timers end what those would have ended. */
-void client_views_drop(struct client *client, struct client_views *views);
 
 #endif

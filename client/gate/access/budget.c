@@ -427,6 +427,16 @@ size_t gate_scan_bytes(uint32_t *limit)
     return bytes;
 }
 
+size_t gate_page_bytes(uint32_t rows, size_t bytes)
+{
+    return rows * ROW_BYTES + 3 * bytes; /* once as it is, and twice that in hex */
+}
+
+bool gate_has_spare_memory(const struct gate *gate)
+{
+    return gate_budget_used(gate, ADMISSION_MEMORY) <= gate_budget_limit(gate, ADMISSION_MEMORY) / 4;
+}
+
 /* NOLINTNEXTLINE(misc-no-recursion): requests nest KVCTL_NESTING_MAX deep at most */
 size_t gate_json_bytes(const json_t *json)
 {

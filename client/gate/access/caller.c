@@ -11,9 +11,8 @@
 #include "client/lib/kv_read.h"
 
 /* A caller that has closed only its sending side looks like one that has gone. So their requests
- * are served while so few are in progress, and at most this part of the memory is reserved. */
+ * are served while so few are in progress, and the gateway has memory to spare. */
 #define KEPT_REQUESTS_MAX 64
-#define KEPT_MEMORY_PARTS 4
 
 /* Nor are they served for this long after a caller has left a window's line. Dead requests may then
  * still wait to be accepted. */
@@ -50,8 +49,7 @@ static bool is_deserted(const struct gate_caller *caller)
     const uint64_t given_up_us = gate->given_up_us;
     return (requests > KEPT_REQUESTS_MAX ||
             (given_up_us != 0 && kv_now_us() < given_up_us + QUIET_AFTER_US) ||
-            gate_budget_used(gate, ADMISSION_MEMORY) >
-                gate_budget_limit(gate, ADMISSION_MEMORY) / KEPT_MEMORY_PARTS) &&
+            !gate_has_spare_memory(gate)) &&
            caller->has_gone(caller->context);
 }
 
@@ -314,6 +312,7 @@ static kv_status execute(struct request_caller *base, const kv_op *op, kv_result
         job->call_receipt = op->code == KV_OP_CALL ? base->call_receipt : NULL;
         job->frees = caller->frees;
         job->pays = pays;
+        job->rows_wanted = caller->rows_wanted;
         job->yields = yields(caller, op);
         if (!run(caller, &job)) {
             gate_job_destroy(&job);
@@ -325,7 +324,8 @@ static kv_status execute(struct request_caller *base, const kv_op *op, kv_result
             return conclude(caller, op, job, ret);
         }
         gate_job_destroy(&job);
-        if (!gate_share_add(&caller->share, VALUE_ROOM_BYTES)) {
+        if (!gate_share_add(&caller->share,
+                            gate_is_listing(op) ? caller->page_room_bytes : VALUE_ROOM_BYTES)) {
             status = refuse(caller, caller->share.refusal);
         }
         pays = false;

@@ -12,7 +12,7 @@
  *     while the pool ADMISSION_STALLED has room for it (budget.c). A caller that has closed only
  *     its sending side looks like one that has gone. Its request is therefore abandoned, or not
  *     begun, only if more than KEPT_REQUESTS_MAX are in progress, a quarter of the budget is
- *     reserved (KEPT_MEMORY_PARTS), or a caller has left a window's line (R57) within
+ *     reserved, or a caller has left a window's line (R57) within
  *     QUIET_AFTER_US.
  *
  * Tests. tests/gate/test_overload.py, tests/stories/gateway_isolation.sh */
@@ -36,6 +36,8 @@ struct gate_caller {
     bool pays_for_results; /* each read reserves memory when its result is back */
     bool has_written; /* the request may have written, so it must no longer be refused for load */
     bool abandoned;   /* every further operation is KV_CLOSED */
+    uint32_t rows_wanted;    /* by a listing, as in kv_submit_page */
+    size_t page_room_bytes;  /* what a listing that pays reserves, if it must read again */
     uint64_t revoked_us;     /* when its account was first seen to be invalid; 0: it is valid */
     uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
 };

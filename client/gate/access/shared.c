@@ -11,6 +11,7 @@
 #include "client/gate/access/account.h"
 #include "client/lib/kv_partitions.h"
 #include "client/lib/kv_read.h"
+#include "client/lib/snapshots/kv_moment.h"
 #include "multicast/base/assert.h"
 
 /* Half of a client's places. Requests that wait for a lock or a failed partition could take them
@@ -236,10 +237,20 @@ bool gate_job_abandon(struct gate_job **job)
     return true;
 }
 
+/* False: there is no room, or the page was too large to be read without it. */
+static bool pay_for(struct gate_job *job, kv_status status, const kv_result *result)
+{
+    if (gate_is_listing(job->op)) {
+        const size_t bytes = gate_page_bytes(kv_result_count(result), bytes_of_reply(result));
+        return status != KV_TOO_LARGE && (bytes == 0 || gate_share_try_add(&job->share, bytes));
+    }
+    const size_t size = kv_result_value(result, 0).size;
+    return size <= UNPAID_BYTES_MAX || gate_share_try_add(&job->share, RESULT_COPIES * size);
+}
+
 void gate_job_take(struct gate_job *job, const kv_client *client, kv_status status,
                    kv_result *result)
 {
-    const size_t size = kv_result_value(result, 0).size;
     const struct window_answer answer = {
         kv_now_us() - job->begun_us, client == NULL ? GATE_PATIENCE_US : gate_patience_us(client),
         bytes_of_reply(result)};
@@ -249,8 +260,7 @@ void gate_job_take(struct gate_job *job, const kv_client *client, kv_status stat
     if (is_answered && client != NULL && shared != NULL) {
         shared->partitions = kv_partitions_known(client);
     }
-    if (job->pays && size > UNPAID_BYTES_MAX &&
-        !gate_share_try_add(&job->share, RESULT_COPIES * size)) {
+    if (job->pays && !pay_for(job, status, result)) {
         job->end = GATE_JOB_NO_ROOM;
         return;
     }
@@ -300,6 +310,10 @@ static kv_status open_client(struct gate_shared *shared, struct gate_job *job)
 /* KV_OK: the job's runner has taken it, or its window holds it. KV_BUSY: that client is full. */
 kv_status gate_job_send(const struct gate_job *job, kv_client *client, kv_done done, void *context)
 {
+    if (gate_is_listing(job->op)) {
+        return kv_submit_page(client, job->op, job->rows_wanted,
+                              job->pays ? GATE_UNPAID_PAGE_BYTES : 0, done, context);
+    }
     return job->call_receipt != NULL
                ? kv_submit_once(client, job->op, job->call_receipt, done, context)
                : kv_submit_read(client, job->op, /* shared */ false, done, context);

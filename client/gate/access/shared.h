@@ -56,6 +56,9 @@ static inline bool gate_is_listing(const kv_op *op)
     return op->code == KV_OP_SCAN || op->code == KV_OP_SCAN_REVERSE || op->code == KV_OP_KEYS;
 }
 
+/* A listing that pays for its page afterwards may hold this much of the partitions' answers. */
+#define GATE_UNPAID_PAGE_BYTES ((size_t)256 * 1024)
+
 /* A request costs the links this much besides its keys and values, as at the nodes' admission. */
 #define GATE_REQUEST_BYTES 256
 
@@ -66,8 +69,9 @@ struct gate_job {
     const struct wire_receipt
         *call_receipt; /* NULL unless the operation is a call that takes one */
     bool frees;        /* the operation renews or ends a lock or lease */
-    bool pays;         /* a large value needs a reservation before it is copied */
+    bool pays;         /* a large value or a page needs a reservation before it is copied */
     bool yields;       /* in overload it waits for its window [gate.md, R56] */
+    uint32_t rows_wanted; /* by a listing, as in kv_submit_page */
 
     /* When it is done. */
     enum gate_job_end {

@@ -189,10 +189,10 @@ static const struct kvctl_command commands[] = {
      KVCTL_TEXTS({KVCTL_OPTION_LIMIT, NULL, "maximum number of rows; default: all"})},
     {"ls", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
-               KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),
+               KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS), KVCTL_WITH(NO_SNAPSHOT)),
      0, kvctl_run_names, "list one level of names, as a directory does",
      "Prints one name per line, in key order. A name ends at the first separator after PREFIX, or "
-     "is a whole key. The keys below a name are not read. The list is not of one moment.\n"
+     "is a whole key. The keys below a name are not read. The list is of one moment.\n"
      "\n"
      "  kvctl ls\n"
      "  kvctl ls app/ --separators /\n",
@@ -200,15 +200,14 @@ static const struct kvctl_command commands[] = {
      KVCTL_TEXTS({KVCTL_OPTION_LIMIT, NULL, "maximum number of names; default: all"})},
     {"du", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
-               KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS)),
+               KVCTL_WITH(PREFIX), KVCTL_WITH(SEPARATORS), KVCTL_WITH(NO_SNAPSHOT)),
      0, kvctl_run_usage, "show which prefixes take the space",
      "Prints one line for each next level of names, largest first: bytes, tab, keys, tab, name. A "
      "name ends at the first separator after PREFIX, or is a whole key. Bytes are those of keys "
      "and "
      "values, and of the pages of Redis collections. A name in Redis databases 1 to 15 is followed "
      "by its database, and the gateway's own keys by what they are. The total goes to stderr. It "
-     "reads every value, as a scan does, and is not "
-     "of one moment.\n"
+     "reads every value, as a scan does, at one moment.\n"
      "\n"
      "  kvctl du\n"
      "  kvctl du user: --limit 10 -o table\n"

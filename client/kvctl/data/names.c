@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* names: 'kvctl ls' lists the next level of names below a prefix. */
+#include "client/kvctl/cli/moment.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
@@ -8,16 +9,9 @@
 struct listing {
     const struct kvctl_options *options;
     kv_client *client;
+    struct kvctl_moment moment;
     struct request_level level;
 };
-
-static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
-{
-    struct listing *listing = context;
-    kv_op own = *op;
-    own.stale_ok = kvctl_given(listing->options, KVCTL_OPTION_STALE);
-    return kvctl_execute(listing->client, &own, ret);
-}
 
 static enum kvctl_exit list(struct listing *listing, kv_bytes prefix)
 {
@@ -27,7 +21,8 @@ static enum kvctl_exit list(struct listing *listing, kv_bytes prefix)
     level->front = prefix.size;
     level->separators = options->separators != NULL ? options->separators : KVCTL_SEPARATORS;
     level->hidden = format_hidden_range(!format_skips_reserved(prefix));
-    kv_cursor_init_prefix(&level->cursor, read_page, listing, KV_OP_KEYS, prefix);
+    kvctl_moment_init(&listing->moment, options, listing->client, KV_MOMENT_ALL_ROWS);
+    kv_cursor_init_prefix(&level->cursor, kvctl_read_in_moment, &listing->moment, KV_OP_KEYS, prefix);
     bool more = request_level_next(level);
     for (uint64_t count = 0;
          more && (options->limit == 0 || count < options->limit) && !ferror(stdout); count++) {
@@ -41,6 +36,7 @@ static enum kvctl_exit list(struct listing *listing, kv_bytes prefix)
         more = request_level_next(level);
     }
     const kv_status status = kv_cursor_finish(&level->cursor);
+    kvctl_moment_close(&listing->moment);
     if (status != KV_OK) {
         json_decref(names);
         return kvctl_fail_status(options, listing->client, status, "ls");

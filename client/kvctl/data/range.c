@@ -10,22 +10,19 @@
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
-#include "client/lib/kv_pages.h"
 #include "client/request/request_delete.h"
 #include "client/request/request_range.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/fence.h"
-#include "client/kvctl/cli/renewer.h"
+#include "client/kvctl/cli/moment.h"
 #include "client/kvctl/cli/target.h"
 
 struct range {
     struct kvctl_request *request;
     kv_client *client;
-    kv_snapshot *snapshot; /* NULL: each page is of its own moment */
-    bool hides_snapshot;   /* nobody has asked for it, so the output does not depend on it */
-    kv_result *first;      /* the first page, if it has been read ahead */
-    uint64_t first_us;     /* when that began */
+    kv_snapshot *snapshot;      /* one that was asked for, or NULL */
+    struct kvctl_moment moment; /* without that */
     struct kv_buffer last; /* the key up to which it has come; empty: none */
     bool more;
     bool skips_reserved;
@@ -39,12 +36,7 @@ typedef enum kvctl_exit (*take_page)(struct range *range, const kv_result *page)
 static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
     struct range *range = context;
-    if (range->first != NULL) {
-        *ret = range->first;
-        range->first = NULL;
-        return KV_OK;
-    }
-    return range->snapshot == NULL ? kvctl_execute(range->client, op, ret)
+    return range->snapshot == NULL ? kvctl_read_in_moment(&range->moment, op, ret)
            : kvctl_interrupted()   ? KV_CLOSED
                                    : kv_snapshot_execute(range->snapshot, op, ret);
 }
@@ -60,19 +52,19 @@ static struct request_range reader_of(const struct range *range, uint64_t limit)
                                   .encoding = options->encoding};
 }
 
-static void begin_reading(const struct range *range, struct request_range *reader)
+static void begin_reading(struct range *range, struct request_range *reader)
 {
     const struct kvctl_options *options = range->request->options;
     const kv_op *asked = &range->request->op;
     const bool reverse = kvctl_given(options, KVCTL_OPTION_REVERSE);
     *reader = reader_of(range, options->limit == 0 ? UINT64_MAX : options->limit);
-    request_range_begin(
-        reader,
-        &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
-                 .from = asked->from,
-                 .to = asked->to,
-                 .number = kvctl_given(options, KVCTL_OPTION_NO_SNAPSHOT) ? KV_SCAN_LOOSE : 0,
-                 .stale_ok = asked->stale_ok});
+    if (range->snapshot == NULL) {
+        kvctl_moment_init(&range->moment, options, range->client, request_range_rows_wanted(reader));
+        reader->moment = &range->moment.base;
+    }
+    request_range_begin(reader, &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
+                                         .from = asked->from,
+                                         .to = asked->to});
 }
 
 /* Give the pages to `take`. A failure has been reported. */
@@ -82,7 +74,7 @@ static enum kvctl_exit walk(struct range *range, take_page take)
     kv_result *page = NULL;
     enum kvctl_exit code = KVCTL_EXIT_OK;
     begin_reading(range, &reader);
-    uint64_t start_us = range->first != NULL ? range->first_us : kv_now_us();
+    uint64_t start_us = kv_now_us();
     while (code == KVCTL_EXIT_OK && !ferror(stdout) &&
            request_range_next(&reader, read_page, range, &page)) {
         code = take(range, page);
@@ -95,6 +87,7 @@ static enum kvctl_exit walk(struct range *range, take_page take)
         start_us = kv_now_us();
     }
     kv_result_free(page);
+    kvctl_moment_close(&range->moment);
     range->more = reader.more;
     range->json = reader.json;
     return reader.status == KV_OK
@@ -110,7 +103,6 @@ static enum kvctl_exit run(const struct kvctl_command *command, const struct kvc
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &range.client) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_flush(options, work(&range)) : code;
     kv_client_close(&range.client);
-    kv_result_free(range.first);
     kv_buffer_close(&range.last);
     kvctl_request_destroy(&range.request);
     return code;
@@ -202,7 +194,7 @@ void kvctl_advise_next_page(const struct kvctl_request *request, kv_bytes last,
 static enum kvctl_exit list(struct range *range)
 {
     const struct kvctl_options *options = range->request->options;
-    const kv_snapshot *named = range->hides_snapshot ? NULL : range->snapshot;
+    const kv_snapshot *named = range->snapshot;
     struct kvctl_renewer renewer = {0};
     kvctl_snapshot_keep(options, range->snapshot, &renewer);
     const enum kvctl_exit code = walk(range, print_page);
@@ -210,9 +202,6 @@ static enum kvctl_exit list(struct range *range)
     kvctl_table_print(&range->table, stdout);
     if (range->json != NULL && named != NULL && range->more) {
         json_object_set_new(range->json, "snapshot", json_string(kv_snapshot_name(named)));
-    }
-    if (range->hides_snapshot && !kvctl_given(options, KVCTL_OPTION_REVERSE)) {
-        request_range_drop_versions(range->json);
     }
     if (range->json != NULL) {
         print_json(range, range->json);
@@ -252,27 +241,6 @@ static bool skips_reserved(const struct kvctl_request *request)
     return format_skips_reserved(has_from ? request->op.from : request->prefix);
 }
 
-/* A page is of one moment, so only a listing of several needs a snapshot. */
-static kv_status find_moment(struct range *range)
-{
-    const kv_op *asked = &range->request->op;
-    struct request_range reader;
-    begin_reading(range, &reader);
-    reader.wants_json = false;
-    range->first_us = kv_now_us();
-    kv_status status = kvctl_execute(range->client, &reader.cursor.op, &range->first);
-    (void)request_range_take(&reader, status, range->first);
-    if (reader.phase == REQUEST_RANGE_DONE) {
-        return status;
-    }
-    kv_result_free(range->first);
-    range->first = NULL;
-    range->hides_snapshot = true;
-    status = kv_snapshot_open(range->client, asked->from, asked->to, 0, &range->snapshot);
-    /* A BFT service has no snapshots, and release 0.12 none beyond a user's prefixes. */
-    return status == KV_REFUSED ? KV_OK : status;
-}
-
 static enum kvctl_exit scan(struct range *range)
 {
     const struct kvctl_request *request = range->request;
@@ -293,14 +261,12 @@ static enum kvctl_exit scan(struct range *range)
     } else if (counts || kvctl_given(request->options, KVCTL_OPTION_SNAPSHOT)) {
         status =
             kv_snapshot_open(range->client, request->op.from, request->op.to, 0, &range->snapshot);
-    } else if (!request->op.stale_ok && !kvctl_given(request->options, KVCTL_OPTION_NO_SNAPSHOT)) {
-        status = find_moment(range);
     }
     const enum kvctl_exit code = status != KV_OK
                                      ? kvctl_request_fail(request, range->client, status, NULL)
                                  : counts ? count_keys(range)
                                           : list(range);
-    if (at == NULL && (!range->more || range->hides_snapshot || code != KVCTL_EXIT_OK)) {
+    if (at == NULL && (!range->more || code != KVCTL_EXIT_OK)) {
         /* An unfinished scan keeps its snapshot, so that it can be continued. */
         kv_snapshot_close(&range->snapshot);
     }

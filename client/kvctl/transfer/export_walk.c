@@ -294,15 +294,8 @@ static kv_status open_range(const struct walk *walk, struct wire_range range, kv
 /* Replace the snapshot with one that also covers the reserved keys, if the user may open that. */
 static void widen(struct walk *walk, struct wire_range range)
 {
-    const struct wire_range reserved = format_reserved_range();
     kv_snapshot *wide = NULL;
-    if (kv_slice_compare(reserved.from, range.from) < 0) {
-        range.from = reserved.from;
-    }
-    if (range.to.size > 0 && kv_slice_compare(reserved.to, range.to) > 0) {
-        range.to = reserved.to;
-    }
-    const kv_status status = open_range(walk, range, &wide);
+    const kv_status status = open_range(walk, format_with_reserved(range), &wide);
     if (status == KV_REFUSED) {
         walk->reach = REACH_REFUSED;
         return;

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_cursor_open: the public ways to open a cursor. They are apart from kv_cursor.c, which must not
  * know a client from inside, because a failure leaves its text there. */
+#include <stdlib.h>
+
 #include "client/lib/kv_cursor.h"
 #include "client/lib/kv_internal.h"
+#include "client/lib/snapshots/kv_moment.h"
 #include "client/lib/tx/kv_tx.h"
 
 static kv_status explain(kv_client *client, kv_status status)
@@ -18,9 +21,39 @@ static kv_status explain(kv_client *client, kv_status status)
     return status;
 }
 
+/* A cursor that is left open after its last page holds nothing. */
+static kv_status read_page(void *moment, const kv_op *op, kv_result **ret)
+{
+    const kv_status status = kv_read_moment(moment, op, ret);
+    if (status == KV_OK && !kv_result_more(*ret)) {
+        kv_moment_close(moment);
+    }
+    return status;
+}
+
+static void close_moment(void *moment)
+{
+    kv_moment_close(moment);
+    free(moment);
+}
+
 kv_status kv_cursor_open(kv_client *client, const kv_op *op, kv_cursor **ret)
 {
-    return explain(client, kv_cursor_new(kv_read_client, client, op, ret));
+    const kv_status status = kv_cursor_new(read_page, client, op, ret);
+    struct kv_moment *moment = status == KV_OK ? malloc(sizeof *moment) : NULL;
+    if (moment == NULL) {
+        kv_cursor_close(ret);
+        return explain(client, status == KV_OK ? KV_CLOSED : status);
+    }
+    *moment = (struct kv_moment){
+        .client = client,
+        .rows_wanted = KV_MOMENT_ALL_ROWS,
+        .is_loose = op->number == KV_SCAN_LOOSE,
+        .advice = "open a new cursor, and call kv_client_run during long pauses; or set the "
+                  "operation's number to KV_SCAN_LOOSE, for pages of different moments"};
+    (*ret)->source = moment;
+    (*ret)->close = close_moment;
+    return KV_OK;
 }
 
 kv_status kv_snapshot_cursor(kv_snapshot *snapshot, const kv_op *op, kv_cursor **ret)

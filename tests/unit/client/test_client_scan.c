@@ -216,7 +216,7 @@ static void submit_page(struct bench *bench, uintptr_t tag, bool may_extend)
     command.keys[0] = command.keys[1] = (kv_slice){0};
     command.limit = 1;
     const struct client_submit submit = {
-        .command = &command, .is_one_moment = true, .may_extend = may_extend};
+        .command = &command, .paging = {.is_one_moment = true, .may_extend = may_extend}};
     assert_int_equal(bench_submit_as(bench, tag, submit, 10 * SECOND_US), STATUS_OK);
 }
 

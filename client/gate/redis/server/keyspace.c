@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHALL and INFO's counts, page by page, as jobs.
- * [gate.md]
+ * KEYS and DBSIZE show one moment (kv_moment.h). [gate.md]
  *
  * R5  Outside scripts (R76), a SCAN cursor is a random number, under which the store keeps the
  *     scan's position. So the scan can go on at another gateway.
@@ -50,6 +50,7 @@ struct walk {
     uint32_t database;
     bool of_own; /* keys of the gateway, not of a database */
     kv_cursor cursor;
+    struct kv_moment *moment; /* NULL: each page is of its own moments */
     const kv_result *page;
     bool failed;   /* the call has its error */
     int64_t count; /* the keys that count_page has seen */
@@ -65,21 +66,49 @@ static bool succeeds(struct walk *walk, kv_status status)
     return status == KV_OK;
 }
 
-static kv_status execute(void *context, const kv_op *op, kv_result **ret)
+/* Take the job's client if it has none yet, and give the operation its deadline. */
+static kv_status prepare(struct server_job *job, kv_op *op)
 {
-    struct server_job *job = context;
     if (job->gate->stopping) {
         return KV_CLOSED;
     }
     const bool is_first = job->client == NULL;
-    const kv_status status =
-        job->client != NULL ? KV_OK : gate_account_take(job->account, &job->client);
-    kv_op timed = *op;
-    timed.deadline_us = op->deadline_us != 0 ? op->deadline_us : job->deadline_us;
-    if (is_first && timed.deadline_us == 0) {
-        timed.deadline_us = kv_now_us() + 1000 * server_job_left_ms(job);
+    const kv_status status = is_first ? gate_account_take(job->account, &job->client) : KV_OK;
+    op->deadline_us = op->deadline_us != 0 ? op->deadline_us : job->deadline_us;
+    if (is_first && op->deadline_us == 0) {
+        op->deadline_us = kv_now_us() + 1000 * server_job_left_ms(job);
     }
+    return status;
+}
+
+static kv_status execute(void *context, const kv_op *op, kv_result **ret)
+{
+    struct server_job *job = context;
+    kv_op timed = *op;
+    const kv_status status = prepare(job, &timed);
     return status != KV_OK ? status : kv_execute(job->client, &timed, ret);
+}
+
+static kv_status read_moment(void *context, const kv_op *op, kv_result **ret)
+{
+    const struct walk *walk = context;
+    kv_op timed = *op;
+    const kv_status status = prepare(walk->job, &timed);
+    walk->moment->client = walk->job->client;
+    return status != KV_OK ? status : kv_read_moment(walk->moment, &timed, ret);
+}
+
+static struct kv_moment new_moment(void)
+{
+    return (struct kv_moment){.rows_wanted = KV_MOMENT_ALL_ROWS,
+                              .advice = "try again, or use SCAN, which needs no snapshot"};
+}
+
+static void join_moment(struct walk *walk, struct kv_moment *moment)
+{
+    walk->moment = moment;
+    walk->cursor.read = read_moment;
+    walk->cursor.source = walk;
 }
 
 /* Begin a walk over the stored keys with a prefix. */
@@ -151,11 +180,14 @@ static void run_keys(struct redis_call *call)
     const struct redis_scan wanted = {.pattern = call->words[1]};
     struct walk walk;
     walk_of(&walk, call, call->database, redis_pattern_prefix(wanted.pattern));
+    struct kv_moment moment = new_moment();
+    join_moment(&walk, &moment);
     struct redis_reply found = {0};
     size_t count = 0;
     while (!redis_reply_is_too_large(&found) && next_page(&walk)) {
         count += add_matches(&walk, &wanted, &found);
     }
+    kv_moment_close(&moment);
     if (redis_reply_is_too_large(&found)) {
         redis_error(&call->reply, REDIS_REPLY_TOO_LARGE "; use SCAN");
     } else if (!walk.failed) {
@@ -273,13 +305,12 @@ static void run_randomkey(struct redis_call *call)
     walk_close(&walk);
 }
 
-/* Let the nodes count the rest of a walk. They refuse that to a user with prefixes, and so does
- * a BFT service; the walk goes on then. */
+/* Let the nodes count the rest of a walk. A BFT service refuses that; the walk goes on then. */
 static int64_t count_rest(struct walk *walk)
 {
     const kv_op op = {.code = KV_OP_COUNT, .from = walk->cursor.op.from, .to = walk->cursor.op.to};
     kv_result *result = NULL;
-    walk->cursor.more = execute(walk->job, &op, &result) != KV_OK;
+    walk->cursor.more = read_moment(walk, &op, &result) != KV_OK;
     const int64_t count = walk->cursor.more ? 0 : kv_result_number(result);
     kv_result_free(result);
     return count;
@@ -303,6 +334,7 @@ static int64_t count_by_difference(struct walk *database)
 {
     struct walk own;
     walk_over(&own, database->call, REDIS_OWN_KEY(""));
+    join_moment(&own, database->moment);
     (void)count_page(&own);
     while (own.cursor.more && own.count < kv_result_number(own.page) / WALKED_PARTS &&
            count_page(database) && database->cursor.more && count_page(&own)) {
@@ -321,19 +353,23 @@ static int64_t count_by_difference(struct walk *database)
 /* Count the keys of the call's database. False: the call has its error. */
 static bool count_database(struct redis_call *call, int64_t *ret)
 {
+    struct kv_moment moment = new_moment();
     struct walk walk;
     walk_of(&walk, call, call->database, (kv_slice){0});
-    *ret = call->database == 0 ? count_by_difference(&walk) : 0;
-    /* A user with prefixes is not told the store's number. And the difference is off by the pages
-     * that were written or swept meanwhile, so a small database is counted itself. */
+    join_moment(&walk, &moment);
+    const bool is_large = count_page(&walk) && walk.cursor.more;
+    *ret = is_large && call->database == 0 ? count_by_difference(&walk) : 0;
+    /* A user with prefixes is not told the store's number. And that includes keys that have just
+     * expired, so a small database is counted itself. */
     if (*ret <= KV_SCAN_ROWS_MAX) {
-        if (call->database != 0 && count_page(&walk) && walk.cursor.more) {
+        if (is_large && call->database != 0) {
             walk.count += count_rest(&walk);
         }
         while (count_page(&walk)) {
         }
         *ret = walk.count;
     }
+    kv_moment_close(&moment);
     walk_close(&walk);
     return !walk.failed;
 }
