@@ -15,6 +15,8 @@ import (
 
 const heartbeat = 5 * time.Second // A gateway sends something at least this often.
 
+const listingsMax = 3 // A listing that breaks off begins again, but not for ever.
+
 var errWatching = errors.New("the watch was running")
 
 // ChangeKind says what a Change has done.
@@ -155,10 +157,12 @@ func (c *Client) follow(
 		r := request{method: "GET", path: path, stream: true, query: query}
 		r.patience = c.config.AttemptTimeout + heartbeat
 		heard := time.Now()
+		var listing listingState
 		hear := func(event Event, err error) bool {
 			if event.Type() != EventReset {
 				heard, r.cause = time.Now(), errWatching
 			}
+			listing.note(event.Type())
 			return yield(event, err)
 		}
 		for w, tries, more := w, 0, true; more; tries++ {
@@ -166,7 +170,10 @@ func (c *Client) follow(
 			r.headers = params{"Last-Event-ID": w.After}
 			a, err := c.send(ctx, r, nil)
 			if err == nil {
-				more, err = w.read(a, hear)
+				more, err = w.read(a, &listing, hear)
+			}
+			if err == nil && more && ctx.Err() == nil {
+				err = listing.noteEnd()
 			}
 			if err != nil {
 				yield(Event{}, err)
@@ -183,8 +190,35 @@ func (c *Client) follow(
 	}
 }
 
+type listingState struct {
+	isAmidRows bool
+	broken     int // This many listings in a row have broken off.
+	reason     string
+}
+
+func (l *listingState) note(kind EventKind) {
+	if kind == EventReset {
+		l.isAmidRows, l.reason = false, "its connection ended"
+	} else if kind == EventRow {
+		l.isAmidRows = true
+	} else if kind == EventListed {
+		*l = listingState{}
+	}
+}
+
+func (l *listingState) noteEnd() error {
+	if l.isAmidRows {
+		l.broken++
+	}
+	if l.broken < listingsMax {
+		return nil
+	}
+	return fail(ErrUnavailable, "UNAVAILABLE", fmt.Sprintf("the listing broke off %d times; read "+
+		"its rows faster, or check the gateways and any proxy; the last cause: %s", l.broken, l.reason))
+}
+
 // read yields each event once its blank line has arrived, and reports whether more are wanted.
-func (w *Watching) read(a *answer, yield func(Event, error) bool) (bool, error) {
+func (w *Watching) read(a *answer, l *listingState, yield func(Event, error) bool) (bool, error) {
 	defer a.close()
 	defer a.Body.Close()
 	more := !w.Listing || w.After != "" || yield(Event{Kind: "reset"}, nil)
@@ -196,6 +230,8 @@ func (w *Watching) read(a *answer, yield func(Event, error) bool) (bool, error) 
 			return true, nil
 		case name == "id": // A gateway sends the id before the data.
 			id, m.Event = strings.TrimSpace(value), "progress"
+		case name == "reason":
+			l.reason = strings.TrimSpace(value)
 		case name == "data":
 			if err := json.Unmarshal([]byte(value), &m); err != nil {
 				return false, err

@@ -9,13 +9,18 @@
 #include "client/format/reserved.h"
 #include "client/lib/history/kv_past.h"
 #include "client/lib/kv_watch.h"
+#include "client/lib/snapshots/kv_moment.h"
 
 #include <endian.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/param.h>
 
 /* A partition that has not answered for so long is reported. An election takes less. */
 #define SILENCE_MS 5000
+
+/* While the owner writes to its reader, the keeper runs the client this often. */
+#define KEEPER_TICK_US 50000
 
 static kv_status open_ordered(struct request_watch *listing,
                               const struct request_watch_query *request)
@@ -79,6 +84,7 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
                                         KV_SNAPSHOT_FOR_WATCH, &listing->snapshot);
     kv_buffer_close(&end);
     if (status == KV_OK) {
+        kv_snapshot_renew(listing->snapshot);
         status = open_watch(listing, request);
     }
     if (status == KV_OK) {
@@ -111,13 +117,76 @@ static void collect(struct request_watch *listing)
     }
 }
 
+static void *keep(void *context)
+{
+    struct request_watch *listing = context;
+    pthread_mutex_lock(&listing->keeper.mutex);
+    while (!listing->keeper.stops) {
+        const uint64_t due_us = kv_now_us() + KEEPER_TICK_US;
+        const struct timespec due = {(time_t)(due_us / 1000000), (long)(due_us % 1000000 * 1000)};
+        (void)pthread_cond_clockwait(&listing->keeper.stopped, &listing->keeper.mutex,
+                                     CLOCK_MONOTONIC, &due);
+        if (listing->keeper.has_client && !listing->keeper.stops) {
+            (void)kv_client_run(listing->client, /* timeout_ms */ 0);
+            collect(listing);
+        }
+    }
+    pthread_mutex_unlock(&listing->keeper.mutex);
+    return NULL;
+}
+
+static void start_keeper(struct request_watch *listing)
+{
+    sigset_t all;
+    sigset_t before;
+    listing->keeper.mutex = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    listing->keeper.stopped = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    listing->keeper.runs = pthread_create(&listing->keeper.thread, NULL, keep, listing) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+/* Without a thread, a long pause loses the snapshot, and the listing fails with that cause. */
+static void tell_keeper(struct request_watch *listing, bool has_client)
+{
+    if (listing->keeper.runs) {
+        pthread_mutex_lock(&listing->keeper.mutex);
+        listing->keeper.has_client = has_client;
+        pthread_mutex_unlock(&listing->keeper.mutex);
+    }
+}
+
+static void stop_keeper(struct request_watch *listing)
+{
+    if (listing->keeper.runs) {
+        pthread_mutex_lock(&listing->keeper.mutex);
+        listing->keeper.stops = true;
+        pthread_cond_signal(&listing->keeper.stopped);
+        pthread_mutex_unlock(&listing->keeper.mutex);
+        pthread_join(listing->keeper.thread, NULL);
+        listing->keeper.runs = false;
+    }
+}
+
+void request_watch_lend(struct request_watch *listing)
+{
+    if (listing->phase == REQUEST_WATCH_ROWS) {
+        tell_keeper(listing, /* has_client */ true);
+    }
+}
+
 /* False: there is no further page, or it has failed. */
 static bool turn_page(struct request_watch *listing)
 {
     const kv_result *page = NULL;
     collect(listing);
     listing->row = 0;
-    return kv_cursor_next(&listing->rows, &page) && kv_result_count(page) > 0;
+    const bool has_rows = kv_cursor_next(&listing->rows, &page) && kv_result_count(page) > 0;
+    if (has_rows && listing->rows.more && !listing->keeper.runs) {
+        start_keeper(listing);
+    }
+    return has_rows;
 }
 
 static void give_row(struct request_watch *listing, kv_change *ret)
@@ -165,6 +234,7 @@ static void skip_hidden(struct request_watch *listing)
 
 static enum request_watched next_row(struct request_watch *listing, kv_change *ret)
 {
+    tell_keeper(listing, /* has_client */ false);
     while (listing->row < kv_result_count(listing->rows.page) || turn_page(listing)) {
         give_row(listing, ret);
         if (!format_hides_change(ret, !listing->skips_reserved)) {
@@ -172,6 +242,7 @@ static enum request_watched next_row(struct request_watch *listing, kv_change *r
         }
         skip_hidden(listing);
     }
+    stop_keeper(listing);
     listing->status = kv_cursor_finish(&listing->rows);
     if (listing->status != KV_OK) {
         return REQUEST_WATCHED_FAILED;
@@ -362,6 +433,7 @@ json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)
 
 void request_watch_close(struct request_watch *listing)
 {
+    stop_keeper(listing);
     kv_snapshot_close(&listing->snapshot);
     (void)kv_cursor_finish(&listing->rows);
     kv_buffer_close(&listing->changes);

@@ -3,7 +3,8 @@
  * listeners. It may begin with the rows of the prefix, from a snapshot. Threads: the client's.
  *
  * Nodes keep only recent changes, so the listing collects them while the rows are read. Once that
- * buffer is full they wait at the nodes, and may end in a gap. */
+ * buffer is full they wait at the nodes, and may end in a gap. A slow reader may block the owner
+ * for any time, so a thread then collects, and renews the snapshot. */
 #ifndef CLIENT_REQUEST_REQUEST_WATCH_H
 #define CLIENT_REQUEST_REQUEST_WATCH_H
 
@@ -13,6 +14,7 @@
 #include "multicast/base/limits.h"
 
 #include <jansson.h>
+#include <pthread.h>
 
 enum request_watched {
     REQUEST_WATCHED_ROW,    /* as a put, without group and index */
@@ -64,6 +66,13 @@ struct request_watch {
     kv_snapshot *snapshot;
     kv_cursor rows;
     uint32_t row;
+    struct {
+        bool runs;
+        pthread_t thread;
+        pthread_mutex_t mutex; /* protects the next two, and is held while the thread works */
+        bool has_client, stops;
+        pthread_cond_t stopped;
+    } keeper;
     struct kv_buffer changes;
     size_t taken, bytes_max;
     uint32_t position_count;
@@ -78,6 +87,10 @@ kv_status request_watch_open(struct request_watch *listing, kv_client *client,
  * *ret are valid until the next call. */
 enum request_watched request_watch_next(struct request_watch *listing, int timeout_ms,
                                         kv_change *ret);
+
+/* Call this before writing a row to its reader. Do not use the client from then on, until the next
+ * request_watch_next or request_watch_close. It does nothing after the last row. */
+void request_watch_lend(struct request_watch *listing);
 
 /* Return the positions at which a watcher resumes as a JSON string, or NULL while rows are still to
  * come. */

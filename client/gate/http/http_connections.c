@@ -21,6 +21,11 @@
 #define SILENCE_S         30
 #define REFUSED_SILENCE_S 2
 
+/* A reader that works through its buffer slowly takes nothing from the socket for minutes. So a
+ * response may be blocked for this long, while at most this part of each budget is in use. */
+#define SLOW_READER_S     3600
+#define SLOW_READER_PARTS 4
+
 /* Connections without a thread: at most so many, and this part of the limit on open files. */
 #define REFUSED_MAX         1024
 #define REFUSED_FILES_PARTS 32
@@ -51,6 +56,11 @@ bool http_take_place(struct http_request *request)
     return !request->closes;
 }
 
+static unsigned silence_s_of(const struct http_request *request)
+{
+    return request->is_patient ? SLOW_READER_S : SILENCE_S;
+}
+
 /* libmicrohttpd restarts its clock when a connection gets a timeout again. */
 void http_restart_silence(struct http_request *request)
 {
@@ -59,7 +69,29 @@ void http_restart_silence(struct http_request *request)
         request->restarted_us = now_us;
         MHD_set_connection_option(request->connection, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
         MHD_set_connection_option(request->connection, MHD_CONNECTION_OPTION_TIMEOUT,
-                                  (unsigned)SILENCE_S);
+                                  silence_s_of(request));
+    }
+}
+
+static bool can_wait_for_reader(const struct gate *gate)
+{
+    static const enum admission_pool pools[] = {ADMISSION_MEMORY,      ADMISSION_CONNECTIONS,
+                                                ADMISSION_REQUESTS,    ADMISSION_OPENINGS,
+                                                ADMISSION_DESCRIPTORS, ADMISSION_CLIENTS};
+    bool can = true;
+    for (size_t i = 0; i < sizeof pools / sizeof *pools; i++) {
+        can &= gate_budget_used(gate, pools[i]) <= gate_budget_limit(gate, pools[i]) / SLOW_READER_PARTS;
+    }
+    return can;
+}
+
+void http_set_patience(struct http_request *request, bool awaits_reader)
+{
+    const bool is_patient = awaits_reader && can_wait_for_reader(request->gate);
+    if (is_patient != request->is_patient) {
+        request->is_patient = is_patient;
+        MHD_set_connection_option(request->connection, MHD_CONNECTION_OPTION_TIMEOUT,
+                                  silence_s_of(request));
     }
 }
 

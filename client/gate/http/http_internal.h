@@ -55,6 +55,7 @@ struct http_request {
     size_t running_bytes;  /* the part of the share for a pipe's unanswered lines */
     uint64_t restarted_us; /* state for http_restart_silence */
     uint64_t arrived_us;   /* when its body was complete */
+    bool is_patient;       /* state for http_set_patience */
     bool head;             /* the method is HEAD */
     bool chunked;          /* the request's HTTP version streams in chunks */
     bool keeps_order;      /* the request is a pipe without "ordered=false" */
@@ -94,6 +95,9 @@ bool http_take_place(struct http_request *request);
 
 /* The time that the gateway has taken for a request is not its client's silence. */
 void http_restart_silence(struct http_request *request);
+
+/* While a response waits for its reader, a gateway with resources to spare allows more silence. */
+void http_set_patience(struct http_request *request, bool awaits_reader);
 
 /* ---- http_head.c ---- */
 

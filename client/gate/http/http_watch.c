@@ -2,8 +2,10 @@
 /* http_watch: GET /v1/watch and /v1/history. A watch begins on its connection's thread, with a
  * private client. There it lists its rows and catches up, at its reader's pace. Then it moves to
  * the hub; a history ends instead. */
+#include <linux/sockios.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -65,12 +67,22 @@ void http_watch_close(struct http_request *request)
     request->watch = NULL;
 }
 
+/* The hub closes a connection that stays blocked, because its watcher can resume. Rows that are
+ * still in the socket have no id to resume from. */
+static bool has_unsent_rows(const struct http_request *request)
+{
+    int bytes = 0;
+    return request->watch->asked.buffer_bytes != 0 &&
+           ioctl(http_socket(request), SIOCOUTQNSD, &bytes) == 0 && bytes > 0;
+}
+
 /* True: libmicrohttpd must send nothing more. It owns a TLS session, so then its thread stays here
  * for the life of the watch. */
 static bool move_to_hub(struct http_request *request)
 {
     struct http_watch *watch = request->watch;
-    if (!request_watch_hand_over(&watch->listing, &watch->asked)) {
+    if (watch->listing.phase != REQUEST_WATCH_LIVE || has_unsent_rows(request) ||
+        !request_watch_hand_over(&watch->listing, &watch->asked)) {
         return false;
     }
     sem_t ended;
@@ -141,9 +153,22 @@ static bool charge_held(struct http_request *request)
            gate_share_add_event(&request->caller.share, request->running_bytes - charged);
 }
 
+/* Say why a listing breaks off, in a field that an EventSource ignores. */
+static void add_reason(struct http_request *request)
+{
+    const struct request_watch *listing = &request->watch->listing;
+    json_t *line = format_text_json("reason: %s: %s\n\n", kv_status_name(listing->status),
+                                    kv_client_error(listing->client));
+    kv_buffer_append(&request->output, json_string_value(line), json_string_length(line));
+    json_decref(line);
+}
+
 static bool more_events(struct http_request *request)
 {
     struct request_watch *listing = &request->watch->listing;
+    if (request->broken) {
+        return false;
+    }
     const uint64_t quiet_us = kv_now_us() + FEEDS_QUIET_US;
     enum request_watched listed = REQUEST_WATCHED_NONE;
     kv_change change = {0};
@@ -178,6 +203,7 @@ static bool more_events(struct http_request *request)
             return false;
         }
         add_event(request, event_json(listing, listed, &change));
+        request_watch_lend(listing);
         break;
     case REQUEST_WATCHED_END:
         add_event(request, format_event_json("listed"));
@@ -188,7 +214,10 @@ static bool more_events(struct http_request *request)
         break;
     case REQUEST_WATCHED_FAILED:
         request->broken = listing->phase == REQUEST_WATCH_ROWS || listing->status == KV_UNAVAILABLE;
-        return false;
+        if (listing->phase == REQUEST_WATCH_ROWS) {
+            add_reason(request);
+        }
+        return listing->phase == REQUEST_WATCH_ROWS;
     }
     return true;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads server-sent events, and resumes after the last whole one at any gateway.
-import { Gap } from './errors.js';
+import { Gap, Unavailable } from './errors.js';
 import { send } from './send.js';
 import { backoff, now } from './waits.js';
 import { fromJson } from './wire.js';
@@ -15,6 +15,9 @@ import { fromJson } from './wire.js';
 
 // A gateway sends something at least this often.
 const HEARTBEAT_MS = 5000;
+
+// A listing that breaks off begins again, but not for ever.
+const LISTINGS_MAX = 3;
 
 /** A version can have more digits than a number keeps. Inside a string, quotes are escaped.
  * @type {(text: string) => any} */
@@ -40,8 +43,8 @@ const changeOf = ({ event, key, from, to, value, expired = false, previous }, ve
 });
 
 /** Yield the fields of each event once its blank line has arrived.
- * @param {AsyncIterable<Uint8Array>} chunks */
-async function* messages(chunks) {
+ * @param {AsyncIterable<Uint8Array>} chunks @param {{reason: string}} end */
+async function* messages(chunks, end) {
   const decoder = new TextDecoder();
   /** @type {{id?: string, data?: string}} */
   let fields = {};
@@ -54,6 +57,7 @@ async function* messages(chunks) {
       for (const line of lines) {
         if (line.startsWith('id:')) fields.id = line.slice('id:'.length).trim();
         if (line.startsWith('data:')) fields.data = line.slice('data:'.length);
+        if (line.startsWith('reason:')) end.reason = line.slice('reason:'.length).trim();
         if (line !== '' && line !== '\r') continue;
         if (fields.id !== undefined || fields.data) yield fields;
         fields = {};
@@ -71,6 +75,7 @@ export async function* follow(gateways, query, token, call, path = '/v1/watch') 
   const lists = Boolean(query.list);
   const patience = gateways.patience + HEARTBEAT_MS;
   let heard = now();
+  let broken = 0; // This many listings in a row have broken off.
   for (let tries = 0; ; await call.pause(backoff(tries++))) {
     const headers = token ? { 'Last-Event-ID': token } : undefined;
     const answer = await send(
@@ -78,14 +83,18 @@ export async function* follow(gateways, query, token, call, path = '/v1/watch') 
       { method: 'GET', path, query, kind: 'stream', patience, headers },
       call,
     );
+    const end = { reason: 'its connection ended', isAmidRows: false };
+    const events = messages(answer.chunks, end);
     try {
       if (lists && !token) yield { kind: 'reset', changes: [], token };
-      for await (const { id = token, data = '{"event": "progress"}' } of messages(answer.chunks)) {
+      for await (const { id = token, data = '{"event": "progress"}' } of events) {
         const fields = parse(data);
         const kind = fields.event;
         call.cause = 'the watch was running';
         call.check();
         heard = now();
+        if (kind === 'row') end.isAmidRows = true;
+        if (kind === 'listed') [end.isAmidRows, broken] = [false, 0];
         if (kind === 'gap' && !lists)
           throw new Gap('GAP', fields.message || 'changes were missed; read the keys again');
         [token, tries] = [kind === 'gap' ? '' : id, 0];
@@ -102,6 +111,12 @@ export async function* follow(gateways, query, token, call, path = '/v1/watch') 
     }
     call.check();
     gateways.leave(answer.gateway);
+    if (end.isAmidRows && ++broken >= LISTINGS_MAX)
+      throw new Unavailable(
+        'UNAVAILABLE',
+        `the listing broke off ${LISTINGS_MAX} times; read its rows faster, or check the ` +
+          `gateways and any proxy; the last cause: ${end.reason}`,
+      );
     gateways.warn(heard + HEARTBEAT_MS, 'WATCH', 'no event arrives; a proxy may buffer them');
   }
 }

@@ -212,6 +212,7 @@ static enum kvctl_exit follow(const struct kvctl_options *options, struct reques
         switch (listed) {
         case REQUEST_WATCHED_ROW:
         case REQUEST_WATCHED_CHANGE:
+            request_watch_lend(listing);
             print_change(options, listing, &change);
             if (change.kind == KV_CHANGE_GAP) {
                 return end_at_gap(options, listing, &change, progress);

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, Literal, NamedTuple
 
 from ._connection import Exchange
-from ._errors import Gap
+from ._errors import Gap, Unavailable
 from ._http import Answer, Gateways, Request
 from ._reads import Entry
 from ._send import send
@@ -17,6 +17,9 @@ from ._wire import Query, from_json
 
 # A gateway sends something at least this often.
 HEARTBEAT_S = 5
+
+# A listing that breaks off begins again, but not for ever.
+LISTINGS_MAX = 3
 
 
 class ChangeTuple(NamedTuple):
@@ -73,6 +76,7 @@ class Messages:
     def __init__(self, response: Exchange) -> None:
         self._response = response
         self._lines: deque[bytearray] = deque([bytearray()])  # The last one is incomplete.
+        self.reason = "its connection ended"
 
     async def read(self) -> dict[str, str] | None:
         """Return None if the connection has ended."""
@@ -81,6 +85,7 @@ class Messages:
             if line := self._lines.popleft().decode().strip("\r"):
                 name, _, value = line.partition(":")
                 fields[name] = value.strip()
+                self.reason = fields.get("reason", self.reason)
             elif "id" in fields or "data" in fields:
                 return fields
         return None
@@ -102,6 +107,7 @@ class Watch:
         self._lists = bool(query.get("list"))
         self._waits, self._heard = pauses(), time.monotonic()
         self._answer: Answer | None = None
+        self._broken = 0  # This many listings in a row have broken off.
 
     def close(self) -> None:
         if self._answer:
@@ -115,17 +121,27 @@ class Watch:
                 self._request.headers = {"Last-Event-ID": self._token} if self._token else {}
                 self._answer = await send(self._gateways, self._request, self._call)
                 self._gateways.process.streams.add(self._answer.response)
-                self._messages = Messages(self._answer.response)
+                self._messages, self._has_rows = Messages(self._answer.response), False
                 if self._lists and not self._token:
                     return Event("reset", [], "")
             if not (fields := await self._messages.read()):
                 self._gateways.leave(self._answer.gateway)
                 text = "no event arrives; a proxy may buffer them"
                 self._gateways.warn(self._heard + HEARTBEAT_S, "WATCH", text)
+                self._note_break()
             elif event := self._take(fields):
                 return event
             self.close()
             await self._call.pause(next(self._waits))
+
+    def _note_break(self) -> None:
+        self._broken += self._has_rows and not self._token
+        if self._broken >= LISTINGS_MAX:
+            raise Unavailable(
+                "UNAVAILABLE",
+                f"the listing broke off {LISTINGS_MAX} times; read its rows faster, or check the "
+                f"gateways and any proxy; the last cause: {self._messages.reason}",
+            )
 
     def _take(self, fields: dict[str, str]) -> Event | None:
         """Return None if the keys must be listed again."""
@@ -134,6 +150,8 @@ class Watch:
         data = json.loads(fields.get("data", '{"event": "progress"}'))
         kind, self._token = data["event"], fields.get("id", self._token)
         self._waits, self._heard = pauses(), time.monotonic()
+        self._has_rows |= kind == "row"
+        self._broken = 0 if kind == "listed" else self._broken
         if kind == "gap" and not self._lists:
             raise Gap("GAP", data.get("message", "changes were missed; read the keys again"))
         if kind == "gap":
