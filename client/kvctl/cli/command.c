@@ -7,6 +7,7 @@
 
 #include "client/kvctl/cli/report.h"
 #include "multicast/base/clock.h"
+#include "client/request/request_prefix.h"
 
 uint32_t kvctl_command_words(const struct kvctl_command *command)
 {
@@ -83,17 +84,17 @@ static bool has_pattern(const struct kvctl_command *command, const struct kvctl_
         return false;
     }
     for (uint32_t i = 0; i < options->prefix_count; i++) {
-        if (strchr(options->prefixes[i], '*') != NULL) {
+        if (request_is_pattern(kv_slice_of_text(options->prefixes[i]))) {
             return true;
         }
     }
     for (uint32_t i = 0; i < options->borrowed_count && options->call_count > 0; i++) {
-        if (strchr(options->borrowed[i].key, '*') != NULL) {
+        if (request_is_pattern(kv_slice_of_text(options->borrowed[i].key))) {
             return true;
         }
     }
     return has_prefix_argument(command) && arguments.count > 0 &&
-           strchr(arguments.words[0], '*') != NULL;
+           request_is_pattern(kv_slice_of_text(arguments.words[0]));
 }
 
 /* A command that --off undoes sets something for a prefix. Return the prefix if it is a word with
@@ -140,7 +141,7 @@ enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
     }
     if (has_pattern(command, options)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "%s: a prefix is not a pattern; give just the text before the *, or add "
+                          "%s: " REQUEST_PATTERN_TEXT ", or add "
                           "--literal if the keys contain the * itself",
                           command->name);
     }

@@ -4,13 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/collections/names.h"
 #include "client/format/operation.h"
 #include "client/kvctl/cli/standby.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/prefix_slips.h"
 #include "client/kvctl/data/request.h"
 #include "client/request/request_delete.h"
+#include "client/request/request_prefix.h"
 #include "client/request/request_range.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/advice.h"
@@ -299,15 +299,7 @@ static kv_status tell_page(void *request, const kv_result *page, uint64_t start_
     return KV_OK;
 }
 
-/* The prefix has one range in each database that is included. */
-struct targets {
-    uint32_t count;
-    struct wire_range ranges[REDIS_DATABASES];
-    struct redis_name names[REDIS_DATABASES];
-    uint8_t ends[REDIS_DATABASES][KV_KEY_BYTES_MAX];
-};
-
-static enum kvctl_exit find_targets(const struct range *range, struct targets *ret)
+static enum kvctl_exit find_targets(const struct range *range, struct request_targets *ret)
 {
     const struct kvctl_request *request = range->request;
     const kv_slice prefix = format_slice(request->prefix);
@@ -315,15 +307,8 @@ static enum kvctl_exit find_targets(const struct range *range, struct targets *r
     const enum kvctl_exit code = kvctl_check_databases(
         request->options, range->client, prefix,
         "add --with-databases to delete those too, or --skip-databases to leave them", &databases);
-    ret->ranges[0] =
-        (struct wire_range){format_slice(request->op.from), format_slice(request->op.to)};
-    ret->count = 1;
-    for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
-        if ((databases >> database & 1) != 0) {
-            ret->ranges[ret->count++] = wire_range_of_prefix(
-                redis_stored_key(database, prefix, &ret->names[database]), ret->ends[database]);
-        }
-    }
+    const struct wire_range first = {format_slice(request->op.from), format_slice(request->op.to)};
+    request_targets_init(ret, first, prefix, databases);
     return code;
 }
 
@@ -350,18 +335,12 @@ static enum kvctl_exit delete_pages(struct range *range, struct wire_range keys)
                            : kvctl_request_fail(request, range->client, status, NULL);
 }
 
-static enum kvctl_exit delete_atomically(struct range *range, const struct targets *targets)
+static enum kvctl_exit delete_atomically(struct range *range, const struct request_targets *targets)
 {
     kv_result *result = NULL;
     kv_op op = range->request->op;
-    kv_step parts[REDIS_DATABASES + 1]; /* Only the range of database 0 can be split. */
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < targets->count; i++) {
-        const kv_step asked =
-            kv_step_of(KV_STEP_DELETE_RANGE, format_bytes(targets->ranges[i].from),
-                       format_bytes(targets->ranges[i].to));
-        count += format_split_range_delete(&asked, parts + count);
-    }
+    kv_step parts[REQUEST_TARGET_STEPS_MAX];
+    const uint32_t count = request_targets_steps(targets, parts);
     range->request->op.code = KV_OP_DELETE_RANGE;
     op = count == 1 ? range->request->op
                     : (kv_op){.code = KV_OP_TXN,
@@ -387,7 +366,7 @@ static enum kvctl_exit delete_all(struct range *range)
                           "delete: an empty --prefix would match all keys; nothing was deleted");
     }
     const bool atomic = kvctl_given(options, KVCTL_OPTION_ATOMIC) && !dry;
-    struct targets *targets = kv_alloc(sizeof *targets);
+    struct request_targets *targets = kv_alloc(sizeof *targets);
     enum kvctl_exit code = find_targets(range, targets);
     if (code == KVCTL_EXIT_OK && atomic) {
         code = delete_atomically(range, targets);
