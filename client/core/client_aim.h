@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_aim: where the requests of a snapshot, and bundles, go. They are not routed by their keys.
- * [snapshots.md, SN6, SN9] Also what a scan needs of its moment. */
+ * [snapshots.md, SN6, SN9] It also has what a scan needs of its moment. */
 #ifndef CLIENT_CORE_CLIENT_AIM_H
 #define CLIENT_CORE_CLIENT_AIM_H
 
@@ -28,10 +28,10 @@ struct client_aim {
     bool is_notice;
 };
 
-/* What the caller of a SCAN needs of its page. [placement.md, R13, R14] */
+/* The needs of a SCAN's caller. [placement.md, R13, R14] */
 struct client_paging {
     bool is_one_moment;
-    bool may_extend; /* it has the default timeout, which long links may prolong */
+    bool may_extend; /* the timeout is the default, which long links may prolong */
     /* The caller reads on until it has this many rows. A page that leaves it short is read from
      * views if the caller keeps those, and is otherwise given as it is, of any moments. */
     uint32_t rows_wanted;

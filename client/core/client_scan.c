@@ -527,7 +527,7 @@ static void client_scan_finish(struct client *client, struct client_operation *o
     wire_answer_begin(client->answer, WIRE_VERDICT_OK);
     wire_answer_reserve(client->answer, scan->row_count);
     client->answer->more = scan->more;
-    client->answer->number = 
+    client->answer->number =
         (int64_t)(operation->aimed && scan->lacks_key_count ? scan->store_count : scan->key_count);
     client->answer->row_count = scan->row_count;
     memcpy(client->answer->rows, scan->rows, scan->row_count * sizeof *scan->rows);

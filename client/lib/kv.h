@@ -188,7 +188,7 @@ typedef enum kv_op_code {
  * `steps` may borrow up to 1000 keys with other tags; such a call cannot wait. */
     KV_OP_CALL,
     KV_OP_SCAN_REVERSE, /* as SCAN, from the end; the next page has the last key as `to` */
-    KV_OP_COUNT, /* the result number counts the keys from `from` to `to`, at one moment */
+    KV_OP_COUNT,        /* the result number counts the keys from `from` to `to`, at one moment */
     /* Delete the keys from `from` to `to` at one moment; the result number counts them. KV_TOO_LARGE above 10,000 in one partition;
      * KV_LOCKED if one of them is locked. */
     KV_OP_DELETE_RANGE

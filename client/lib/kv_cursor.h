@@ -22,8 +22,8 @@ struct kv_cursor {
     kv_reader *read;
     void *source;
     void (*close)(void *source); /* for kv_cursor_close; may be NULL */
-    kv_op op;  /* reads the next page */
-    bool more; /* there may be one */
+    kv_op op;                    /* reads the next page */
+    bool more;                   /* there may be one */
     kv_status status;
     kv_result *page;
     uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX]; /* room for the bounds of `op` */

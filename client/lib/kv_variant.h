@@ -19,10 +19,10 @@ struct kv_variant {
     enum wire_form form;
     struct client_paging paging; /* `is_one_moment` and `may_extend` follow from the operation */
     struct kv_moment *moment;    /* takes over a scan's views */
-    bool lists_receipts;   /* a scan in reverse gets WIRE_SCAN_RECEIPTS */
-    kv_slice receipt;      /* that field of a call (receipt.h) */
-    int64_t locks_number;  /* the `number` of a LOCKS (forms.h) */
-    const kv_op *locks_of; /* a LOCKS needs only the locks that can be in the way of this */
+    bool lists_receipts;         /* a scan in reverse gets WIRE_SCAN_RECEIPTS */
+    kv_slice receipt;            /* that field of a call (receipt.h) */
+    int64_t locks_number;        /* the `number` of a LOCKS (forms.h) */
+    const kv_op *locks_of;       /* a LOCKS needs only the locks that can be in the way of this */
 };
 kv_status kv_submit_variant(kv_client *client, const kv_op *op, struct kv_variant variant,
                             kv_done done, void *context);

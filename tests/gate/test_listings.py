@@ -28,19 +28,22 @@ class Listings(WebCase):
     def test_listings_that_wait_share_a_client_and_leave_room_for_others(self):
         gate = self.another_gate("--timeout=60s", listeners=("http",))
         with client(self.gate.redis) as redis:
-            redis.set("held/k", "1")
+            redis.mset({"held/k": "1", "large": "x" * MIB})
         self.expect(200, "GET", "/v1/keys/held/k", gate=gate)
         opened = self.metric("kvgate_clients_opened_total", gate)
         kvctl("cluster", "pause", 1)
         try:
-            waiting = [self.send("GET", "/v1/keys?prefix=held/&limit=100", gate=gate) for _ in range(80)]
+            waiting = [self.send("GET", f"/v1/keys?prefix=held/{more}", gate=gate) for more in 20 * ("", "&limit=100", "&limit=5000", "&versions=true")]
             until(lambda: self.metric("kvgate_http_requests_in_flight", gate) >= len(waiting))
-            until(lambda: self.metric("kvgate_reserved_bytes", gate) > 200 * MIB)
-            self.assertLess(self.metric("kvgate_reserved_bytes", gate), 230 * MIB)
+            until(lambda: self.metric("kvgate_reserved_bytes", gate) > 100 * MIB)
+            large = self.send("GET", "/v1/keys?prefix=large&limit=1", gate=gate)  # It is larger than what it reserves at first.
+            until(lambda: self.metric("kvgate_http_requests_in_flight", gate) > len(waiting))
+            self.assertLess(self.metric("kvgate_reserved_bytes", gate), 110 * MIB)
         finally:
             kvctl("cluster", "resume", 1)
         for connection in waiting:
             self.assertEqual(json.load(connection.getresponse())["result"], [["held/k", "1"]])
+        self.assertTrue(json.load(large.getresponse())["result"] == [["large", "x" * MIB]])
         self.assertEqual(self.metric("kvgate_clients_opened_total", gate), opened + 1, "pages must not delay the client of the GET")
 
 

@@ -114,7 +114,8 @@ static void take_alone(const struct client *client, struct client_views *views, 
 {
     views->rounds.is_stable = has_view;
     if (has_view) {
-        views->of[views->alone.value] = (struct client_view){(uint64_t)client->answer->number, node};
+        views->of[views->alone.value] =
+            (struct client_view){(uint64_t)client->answer->number, node};
     } else {
         views->alone = (kv_group_id){0};
     }
@@ -158,6 +159,9 @@ void client_views_close(struct client *client, struct client_operation *scan,
     if (views == NULL) {
         return;
     }
+    const bool may_hold_writers =
+        client_rounds_hold_writers(&views->rounds) &&
+        (views->left > 0 || (!views->rounds.is_stable && views->rounds.wait_us == 0));
     for (uint32_t g = 0; views->left > 0; g++) {
         struct client_operation *part = views->parts[g];
         if (part != NULL && !client_notices_adopt(client, part)) {
@@ -168,7 +172,7 @@ void client_views_close(struct client *client, struct client_operation *scan,
     }
     const struct client_aim aim = aim_of(views);
     if (!scan->inherited) { /* The parent of a fork may still read them. */
-        if (views->phase != CLIENT_VIEWS_OPEN && client_rounds_hold_writers(&views->rounds)) {
+        if (may_hold_writers) {
             client_notices_send(client, command_of(client, scan, views, WIRE_VIEW_RESUME), &aim);
         }
         client_notices_send(client, command_of(client, scan, views, WIRE_VIEW_CLOSE), &aim);

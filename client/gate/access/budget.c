@@ -434,7 +434,8 @@ size_t gate_page_bytes(uint32_t rows, size_t bytes)
 
 bool gate_has_spare_memory(const struct gate *gate)
 {
-    return gate_budget_used(gate, ADMISSION_MEMORY) <= gate_budget_limit(gate, ADMISSION_MEMORY) / 4;
+    return gate_budget_used(gate, ADMISSION_MEMORY) <=
+           gate_budget_limit(gate, ADMISSION_MEMORY) / 4;
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): requests nest KVCTL_NESTING_MAX deep at most */

@@ -125,7 +125,7 @@ void gate_share_release(struct gate_share *share, size_t kept_bytes);
  * answer may have; 0 is one page. */
 size_t gate_scan_bytes(uint32_t *limit);
 
-/* What a page with these rows and bytes takes, as a result and as JSON values. */
+/* Return the memory of a page with these rows and bytes, as a result and as JSON values. */
 size_t gate_page_bytes(uint32_t rows, size_t bytes);
 
 /* Return true while at most a quarter of the memory is reserved. */

@@ -37,7 +37,7 @@ struct gate_caller {
     bool has_written; /* the request may have written, so it must no longer be refused for load */
     bool abandoned;   /* every further operation is KV_CLOSED */
     uint32_t rows_wanted;    /* by a listing, as in kv_submit_page */
-    size_t page_room_bytes;  /* what a listing that pays reserves, if it must read again */
+    size_t page_room_bytes;  /* a listing that pays reserves this if it must read again */
     uint64_t revoked_us;     /* when its account was first seen to be invalid; 0: it is valid */
     uint64_t waits_since_us; /* when it first waited for the store; 0: it has not */
 };

@@ -67,10 +67,10 @@ struct gate_job {
     struct gate_account *account;
     const kv_op *op;
     const struct wire_receipt
-        *call_receipt; /* NULL unless the operation is a call that takes one */
-    bool frees;        /* the operation renews or ends a lock or lease */
-    bool pays;         /* a large value or a page needs a reservation before it is copied */
-    bool yields;       /* in overload it waits for its window [gate.md, R56] */
+        *call_receipt;    /* NULL unless the operation is a call that takes one */
+    bool frees;           /* the operation renews or ends a lock or lease */
+    bool pays;            /* a large value or a page needs a reservation before it is copied */
+    bool yields;          /* in overload it waits for its window [gate.md, R56] */
     uint32_t rows_wanted; /* by a listing, as in kv_submit_page */
 
     /* When it is done. */

@@ -80,7 +80,8 @@ static bool can_wait_for_reader(const struct gate *gate)
                                                 ADMISSION_DESCRIPTORS, ADMISSION_CLIENTS};
     bool can = true;
     for (size_t i = 0; i < sizeof pools / sizeof *pools; i++) {
-        can &= gate_budget_used(gate, pools[i]) <= gate_budget_limit(gate, pools[i]) / SLOW_READER_PARTS;
+        can &= gate_budget_used(gate, pools[i]) <=
+               gate_budget_limit(gate, pools[i]) / SLOW_READER_PARTS;
     }
     return can;
 }

@@ -22,7 +22,8 @@ static enum kvctl_exit list(struct listing *listing, kv_bytes prefix)
     level->separators = options->separators != NULL ? options->separators : KVCTL_SEPARATORS;
     level->hidden = format_hidden_range(!format_skips_reserved(prefix));
     kvctl_moment_init(&listing->moment, options, listing->client, KV_MOMENT_ALL_ROWS);
-    kv_cursor_init_prefix(&level->cursor, kvctl_read_in_moment, &listing->moment, KV_OP_KEYS, prefix);
+    kv_cursor_init_prefix(&level->cursor, kvctl_read_in_moment, &listing->moment, KV_OP_KEYS,
+                          prefix);
     bool more = request_level_next(level);
     for (uint64_t count = 0;
          more && (options->limit == 0 || count < options->limit) && !ferror(stdout); count++) {

@@ -16,7 +16,8 @@ enum kvctl_exit kvctl_check_databases(const struct kvctl_options *options, kv_cl
     const kv_status status = request_find_databases(client, prefix, databases);
     if (status != KV_OK) {
         const enum kvctl_exit code = kvctl_fail_status(options, client, status, name);
-        kvctl_note(options, "%s: " REQUEST_UNSEARCHED_TEXT "; add --skip-databases to leave them out", name);
+        kvctl_note(options,
+                   "%s: " REQUEST_UNSEARCHED_TEXT "; add --skip-databases to leave them out", name);
         return code;
     }
     if (*databases != 0 && !kvctl_given(options, KVCTL_OPTION_WITH_DATABASES)) {

@@ -23,7 +23,7 @@ struct range {
     kv_client *client;
     kv_snapshot *snapshot;      /* one that was asked for, or NULL */
     struct kvctl_moment moment; /* without that */
-    struct kv_buffer last; /* the key up to which it has come; empty: none */
+    struct kv_buffer last;      /* the key up to which it has come; empty: none */
     bool more;
     bool skips_reserved;
     struct kvctl_table table;
@@ -59,7 +59,8 @@ static void begin_reading(struct range *range, struct request_range *reader)
     const bool reverse = kvctl_given(options, KVCTL_OPTION_REVERSE);
     *reader = reader_of(range, options->limit == 0 ? UINT64_MAX : options->limit);
     if (range->snapshot == NULL) {
-        kvctl_moment_init(&range->moment, options, range->client, request_range_rows_wanted(reader));
+        kvctl_moment_init(&range->moment, options, range->client,
+                          request_range_rows_wanted(reader));
         reader->moment = &range->moment.base;
     }
     request_range_begin(reader, &(kv_op){.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,

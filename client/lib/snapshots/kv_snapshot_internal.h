@@ -36,7 +36,7 @@ struct kv_snapshot {
     } replies[KV_GROUPS_MAX];
     struct kv_renewal {
         bool is_on;
-        atomic_bool is_dropped; /* its owner has left it to the client to close */
+        atomic_bool is_dropped; /* the owner has left it to the client to close */
         uint64_t due_us;
         kv_snapshot *next;
     } renewal;

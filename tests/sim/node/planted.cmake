@@ -190,8 +190,8 @@ mutate(partition/engine/engine_scan.c
    if (!settles && !run->stays && shows(view, run)) {")
 
 mutate(client/core/views/client_rounds.c
-  "answer->has_view && answer->number == view->id;"
-  "answer->has_view && (PLANTED(ONE_ROUND) || answer->number == view->id);")
+  "|| rounds->count == 1);"
+  "|| rounds->count == 1 || PLANTED(ONE_ROUND));")
 
 mutate(client/lib/kv_snapshot.c
   "const kv_result *result = snapshot->replies[g].result; if (snapshot->replies[g].status != KV_OK || result == NULL) {"

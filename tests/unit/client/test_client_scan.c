@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A scan asks each partition for its share and refills: what it returns, and what it reads. */
+#include "client/core/client_closing.h"
 #include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
@@ -380,9 +381,34 @@ CASE(a_lost_view_of_a_page_is_replaced)
     bench_skip(bench);
     bench_answer(bench, &read, WIRE_VERDICT_TOO_OLD);
     bench_assert_open(bench, 1);
+    serve_views(bench, WIRE_VIEW_CLOSE, 0);
     serve_views(bench, WIRE_VIEW_PAUSE, 2);
     serve_in_a_pause(bench, 2);
     assert_page(bench, 1, 1, false);
+    bench_destroy(&bench);
+}
+
+/* Tests SN27 of snapshots.md. */
+CASE(a_scan_that_cannot_wait_for_a_pause_closes_its_views)
+{
+    struct bench *bench = begin_busy_scan();
+    serve_views(bench, 0, 1);
+    serve_views(bench, 0, 2);
+    answer_views(bench, WIRE_VIEW_PAUSE, INT64_C(12) * SECOND_US, /* has_view */ false);
+    serve_views(bench, WIRE_VIEW_RESUME, 0);
+    serve_views(bench, WIRE_VIEW_CLOSE, 0);
+    bench_assert_completed(bench, 1, CLIENT_UNAVAILABLE);
+    bench_destroy(&bench);
+}
+
+CASE(a_view_that_is_made_after_its_scan_has_ended_is_closed)
+{
+    struct bench *bench = begin_busy_scan();
+    assert_true(client_cancel(bench->client, (void *)1, "cancelled"));
+    bench_advance(bench, 1);
+    bench_assert_completed(bench, 1, CLIENT_UNAVAILABLE);
+    serve_views(bench, 0, 7);
+    serve_views(bench, WIRE_VIEW_CLOSE, 0);
     bench_destroy(&bench);
 }
 
