@@ -3,15 +3,19 @@
  *
  * Its keys are a range, and then the question. The first row of the answer has the facts, and then
  * one entry for each further row. Such a row has a changed key and its old value. A boolean for
- * each entry follows them all, and says whether it is a single write [H18]. Older nodes leave those
- * out.
+ * each entry follows them all, and says whether it is a single write [H18]. Then comes each entry's
+ * span [H19]. Older nodes leave those out.
  *
  * Times are Unix microseconds, and positions are those that clients see. Pure. */
 #ifndef PARTITION_COMMAND_PAST_H
 #define PARTITION_COMMAND_PAST_H
 
 #include "multicast/base/ids.h"
+#include "multicast/base/limits.h"
 #include "multicast/wire/reader.h"
+
+/* This span says nothing: no prefix is longer. */
+#define WIRE_PAST_NO_SPAN KV_KEY_BYTES_MAX
 
 struct wire_past_question {
     uint64_t at_us; /* Changes with a later timestamp are wanted, */

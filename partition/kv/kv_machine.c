@@ -209,6 +209,7 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
     note_move(machine);
     machine->history.place = 0;
     machine->history.receipts = 0;
+    machine->history.has_span = false;
     if (wire_op_is_of_calls(op)) {
         return kv_calls_execute(machine, votes, count, ret);
     }

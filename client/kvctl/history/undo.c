@@ -316,12 +316,10 @@ static kv_status open_past(struct undo *undo, uint64_t at_us)
                                format_bytes(undo->range.to), at_us, &undo->snapshot);
 }
 
-static void note_last_cb(void *context, kv_slice key, kv_timestamp version, bool is_single)
+static void note_last_cb(void *context, const struct kv_visited *change)
 {
     struct kvctl_selection *selection = context;
-    (void)is_single;
-    (void)key;
-    selection->until.last_us = MAX(selection->until.last_us, version.clock.value);
+    selection->until.last_us = MAX(selection->until.last_us, change->version.clock.value);
     selection->since.before_us = selection->until.last_us - 1;
 }
 
@@ -339,11 +337,10 @@ static kv_status settle_times(struct undo *undo)
     return status == KV_INVALID ? KV_OK : status; /* --until may be in the future. */
 }
 
-static void note_database_cb(void *context, kv_slice stored, kv_timestamp version, bool is_single)
+static void note_database_cb(void *context, const struct kv_visited *change)
 {
     struct undo *undo = context;
-    (void)is_single;
-    (void)version;
+    const kv_slice stored = change->key;
     if (redis_database_of(stored) < REDIS_DATABASES &&
         wire_range_has(undo->range, redis_user_key(stored))) {
         undo->databases |= 1U << redis_database_of(stored);
@@ -489,7 +486,8 @@ static enum kvctl_exit confirm(const struct undo *undo)
     if (undo->cuts.count > 0 && is_whole(undo)) {
         return kvctl_fail(options, KVCTL_EXIT_CONDITION,
                           "undo: nothing was changed; include the keys that stay with a wider "
-                          "--prefix or a later --until, or add --no-whole if they may stay");
+                          "--prefix or a later --until, which needs their history, or add "
+                          "--no-whole if they may stay");
     }
     if (undo->spool != NULL) {
         kvctl_warn(options,

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* undo_cuts: one pass over the history collects the timestamps of the keys that are back, and a
- * second one looks for other keys with those timestamps. */
+ * second one looks for other keys with those timestamps. The spans tell of keys that it cannot see. */
 #include "client/kvctl/history/undo_cuts.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "client/collections/names.h"
@@ -14,7 +15,7 @@
 
 struct transaction {
     uint64_t clock;
-    uint16_t group;
+    uint16_t group, span;
     bool is_cut;
 };
 
@@ -50,15 +51,27 @@ static bool is_back(const struct undo_cuts *cuts, kv_slice key)
                    compare_numbers) != NULL;
 }
 
-static void collect_cb(void *context, kv_slice key, kv_timestamp version, bool is_single)
+static struct transaction transaction_of(const struct kv_visited *change)
+{
+    return (struct transaction){change->version.clock.value, change->version.group.value,
+                                (uint16_t)change->span, .is_cut = false};
+}
+
+static struct transaction *find(const struct undo_cuts *cuts, const struct transaction *sought)
+{
+    return bsearch(sought, cuts->transactions.data, cuts->transactions.size / sizeof *sought,
+                   sizeof *sought, compare_transactions);
+}
+
+static void collect_cb(void *context, const struct kv_visited *change)
 {
     struct undo_cuts *cuts = context;
     struct kv_buffer *all = &cuts->transactions;
-    const struct transaction next = {version.clock.value, version.group.value, false};
-    if (is_single) {
+    const struct transaction next = transaction_of(change);
+    if (change->is_single) {
         return;
     }
-    if (!is_back(cuts, key)) {
+    if (!is_back(cuts, change->key)) {
         cuts->has_other_keys = true;
     } else if (all->size == 0 ||
                compare_transactions(all->data + all->size - sizeof next, &next) != 0) {
@@ -67,14 +80,13 @@ static void collect_cb(void *context, kv_slice key, kv_timestamp version, bool i
 }
 
 /* Each partition adds its own entry for a transaction, but every search finds the same one. */
-static void check_cb(void *context, kv_slice key, kv_timestamp version, bool is_single)
+static void check_cb(void *context, const struct kv_visited *change)
 {
     struct undo_cuts *cuts = context;
-    const struct transaction sought = {version.clock.value, version.group.value, false};
-    struct transaction *found =
-        bsearch(&sought, cuts->transactions.data, cuts->transactions.size / sizeof sought,
-                sizeof sought, compare_transactions);
-    if (is_single || found == NULL || found->is_cut || undo_is_internal(key) ||
+    const kv_slice key = change->key;
+    const struct transaction sought = transaction_of(change);
+    struct transaction *found = find(cuts, &sought);
+    if (change->is_single || found == NULL || found->is_cut || undo_is_internal(key) ||
         is_back(cuts, key)) {
         return;
     }
@@ -86,6 +98,25 @@ static void check_cb(void *context, kv_slice key, kv_timestamp version, bool is_
     }
 }
 
+/* The search has seen all changes under this prefix of the range. */
+static void check_spans(struct undo_cuts *cuts, kv_slice seen)
+{
+    const struct transaction *all = (const void *)cuts->transactions.data;
+    for (size_t i = 0; i < cuts->transactions.size / sizeof *all; i++) {
+        struct transaction *found = find(cuts, &all[i]);
+        if (all[i].span >= seen.size || found->is_cut) {
+            continue;
+        }
+        found->is_cut = true;
+        cuts->count++;
+        if (cuts->count <= cuts->named_max) {
+            kvctl_warn(cuts->options,
+                       "undo: this cuts the transaction of %s, which also wrote outside of %s",
+                       kv_time_text(found->clock).text, kvctl_key_text_of(seen).text);
+        }
+    }
+}
+
 /* A user may have only a part of the kept prefix, and cannot ask which. So this tries longer and
  * longer beginnings of the range. */
 static kv_status check_kept(struct undo_cuts *cuts, kv_client *client, const struct kv_past *past,
@@ -94,10 +125,12 @@ static kv_status check_kept(struct undo_cuts *cuts, kv_client *client, const str
     uint8_t room[KV_KEY_BYTES_MAX];
     for (;; prefix = kv_slice_of(range.from.data, prefix.size + 1)) {
         const struct wire_range wide = wire_range_of_prefix(prefix, room);
-        if (wire_range_is_within(wide, range) && !cuts->has_other_keys) {
-            return KV_OK;
+        const kv_status status = wire_range_is_within(wide, range) && !cuts->has_other_keys
+                                     ? KV_OK
+                                     : kv_history_visit(client, wide, past, check_cb, cuts);
+        if (status == KV_OK && wire_range_is_within(range, wide)) {
+            cuts->seen_size = MIN(cuts->seen_size, prefix.size);
         }
-        const kv_status status = kv_history_visit(client, wide, past, check_cb, cuts);
         if (status != KV_REFUSED) {
             return status;
         }
@@ -121,11 +154,15 @@ kv_status undo_cuts_find(struct undo_cuts *cuts, kv_client *client, const struct
           sizeof(struct transaction), compare_transactions);
     struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
     const struct wire_histories *kept = &map->wanted.histories;
+    cuts->seen_size = range.from.size;
     status = kv_directory_get(client, map);
     for (uint32_t i = 0; status == KV_OK && i < kept->count; i++) {
         status = check_kept(cuts, client, past, range, wire_kept_slice(&kept->of[i].prefix));
     }
     kv_free(map);
+    if (status == KV_OK) {
+        check_spans(cuts, kv_slice_of(range.from.data, cuts->seen_size));
+    }
     /* A visit passes over what a trim has taken meanwhile. */
     return status == KV_OK ? kv_history_seek(client, range, past->at_us, &(struct token){0})
                            : status;

@@ -6,7 +6,8 @@
  *     (`cut` in the code) if it has changed a key that is back and one that is not. Two more passes
  *     over the history find those, in all kept prefixes that the user may read. A key that is back
  *     without a write counts, and so do transactions after `--until`, because money may have passed
- *     through that key. Single writes [H18] are no transaction.
+ *     through that key. Single writes [H18] are no transaction. One whose span [H19] reaches
+ *     beyond what those passes see counts as cut.
  *
  * The search holds 8 bytes for each key that is back, and 16 for each of their transactions.
  *
@@ -25,6 +26,7 @@ struct undo_cuts {
 
     /* Private. */
     struct kv_buffer keys, transactions;
+    size_t seen_size; /* The search has seen all changes under this much of the range's prefix. */
     bool has_other_keys; /* A changed key of the range is not back. */
 };
 

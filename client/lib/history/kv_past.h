@@ -91,10 +91,16 @@ kv_status kv_history_ask(kv_client *client, uint32_t partition, struct wire_rang
 kv_status kv_history_seek(kv_client *client, struct wire_range range, uint64_t at_us,
                           struct token *ret);
 
+struct kv_visited {
+    kv_slice key;
+    kv_timestamp version;
+    bool is_single; /* no part of a transaction, although others may have its version [H18] */
+    uint32_t span; /* All keys that its command changes share this many of the key's bytes [H19]. */
+};
+
 /* Call `visit` for each change of the range that is still recorded, one partition after another.
- * Unless `past` is NULL, only the changes between its time and its snapshot count. A change that
- * `is_single` is no part of a transaction, although others may have its version [H18]. */
-typedef void kv_history_visitor(void *context, kv_slice key, kv_timestamp version, bool is_single);
+ * Unless `past` is NULL, only the changes between its time and its snapshot count. */
+typedef void kv_history_visitor(void *context, const struct kv_visited *change);
 kv_status kv_history_visit(kv_client *client, struct wire_range range, const struct kv_past *past,
                            kv_history_visitor *visit, void *context);
 

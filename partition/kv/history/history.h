@@ -24,6 +24,7 @@
 #define PARTITION_KV_HISTORY_HISTORY_H
 
 #include "multicast/base/little_endian.h"
+#include "multicast/wire/reader.h"
 #include "partition/engine/machine.h"
 
 /* Each prefix may also have a stopped track, whose rows are being deleted. */
@@ -53,11 +54,14 @@ struct kv_tracks {
     uint32_t count;      /* No later slot is in use. */
     uint64_t revision;   /* These settings were ordered last. */
     uint64_t marks_from; /* [H18] See history_has_marks; 0: never. */
+    uint64_t spans_from; /* [H19] Records have spans from this position on; 0: never. */
     struct history_track tracks[HISTORY_TRACKS_MAX];
 
     /* The rest is not replicated. */
     uint32_t place;    /* The machine counts all changes of the command that executes. */
     uint32_t receipts; /* Recorded receipts of calls are counted apart. */
+    bool has_span;     /* `span` is known for that command. */
+    uint32_t span;
     kv_instant drive_at;
     uint32_t trimmed; /* the slot that the leader has checked last */
     bool lacks_space; /* The driver sets this [H7]. */
@@ -111,6 +115,9 @@ bool history_covers(const struct kv_machine *machine, kv_slice key);
  * the key is removed. */
 void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *old,
                     const kv_slice *value, const struct kv_bond *bond);
+
+/* [H19] Set the span of the open command from the rows that its calls have changed. */
+void history_span_calls(struct kv_machine *machine, struct wire_reader rows);
 
 /* Return whether this row of `ends` belongs to a track. */
 bool history_has_row(const struct kv_map_row *row);

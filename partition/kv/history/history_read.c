@@ -156,12 +156,17 @@ static bool continues(const struct history_record *record, const struct wire_row
            kv_slice_equal(record->key, row->key);
 }
 
+/* These follow the facts of an answer, in this order (past.h). */
+struct columns {
+    struct kv_buffer entries, singles, spans;
+};
+
 /* Return the index at which the next answer goes on, or 0. A command's changes of one key give one
  * entry, with the first old value and the last hash [watches.md, OW15]. */
 static uint64_t add_changes(struct history_walk *walk, struct wire_range range, uint64_t at_us,
-                            struct kv_buffer *ret_entries, struct kv_buffer *ret_singles,
-                            struct wire_answer *ret)
+                            struct columns *ret_columns, struct wire_answer *ret)
 {
+    struct kv_buffer *ret_entries = &ret_columns->entries;
     struct history_record record;
     struct wire_past_entry entry = {0};
     size_t entry_at = 0;
@@ -186,7 +191,8 @@ static uint64_t add_changes(struct history_walk *walk, struct wire_range range, 
             entry_at = ret_entries->size;
             entry =
                 (struct wire_past_entry){record.version, record.old_version, record.old_life, 0};
-            wire_pack_bool(ret_singles, record.is_single);
+            wire_pack_bool(&ret_columns->singles, record.is_single);
+            wire_pack_uint(&ret_columns->spans, record.span);
             ret->rows[ret->row_count++] = (struct wire_row){
                 .key = record.key, .value = record.old, .present = record.has_old};
         }
@@ -204,7 +210,7 @@ void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
     const struct history_track *track = history_find(&machine->history, range);
     struct wire_reader reader = wire_reader_of(machine->command.keys[2]);
     struct wire_past_question question;
-    struct kv_buffer entries = {0}, singles = {0};
+    struct columns columns = {0};
     wire_read_past_question(&reader, &question);
     struct wire_past_facts facts = {.revision = machine->history.revision,
                                     .since_us = track != NULL ? track->since_us : UINT64_MAX,
@@ -223,14 +229,16 @@ void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
         struct history_walk walk;
         history_walk_begin(machine, track, question.from,
                            (question.last - offset + 1) * WIRE_WATCH_WHOLE_PLACES, &walk);
-        facts.next = add_changes(&walk, range, question.at_us, &entries, &singles, ret);
+        facts.next = add_changes(&walk, range, question.at_us, &columns, ret);
     }
     struct kv_buffer *head = &machine->history.scratch;
     kv_buffer_clear(head);
     wire_pack_past_facts(head, &facts);
-    kv_buffer_append(head, entries.data, entries.size);
-    kv_buffer_append(head, singles.data, singles.size);
-    kv_buffer_close(&entries);
-    kv_buffer_close(&singles);
+    kv_buffer_append(head, columns.entries.data, columns.entries.size);
+    kv_buffer_append(head, columns.singles.data, columns.singles.size);
+    kv_buffer_append(head, columns.spans.data, columns.spans.size);
+    kv_buffer_close(&columns.entries);
+    kv_buffer_close(&columns.singles);
+    kv_buffer_close(&columns.spans);
     ret->rows[0] = (struct wire_row){.value = kv_buffer_slice(head), .present = true};
 }

@@ -3,12 +3,15 @@
  *
  *   kind  serial - timestamp  key  life  old version  old life  has old  nil, or both values
  *
- * A single write [H18] then has a true. */
+ * A single write [H18] then has a true. A record with a span [H19] has a false, and that span. */
 #include "partition/kv/history/history_rows.h"
 
 #include <endian.h>
 #include <sys/param.h>
 
+#include "partition/calls/calls_batch.h"
+#include "partition/command/receipt.h"
+#include "partition/command/rights.h"
 #include "partition/store/store_fetch.h"
 
 #define NAME_BYTES (sizeof(struct history_name) - 1)
@@ -104,6 +107,8 @@ bool history_walk_next(struct history_walk *walk, struct history_record *ret)
         ret->old = wire_read_bytes(&reader, INLINE_BYTES_MAX);
     }
     ret->is_single = wire_reader_rest(&reader) > 0 && wire_read_bool(&reader);
+    ret->span = wire_reader_rest(&reader) > 0 ? (uint32_t)wire_read_uint(&reader, WIRE_PAST_NO_SPAN)
+                                              : WIRE_PAST_NO_SPAN;
     for (uint32_t i = 0; ret->is_large && i < 2; i++) {
         if (!next_row(walk, &ret->parts[i])) {
             return false; /* The store is damaged, and says so. */
@@ -158,6 +163,9 @@ void history_put(struct kv_machine *machine, struct history_track *track,
     }
     if (record->is_single) {
         wire_pack_bool(bytes, true);
+    } else if (record->span < record->key.size) {
+        wire_pack_bool(bytes, false);
+        wire_pack_uint(bytes, record->span);
     }
     const kv_slice rows[] = {kv_buffer_slice(bytes), record->value, record->old};
     struct history_name room;
@@ -276,6 +284,99 @@ static bool is_single(const struct kv_machine *machine)
             command->op == WIRE_OP_DELETE);
 }
 
+/* ---- Spans [H19] ---- */
+
+struct span {
+    bool has_keys;
+    kv_slice prefix;
+};
+
+static size_t common_size(kv_slice a, kv_slice b)
+{
+    size_t size = 0;
+    while (size < a.size && size < b.size && a.data[size] == b.data[size]) {
+        size++;
+    }
+    return size;
+}
+
+static void span_add_prefix(struct span *span, kv_slice prefix)
+{
+    prefix.size = span->has_keys ? common_size(span->prefix, prefix) : prefix.size;
+    *span = (struct span){true, prefix};
+}
+
+/* Among a gateway's keys, only those of its Redis databases are a user's. */
+static void span_add_key(struct span *span, kv_slice key)
+{
+    static const char databases[] = WIRE_GATE_PREFIX "D";
+    const size_t shared = common_size(key, kv_slice_of(databases, sizeof databases - 1));
+    if (shared != sizeof WIRE_GATE_PREFIX - 1 && !wire_is_receipt(key)) {
+        span_add_prefix(span, key);
+    }
+}
+
+static void span_add_range(struct span *span, struct wire_range range)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    kv_slice prefix = kv_slice_of(range.from.data, MIN(range.from.size, KV_KEY_BYTES_MAX));
+    prefix.size = MIN(prefix.size, common_size(range.from, range.to) + 1);
+    while (prefix.size > 0 && !wire_range_is_within(range, wire_range_of_prefix(prefix, room))) {
+        prefix.size--;
+    }
+    span_add_prefix(span, prefix);
+}
+
+static void set_span(struct kv_machine *machine, struct span span)
+{
+    machine->history.has_span = true;
+    machine->history.span = span.has_keys ? (uint32_t)span.prefix.size : WIRE_PAST_NO_SPAN;
+}
+
+void history_span_calls(struct kv_machine *machine, struct wire_reader rows)
+{
+    struct span span = {0};
+    struct calls_change row;
+    while (calls_outcome_next_row(&rows, &row)) {
+        span_add_key(&span, row.key);
+    }
+    set_span(machine, span);
+}
+
+/* Other commands with several keys, such as an expiry, are not atomic. */
+static void span_command(struct kv_machine *machine)
+{
+    const struct wire_command *command = &machine->command;
+    const bool is_atomic = command->op == WIRE_OP_TXN || command->op == WIRE_OP_MPUT;
+    struct span span = {0};
+    for (uint32_t i = 0; is_atomic && i < command->key_count; i++) {
+        if (wire_command_use(command, i) != WIRE_USE_READ) {
+            span_add_key(&span, command->keys[i]);
+        }
+    }
+    for (uint32_t i = 0; is_atomic && i < command->ranges.count; i++) {
+        if (command->ranges.of[i].use != WIRE_RANGE_GUARD) {
+            span_add_range(&span, command->ranges.of[i].range);
+        }
+    }
+    set_span(machine, span);
+}
+
+static uint32_t span_of(struct kv_machine *machine)
+{
+    const struct kv_tracks *history = &machine->history;
+    if (history->spans_from == 0 || machine->context.own_position < history->spans_from ||
+        is_single(machine)) {
+        return WIRE_PAST_NO_SPAN;
+    }
+    if (!history->has_span) {
+        span_command(machine);
+    }
+    return history->span;
+}
+
+/* ---- Records ---- */
+
 void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *old,
                     const kv_slice *value, const struct kv_bond *bond)
 {
@@ -312,6 +413,7 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
                                              .old_life = life_of(context, &old->bond),
                                              .has_old = has_old,
                                              .is_single = is_single(machine),
+                                             .span = span_of(machine),
                                              .key = key,
                                              .value = value != NULL ? *value : (kv_slice){0},
                                              .old = has_old ? old->value : (kv_slice){0}});

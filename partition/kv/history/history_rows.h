@@ -14,9 +14,13 @@
  * H18 A record is *single* if its command only carries writes of one key each: a bundle of puts, a
  *     gateway's batch of such writes, or a DELETE. Replicas may execute a command at different
  *     feature levels, so the marks begin at a position. The leader orders KEEP_HISTORY to set it.
+ * H19 Any other record has its command's *span*: the length of the longest prefix of all keys that
+ *     the command may change, in any partition and in either branch. Receipts and the pages of
+ *     collections do not count. So undo learns of changes that no history has. Spans begin at a
+ *     position too.
  *
  * Tests. tests/sim/history/historian.c; tests/unit/kv/test_history.c and
- * tests/system/undo_safety.sh for H18 */
+ * tests/system/undo_safety.sh for H18; tests/packages/promises/undo.py for H19 */
 #ifndef PARTITION_KV_HISTORY_HISTORY_ROWS_H
 #define PARTITION_KV_HISTORY_HISTORY_ROWS_H
 
@@ -40,6 +44,7 @@ struct history_record {
     struct wire_life life, old_life;
     bool has_old;   /* false: the old value was left out [H8] */
     bool is_single; /* [H18] */
+    uint32_t span;  /* [H19] WIRE_PAST_NO_SPAN: it has none, or none that reaches beyond its key */
     kv_slice key, value, old;
     uint64_t bytes; /* the size of all its rows */
     bool is_large;  /* The values are in `parts` until history_read_values. */

@@ -31,6 +31,8 @@
 
 /* [H18] A saved count of tracks has this bit if `marks_from` follows it. */
 #define SAVED_SINGLES 0x40U
+/* [H19] That count has this bit if `spans_from` follows then. */
+#define SAVED_SPANS 0x80U
 static_assert(HISTORY_TRACKS_MAX < SAVED_SINGLES, "no count has that bit");
 
 /* A trim makes room for this part of a limit, so that trims are few. */
@@ -110,6 +112,13 @@ static bool can_begin_singles(const struct kv_machine *machine)
            machine->context.level >= WIRE_LEVEL_SINGLE_WRITES;
 }
 
+/* [H19] */
+static bool can_begin_spans(const struct kv_machine *machine)
+{
+    return machine->history.spans_from == 0 && machine->history.count > 0 &&
+           machine->context.level >= WIRE_LEVEL_LIFETIMES;
+}
+
 /* ---- At delivery ---- */
 
 /* [H5] A partition has no keys before its birth, so a track that begins by then misses nothing. */
@@ -146,6 +155,9 @@ static void follow(struct kv_machine *machine, const struct wire_histories *want
     }
     if (can_begin_singles(machine)) {
         history->marks_from = context->own_position + 1;
+    }
+    if (can_begin_spans(machine)) {
+        history->spans_from = context->own_position + 1;
     }
 }
 
@@ -212,7 +224,8 @@ static bool plan_settings(struct kv_machine *machine, struct wire_histories want
     if (wanted.revision == 0 || wanted.revision < history->revision) {
         return false;
     }
-    bool differs = wanted.revision != history->revision || can_begin_singles(machine);
+    bool differs = wanted.revision != history->revision || can_begin_singles(machine) ||
+                   can_begin_spans(machine);
     wanted.count = history->lacks_space ? 0 : wanted.count;
     for (uint32_t slot = 0; slot < history->count; slot++) {
         const struct history_track *track = &history->tracks[slot];
@@ -387,9 +400,13 @@ void history_save(const struct kv_tracks *history, struct kv_buffer *ret)
         return;
     }
     wire_pack_uint(ret, history->revision);
-    wire_pack_uint(ret, history->count | (history->marks_from != 0 ? SAVED_SINGLES : 0));
+    wire_pack_uint(ret, history->count | (history->marks_from != 0 ? SAVED_SINGLES : 0) |
+                            (history->spans_from != 0 ? SAVED_SPANS : 0));
     if (history->marks_from != 0) {
         wire_pack_uint(ret, history->marks_from);
+    }
+    if (history->spans_from != 0) {
+        wire_pack_uint(ret, history->spans_from);
     }
     for (uint32_t slot = 0; slot < history->count; slot++) {
         const struct history_track *track = &history->tracks[slot];
@@ -405,10 +422,12 @@ bool history_load(struct kv_tracks *history, struct kv_le_reader *reader)
 {
     struct wire_reader packed = wire_reader_of(reader->rest);
     history->revision = wire_read_u64(&packed);
-    const uint32_t count = (uint32_t)wire_read_uint(&packed, SAVED_SINGLES | HISTORY_TRACKS_MAX);
-    wire_reader_require(&packed, (count & ~SAVED_SINGLES) <= HISTORY_TRACKS_MAX);
+    const uint32_t bits = SAVED_SINGLES | SAVED_SPANS;
+    const uint32_t count = (uint32_t)wire_read_uint(&packed, bits | HISTORY_TRACKS_MAX);
+    wire_reader_require(&packed, (count & ~bits) <= HISTORY_TRACKS_MAX);
     history->marks_from = (count & SAVED_SINGLES) != 0 ? wire_read_u64(&packed) : 0;
-    history->count = packed.status == STATUS_OK ? count & ~SAVED_SINGLES : 0;
+    history->spans_from = (count & SAVED_SPANS) != 0 ? wire_read_u64(&packed) : 0;
+    history->count = packed.status == STATUS_OK ? count & ~bits : 0;
     for (uint32_t slot = 0; slot < history->count; slot++) {
         struct history_track *track = &history->tracks[slot];
         wire_read_history(&packed, &track->setting);
