@@ -155,12 +155,16 @@ static kv_status run_items(kv_op_code code, const json_t *line, json_t **ret)
     const kv_bytes prefix = bytes_of(json_object_get(line, "prefix"));
     KV_ASSERT(prefix.size <= sizeof room);
     const kv_op op = {.code = code, .from = prefix, .to = kv_prefix_end(prefix, room)};
+    json_int_t slow_rows = json_integer_value(json_object_get(line, "slow_rows"));
     kv_cursor *cursor = NULL;
     kv_status status = kv_cursor_open(client, &op, &cursor);
     *ret = json_array();
     for (const kv_result *page = NULL; status == KV_OK && kv_cursor_next(cursor, &page);) {
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
             json_array_append_new(*ret, entry_of(page, row));
+            if (slow_rows-- > 0) {
+                (void)kv_client_run(client, 1000);
+            }
         }
     }
     status = status == KV_OK ? kv_cursor_status(cursor) : status;

@@ -37,6 +37,7 @@ type command struct {
 	Limit, Partition, ID              int
 	Reverse, Previous                 bool
 	KeysOnly                          bool `json:"keys_only"`
+	SlowRows                          int  `json:"slow_rows"`
 	Timeout, Cancel                   float64
 	Lines                             []command
 }
@@ -365,6 +366,9 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		}
 		list(func(e kv.Entry, failed error) bool {
 			entries, err = append(entries, entry(&e)), failed
+			if len(entries) <= c.SlowRows {
+				time.Sleep(time.Second)
+			}
 			return true
 		})
 		return entries, err

@@ -1,6 +1,7 @@
 // Runs the commands of harness.py with the JavaScript package.
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, KvError, NotExecuted, ResultsLost } from 'kvclient';
 
 const holds = new Map();
@@ -63,9 +64,11 @@ async function follow(prefix, options) {
   }
 }
 
-async function items({ prefix }, options) {
+async function items({ prefix, slow_rows: slowRows = 0 }, options) {
   const entries = [];
-  for await (const each of client.items(raw(prefix), options)) entries.push(entry(each));
+  for await (const each of client.items(raw(prefix), options)) {
+    if (entries.push(entry(each)) <= slowRows) await sleep(1000);
+  }
   return entries;
 }
 

@@ -10,6 +10,7 @@ import os
 import ssl
 import sys
 import threading
+import time
 import traceback
 
 import kvclient
@@ -93,6 +94,15 @@ async def shown(show, result):
 
 async def listed(show, source):
     return [show(each) async for each in elements(source)]
+
+
+async def items(slow_rows=0, **fields):
+    rows = []
+    async for each in elements(client.items(**fields)):
+        rows.append(entry(each))
+        if len(rows) <= slow_rows:
+            time.sleep(1)
+    return rows
 
 
 async def txn(then, guards=(), otherwise=(), **options):
@@ -204,7 +214,7 @@ COMMANDS = {
     **{op: lambda op=op, **fields: getattr(client, op)(**fields) for op in ("put", "delete", "create", "move", "where", "close", "shutdown")},
     "get": lambda **fields: shown(entry, client.get(**fields)),
     "incr": lambda key, by, **fields: shown(str, client.incr(key, int(by), **fields)),
-    "items": lambda **fields: listed(entry, client.items(**fields)),
+    "items": items,
     "history": lambda **fields: listed(lambda c: [c.kind, c.value, c.time], client.history(**fields)),
     "mget": lambda **fields: shown(lambda found: list(map(entry, found)), client.mget(**fields)),
     "mput": lambda keys, value, **fields: client.mput(dict.fromkeys(keys, value), **fields),

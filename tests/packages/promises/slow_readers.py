@@ -1,0 +1,93 @@
+"""Readers that take their time. Each scenario outlasts the minute for which nodes keep an unread snapshot."""
+import contextlib
+import http.client
+import json
+import signal
+import subprocess
+import time
+
+from rig import kvctl, place, program
+from scenarios import same
+
+from . import LINES, PACKAGES, Promise
+from .fronts import TIMEOUT
+
+CLUSTER = ("--nodes", 1, "--partitions", 2)
+PAUSE_S = 75
+# The rows take more than any socket buffers.
+ROWS, VALUE = 15000, "x" * 1000
+
+SLOW = Promise("A slow reader has not gone.")
+
+
+def set_up(case):
+    lines = (json.dumps({"op": "put", "key": f"rows/{i:05}", "value": VALUE}) + "\n" for i in range(ROWS))
+    kvctl("pipe", TIMEOUT, input="".join(lines))
+
+
+def pause(stage):
+    """Meanwhile other keys change more often than the nodes remember."""
+    began = time.monotonic()
+    if stage.column in ("kvctl", "libkv"):
+        for _ in range(PAUSE_S):
+            kvctl("pipe", TIMEOUT, input=20 * (json.dumps({"op": "put", "key": "other", "value": 50 * VALUE}) + "\n"))
+    time.sleep(max(0, began + PAUSE_S - time.monotonic()))
+
+
+def open_lines(stage, method, path, body=None):
+    connection = stage.enter_context(contextlib.closing(http.client.HTTPConnection(*place(stage.gate.http))))
+    connection.request(method, path, body, {"Content-Type": "application/json"})
+    return connection.getresponse()
+
+
+@SLOW.holds_in(["kvctl", "http", *PACKAGES])
+def a_watch_finishes_its_listing_and_goes_on(stage):
+    if stage.column in PACKAGES:
+        driver = stage.client(attempt_timeout=10 * PAUSE_S)
+        driver.watch(prefix="rows/", listing=True)
+        same(driver.next("event")["event"], "reset")
+        kinds = iter(lambda: driver.next("event")["event"], None)
+    elif stage.column == "kvctl":
+        watch = subprocess.Popen([program("kvctl"), "watch", "rows/", "--list", "-o", "json"], stdout=subprocess.PIPE)
+        stage.own(watch)
+        kinds = (json.loads(line)["event"] for line in watch.stdout)
+    else:
+        kinds = (json.loads(line[5:])["event"] for line in open_lines(stage, "GET", "/v1/watch?prefix=rows/&list=true") if line.startswith(b"data:"))
+    kinds = (kind for kind in kinds if kind != "progress")
+    same(next(kinds), "row")
+    if stage.column in PACKAGES:
+        driver.process.send_signal(signal.SIGSTOP)
+    pause(stage)
+    if stage.column in PACKAGES:
+        driver.process.send_signal(signal.SIGCONT)
+    same((sum(next(kinds) == "row" for _ in range(ROWS - 1)), next(kinds)), (ROWS - 1, "listed"))
+    stage.together(lambda: kvctl("put", "rows/00000", VALUE, TIMEOUT))
+    same(next(kinds), "change" if stage.column in PACKAGES else "put")
+
+
+@SLOW.holds_in()
+def a_listing_is_finished(stage):
+    front, scan = stage.front, {"op": "scan", "from": "rows/", "to": "rows0", "limit": ROWS}
+    if stage.column in ("libkv", *PACKAGES):
+        front.driver.begin("items", prefix="rows/", slow_rows=PAUSE_S)  # Each of these takes a second.
+        time.sleep(PAUSE_S)
+        same(len(front.driver.next()), ROWS)
+        return
+    if stage.column == "kvctl":
+        listing = subprocess.Popen([program("kvctl"), "ls", "rows/"], stdout=subprocess.PIPE)
+        stage.own(listing)
+        read = listing.stdout.readlines
+    elif stage.column in ("http", "http_pipe"):
+        request = ("GET", f"/v1/keys?prefix=rows/&limit={ROWS}") if stage.column == "http" else ("POST", "/v1/pipe", json.dumps(scan) + "\n")
+        response = open_lines(stage, *request)
+        read = lambda: json.load(response)["result"]  # noqa: E731
+    elif stage.column in LINES:
+        write, take = (front.socket.send_json, front.socket.recv_json) if stage.column == "zeromq" else (
+            lambda line: print(json.dumps(line), file=front.process.stdin, flush=True), lambda: json.loads(front.process.stdout.readline()))
+        write(scan)
+        read = lambda: take()["result"]  # noqa: E731
+    else:
+        front.wire.send(b"KEYS rows/*\r\n")
+        read = lambda: front.wire.read()[1:]  # noqa: E731
+    time.sleep(PAUSE_S)
+    same(len(read()), ROWS)
