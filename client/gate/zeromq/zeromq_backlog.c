@@ -20,6 +20,7 @@
 
 #include "client/gate/access/shared.h"
 #include "client/gate/zeromq/zeromq_internal.h"
+#include "multicast/base/assert.h"
 #include "multicast/base/hash_table.h"
 #include "partition/command/call.h"
 
@@ -170,6 +171,7 @@ static bool meets_others(const struct peer *peer, const struct backlog *own,
 static void unlist(struct peer *peer, struct mention *mention)
 {
     if (mention != NULL && mention->backlog != NULL) {
+        KV_ASSERT(peer->mentions != NULL);
         HASH_DELETE(hh, peer->mentions, mention);
         mention->backlog = NULL;
     }
