@@ -566,7 +566,9 @@ static bool check_fields(struct kvctl_operation *operation, bool is_strict)
             (strcmp(field, "lease") == 0 && takes_lease(operation))) {
             continue;
         }
-        if (is_strict) {
+        const bool is_nothing =
+            json_is_null(value) || (json_is_string(value) && json_string_length(value) == 0);
+        if (is_strict || (is_nothing && strcmp(field, "lease") == 0 && takes_ttl(operation))) {
             return refuse_field(operation, field);
         }
         operation->ignored = operation->ignored == NULL ? json_array() : operation->ignored;

@@ -131,6 +131,9 @@ def a_write_whose_guard_is_nothing_changes_nothing(stage):
             for nothing in (None, ""):
                 with refused(field):
                     front.ask("txn", **txn, **{field: nothing})
+    if stage.column == "kvctl_pipe":
+        answer = kvctl("pipe", "--no-strict", input=json.dumps({"op": "put", **put, "lease": None}))
+        same(json.loads(answer)["status"], "failed")
     if stage.column == "http":
         for parameter in ("lock_token", "lease"):
             with refused("lock token or lease"):
