@@ -95,6 +95,7 @@ class Languages(Case):
         self.assertRaises(TypeError, self.kv.transact, lambda tx: (tx.delete("never") for _ in tx.mget(["never"])))
         self.assertEqual(list(self.kv.transact(lambda tx: (row for row in tx.mget(["never"])))), [None])
         self.assertRaises(kvclient.Invalid, self.kv.transact(lambda tx: tx).put, "never", "")
+        self.kv.mput({"plain": "1"}, lock=None, lease=None, leader=None)
         self.assertRaises(TypeError, self.kv.mget, "never")
         self.assertRaises(TypeError, self.kv.mput, ["ab", "cd"])
 
@@ -104,6 +105,7 @@ class Languages(Case):
             const version = await kv.put('js', [49]);
             await kv.put('js', '2', null);
             await kv.get('js', null);
+            await kv.mput({ js: '2' }, { lock: undefined, lease: null, leader: undefined });
             await kv.put('js2', '', { ifVersion: undefined, ifAbsent: true });
             for (const slip of [
                 () => kv.put('js', '', { if_version: version }), () => kv.transact((tx) => tx).then((tx) => tx.put('js', '')),
@@ -113,9 +115,10 @@ class Languages(Case):
                 () => kv.transact((tx) => (function* () { yield tx.delete('js'); })()),
                 () => kv.mput(Promise.resolve({ js: '' })), () => kv.mput(kv.items('js')),
                 () => kv.put('js', '', { colour: 'red' }), () => kv.delete('js', { ifVersion: undefined }), () => kv.lock(['js'], 5000),
+                () => kv.put('js', '', { ttl: new Date() }), () => kv.txn([['put', 'js', '', { ttl: new Date() }]]),
             ]) await slip().catch((error) => console.log(error.name));"""
         done = subprocess.run(["node", "--input-type=module", "-e", script], text=True, capture_output=True, timeout=PATIENCE_S)
-        self.assertEqual((done.stdout.split(), self.kv.get("js").value), (["Conflict", "Invalid"] + ["TypeError"] * 14, b"2"), done.stderr)
+        self.assertEqual((done.stdout.split(), self.kv.get("js").value), (["Conflict", "Invalid"] + ["TypeError"] * 16, b"2"), done.stderr)
 
     def test_every_method_of_javascript_refuses_an_unknown_option(self) -> None:
         script = f"""import {{ Client }} from '{CLIENTS}/javascript/src/index.js';

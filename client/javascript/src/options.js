@@ -53,19 +53,12 @@ const plain = (/** @type {string} */ name) => name.replace(/[_-]/g, '').toLowerC
 
 /** A write depends on these options. Each has those that may take its place.
  * @type {Record<string, string[]>} */
-const GUARDS = {
-  ifVersion: ['ifAbsent'],
-  guards: [],
-  lock: [],
-  leader: [],
-  lease: ['ttl', 'keepTtl'],
-};
-const READS = ['get', 'mget'];
+const GUARDS = { ifVersion: ['ifAbsent'], guards: [] };
 
-/** A guard that is named without a value is what a missing key or a forgotten lock leaves.
+/** A guard that is named without a value is what a missing key leaves. No method gives nothing in
+ * place of a lock, a lease or a leader, so those options may be undefined.
  * @param {string} operation @param {object} options @param {Record<string, any>} taken */
 function refuseDroppedGuards(operation, options, taken) {
-  if (READS.includes(operation)) return;
   const named = Object.keys(options).map(plain);
   for (const [name, substitutes] of Object.entries(GUARDS)) {
     const isNamed = name in taken && (name in options || named.includes(plain(name)));

@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 from ._forms import awaited, held, listed, streamed
-from ._guards import OMITTED
 from ._holds import Leadership, Lock
 from ._operations import Operations
 from ._transact import Transaction
@@ -53,8 +52,8 @@ class Client(Operations):
         function: Callable[[Transaction], T],
         *,
         prefix: Data = "",
-        lock: Lock = OMITTED,
-        leader: Leadership = OMITTED,
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
         timeout: float | None = None,
     ) -> T:
         """Run a function that reads within `prefix`, and commit it; repeat on a conflict."""
@@ -119,8 +118,8 @@ class AsyncClient:
         function: Callable[[AsyncTransaction], Awaitable[T]],
         *,
         prefix: Data = "",
-        lock: Lock = OMITTED,
-        leader: Leadership = OMITTED,
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
         timeout: float | None = None,
     ) -> T:
         """Run an async function, and commit its writes; repeat on a conflict."""

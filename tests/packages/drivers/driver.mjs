@@ -27,7 +27,7 @@ function keep(hold) {
 }
 
 async function txn({ then, guards, otherwise }, options) {
-  const { held, values } = await client.txn(steps(then), { ...options, guards: steps(guards), otherwise: steps(otherwise) });
+  const { held, values } = await client.txn(steps(then), { ...options, guards: guards === null ? null : steps(guards), otherwise: steps(otherwise) });
   try {
     return { held, values: values().map(text) };
   } catch (error) {
@@ -144,7 +144,7 @@ function optionsOf(c) {
   const same = ['stale', 'shared', 'ordered', 'listing', 'after', 'previous', 'start', 'end', 'limit', 'reverse', 'page'].map((name) => [name, c[name]]);
   return { ...Object.fromEntries(same), ttl: ms(c.ttl), keepTtl: c.keep_ttl, wait: ms(c.wait), timeout: ms(c.timeout), keysOnly: c.keys_only,
     at: ms(c.at), since: ms(c.since), signal: c.cancel && abortedAfter(c.cancel), ...('if_version' in c && { ifVersion: c.if_version }),
-    ifAbsent: c.if_absent, ...Object.fromEntries(['lock', 'lease', 'leader'].filter((name) => name in c).map((name) => [name, holds.get(c[name])])) };
+    ifAbsent: c.if_absent, lock: holds.get(c.lock), lease: holds.get(c.lease), leader: holds.get(c.leader) };
 }
 
 async function execute(command) {

@@ -106,7 +106,7 @@ async def items(slow_rows=0, **fields):
 
 
 async def txn(then, guards=(), otherwise=(), **options):
-    result = await got(client.txn(steps(then), guards=steps(guards), otherwise=steps(otherwise), **options))
+    result = await got(client.txn(steps(then), guards=guards and steps(guards), otherwise=steps(otherwise), **options))
     try:
         return {"held": result.held, "values": result.values}
     except kvclient.ResultsLost:

@@ -112,11 +112,12 @@ def a_write_whose_guard_is_nothing_changes_nothing(stage):
     put, txn = {"key": key, "value": "new"}, {"ops": [["put", key, "new"]]}
     front.put(key, "old")
     if stage.column in PACKAGES:
-        # A driver knows no hold of this name, and passes what its language has for that.
-        slips = [("put", {**put, hold: "none"}) for hold in ("lock", "lease")] + [("delete", {"key": key, "lock": "none"})]
-        slips += [("txn", {"then": txn["ops"], hold: "none"}) for hold in ("lock", "lease", "leader")]
-        if stage.column != "go":  # Its version is a string, and an empty one is a condition that fails.
-            slips += [("put", {**put, "if_version": None}), ("delete", {"key": key, "if_version": None})]
+        slips = [("put", {**put, "if_version": None}), ("delete", {"key": key, "if_version": None}),
+                 ("txn", {"then": txn["ops"], "guards": None})]
+        if stage.column == "go":
+            # Its version is a string, and an empty one is a condition that fails. Its driver passes nil for a hold of this name.
+            slips = [("put", {**put, hold: "none"}) for hold in ("lock", "lease")] + [("delete", {"key": key, "lock": "none"})]
+            slips += [("txn", {"then": txn["ops"], hold: "none"}) for hold in ("lock", "lease", "leader")]
         for op, fields in slips:
             with refused("None|undefined|null|nil"):
                 front.ask(op, **fields)
