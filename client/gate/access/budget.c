@@ -204,6 +204,10 @@ uint64_t gate_budget_used(const struct gate *gate, enum admission_pool pool)
 
 uint64_t gate_budget_limit(const struct gate *gate, enum admission_pool pool)
 {
+    if (pool == ADMISSION_DESCRIPTORS) {
+        const uint64_t files = gate->budget->files;
+        return files - files / SPARE_FILES_PARTS;
+    }
     return pools[pool].scales ? gate_scaled(gate, pools[pool].most) : most_of(gate, pool);
 }
 

@@ -16,8 +16,9 @@
 #define KV_PAUSE_US_MAX     5000000
 #define KV_PAUSE_UNCAPPED   UINT64_MAX
 
-/* Openers in one pause. */
-#define KV_PAUSE_OPENERS_MAX 64
+/* Openers in one pause: as many as can have a view. One that is turned away misses the pause, and
+ * must wait for the leaders to rest. */
+#define KV_PAUSE_OPENERS_MAX 256
 
 /* Zero-initialise, and set cap_us. */
 struct kv_pause {
