@@ -22,9 +22,11 @@
 #define REFUSED_SILENCE_S 2
 
 /* A reader that works through its buffer slowly takes nothing from the socket for minutes. So a
- * response may be blocked for this long, while at most this part of each budget is in use. */
-#define SLOW_READER_S     3600
-#define SLOW_READER_PARTS 4
+ * response may be blocked for this long, if all such responses together hold at most these parts of
+ * the places and of the memory. */
+#define SLOW_READER_S            3600
+#define SLOW_READER_PARTS        4
+#define SLOW_READER_MEMORY_PARTS 2
 
 /* Connections without a thread: at most so many, and this part of the limit on open files. */
 #define REFUSED_MAX         1024
@@ -73,24 +75,45 @@ void http_restart_silence(struct http_request *request)
     }
 }
 
-static bool can_wait_for_reader(const struct gate *gate)
+/* Each such response may have a client of its own, with its descriptors. */
+static uint64_t patient_responses_max(const struct gate *gate)
 {
-    static const enum admission_pool pools[] = {ADMISSION_MEMORY,      ADMISSION_CONNECTIONS,
-                                                ADMISSION_REQUESTS,    ADMISSION_OPENINGS,
-                                                ADMISSION_DESCRIPTORS, ADMISSION_CLIENTS};
-    bool can = true;
-    for (size_t i = 0; i < sizeof pools / sizeof *pools; i++) {
-        can &= gate_budget_used(gate, pools[i]) <=
-               gate_budget_limit(gate, pools[i]) / SLOW_READER_PARTS;
+    const uint64_t clients =
+        MIN(gate_budget_limit(gate, ADMISSION_OPENINGS),
+            gate_budget_limit(gate, ADMISSION_DESCRIPTORS) / (gate->client_descriptors + 1));
+    return MIN(clients, gate_budget_limit(gate, ADMISSION_CONNECTIONS)) / SLOW_READER_PARTS;
+}
+
+static void end_patience(struct http_request *request)
+{
+    request->http->patient_responses--;
+    request->http->patient_bytes -= request->patient_bytes;
+    request->is_patient = false;
+}
+
+static void maybe_begin_patience(struct http_request *request)
+{
+    struct http *http = request->http;
+    request->is_patient = true;
+    request->patient_bytes = gate_share_bytes(&request->caller.share);
+    const uint64_t responses = ++http->patient_responses;
+    const uint64_t bytes = http->patient_bytes += request->patient_bytes;
+    if (responses > patient_responses_max(request->gate) ||
+        bytes > gate_budget_limit(request->gate, ADMISSION_MEMORY) / SLOW_READER_MEMORY_PARTS) {
+        end_patience(request);
     }
-    return can;
 }
 
 void http_set_patience(struct http_request *request, bool awaits_reader)
 {
-    const bool is_patient = awaits_reader && can_wait_for_reader(request->gate);
-    if (is_patient != request->is_patient) {
-        request->is_patient = is_patient;
+    const bool was_patient = request->is_patient;
+    if (was_patient) {
+        end_patience(request);
+    }
+    if (awaits_reader) {
+        maybe_begin_patience(request);
+    }
+    if (request->is_patient != was_patient) {
         MHD_set_connection_option(request->connection, MHD_CONNECTION_OPTION_TIMEOUT,
                                   silence_s_of(request));
     }

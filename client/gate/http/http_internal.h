@@ -35,6 +35,7 @@ struct http {
     pthread_mutex_t probing; /* protects the last outcome for /readyz, below */
     uint64_t probed_us;
     kv_status probed;
+    _Atomic uint64_t patient_responses, patient_bytes; /* those that wait long for their readers */
 };
 
 struct http_connection {
@@ -55,10 +56,11 @@ struct http_request {
     size_t running_bytes;  /* the part of the share for a pipe's unanswered lines */
     uint64_t restarted_us; /* state for http_restart_silence */
     uint64_t arrived_us;   /* when its body was complete */
-    bool is_patient;       /* state for http_set_patience */
-    bool head;             /* the method is HEAD */
-    bool chunked;          /* the request's HTTP version streams in chunks */
-    bool keeps_order;      /* the request is a pipe without "ordered=false" */
+    bool is_patient;       /* this and the next are state for http_set_patience */
+    size_t patient_bytes;
+    bool head;        /* the method is HEAD */
+    bool chunked;     /* the request's HTTP version streams in chunks */
+    bool keeps_order; /* the request is a pipe without "ordered=false" */
     bool answered;
     bool is_repeat;     /* the outcome comes from an earlier request with this Idempotency-Key */
     bool has_receipt;   /* the outcome is that of a call's receipt, and so holds for every copy */
@@ -96,7 +98,8 @@ bool http_take_place(struct http_request *request);
 /* The time that the gateway has taken for a request is not its client's silence. */
 void http_restart_silence(struct http_request *request);
 
-/* While a response waits for its reader, a gateway with resources to spare allows more silence. */
+/* While a response waits for its reader, it may be silent for longer, unless such responses
+ * hold too much. */
 void http_set_patience(struct http_request *request, bool awaits_reader);
 
 /* ---- http_head.c ---- */

@@ -98,6 +98,7 @@ static bool move_to_hub(struct http_request *request)
         return false;
     }
     leave_private_place(request);
+    http_set_patience(request, /* awaits_reader */ false);
     gate_share_release(&request->caller.share, 0);
     watch->phase = WATCH_SHARED;
     while (link.ended != NULL && sem_wait(&ended) != 0) {

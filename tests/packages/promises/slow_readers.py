@@ -60,7 +60,7 @@ def a_watch_finishes_its_listing_and_goes_on(stage):
     pause(stage)
     if stage.column in PACKAGES:
         driver.process.send_signal(signal.SIGCONT)
-    same((sum(next(kinds) == "row" for _ in range(ROWS - 1)), next(kinds)), (ROWS - 1, "listed"))
+    same(next((count, kind) for count, kind in enumerate(kinds, 1) if kind != "row"), (ROWS, "listed"))
     stage.together(lambda: kvctl("put", "rows/00000", VALUE, TIMEOUT))
     same(next(kinds), "change" if stage.column in PACKAGES else "put")
 
