@@ -26,12 +26,12 @@ def set_up(case):
 
 
 def pause(stage):
-    """Meanwhile other keys change more often than the nodes remember."""
-    began = time.monotonic()
-    if stage.column in ("kvctl", "libkv"):
-        for _ in range(PAUSE_S):
-            kvctl("pipe", TIMEOUT, input=20 * (json.dumps({"op": "put", "key": "other", "value": 50 * VALUE}) + "\n"))
-    time.sleep(max(0, began + PAUSE_S - time.monotonic()))
+    """Meanwhile another key changes by more than the nodes remember."""
+    end = time.monotonic() + PAUSE_S
+    while time.monotonic() < end:
+        if stage.column == "http":
+            stage.front.put("other", 500 * VALUE)
+        time.sleep(1)
 
 
 def open_lines(stage, method, path, body=None):
