@@ -213,8 +213,9 @@ func (l *listingState) noteEnd() error {
 	if l.broken < listingsMax {
 		return nil
 	}
-	return fail(ErrUnavailable, "UNAVAILABLE", fmt.Sprintf("the listing broke off %d times; read "+
-		"its rows faster, or check the gateways and any proxy; the last cause: %s", l.broken, l.reason))
+	text := fmt.Sprintf("the listing broke off %d times; read its rows faster, or check the "+
+		"gateways and any proxy; the last cause: %s", l.broken, l.reason)
+	return fail(ErrUnavailable, "UNAVAILABLE", text)
 }
 
 // read yields each event once its blank line has arrived, and reports whether more are wanted.
