@@ -13,8 +13,10 @@
  * ZO3 A request that the client keeps behind an earlier one is no load on the store, so it leaves
  *     its window. A backlog pauses while its peer has BEHIND_MAX of those in its lane, so a long
  *     queue on one key leaves the lane to the other peers.
+ * ZO4 A key's queue is bounded in time, here and in the client [KO9]. A peer that sends more than one
+ *     key can take would otherwise get all its later answers late.
  *
- * Tests. tests/gate/test_zeromq.py */
+ * Tests. tests/gate/test_zeromq.py, tests/gate/impatient.py */
 #include <string.h>
 #include <xxhash.h>
 
@@ -322,15 +324,16 @@ static bool advance(struct zeromq_server *server, struct backlog *backlog)
     if (awaits_older(backlog->peer, first, backlog->has_tokens)) {
         return false;
     }
-    const bool is_late = place->window != NULL && now_us >= place->due_us &&
-                         (place->window->limits || place->ticket.state == WINDOW_WAITS);
+    const bool pauses = is_paused(server, backlog->peer, backlog->lane, backlog->has_tokens);
+    const bool is_overloaded =
+        place->window != NULL && (place->window->limits || place->ticket.state == WINDOW_WAITS);
+    const bool is_late = now_us >= place->due_us && (is_overloaded || pauses); /* [ZO4] */
     while (!is_late && place->ticket.state == WINDOW_WAITS) {
         if (window_next(place->window, now_us) == NULL) {
             return false;
         }
     }
-    if (!is_late && (is_paused(server, backlog->peer, backlog->lane, backlog->has_tokens) ||
-                     !is_admitted(server, first))) {
+    if (!is_late && (pauses || !is_admitted(server, first))) {
         return false;
     }
     struct parked *parked = unpark(server, backlog);
