@@ -183,7 +183,10 @@ static void leave_window(struct gate_job *job, const struct window_answer *answe
 struct gate_job *gate_job_new(struct gate *gate, struct gate_account *account, const kv_op *op)
 {
     struct gate_job *job = kv_alloc(sizeof *job);
-    *job = (struct gate_job){.account = account, .op = op, .share = gate_share_of(gate, account)};
+    *job = (struct gate_job){.account = account,
+                             .op = op,
+                             .share = gate_share_of(gate, account),
+                             .lists = gate_is_listing(op)};
     sem_init(&job->done, /* pshared */ 0, 0);
     sem_init(&job->admitted, /* pshared */ 0, 0);
     return job;
@@ -240,7 +243,7 @@ bool gate_job_abandon(struct gate_job **job)
 /* False: there is no room, or the page was too large to be read without it. */
 static bool pay_for(struct gate_job *job, kv_status status, const kv_result *result)
 {
-    if (gate_is_listing(job->op)) {
+    if (job->lists) {
         const size_t bytes = gate_page_bytes(kv_result_count(result), bytes_of_reply(result));
         return status != KV_TOO_LARGE && (bytes == 0 || gate_share_try_add(&job->share, bytes));
     }

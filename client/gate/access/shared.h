@@ -85,6 +85,7 @@ struct gate_job {
     struct gate_share share;      /* the resources reserved for the job */
 
     /* Private. */
+    bool lists; /* The answer of an abandoned job comes when its operation has gone. */
     struct gate_shared_client *runner;
     STAILQ_ENTRY(gate_job) in_list;
     atomic_int state;
