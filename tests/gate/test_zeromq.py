@@ -1,4 +1,5 @@
 """The listener for ZeroMQ programs."""
+import json
 import pathlib
 import subprocess
 import sys
@@ -60,6 +61,14 @@ class ZeroMQ(Case):
         kvctl("unlock", token)
         self.assertEqual(sorted((answer["id"], int(answer["result"])) for answer in (self.next() for _ in range(1500))),
                          [(number, number + 11) for number in range(1500)])
+
+    def test_clients_behind_a_broker_do_not_wait_for_each_other(self):
+        token = kvctl("lock", "brokered", "--ttl=10m", "--shared")
+        for client, request in ((b"\0\0\0\0\1", {"op": "put", "value": "new"}), (b"\0\0\0\0\2", {"op": "get"})):
+            self.socket.send_multipart([client, b"", json.dumps({"key": "brokered", **request}).encode()])
+        self.assertEqual(self.socket.recv_multipart()[0], b"\0\0\0\0\2")
+        kvctl("unlock", token)
+        self.assertEqual(json.loads(self.socket.recv_multipart()[2])["status"], "ok")
 
     def test_a_watch_ends_and_resumes(self):
         positions = self.ask(id=1, op="watch", prefix="w")["positions"]

@@ -49,6 +49,9 @@
 #define HELD_BYTES_MAX  (256 * GATE_MIB)
 #define SMALL_BYTES_MAX 1024
 
+/* A routing id that libzmq makes up has this size, and begins with a zero. */
+#define ROUTING_ID_BYTES 5
+
 /* An iteration takes requests for at most this time. Parsing ITERATION_MAX large ones takes
  * seconds, in which the windows would see no answers, and open. */
 #define RECEIVING_US 10000
@@ -228,7 +231,7 @@ static bool try_submit(struct running *running, struct kvctl_operation *operatio
     const struct envelope *from = &running->to;
     kv_client *client = from->server->client;
     const uint32_t kept_back = kv_client_kept_back(client);
-    kv_client_order_for(client, XXH3_64bits(from->frames[0], from->sizes[0]) | 1);
+    kv_client_order_for(client, from->caller);
     const bool is_taken =
         request_submit(client, REQUEST_GATE_JSON, operation, on_done, running, &running->request);
     kv_client_order_for(client, 0);
@@ -320,6 +323,19 @@ void zeromq_expire(const struct envelope *from, struct place *place)
     zeromq_leave(place, zeromq_answer(from, busy).peer_has_gone, /* answered */ NULL);
 }
 
+/* Each client behind a broker is a caller of its own. Its address is the connection's, followed by
+ * those that libzmq has made up on the way. Any other frame may just be the number of a request. */
+static uint64_t caller_of(const struct envelope *from)
+{
+    uint64_t hash = 0;
+    for (uint32_t i = 0; i < from->count; i++) {
+        if (i == 0 || (from->sizes[i] == ROUTING_ID_BYTES && from->frames[i][0] == 0)) {
+            hash = XXH3_64bits_withSeed(from->frames[i], from->sizes[i], hash);
+        }
+    }
+    return hash | 1;
+}
+
 /* False: there is no message. One whose envelope is beyond the limits cannot be answered. */
 static bool receive(struct zeromq_server *server)
 {
@@ -338,6 +354,7 @@ static bool receive(struct zeromq_server *server)
     }
     if (size >= 0 && fits) {
         from.arrived_us = kv_now_us();
+        from.caller = caller_of(&from);
         from.fd = zmq_msg_get(&frame, ZMQ_SRCFD);
         zeromq_start(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)),
                      /* place */ NULL);

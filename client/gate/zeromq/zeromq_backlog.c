@@ -60,7 +60,7 @@ struct backlog {
 
 /* A peer is known while it has a backlog, or a request that is behind another. */
 struct peer {
-    uint8_t name[ENVELOPE_FRAME_BYTES_MAX];
+    uint64_t caller;
     LIST_HEAD(, backlog) backlogs;
     struct mention *mentions;
     uint32_t counts[2][2]; /* the parked requests, by `is_wide` and `writes` */
@@ -74,7 +74,7 @@ struct peer {
 static struct peer *find_peer(const struct envelope *from)
 {
     struct peer *peer = NULL;
-    HASH_FIND(hh, from->server->peers, from->frames[0], from->sizes[0], peer);
+    HASH_FIND(hh, from->server->peers, &from->caller, sizeof from->caller, peer);
     return peer;
 }
 
@@ -83,8 +83,8 @@ static struct peer *ensure_peer(const struct envelope *from)
     struct peer *peer = find_peer(from);
     if (peer == NULL) {
         peer = kv_alloc_zero(1, sizeof *peer);
-        memcpy(peer->name, from->frames[0], from->sizes[0]);
-        HASH_ADD(hh, from->server->peers, name, from->sizes[0], peer);
+        peer->caller = from->caller;
+        HASH_ADD(hh, from->server->peers, caller, sizeof peer->caller, peer);
     }
     return peer;
 }

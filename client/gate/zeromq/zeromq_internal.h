@@ -24,7 +24,8 @@
 struct envelope {
     struct zeromq_server *server;
     uint64_t arrived_us;
-    int fd; /* the connection's descriptor, which libzmq owns and may have closed */
+    int fd;          /* the connection's descriptor, which libzmq owns and may have closed */
+    uint64_t caller; /* a hash of the sender's address, and never 0 */
     uint32_t count;
     uint8_t sizes[ENVELOPE_FRAMES_MAX];
     uint8_t frames[ENVELOPE_FRAMES_MAX][ENVELOPE_FRAME_BYTES_MAX];
