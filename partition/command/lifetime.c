@@ -41,13 +41,18 @@ bool wire_command_needs_lifetimes(const struct wire_command *command)
     return command->binds;
 }
 
-/* The steps are taken from the last one back, so that the first one seen of a key decides. */
-static const struct wire_step *unasked_in(const struct wire_step *steps, uint32_t count,
-                                          uint32_t key_count)
+struct receivers {
+    bool *has; /* by key */
+    uint32_t count;
+    const struct wire_step *keeper; /* an incr, append or replace among them */
+};
+
+/* Add the keys that a branch gives the transaction's lifetime. The steps are taken from the last
+ * one back, so that the first one seen of a key decides. */
+static void add_receivers(struct receivers *receivers, const struct wire_step *steps,
+                          uint32_t count, uint32_t key_count)
 {
     bool *is_decided = kv_alloc_zero(key_count, sizeof *is_decided);
-    const struct wire_step *keeper = NULL;
-    uint32_t given = 0;
     for (uint32_t s = count; s-- > 0;) {
         const struct wire_step *step = &steps[s];
         const enum wire_step_kind kind = step->kind;
@@ -56,13 +61,15 @@ static const struct wire_step *unasked_in(const struct wire_step *steps, uint32_
             continue;
         }
         is_decided[step->key] = true;
-        given += kind != WIRE_STEP_DELETE && !wire_step_sets_lifetime(kind);
+        if (kind != WIRE_STEP_DELETE && !wire_step_sets_lifetime(kind)) {
+            receivers->count += !receivers->has[step->key];
+            receivers->has[step->key] = true;
+        }
         if (kind == WIRE_STEP_INCR || kind == WIRE_STEP_APPEND || kind == WIRE_STEP_REPLACE) {
-            keeper = step;
+            receivers->keeper = step;
         }
     }
     kv_free(is_decided);
-    return given > 1 ? keeper : NULL;
 }
 
 const struct wire_step *wire_command_unasked_lifetime(const struct wire_command *command)
@@ -72,10 +79,12 @@ const struct wire_step *wire_command_unasked_lifetime(const struct wire_command 
         !(has_ttl || wire_command_has_session(command))) {
         return NULL;
     }
-    const struct wire_step *then = command->steps + command->guard_count;
-    const uint32_t *counts = command->branch_count;
-    const struct wire_step *found = unasked_in(then, counts[WIRE_BRANCH_THEN], command->key_count);
-    return found != NULL ? found
-                         : unasked_in(then + counts[WIRE_BRANCH_THEN], counts[WIRE_BRANCH_ELSE],
-                                      command->key_count);
+    const struct wire_step *steps = command->steps + command->guard_count;
+    struct receivers receivers = {.has = kv_alloc_zero(command->key_count, sizeof(bool))};
+    for (uint32_t branch = 0; branch < WIRE_BRANCHES; branch++) {
+        add_receivers(&receivers, steps, command->branch_count[branch], command->key_count);
+        steps += command->branch_count[branch];
+    }
+    kv_free(receivers.has);
+    return receivers.count > 1 ? receivers.keeper : NULL;
 }

@@ -53,6 +53,14 @@ CASE(a_lifetime_is_unasked_if_it_reaches_two_keys_and_one_would_keep_its_own)
     assert_non_null(wire_command_unasked_lifetime(&command));
     command.branch_count[WIRE_BRANCH_THEN] = 2;
     command.branch_count[WIRE_BRANCH_ELSE] = 1;
+    assert_non_null(wire_command_unasked_lifetime(&command));
+}
+
+CASE(both_branches_may_write_the_same_key)
+{
+    BEGIN(STEP(GET, 1), STEP(PUT, 0), STEP(INCR, 0));
+    command.branch_count[WIRE_BRANCH_THEN] = 2;
+    command.branch_count[WIRE_BRANCH_ELSE] = 1;
     assert_null(wire_command_unasked_lifetime(&command));
 }
 
