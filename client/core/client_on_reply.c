@@ -499,28 +499,24 @@ static const char *client_why_malformed(struct client *client,
     return CLIENT_WHY_MALFORMED;
 }
 
-/* This sending is not a valid command to the node: it was not ordered, and never will be. */
-static void client_on_malformed(struct client *client, struct client_operation *operation,
-                                struct client_leg *leg, kv_node_id from)
-{
-    client_resolve(leg, from);
-    client_fail(client, operation, client_is_in_doubt(operation) ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
-                client_why_malformed(client, operation));
-}
-
-/* The other legs will hear the same; only then is it sure that none was ordered. */
-static void client_on_forbidden(struct client *client, struct client_operation *operation,
-                                struct client_leg *leg, const struct client_response *response)
+/* A refusal that all legs will hear. Only after the last one is it sure that none was ordered. */
+static void client_on_common_refusal(struct client *client, struct client_operation *operation,
+                                     struct client_leg *leg, const struct client_response *response)
 {
     const kv_slice why = response->reply->body;
     client_resolve(leg, response->from);
     const bool in_doubt = client_is_in_doubt(operation);
-    if (!in_doubt || operation->doubt) { /* else other answers are on their way */
+    if (in_doubt && !operation->doubt) {
+        return; /* Other answers are on their way. */
+    }
+    const char *text = client->refusal;
+    if (response->reply->outcome == WIRE_OUTCOME_MALFORMED) {
+        text = client_why_malformed(client, operation);
+    } else {
         (void)snprintf(client->refusal, sizeof client->refusal, "%.*s", (int)why.size,
                        why.size > 0 ? (const char *)why.data : "");
-        client_fail(client, operation, in_doubt ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
-                    client->refusal);
     }
+    client_fail(client, operation, in_doubt ? CLIENT_IN_DOUBT : CLIENT_REFUSED, text);
 }
 
 /* [snapshots.md, SN9] A read of a view goes to one node. If that node has no replica of the group
@@ -570,10 +566,8 @@ static void client_on_refusal_of(struct client *client, struct client_operation 
         client_on_refused(client, operation, leg, response->from);
         return;
     case WIRE_OUTCOME_FORBIDDEN:
-        client_on_forbidden(client, operation, leg, response);
-        return;
     case WIRE_OUTCOME_MALFORMED:
-        client_on_malformed(client, operation, leg, response->from);
+        client_on_common_refusal(client, operation, leg, response);
         return;
     case WIRE_OUTCOME_WRONG_GROUP:
         client_on_wrong_group(client, operation, leg, response->from);

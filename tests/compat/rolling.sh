@@ -87,8 +87,9 @@ say "below level 50 a TTL is a duration, which is kept, and a step has no lease 
 lease="$(kvctl session open --ttl 10m --timeout 20s)"
 expect 0 "${bins[old]}/kvctl" put duration 1 --ttl 1h --timeout 20s
 expect 0 kvctl txn --timeout 20s <<<"put dated 1 ttl=1h"
-refusal="$(kvctl txn --timeout 20s <<<"put leased 1 lease=$lease" 2>&1)"
+refusal="$(kvctl txn --timeout 20s < <(echo "put leased 1 lease=$lease"; printf 'put beside%s 1\n' {1..16}) 2>&1)"
 has "the refusal" "needs feature level 50" "$refusal"
+has "its status, also across partitions" REFUSED "$refusal"
 
 say "the level rises"
 expect 0 kvctl upgrade --timeout 60s
