@@ -231,6 +231,18 @@ static const char *find_named_variable(const struct object *object, struct symbo
     return NULL;
 }
 
+/* The start-up code has local objects, so a table without any was stripped of them. */
+static bool has_local_objects(struct symbols symbols)
+{
+    ElfW(Sym) symbol;
+    for (uint64_t i = 0; read_entry(symbols.entries, i, &symbol, sizeof symbol); i++) {
+        if (symbol.st_info == ELF64_ST_INFO(STB_LOCAL, STT_OBJECT) && symbol.st_size > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return whether x86-64 code reads an address within the section, other than its first. */
 static bool is_read_past_start(const struct object *object, const ElfW(Shdr) * data)
 {
@@ -272,7 +284,7 @@ static void add_variable(const struct object *object, char list[CALLS_IMPORTS_BY
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
     const struct symbols symbols = symbols_of(object, SHT_SYMTAB);
     const char *name = find_named_variable(object, symbols);
-    if (symbols.entries.size == 0 && has_unnamed_variable(object)) {
+    if (name == NULL && !has_local_objects(symbols) && has_unnamed_variable(object)) {
         name = "";
     }
     if (name != NULL) {
@@ -310,9 +322,11 @@ void calls_imports_find(kv_slice file, char ret[CALLS_IMPORTS_BYTES])
 
 static void warn_of_variable(const char *name, size_t size, char ret[CALLS_IMPORTS_WARNING_BYTES])
 {
-    static const char advice[] = DIFFERS "keep state in rows, and declare a table const";
+    static const char advice[] =
+        DIFFERS "keep state in rows, and declare constants const, also their pointers";
     if (begins_with(name, UNNAMED)) {
-        snprintf(ret, CALLS_IMPORTS_WARNING_BYTES, "has a writable static variable, %s", advice);
+        snprintf(ret, CALLS_IMPORTS_WARNING_BYTES,
+                 "is stripped, and seems to have a writable static variable, %s", advice);
     } else {
         snprintf(ret, CALLS_IMPORTS_WARNING_BYTES, "has the writable static variable '%.*s', %s",
                  (int)(size < SYMBOL_BYTES ? size : SYMBOL_BYTES), name, advice);
