@@ -96,6 +96,7 @@ class Languages(Case):
         self.assertEqual(list(self.kv.transact(lambda tx: (row for row in tx.mget(["never"])))), [None])
         self.assertRaises(kvclient.Invalid, self.kv.transact(lambda tx: tx).put, "never", "")
         self.kv.mput({"plain": "1"}, lock=None, lease=None, leader=None)
+        self.kv.txn([("put", "plain", "2", {"ttl": None, "lease": None})])
         self.assertRaises(TypeError, self.kv.mget, "never")
         self.assertRaises(TypeError, self.kv.mput, ["ab", "cd"])
 

@@ -186,6 +186,10 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
                        word, word);
         }
     }
+    if (column == ROWS_COLUMN_TTL && strcmp(word, "0") == 0) {
+        rows_doubt(rows, ROWS_TTL " 0 would store a key that lasts for ever; leave the field empty "
+                                  "for that, or remove the row");
+    }
     if (word[0] == '\0' || strcmp(word, "0") == 0 || strcmp(word, "null") == 0 ||
         strcasecmp(word, "false") == 0) {
         return ROWS_ROW;
