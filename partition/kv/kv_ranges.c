@@ -77,8 +77,11 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
                 row.version = (kv_timestamp){0};
             }
             const struct kv_bond bond = kv_bond_of(&machine->bonds, row.key);
-            if (machine->context.read && bond.end_ms != 0) {
-                return WIRE_VERDICT_DEFERRED; /* [R6] Expiry changes no version. */
+            if (machine->context.read && !kv_stamp_covers(machine, &bond)) {
+                return WIRE_VERDICT_DEFERRED;
+            }
+            if (machine->context.read) {
+                kv_dates_add_row(&machine->dates, row.version, &bond, machine->context.timestamp);
             }
             if (!kv_bond_hides(&bond, machine->context.timestamp)) {
                 kv_digest_row(&own->shares[i], &row);
@@ -97,6 +100,7 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
 enum wire_verdict kv_ranges_read(struct kv_machine *machine)
 {
     KV_ASSERT(machine->context.read);
+    machine->dates = (struct kv_dates){0};
     const enum wire_verdict verdict = kv_ranges_decide(machine);
     return verdict == WIRE_VERDICT_OK ? kv_ranges_vote(machine) : verdict;
 }

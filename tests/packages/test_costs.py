@@ -44,7 +44,8 @@ class InTag(Packages):
     check = Costs.check
 
     def test_scans_and_later_reads_take_no_log_entry_and_their_commit_few(self):
-        kvctl("mput", "{a}q/1", "1", "{a}q/2", "2", "{a}last", "2")
+        kvctl("mput", "{a}q/1", "1", "{a}last", "2")
+        kvctl("put", "{a}q/2", "2", "--ttl=1h")
         scan = {"op": "items", "prefix": "{a}q/", "limit": 1}
         reads = [scan, {"op": "get", "key": "{a}last"}, {**scan, "reverse": True}]
         lines = [*reads, {"op": "incr", "key": "{a}total", "by": "1"}]

@@ -57,7 +57,7 @@ static kv_slice finish_for_peer(const struct node_outbox *outbox, kv_node_id pee
 /* An older node would take the second connection for the peer's only one. */
 static bool has_bypass(const struct node_outbox *outbox, kv_node_id peer)
 {
-    return outbox->level.number >= WIRE_LEVEL_LIFETIMES && !outbox->muted[peer.value] &&
+    return outbox->level.number >= WIRE_LEVEL_BYPASS && !outbox->muted[peer.value] &&
            !kv_node_equal(peer, outbox->self);
 }
 

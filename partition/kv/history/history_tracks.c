@@ -116,7 +116,7 @@ static bool can_begin_singles(const struct kv_machine *machine)
 static bool can_begin_spans(const struct kv_machine *machine)
 {
     return machine->history.spans_from == 0 && machine->history.count > 0 &&
-           machine->context.level >= WIRE_LEVEL_LIFETIMES;
+           machine->context.level >= WIRE_LEVEL_SPANS;
 }
 
 /* ---- At delivery ---- */

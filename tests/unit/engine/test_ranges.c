@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Ranges that go only to their tag's home, and ranges that are checked without the log
  * (protocol/snapshots.md, SN15, SN23 and SN24). */
+#include <endian.h>
+
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/footprint.h"
 #include "partition/placement/placement_passing.h"
@@ -152,6 +154,27 @@ CASE(the_only_destination_can_reject_a_commit_for_its_keys_or_its_lease)
     command->session = last(together);
     assert_int_equal(run(), WIRE_VERDICT_SESSION_ENDED);
     assert_string_equal(value_at(together, INSIDE, home), "");
+}
+
+CASE(a_range_with_an_expiry_time_is_read_until_then_by_those_who_check_it)
+{
+    enum { END_MS = 5000 };
+    assert_int_equal(commit(INSIDE), WIRE_VERDICT_OK);
+    add_step(command_begin(together, WIRE_OP_TXN), INSIDE,
+             (struct wire_step){.kind = WIRE_STEP_END, .number = END_MS});
+    assert_int_equal(run(), WIRE_VERDICT_OK);
+    assert_int_equal(check(), WIRE_VERDICT_DEFERRED);
+    together->command.form = WIRE_MGET_ENDS_STATS;
+    const kv_group_id group = group_of(home);
+    assert_int_equal(read_verdict(together, together_read(together, group)), WIRE_VERDICT_OK);
+    const uint64_t expected = htobe64(END_MS);
+    assert_memory_equal(together->answer.rows[0].stat + WIRE_KEY_VERSION_BYTES, &expected, 8);
+    assert_int_equal(together->answer.place_count, 0);
+    together->clock = 1000 * END_MS;
+    order_put(together, next_id(), OUTSIDE, home, "");
+    apply_all(together, together_leader(together, home));
+    begin_range(WIRE_OP_MGET, WIRE_RANGE_GUARD, home)->form = WIRE_MGET_ENDS_STATS;
+    assert_int_equal(read_verdict(together, together_read(together, group)), WIRE_VERDICT_DEFERRED);
 }
 
 CASE(a_lock_in_the_range_is_met)
