@@ -1,4 +1,5 @@
 """A short listing is an ordinary request, and kvbench measures the HTTP listener."""
+import concurrent.futures
 import itertools
 import json
 import os
@@ -7,7 +8,7 @@ import subprocess
 import sys
 import threading
 
-from rig import client, kvctl, ordered_commands, program, until
+from rig import Wire, client, kvctl, ordered_commands, program, until
 from web import WebCase, add_user
 
 MIB = 2**20
@@ -161,6 +162,30 @@ class Distant(Busy):
         for _ in range(4):
             self.assertEqual([key for key, _ in self.expect(200, "GET", "/v1/keys?prefix=a/&limit=20", gate=gate)["result"]], keys)
         self.assertEqual(kvctl("scan", "--keys-only").split(), keys)
+
+
+class Crowd(Busy):
+    cluster = ("--nodes", 3, "--partitions", 2, "--zones", "a,b,c", "--delay", "20ms")
+    listeners = ("http", "redis")
+
+    def test_many_listings_of_a_busy_range_succeed_and_show_earlier_writes(self):
+        keys = [f"w/{i}" for i in range(20)]
+        kvctl("mput", *(word for key in keys for word in (key, 0)), "--timeout=60s")
+        self.keep_writing(lambda n: {"op": "put", "key": keys[n % 20], "value": "0"}, 3)
+        gate = self.another_gate(listeners=self.listeners)
+
+        def over_redis(number):
+            wire = Wire(gate.redis)
+            with wire.socket, wire.file:
+                wire("set", f"w/own{number}", "0")
+                self.assertIn(b"$w/own%d" % number, wire("keys", "w/*"))
+
+        def over_http(_):
+            self.assertGreaterEqual(len(self.expect(200, "GET", "/v1/keys?prefix=w/&limit=1000&versions=true", gate=gate)["result"]), 20)
+
+        for listing in over_redis, over_http:
+            with concurrent.futures.ThreadPoolExecutor(150) as threads:
+                list(threads.map(listing, range(300)))
 
 
 class ManyPartitions(WebCase):

@@ -74,6 +74,9 @@ struct gate {
 /* A waiting thread checks `stopping` at this interval. */
 #define GATE_LOOK_MS 100
 
+/* With resources to spare, the reader of a long answer may take nothing for this long. */
+#define GATE_SLOW_READER_S 3600
+
 static inline kv_bytes gate_bytes(kv_slice slice)
 {
     return kv_bytes_of(slice.data, slice.size);

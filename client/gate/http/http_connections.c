@@ -22,9 +22,8 @@
 #define REFUSED_SILENCE_S 2
 
 /* A reader that works through its buffer slowly takes nothing from the socket for minutes. So a
- * response may be blocked for this long, if all such responses together hold at most these parts of
- * the places and of the memory. */
-#define SLOW_READER_S            3600
+ * response may be blocked for GATE_SLOW_READER_S, if all such responses together hold at most
+ * these parts of the places and of the memory. */
 #define SLOW_READER_PARTS        4
 #define SLOW_READER_MEMORY_PARTS 2
 
@@ -60,7 +59,7 @@ bool http_take_place(struct http_request *request)
 
 static unsigned silence_s_of(const struct http_request *request)
 {
-    return request->is_patient ? SLOW_READER_S : SILENCE_S;
+    return request->is_patient ? GATE_SLOW_READER_S : SILENCE_S;
 }
 
 /* libmicrohttpd restarts its clock when a connection gets a timeout again. */

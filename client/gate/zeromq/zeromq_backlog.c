@@ -6,15 +6,15 @@
  * which it has such requests, and the backlogs take turns.
  *
  * ZO1 A request goes behind those of its backlog. If it shares a key with one of another backlog,
- *     it also waits for all of its peer's older ones. A range counts as all keys, but two reads need
- *     no order if one has a range.
+ *     it also waits for all of its peer's older ones. A range counts as all keys, but two reads
+ *     need no order if one has a range.
  * ZO2 Requests under a lock have backlogs of their own, and wait for no request without one,
  *     because that may be waiting for the lock [KO2].
  * ZO3 A request that the client keeps behind an earlier one is no load on the store, so it leaves
  *     its window. A backlog pauses while its peer has BEHIND_MAX of those in its lane, so a long
  *     queue on one key leaves the lane to the other peers.
- * ZO4 A key's queue is bounded in time, here and in the client [KO9]. A peer that sends more than one
- *     key can take would otherwise get all its later answers late.
+ * ZO4 A key's queue is bounded in time, here and in the client [KO9]. A peer that sends more than
+ *     one key can take would otherwise get all its later answers late.
  *
  * Tests. tests/gate/test_zeromq.py, tests/gate/impatient.py */
 #include <string.h>

@@ -104,7 +104,7 @@ def a_loose_listing_has_each_key_that_stays(stage):
 
 @SUCCEEDS.holds_in()
 def listings_of_a_busy_range_and_of_a_quiet_one_succeed(stage):
-    """tests/gate/test_listings.py shows that many of them hold little while they wait, and has the long distances."""
+    """tests/gate/test_listings.py shows that many of them hold little while they wait, and has the crowds and the long distances."""
     stage.front.put(stage.prefix + "quiet", "1")
     with beside_renames(stage):
         for _ in range(LISTINGS):

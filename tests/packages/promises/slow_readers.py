@@ -87,7 +87,8 @@ def a_listing_is_finished(stage):
         write(scan)
         read = lambda: take()["result"]  # noqa: E731
     else:
-        front.wire.send(b"KEYS rows/*\r\n")
+        words = [b"MGET", *(b"rows/%05d" % i for i in range(ROWS))]  # The keys alone would fit into the socket buffers.
+        front.wire.send(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
         read = lambda: front.wire.read()[1:]  # noqa: E731
     time.sleep(PAUSE_S)
     same(len(read()), ROWS)

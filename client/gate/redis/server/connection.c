@@ -7,7 +7,7 @@
  * R15 One connection must not take unbounded memory. So it starts no further command while it has
  *     TASKS_MAX unanswered commands (READING_TASKS_MAX if they may return values or search a
  *     collection), TASK_BYTES_MAX in unanswered commands, or OUTPUT_BYTES_MAX of unsent replies.
- *     session.c has the first three limits. A connection that reads nothing for STALLED_S is
+ *     session.c has the first three limits. A connection that reads nothing for too long is
  *     closed. So is the largest connection when all together hold GATE_ROOM_BYTES (server.c).
  * R49 A queued command counts against that budget until it ends, with WORK_COPIES times its size
  *     and WORK_KEY_BYTES for each key (room.c).
@@ -46,7 +46,8 @@
 #define OUTPUT_BYTES_MAX (1024 * 1024)
 #define INPUT_BYTES_MAX  (32 * 1024 * 1024)
 
-/* A connection that takes no byte of its replies for so long is closed. */
+/* A connection that takes no byte of its replies for so long is closed. A reader of replies has
+ * GATE_SLOW_READER_S instead, while half of the room is free. */
 #define STALLED_S 60
 
 /* The limits of a connection that has yet to log in: the time to type a password, and the input
@@ -182,6 +183,7 @@ static void transmit(struct server_connection *connection)
     if (unsent(connection) == 0) {
         ev_timer_stop(loop, &connection->stalled);
     } else if (size > 0 || !ev_is_active(&connection->stalled)) {
+        connection->stalled_s = 0;
         ev_timer_again(loop, &connection->stalled);
     }
 }
@@ -199,7 +201,14 @@ static void io_cb(struct ev_loop *loop, ev_io *io, int events)
 static void stalled_cb(struct ev_loop *loop, ev_timer *stalled, int events)
 {
     (void)loop, (void)events;
-    server_connection_drop(stalled->data);
+    struct server_connection *connection = stalled->data;
+    const struct gate_room *room = &connection->server->room;
+    const bool gets_events = connection->subscription_count > 0 || connection->tracker != NULL;
+    connection->stalled_s += STALLED_S;
+    if (gets_events || connection->stalled_s >= GATE_SLOW_READER_S ||
+        !gate_room_fits(room, room->bytes_max / 2)) {
+        server_connection_drop(connection);
+    }
 }
 
 static bool is_nameless(const struct server_connection *connection)

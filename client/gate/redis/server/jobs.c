@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* jobs: commands that take many operations, or block, run on other threads, each with a client
- * of its own. A connection has one job at a time, which bounds their queue. */
+ * of its own. A connection has one job at a time, which bounds their queue.
+ *
+ * A listing of a busy range holds its thread until it may pause the writers. So it also answers the
+ * equal listings that were waiting when it began: its moment lies within their time too. */
 #include "client/gate/redis/server/server_internal.h"
 #include "multicast/base/assert.h"
 
@@ -10,6 +13,9 @@
 
 /* The default of 8 MiB would count against a limit on address space. */
 #define STACK_BYTES ((size_t)2 * 1024 * 1024)
+
+/* A reply of up to this size is copied for equal listings. */
+#define SHARED_REPLY_BYTES_MAX ((size_t)256 * 1024)
 
 STAILQ_HEAD(line, server_job);
 
@@ -83,6 +89,39 @@ static struct server_job *next_job(const struct pool *pool)
     return best;
 }
 
+static bool is_equal_command(const struct server_job *job, const struct server_job *other)
+{
+    if (other->work != NULL || other->account != job->account) {
+        return false;
+    }
+    const struct redis_call *a = job->task->calls, *b = other->task->calls;
+    bool is_equal = a->command == b->command && a->database == b->database &&
+                    a->reply.resp3 == b->reply.resp3 && a->count == b->count;
+    for (uint32_t i = 1; is_equal && i < a->count; i++) {
+        is_equal = kv_slice_equal(a->words[i], b->words[i]);
+    }
+    return is_equal;
+}
+
+static void share_reply(struct pool *pool, const struct server_job *job, uint64_t began_us)
+{
+    const struct kv_buffer *reply = &job->task->calls->reply.bytes;
+    struct line line = STAILQ_HEAD_INITIALIZER(line);
+    if (reply->size > SHARED_REPLY_BYTES_MAX) {
+        return;
+    }
+    STAILQ_CONCAT(&line, &pool->waiting);
+    for (struct server_job *other; (other = STAILQ_FIRST(&line)) != NULL;) {
+        STAILQ_REMOVE_HEAD(&line, in_line);
+        if (other->arrived_us < began_us && is_equal_command(job, other)) {
+            kv_buffer_append(&other->task->calls->reply.bytes, reply->data, reply->size);
+            STAILQ_INSERT_TAIL(&pool->jobs->done, other, in_line);
+        } else {
+            STAILQ_INSERT_TAIL(&pool->waiting, other, in_line);
+        }
+    }
+}
+
 static void *run_thread(void *context)
 {
     struct pool *pool = context;
@@ -101,9 +140,13 @@ static void *run_thread(void *context)
         }
         pool->running[place] = job;
         pthread_mutex_unlock(&jobs->mutex);
+        const uint64_t began_us = kv_now_us();
         run_job(job);
         pthread_mutex_lock(&jobs->mutex);
         pool->running[place] = NULL;
+        if (job->has_listed) {
+            share_reply(pool, job, began_us);
+        }
         STAILQ_INSERT_TAIL(&jobs->done, job, in_line);
         ev_async_send(jobs->server->loop, &jobs->returned);
     }

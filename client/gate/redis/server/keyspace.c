@@ -193,6 +193,7 @@ static void run_keys(struct redis_call *call)
     } else if (!walk.failed) {
         redis_array(&call->reply, count);
         redis_elements(&call->reply, &found);
+        walk.job->has_listed = true;
     }
     kv_buffer_close(&found.bytes);
     walk_close(&walk);
@@ -376,9 +377,11 @@ static bool count_database(struct redis_call *call, int64_t *ret)
 
 static void run_dbsize(struct redis_call *call)
 {
+    struct server_job *job = call->context;
     int64_t count;
     if (count_database(call, &count)) {
         redis_integer(&call->reply, count);
+        job->has_listed = true;
     }
 }
 

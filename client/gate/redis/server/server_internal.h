@@ -100,6 +100,7 @@ struct server_job {
     struct server_feed feeds[SERVER_FEEDS]; /* opened for the tenant */
     uint64_t deadline_us;   /* the deadline for walks over keys; 0: each page has --timeout */
     struct kv_buffer found; /* for `finish` */
+    bool has_listed;        /* the command's reply shows one moment, and has changed nothing */
     void *context;
     void (*work)(struct server_job *job);   /* NULL: the command of the task */
     void (*finish)(struct server_job *job); /* then on the loop's thread; may be NULL */
@@ -116,6 +117,7 @@ struct server_connection {
     struct gate_stream stream; /* when that is closed, it stays until its tasks are done */
     ev_io io;
     ev_timer stalled, nameless;
+    uint32_t stalled_s; /* for so long the client has taken no byte of its replies */
     bool touched;
     /* The tenant in which the next request waits for room, or NULL. */
     struct server_tenant *paused_in;
