@@ -49,7 +49,7 @@ kv_status kv_cursor_open(kv_client *client, const kv_op *op, kv_cursor **ret)
         .client = client,
         .rows_wanted = KV_MOMENT_ALL_ROWS,
         .is_loose = op->number == KV_SCAN_LOOSE,
-        .advice = "open a new cursor, and call kv_client_run during long pauses; or set the "
+        .advice = "call kv_client_run during long pauses; to rewrite a large range, set the "
                   "operation's number to KV_SCAN_LOOSE, for pages of different moments"};
     (*ret)->source = moment;
     (*ret)->close = close_moment;

@@ -9,6 +9,11 @@
 /* Nodes keep an unread snapshot for a minute, so several renewals in a row may be lost. */
 #define RENEW_US 10000000
 
+/* A client has room for a limited number of notices. So it renews at most this many views at once,
+ * and the others after a pause. */
+#define RENEWED_VIEWS_MAX 128
+#define RENEWAL_PAUSE_US  250000
+
 /* Inside of kv_try. A page of one key renews the views. */
 static void notify(kv_snapshot *snapshot, enum wire_op op)
 {
@@ -58,6 +63,7 @@ void kv_renewal_stop(kv_snapshot *snapshot)
 void kv_renewal_turn(kv_client *client)
 {
     const uint64_t now_us = kv_now_us();
+    uint32_t views = 0;
     for (kv_snapshot *next = client->renewed; next != NULL;) {
         kv_snapshot *snapshot = next;
         next = snapshot->renewal.next;
@@ -65,8 +71,12 @@ void kv_renewal_turn(kv_client *client)
             close_views(snapshot);
             kv_snapshot_detach(&snapshot);
         } else if (now_us >= snapshot->renewal.due_us) {
-            snapshot->renewal.due_us = now_us + RENEW_US;
-            notify(snapshot, WIRE_OP_SCAN);
+            views += snapshot->count - snapshot->first;
+            const bool fits = views <= RENEWED_VIEWS_MAX;
+            snapshot->renewal.due_us = now_us + (fits ? RENEW_US : RENEWAL_PAUSE_US);
+            if (fits) {
+                notify(snapshot, WIRE_OP_SCAN);
+            }
         }
     }
 }

@@ -3,7 +3,8 @@
  * this tree; no part of libkv's interface. [docs/internals/protocol/turns.md]
  *
  * A turn is only a hint, so nothing here fails: without a turn, a transaction runs as it always
- * may. Taking and ending block, and leave the client's error as it was, unless they are submitted. */
+ * may. Taking and ending block, and leave the client's error as it was, unless they are
+ * submitted. */
 #ifndef CLIENT_LIB_TX_KV_TURN_H
 #define CLIENT_LIB_TX_KV_TURN_H
 
