@@ -288,7 +288,10 @@ static void add_variable(const struct object *object, char list[CALLS_IMPORTS_BY
         name = "";
     }
     if (name != NULL) {
-        const int size = (int)strspn(name, letters);
+        int size = 0;
+        while (memchr(letters, name[size], sizeof letters - 1) != NULL) {
+            size++;
+        }
         snprintf(list, CALLS_IMPORTS_BYTES, VARIABLE "%.*s", size > 0 ? size : 1,
                  size > 0 ? name : UNNAMED);
     }

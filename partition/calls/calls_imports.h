@@ -2,8 +2,8 @@
 /* calls_imports: finds what a procedure file uses although kv_procedure.h forbids it, and says what
  * to use instead: functions that it imports, and a writable static variable. Pure.
  *
- * An import need not be called, nor a variable written, and a log may need the file. So a node loads
- * it all the same. kvctl puts none in use that can make replicas differ, unless the file has
+ * An import need not be called, nor a variable written, and a log may need the file. So a node
+ * loads it all the same. kvctl puts none in use that can make replicas differ, unless the file has
  * KV_ALLOW_IMPORTS.
  *
  * Tests. tests/unit/calls/test_imports.c, tests/stories/procedure_files.sh */

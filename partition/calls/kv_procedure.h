@@ -57,7 +57,8 @@ typedef struct {
     const kv_procedure kv_procedures_1[] = {__VA_ARGS__, {NULL, NULL}}
 
 /* `kvctl procedures use` refuses a file that imports a function such as time or getenv, or has a
- * static variable that is not const. With this line, you vouch that none of them decides a result. */
+ * static variable that is not const. With this line, you vouch that none of them decides a
+ * result. */
 #define KV_ALLOW_IMPORTS                                                                           \
     KV_PROCEDURES_LINKAGE __attribute__((visibility("default"))) const char kv_allows_imports = 1
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* undo_cuts: one pass over the history collects the timestamps of the keys that are back, and a
- * second one looks for other keys with those timestamps. The spans tell of keys that it cannot see. */
+ * second one looks for other keys with those timestamps. The spans tell of unseen keys. */
 #include "client/kvctl/history/undo_cuts.h"
 
 #include <stdlib.h>
@@ -110,9 +110,10 @@ static void check_spans(struct undo_cuts *cuts, kv_slice seen)
         found->is_cut = true;
         cuts->count++;
         if (cuts->count <= cuts->named_max) {
-            kvctl_warn(cuts->options,
-                       "undo: this cuts the transaction of %s, which also wrote outside of %s",
-                       kv_time_text(found->clock).text, kvctl_key_text_of(seen).text);
+            kvctl_warn(
+                cuts->options,
+                "undo: this cuts the transaction of %s, which may also have written outside of %s",
+                kv_time_text(found->clock).text, kvctl_key_text_of(seen).text);
         }
     }
 }

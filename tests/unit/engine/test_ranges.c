@@ -162,7 +162,9 @@ CASE(a_range_with_an_expiry_time_is_read_until_then_by_those_who_check_it)
     assert_int_equal(commit(INSIDE), WIRE_VERDICT_OK);
     add_step(command_begin(together, WIRE_OP_TXN), INSIDE,
              (struct wire_step){.kind = WIRE_STEP_END, .number = END_MS});
-    assert_int_equal(run(), WIRE_VERDICT_OK);
+    together->command.owner_count = 0;
+    (void)together_order(together, next_id(), kv_group_set_of(group_of(home)));
+    run_for(together, WAIT_US);
     assert_int_equal(check(), WIRE_VERDICT_DEFERRED);
     together->command.form = WIRE_MGET_ENDS_STATS;
     const kv_group_id group = group_of(home);
@@ -172,9 +174,11 @@ CASE(a_range_with_an_expiry_time_is_read_until_then_by_those_who_check_it)
     assert_int_equal(together->answer.place_count, 0);
     together->clock = 1000 * END_MS;
     order_put(together, next_id(), OUTSIDE, home, "");
-    apply_all(together, together_leader(together, home));
+    run_for(together, WAIT_US);
     begin_range(WIRE_OP_MGET, WIRE_RANGE_GUARD, home)->form = WIRE_MGET_ENDS_STATS;
-    assert_int_equal(read_verdict(together, together_read(together, group)), WIRE_VERDICT_DEFERRED);
+    assert_int_equal(read_verdict(together, together_read(together, group)), WIRE_VERDICT_OK);
+    assert_int_equal(wire_digest_read(together->answer.rows[0].value.data).count, 0);
+    assert_null(together->answer.rows[0].stat);
 }
 
 CASE(a_lock_in_the_range_is_met)
