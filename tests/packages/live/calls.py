@@ -197,7 +197,7 @@ class Card(contextlib.ExitStack):
             steps += [["incr", source, -amount], ["incr", target, amount]]
         fields = {"then": steps, **self.given(guards=[["at-least", source, amount]])}
         if self.has("otherwise"):
-            fields = {"guards": [["absent", source]], "then": [["incr", source, 1]], "otherwise": steps}
+            fields = {"guards": [["absent", source]], "then": [["delete", source]], "otherwise": steps}
         result = self.write("txn", own.get("lease"), **fields, **lifetime, **self.fence(source, target))
         self.check(result["held"] != self.has("otherwise"), "a result is right", result)
 
