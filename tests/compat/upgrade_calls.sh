@@ -40,7 +40,7 @@ restart() {
 
 PATH="${bins[old]}:$PATH" start --nodes 3 --partitions 1
 mkdir -p "$KV_CLUSTER/procedures"
-expect 0 cc -shared -fPIC -I"$source/partition/calls" "$source/tests/system/unruly.c" -o "$KV_CLUSTER/procedures/unruly.so"
+expect 0 cc -shared -fPIC -I"$source" -I"$source/partition/calls" "$source/tests/system/unruly.c" -o "$KV_CLUSTER/procedures/unruly.so"
 expect 0 "${bins[old]}/kvctl" procedures use unruly
 
 say "a file of this version loads on the release"

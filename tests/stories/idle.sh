@@ -18,7 +18,8 @@ check_ttl() {
 
 # At this level the keys get durations, which need TICKs as leases do. Upgraded clusters still have some.
 KV_LEVEL_MAX=49 KV_MEMORY_MIB=256 start --nodes 3 --partitions 8
-expect 0 kvctl doctor
+expect 10 kvctl doctor
+same "its warnings, other than those about the level" "" "$(grep ^warning <<<"$out" | grep -v "is at 49")"
 has "the doctor" "recent changes for watches 4 MiB a partition" "$out"
 for key in a b c d e f g h; do expect 0 kvctl put "$key" 1 --ttl 24h; done
 expect 0 kvctl session open --ttl 1h
