@@ -289,7 +289,7 @@ static void add_variable(const struct object *object, char list[CALLS_IMPORTS_BY
     }
     if (name != NULL) {
         int size = 0;
-        while (memchr(letters, name[size], sizeof letters - 1) != NULL) {
+        while (name[size] != '\0' && strchr(letters, name[size]) != NULL) {
             size++;
         }
         snprintf(list, CALLS_IMPORTS_BYTES, VARIABLE "%.*s", size > 0 ? size : 1,

@@ -225,10 +225,6 @@ void kv_ranges_execute(struct kv_machine *machine);
 /* [SN24] Put the digests of an MGET's ranges into own.shares, or say why it must be ordered. */
 enum wire_verdict kv_ranges_read(struct kv_machine *machine);
 
-/* [placement.md, R11] A key expires without a change of its version. So a read's stamp covers a row
- * with an expiry time only until then, and only if the client checks that time. */
-bool kv_stamp_covers(const struct kv_machine *machine, const struct kv_bond *bond);
-
 /* ---- kv_places.c ---- */
 
 /* A key gets another value, or goes, by the command that is open: in the rows, and for those who watch. A move is no such change. False:

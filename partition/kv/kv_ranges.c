@@ -77,7 +77,8 @@ enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
                 row.version = (kv_timestamp){0};
             }
             const struct kv_bond bond = kv_bond_of(&machine->bonds, row.key);
-            if (machine->context.read && !kv_stamp_covers(machine, &bond)) {
+            if (machine->context.read &&
+                !kv_stamp_covers(machine->command.form, &bond, machine->context.timestamp)) {
                 return WIRE_VERDICT_DEFERRED;
             }
             if (machine->context.read) {
