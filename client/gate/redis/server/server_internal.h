@@ -119,7 +119,7 @@ struct server_connection {
     ev_timer stalled, nameless;
     uint32_t stalled_s; /* for so long the client has taken no byte of its replies */
     bool touched;
-    struct server_tenant *paused_in; /* where the next request waits for room, or NULL */
+    struct server_tenant *paused_in; /* the tenant in which a request waits for room, or NULL */
     uint64_t paused_us;              /* when that request began to wait; 0: it has not */
     /* The tenant that lets a request finish in a full room, or NULL. */
     struct server_tenant *resumed_in;
