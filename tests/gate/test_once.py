@@ -208,7 +208,7 @@ class Thaws(OnceCase):
     def test_a_freeze_that_allows_deletes_takes_their_receipts(self) -> None:
         for prefix in "", "old/":
             kvctl("mput", *(word for key in "abcd" for word in ("old/" + key, 1)))
-            kvctl("freeze", prefix, "--allow-deletes", "--timeout=60s")
+            kvctl("freeze", prefix, "--allow-deletes", "--yes", "--timeout=60s")
             self.twice(200, prefix + "a", "DELETE", "/v1/keys/old/a")
             self.twice(200, prefix + "b", "DELETE", "/v1/keys?prefix=old/b")
             self.twice(200, prefix + "c", "POST", "/v1/txn", {"ops": [["get", "old/c"], ["version", "old/c"], ["delete", "old/c"]]})
