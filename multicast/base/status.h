@@ -26,7 +26,7 @@
     X(EXISTS, -15, "already exists")                                                               \
     X(UNSAFE, -16, "a required TLS certificate is missing or invalid")
 
-enum status {
+enum [[nodiscard]] status{
 #define X(name, code, text) STATUS_##name = code,
     STATUS_MAP(X)
 #undef X

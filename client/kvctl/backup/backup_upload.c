@@ -187,7 +187,7 @@ static enum status write_counter(const char *directory, unsigned long number,
         status = file_create_directory(path.text, COUNTER_MODE, error);
     }
     if (status == STATUS_OK) {
-        (void)fchmodat(AT_FDCWD, path.text, COUNTER_MODE, AT_SYMLINK_NOFOLLOW);
+        (void)!fchmodat(AT_FDCWD, path.text, COUNTER_MODE, AT_SYMLINK_NOFOLLOW);
         remove_other_counters(directory, name);
     }
     return status;
@@ -199,7 +199,7 @@ static enum status maybe_create_mark(const char *directory, struct file_error *e
     enum status status = file_path_join(&path, directory, MARK_NAME, error);
     if (status == STATUS_OK && access(path.text, F_OK) != 0) {
         status = file_replace(NULL, path.text, kv_slice_of_text("0\n"), error);
-        (void)fchmodat(AT_FDCWD, path.text, MARK_MODE, AT_SYMLINK_NOFOLLOW);
+        (void)!fchmodat(AT_FDCWD, path.text, MARK_MODE, AT_SYMLINK_NOFOLLOW);
         (void)utime(path.text, &(struct utimbuf){MARK_TIME_S, MARK_TIME_S});
     }
     return status;

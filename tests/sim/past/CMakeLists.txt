@@ -10,6 +10,7 @@ function(past_fault name run)
   add_executable(past_${name} ${sources})
   target_link_libraries(past_${name} PRIVATE kv_planted_past kv_together PkgConfig::CMOCKA)
   target_compile_options(past_${name} PRIVATE -O0 -g1)
+  set_target_properties(past_${name} PROPERTIES KV_UNOPTIMIZED ON)
   set_target_properties(past_${name} PROPERTIES EXPORT_COMPILE_COMMANDS OFF
     RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
   separate_arguments(run)
