@@ -10,7 +10,7 @@ static const char *choices_of(int option)
     return option == KVCTL_OPTION_OUTPUT     ? "plain json table"
            : option == KVCTL_OPTION_ENCODING ? "utf8 hex base64 escape"
            : option == KVCTL_OPTION_POLICY   ? "exchange move borrow"
-           : option == KVCTL_OPTION_ROLE     ? "reader writer admin"
+           : option == KVCTL_OPTION_ROLE     ? "reader writer admin gateway"
                                              : NULL;
 }
 

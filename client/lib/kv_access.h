@@ -17,7 +17,7 @@ extern "C" {
 
 typedef struct kv_user {
     const char *name;
-    const char *role;         /* "reader", "writer" or "admin" */
+    const char *role;         /* "reader", "writer", "admin" or "gateway" */
     const kv_bytes *prefixes; /* none: all keys; 16 at most */
     uint32_t prefix_count;
     bool has_password; /* in a list */
@@ -49,6 +49,12 @@ kv_status kv_user_set_with_grants(kv_client *client, const kv_user *user, const 
 /* Return the grants of a user that kv_user_list has given to its callback. They last as long. */
 const kv_grants *kv_user_grants(const kv_user *listed);
 
+/* Add a user with the gateway role, or give a user that role. It may act as `anonymous` without a
+ * password, unless that is NULL. KV_NOT_FOUND: there is no such user. KV_REFUSED: the feature level
+ * is below 52. The second function returns that name for a listed user, or NULL. */
+kv_status kv_user_set_gateway(kv_client *client, const char *name, const char *anonymous);
+const char *kv_user_anonymous(const kv_user *listed);
+
 /* Change only a user's password: its role, prefixes and certificates stay. A different password
  * ends its logins. KV_NOT_FOUND: there is no such user. */
 kv_status kv_user_set_password(kv_client *client, const char *name, const char *password);
@@ -62,9 +68,10 @@ kv_status kv_audit(kv_client *client, uint32_t node,
                                 const char *what),
                    void *context);
 
-/* For doors without certificates: an admin's client becomes this user's for good, and the nodes
- * hold it to that. Checking the password (NULL: it is not checked) takes 64 MiB and about 0.1 s of
- * this thread. KV_REFUSED: wrong name or password; the client stays the admin's. */
+/* For servers whose users have passwords: a gateway's or an admin's client becomes this user's for
+ * good, and the nodes hold it to that. Checking the password takes 64 MiB and about 0.1 s of this
+ * thread. NULL is not checked; a gateway may give it only for its anonymous user. KV_REFUSED: wrong
+ * name or password; the client stays as it was. */
 kv_status kv_client_login(kv_client *client, const char *name, const char *password);
 
 /* For all users: whether the last word of the cluster was that this one is not let in; when its

@@ -114,6 +114,8 @@ bool kv_keys_open(kv_client *client, const kv_client_options *options, const cha
     if (options->login_of != NULL) {
         memcpy(keys->login, options->login_of->keys.login, sizeof keys->login);
         keys->generation = options->login_of->keys.generation;
+        keys->proven_user = options->login_of->keys.proven_user;
+        keys->proof = options->login_of->keys.proof;
         client_parts_expect_rights(client->core);
     }
     (void)snprintf(keys->cluster_path, PATH_MAX, "%s",
@@ -136,6 +138,7 @@ void kv_keys_close(struct kv_keys *keys)
 {
     keys_drop(&keys->loaded);
     keys_drop(&keys->tried);
+    explicit_bzero(&keys->proof, sizeof keys->proof);
 }
 
 static void on_refusal(kv_client *client, uint32_t slot, enum wire_refusal_reason reason,
@@ -188,9 +191,52 @@ static void on_closed(kv_client *client, uint32_t slot, const char *numbers)
     }
 }
 
+/* A node keeps a proof only with its connection, and drops the frames of a connection without one.
+ * A connection may have been replaced unnoticed, so frames repeat the proof after this time. */
+#define PROVEN_US 250000
+
+struct wire_message kv_keys_proof_message(const struct kv_keys *keys)
+{
+    return (struct wire_message){
+        .kind = WIRE_MESSAGE_ACCESS_REQUEST,
+        .as.access_request = {WIRE_ACCESS_PROOF, keys->proven_user,
+                              .proof = kv_slice_of(keys->proof.bytes, sizeof keys->proof.bytes)}};
+}
+
+static bool is_about_proof(const struct wire_message *message)
+{
+    return message->kind == WIRE_MESSAGE_ACCESS_REPLY &&
+           message->as.access_reply.what == WIRE_ACCESS_PROOF;
+}
+
+bool kv_keys_answers_proof(const struct kv_keys *keys, const struct wire_message *message)
+{
+    const kv_slice *echo = &message->as.access_reply.bytes;
+    return is_about_proof(message) && echo->size > 0 && echo->size <= sizeof keys->proof.bytes &&
+           memcmp(echo->data, keys->proof.bytes, echo->size) == 0;
+}
+
+static void on_proof(kv_client *client, uint32_t slot, const struct wire_message *message)
+{
+    struct kv_keys *keys = &client->keys;
+    const uint64_t verdict = message->as.access_reply.version;
+    if (verdict == WIRE_PROOF_GOOD && kv_keys_answers_proof(keys, message)) {
+        keys->proven_until[slot] = kv_instant_add(kv_now(), PROVEN_US);
+    } else if (verdict == WIRE_PROOF_MISSING && keys->proven_user != 0) {
+        keys->proven_until[slot] = (kv_instant){0};
+    } else if (verdict == WIRE_PROOF_MISSING) {
+        on_refusal(client, slot, WIRE_REFUSAL_USER,
+                   "a gateway needs this user's password; log in again");
+    }
+}
+
 bool kv_keys_on_message(kv_client *client, uint32_t slot, const struct wire_message *message)
 {
     char text[WIRE_REFUSAL_TEXT_BYTES_MAX + 1];
+    if (is_about_proof(message)) {
+        on_proof(client, slot, message);
+        return false;
+    }
     if (message->kind != WIRE_MESSAGE_REFUSAL) {
         client->keys.turned_away = client->keys.turned_away && client->refused;
         return false;
@@ -249,9 +295,14 @@ void kv_keys_turn(kv_client *client, kv_instant now)
     }
 }
 
-void kv_keys_begin_frame(const kv_client *client, struct wire_frame_writer *frame)
+void kv_keys_begin_frame(const kv_client *client, uint32_t slot, struct wire_frame_writer *frame)
 {
     const struct kv_keys *keys = &client->keys;
+    if (keys->proven_user != 0 && keys->login[0] != '\0' &&
+        kv_instant_reached(keys->proven_until[slot], kv_now())) {
+        const struct wire_message proof = kv_keys_proof_message(keys);
+        (void)!wire_frame_add(frame, &proof);
+    }
     if (keys->login[0] != '\0') {
         (void)!wire_frame_add(
             frame,

@@ -16,6 +16,8 @@
 
 #include "client/lib/kv.h"
 #include "multicast/net/keys.h"
+#include "multicast/net/net.h"
+#include "multicast/net/password.h"
 #include "multicast/wire/codec.h"
 
 struct kv_keys {
@@ -31,6 +33,10 @@ struct kv_keys {
     bool turned_away;
     char login[WIRE_USER_NAME_BYTES_MAX + 1]; /* "": none */
     uint64_t generation;                      /* the generation of that user */
+    /* A gateway's login by a password has the user's number here, and otherwise this is 0. */
+    uint32_t proven_user;
+    struct password_proof proof;
+    kv_instant proven_until[NET_CLIENT_SLOTS_MAX]; /* Later frames repeat the proof. */
 };
 
 /* `endpoint`: one of the caller's, as tcp://HOST:PORT. False: the client is spent. */
@@ -39,8 +45,13 @@ void kv_keys_close(struct kv_keys *keys);
 
 /* The rest runs inside of kv_try. */
 void kv_keys_turn(kv_client *client, kv_instant now);
-void kv_keys_begin_frame(const kv_client *client, struct wire_frame_writer *frame);
+void kv_keys_begin_frame(const kv_client *client, uint32_t slot, struct wire_frame_writer *frame);
 bool kv_keys_may_send(const kv_client *client);
+
+/* Return the question whether keys->proof is good, which borrows from it. The second function says
+ * whether a message answers that question. */
+struct wire_message kv_keys_proof_message(const struct kv_keys *keys);
+bool kv_keys_answers_proof(const struct kv_keys *keys, const struct wire_message *message);
 
 /* True: it was a refusal of this client, and has been dealt with. */
 bool kv_keys_on_message(kv_client *client, uint32_t slot, const struct wire_message *message);

@@ -105,6 +105,7 @@ static void hang_up(struct link *link)
     }
     link->generation = link->generation == UINT32_MAX ? 1 : link->generation + 1;
     link->hung_up = false;
+    link->note = 0;
     link->steps = 0;
     tls_destroy(&link->tls);
     link->trusted = false;

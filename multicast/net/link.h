@@ -117,6 +117,7 @@ bool link_is_refused(const struct link *link);
 void link_set_secure(struct link_set *set, struct keys *keys, bool closed);
 kv_node_id link_set_would_lose(const struct link_set *set, const struct keys *keys);
 const struct keys_who *link_who(const struct link *link);
+uint64_t *link_note(struct link *link);
 void link_dismiss(struct link *link, const char *why, kv_slice frame);
 void link_report_refusal(const struct link *link, const char *why, const char *consequence);
 uint64_t link_set_refused(const struct link_set *set);

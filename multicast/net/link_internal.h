@@ -128,6 +128,7 @@ struct link {
     uint64_t due_us;        /* when its state has lasted too long */
     uint64_t read_us;       /* when bytes came last */
     uint64_t unfinished_us; /* since when no read has ended with a frame; 0: the last one did */
+    uint64_t note;          /* net_note.h */
     struct zmtp_reader reader;
     struct link_output output;
     TAILQ_ENTRY(link) by_state;

@@ -23,6 +23,11 @@ const struct keys_who *link_who(const struct link *link)
     return link == NULL || link->tls == NULL ? &nobody : tls_who(link->tls);
 }
 
+uint64_t *link_note(struct link *link)
+{
+    return link == NULL ? NULL : &link->note;
+}
+
 void link_dismiss(struct link *link, const char *why, kv_slice frame)
 {
     const uint64_t id = link_id(link);

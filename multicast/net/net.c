@@ -14,6 +14,7 @@
 #include "multicast/net/link.h"
 #include "multicast/net/net_bypass.h"
 #include "multicast/net/net_faults.h"
+#include "multicast/net/net_note.h"
 #include "multicast/net/net_internal.h"
 
 /* The longest wait: a day is as good as for ever, and fits every type of time. */
@@ -608,6 +609,11 @@ const struct keys_who *net_server_who(const struct net_server *server,
                                       const struct net_route *route)
 {
     return link_who(link_of(server, route));
+}
+
+uint64_t *net_server_note(struct net_server *server, const struct net_route *route)
+{
+    return link_note(link_of(server, route));
 }
 
 void net_server_refuse(struct net_server *server, const struct net_route *route, const char *why)

@@ -29,7 +29,20 @@ enum wire_access {
     WIRE_ACCESS_PROGRAMS = 5,
     /* From an admin: compile the only program of `table`, and store nothing.
      * The reply has `number` in `version`. Its bytes are u8 wire_check, and that value's text. */
-    WIRE_ACCESS_CHECK = 6
+    WIRE_ACCESS_CHECK = 6,
+    /* From a gateway: it knows the password of the user with this `number`, and so may act as that
+     * user on this connection. The reply has a wire_proof in `version`. */
+    WIRE_ACCESS_PROOF = 7
+};
+
+/* The size of a password's proof (multicast/net/password.h). */
+#define WIRE_PROOF_BYTES 1024
+
+enum wire_proof {
+    WIRE_PROOF_GOOD,
+    WIRE_PROOF_WRONG,
+    WIRE_PROOF_LATER,  /* The node has not looked at it; send it again. */
+    WIRE_PROOF_MISSING /* The node has dropped a frame, because its connection has no proof. */
 };
 
 enum wire_check {
@@ -45,6 +58,7 @@ struct wire_access_request {
     union {
         kv_slice name;  /* at most WIRE_USER_NAME_BYTES_MAX */
         kv_slice table; /* CHECK; at most KV_VALUE_BYTES_MAX */
+        kv_slice proof; /* PROOF; at most WIRE_PROOF_BYTES */
     };
 };
 

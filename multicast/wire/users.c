@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* users: the table as msgpack, which is also how it is held; a change makes all of it anew.
  *
- *   table   [version, [user ...]], or no bytes for version 0; then the grants of each user
- *   change  [kind, user], then its grants
- *   user    [name, role, since, generation, hash, [prefix ...]]
- *   grants  [call ...] [borrow ...]; they are left out unless there is a call among them all */
+ *   table    [version, [user ...]], or no bytes for version 0; then the grants of each user; then
+ *            each gateway
+ *   change   [kind, user], then its grants; or [SET_GATEWAY, user], then `anonymous`
+ *   user     [name, role, since, generation, hash, [prefix ...]]
+ *   grants   [call ...] [borrow ...]; they are left out unless a user has a call or is a gateway
+ *   gateway  [the user's number, anonymous] */
 #include "multicast/wire/users.h"
 
 #include <string.h>
@@ -13,6 +15,23 @@
 #include "multicast/wire/fields.h"
 
 #define USER_FIELDS 6
+
+/* The kind of an encoded WIRE_USER_SET whose user is a gateway. */
+#define SET_GATEWAY 4
+
+#define GATE_KEY(name)                                                                             \
+    {                                                                                              \
+        (const uint8_t *)WIRE_GATE_PREFIX name, sizeof(WIRE_GATE_PREFIX name) - 1                  \
+    }
+#define CURSOR_KEY(letter) GATE_KEY("cursor\0" letter)
+
+/* What a gateway reads and writes in its own name: loaded scripts, lists of subscriptions,
+ * published messages, probes and SCAN cursors. A mirror's record lies among the cursors. */
+static const kv_slice gateway_prefixes[] = {
+    GATE_KEY("S"),   GATE_KEY("U"),   GATE_KEY("messages"), GATE_KEY("probe"), CURSOR_KEY("s"),
+    CURSOR_KEY("0"), CURSOR_KEY("1"), CURSOR_KEY("2"),      CURSOR_KEY("3"),   CURSOR_KEY("4"),
+    CURSOR_KEY("5"), CURSOR_KEY("6"), CURSOR_KEY("7"),      CURSOR_KEY("8"),   CURSOR_KEY("9")};
+static_assert(sizeof gateway_prefixes <= WIRE_USER_PREFIXES_MAX * sizeof(kv_slice), "they fit");
 
 /* A full table may still grow by this much, so that removing and rotating always have room. */
 #define GROWTH_BYTES_MAX (WIRE_USERS_MAX * (32 + WIRE_USER_HASH_BYTES_MAX))
@@ -37,6 +56,11 @@ const char *wire_user_role_name(enum wire_user_role role)
     return names[role];
 }
 
+const char *wire_user_shown_role(const struct wire_user *user)
+{
+    return user->is_gateway ? "gateway" : wire_user_role_name(user->role);
+}
+
 bool wire_prefixes_reach(const kv_slice *prefixes, uint32_t count, kv_slice key)
 {
     bool reach = count == 0;
@@ -59,6 +83,7 @@ static bool are_equal(const kv_slice *a, const kv_slice *b, uint32_t count)
 bool wire_user_has_same_rights(const struct wire_user *a, const struct wire_user *b)
 {
     return a->role == b->role && a->prefix_count == b->prefix_count &&
+           a->is_gateway == b->is_gateway && kv_slice_equal(a->anonymous, b->anonymous) &&
            a->grants.call_count == b->grants.call_count &&
            a->grants.borrow_count == b->grants.borrow_count &&
            are_equal(a->prefixes, b->prefixes, a->prefix_count) &&
@@ -145,7 +170,19 @@ static void read_user(struct wire_reader *reader, struct wire_user *ret)
         wire_reader_require(reader, ret->prefixes[i].size > 0 && ret->role != WIRE_USER_ADMIN);
     }
     ret->grants.call_count = ret->grants.borrow_count = 0;
+    ret->is_gateway = false;
+    ret->anonymous = (kv_slice){0};
     wire_reader_require(reader, wire_user_is_name(ret->name));
+}
+
+/* The rights come from this program, so that a later one can move the gateways' keys. */
+static void read_gateway(struct wire_reader *reader, struct wire_user *user)
+{
+    user->is_gateway = true;
+    user->anonymous = wire_read_bytes(reader, WIRE_USER_NAME_BYTES_MAX);
+    user->prefix_count = sizeof gateway_prefixes / sizeof *gateway_prefixes;
+    memcpy(user->prefixes, gateway_prefixes, sizeof gateway_prefixes);
+    wire_reader_require(reader, user->anonymous.size == 0 || wire_user_is_name(user->anonymous));
 }
 
 void wire_users_close(struct wire_users *users)
@@ -169,6 +206,15 @@ static bool read_table(kv_slice bytes, struct wire_users *users)
     users->grant_bytes = wire_reader_rest(&reader);
     for (uint32_t i = 0; i < users->count && users->grant_bytes > 0; i++) {
         read_grants(&reader, users->at == NULL ? &unused.grants : &users->at[i].grants);
+    }
+    users->gateway_bytes = wire_reader_rest(&reader);
+    users->grant_bytes -= users->gateway_bytes;
+    for (uint64_t last = 0; last < users->count && wire_reader_rest(&reader) > 0;) {
+        wire_read_arity(&reader, 2);
+        const uint64_t number = wire_read_uint(&reader, users->count);
+        wire_reader_require(&reader, number > last);
+        last = number > last ? number : users->count;
+        read_gateway(&reader, users->at == NULL ? &unused : &users->at[last - 1]);
     }
     return wire_reader_finish(&reader) == STATUS_OK && users->version > 0 &&
            bytes.size <= WIRE_USERS_BYTES_MAX;
@@ -218,9 +264,12 @@ void wire_user_change_encode(enum wire_user_change change, const struct wire_use
                              struct kv_buffer *ret)
 {
     wire_pack_array(ret, 2);
-    wire_pack_uint(ret, change);
+    const bool sets_gateway = change == WIRE_USER_SET && user->is_gateway;
+    wire_pack_uint(ret, sets_gateway ? SET_GATEWAY : change);
     pack_user(ret, user);
-    if (user->grants.call_count > 0) {
+    if (sets_gateway) {
+        wire_pack_bytes(ret, user->anonymous);
+    } else if (user->grants.call_count > 0) {
         pack_grants(ret, &user->grants);
     }
 }
@@ -230,9 +279,13 @@ bool wire_user_change_decode(kv_slice bytes, enum wire_user_change *ret_change,
 {
     struct wire_reader reader = wire_reader_of(bytes);
     wire_read_arity(&reader, 2);
-    *ret_change = wire_read_choice(&reader, WIRE_USER_SET, WIRE_USER_ROTATE);
+    const uint32_t kind = wire_read_choice(&reader, WIRE_USER_SET, SET_GATEWAY);
+    *ret_change = kind == SET_GATEWAY ? WIRE_USER_SET : (enum wire_user_change)kind;
     read_user(&reader, ret);
-    if (wire_reader_rest(&reader) > 0) {
+    if (kind == SET_GATEWAY) {
+        read_gateway(&reader, ret);
+        wire_reader_require(&reader, ret->role == WIRE_USER_WRITER && ret->hash.size == 0);
+    } else if (wire_reader_rest(&reader) > 0) {
         read_grants(&reader, &ret->grants);
         wire_reader_require(&reader, ret->grants.call_count > 0);
     }
@@ -247,8 +300,9 @@ static struct wire_user changed(struct wire_user user, enum wire_user_change cha
     switch (change) {
     case WIRE_USER_SET:
         wanted.since_us = user.since_us;
-        wanted.generation = user.generation + (wanted.hash.size > 0);
-        wanted.hash = wanted.hash.size > 0 ? wanted.hash : user.hash;
+        wanted.generation =
+            user.generation + (wanted.hash.size > 0 || (wanted.is_gateway && !user.is_gateway));
+        wanted.hash = wanted.hash.size > 0 || wanted.is_gateway ? wanted.hash : user.hash;
         return wanted;
     case WIRE_USER_REMOVE:
         return (struct wire_user){
@@ -260,6 +314,59 @@ static struct wire_user changed(struct wire_user user, enum wire_user_change cha
         return user;
     }
     KV_UNREACHABLE();
+}
+
+/* Append a table of these rows. */
+static void pack_table(uint64_t version, const struct wire_user *rows, uint32_t count,
+                       struct kv_buffer *ret)
+{
+    bool has_tail = false;
+    wire_pack_array(ret, 2);
+    wire_pack_uint(ret, version);
+    wire_pack_array(ret, count);
+    for (uint32_t i = 0; i < count; i++) {
+        has_tail |= rows[i].grants.call_count > 0 || rows[i].is_gateway;
+        pack_user(ret, &rows[i]);
+    }
+    for (uint32_t i = 0; i < count && has_tail; i++) {
+        pack_grants(ret, &rows[i].grants);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (rows[i].is_gateway) {
+            wire_pack_array(ret, 2);
+            wire_pack_uint(ret, i + 1);
+            wire_pack_bytes(ret, rows[i].anonymous);
+        }
+    }
+}
+
+/* The copy has room for one more row. The caller frees it. */
+static struct wire_user *copy_rows(const struct wire_users *users)
+{
+    const size_t size = count_of(users) * sizeof(struct wire_user);
+    return memcpy(kv_alloc(size + sizeof(struct wire_user)), rows_of(users), size);
+}
+
+kv_slice wire_users_in_form(const struct wire_users *users, enum wire_users_form form)
+{
+    kv_slice table = kv_buffer_slice(&users->bytes);
+    table.size -= form < WIRE_USERS_WITH_GATEWAYS ? users->gateway_bytes : 0;
+    table.size -= form < WIRE_USERS_WITH_GRANTS ? users->grant_bytes : 0;
+    return table;
+}
+
+void wire_users_encode_salts(const struct wire_users *users, struct kv_buffer *ret)
+{
+    struct wire_user *rows = copy_rows(users);
+    for (struct wire_user *user = rows; user < rows + count_of(users); user++) {
+        while (user->hash.size > 0 && user->hash.data[user->hash.size - 1] != '$') {
+            user->hash.size--;
+        }
+    }
+    if (users->version > 0) {
+        pack_table(users->version, rows, users->count, ret);
+    }
+    kv_free(rows);
 }
 
 uint32_t wire_users_percent_full(const struct wire_users *users)
@@ -281,24 +388,20 @@ enum status wire_users_change(struct wire_users *users, kv_slice change)
     if (kind != WIRE_USER_SET && before.role == WIRE_USER_NONE) {
         return STATUS_NOT_FOUND;
     }
-
-    const struct wire_user after = changed(before, kind, wanted);
-    const uint32_t count = count_of(users) + (found == 0);
-    struct kv_buffer bytes = {0}, grants = {0};
-    bool has_admin = false, has_grants = false;
-    wire_pack_array(&bytes, 2);
-    wire_pack_uint(&bytes, users->version + 1);
-    wire_pack_array(&bytes, count);
-    for (uint32_t i = 0; i < count; i++) {
-        const struct wire_user *user =
-            i + 1 == found || i == count_of(users) ? &after : &rows_of(users)[i];
-        has_admin = has_admin || user->role == WIRE_USER_ADMIN;
-        has_grants = has_grants || user->grants.call_count > 0;
-        pack_user(&bytes, user);
-        pack_grants(&grants, &user->grants);
+    if (kind == WIRE_USER_ROTATE && before.is_gateway && wanted.hash.size > 0) {
+        return STATUS_CORRUPT;
     }
-    kv_buffer_append(&bytes, grants.data, has_grants ? grants.size : 0);
-    kv_buffer_close(&grants);
+
+    const uint32_t count = count_of(users) + (found == 0);
+    struct wire_user *rows = copy_rows(users);
+    struct kv_buffer bytes = {0};
+    bool has_admin = false;
+    rows[(found == 0 ? count : found) - 1] = changed(before, kind, wanted);
+    for (uint32_t i = 0; i < count; i++) {
+        has_admin |= rows[i].role == WIRE_USER_ADMIN;
+    }
+    pack_table(users->version + 1, rows, count, &bytes);
+    kv_free(rows);
     const bool room =
         kind != WIRE_USER_SET || bytes.size <= WIRE_USERS_BYTES_MAX - GROWTH_BYTES_MAX;
     const enum status status = !has_admin ? STATUS_INVALID

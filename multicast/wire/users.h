@@ -28,6 +28,9 @@
 /* The maximum length of libsodium's password hashes. */
 #define WIRE_USER_HASH_BYTES_MAX 127
 
+/* Gateways keep their data under this prefix and a letter. [gate.md, R24] */
+#define WIRE_GATE_PREFIX "\0kvgate\0"
+
 /* Each may do all that those before it may. NONE: removed. NODE is never in a table: a node's
  * certificate says it. */
 enum wire_user_role {
@@ -55,6 +58,10 @@ struct wire_user {
     uint32_t prefix_count; /* 0: it reaches all keys */
     kv_slice prefixes[WIRE_USER_PREFIXES_MAX];
     struct wire_grants grants;
+    /* A gateway is a writer whose prefixes are the gateways' own keys. It has no password and no
+     * grants. It may act as a user whose password it proves, and as `anonymous` without a proof. */
+    bool is_gateway;
+    kv_slice anonymous; /* a user's name, or empty */
 };
 
 /* Zero-initialised it is the table of a new store, which has "admin" alone. */
@@ -63,7 +70,8 @@ struct wire_users {
     uint32_t count;
     struct wire_user *at;
     struct kv_buffer bytes;
-    size_t grant_bytes; /* `bytes` ends with the grants, and is also a table without them. */
+    /* `bytes` ends with the grants and then the gateways, and is also a table without them. */
+    size_t grant_bytes, gateway_bytes;
 };
 
 void wire_users_close(struct wire_users *users);
@@ -92,13 +100,22 @@ bool wire_user_change_decode(kv_slice bytes, enum wire_user_change *ret_change,
  * left): nothing has changed. */
 KV_MUST_CHECK enum status wire_users_change(struct wire_users *users, kv_slice change);
 
+/* The `number` of a command USERS says how much of the table its reader understands. */
+enum wire_users_form { WIRE_USERS_PLAIN, WIRE_USERS_WITH_GRANTS, WIRE_USERS_WITH_GATEWAYS };
+
+/* Return the table's bytes in such a form. They borrow from the table. */
+kv_slice wire_users_in_form(const struct wire_users *users, enum wire_users_form form);
+
+/* Append the table as a gateway may see it: each hash ends after its salt. */
+void wire_users_encode_salts(const struct wire_users *users, struct kv_buffer *ret);
+
 /* Return how much of the table is used, by its names or its bytes, whichever is more. */
 uint32_t wire_users_percent_full(const struct wire_users *users);
 
 /* Letters, digits and ._@-, beginning with a letter or digit: it stands in file names and logs. */
 bool wire_user_is_name(kv_slice name);
 
-/* Return whether two users have the same role, prefixes and grants. */
+/* Return whether two users have the same role, prefixes, grants and anonymous user. */
 bool wire_user_has_same_rights(const struct wire_user *a, const struct wire_user *b);
 
 /* Return whether this may stand in `calls`; and whether one of those covers a procedure. No grant
@@ -107,6 +124,9 @@ bool wire_grant_is_name(kv_slice name);
 bool wire_grants_cover(const struct wire_grants *grants, kv_slice procedure);
 
 const char *wire_user_role_name(enum wire_user_role role); /* "reader" */
+
+/* Return the role as users name it, which may also be "gateway". */
+const char *wire_user_shown_role(const struct wire_user *user);
 
 /* Return whether a key begins with one of the prefixes, or there are none. */
 bool wire_prefixes_reach(const kv_slice *prefixes, uint32_t count, kv_slice key);

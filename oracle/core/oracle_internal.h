@@ -146,6 +146,7 @@ struct oracle_machine {
     struct oracle_pins pins;
     uint64_t backup_us; /* of the last BACKED_UP; 0: none */
     struct wire_users users;
+    struct kv_buffer salts; /* scratch: the table for a gateway */
     struct wire_programs programs;
 
     struct machine_context context; /* of the command that is open */

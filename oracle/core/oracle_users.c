@@ -2,9 +2,10 @@
 /* oracle_users: the table of users (multicast/wire/users.h) as a part of the oracle's state.
  *
  * A USER has no variables, so it executes when it is delivered: in the same order at all members.
- * USERS gives the grants only if its number is not 0, because 0.12 cannot read them.
+ * The number of a USERS is a wire_users_form, or WIRE_USERS_SALTS_ONLY.
  * Saved: u8 'U'  u32 bytes  table. */
 #include "oracle/core/oracle_internal.h"
+#include "partition/command/rights.h"
 
 #define USERS_TAG 'U'
 
@@ -12,17 +13,30 @@ static bool is_above_level(const struct oracle_machine *machine)
 {
     enum wire_user_change change;
     struct wire_user user;
-    return machine->context.level < WIRE_LEVEL_GRANTS &&
-           wire_user_change_decode(machine->command.values[0], &change, &user) &&
-           user.grants.call_count > 0;
+    const uint16_t level = machine->context.level;
+    return wire_user_change_decode(machine->command.values[0], &change, &user) &&
+           ((user.grants.call_count > 0 && level < WIRE_LEVEL_GRANTS) ||
+            (user.is_gateway && level < WIRE_LEVEL_GATEWAYS));
+}
+
+static kv_slice table_asked(struct oracle_machine *machine)
+{
+    const int64_t form = machine->command.number;
+    if (form != WIRE_USERS_SALTS_ONLY) {
+        return wire_users_in_form(&machine->users, form >= 0 && form < WIRE_USERS_SALTS_ONLY
+                                                       ? (enum wire_users_form)form
+                                                       : WIRE_USERS_WITH_GRANTS);
+    }
+    kv_buffer_clear(&machine->salts);
+    wire_users_encode_salts(&machine->users, &machine->salts);
+    return kv_buffer_slice(&machine->salts);
 }
 
 void oracle_users_execute(struct oracle_machine *machine, struct wire_answer *ret)
 {
     if (machine->command.op == WIRE_OP_USERS) {
-        kv_slice table = kv_buffer_slice(&machine->users.bytes);
-        table.size -= machine->command.number == 0 ? machine->users.grant_bytes : 0;
-        ret->rows[ret->row_count++] = (struct wire_row){.value = table, .present = true};
+        ret->rows[ret->row_count++] =
+            (struct wire_row){.value = table_asked(machine), .present = true};
         return;
     }
     const enum status status = is_above_level(machine)

@@ -9,6 +9,7 @@
 #include "partition/command/borrowing.h"
 #include "partition/command/frozen.h"
 #include "partition/command/receipt.h"
+#include "partition/command/removal.h"
 
 /* These are the bytes in front of the user's key. */
 enum { GATE_DATABASE_BYTES = 10, GATE_RECORD_BYTES = 18, GATE_PAGE_BYTES = 38 };
@@ -217,8 +218,48 @@ static const char *forbidden_by_grants(const struct wire_command *command,
     return NULL;
 }
 
+/* [GR4; gate.md, R54] A claim's value has a nonce, which only its gateway knows. In a bundle, a
+ * key's guard and steps belong to the same member. */
+static bool settles_claims(const struct wire_command *command)
+{
+    const kv_slice receipts = kv_slice_of(WIRE_GATE_PREFIX "I", sizeof WIRE_GATE_PREFIX);
+    const kv_slice mark = kv_slice_of(WIRE_REMOVAL_MARK, sizeof WIRE_REMOVAL_MARK - 1);
+    bool is_named[KV_COMMAND_KEYS_MAX] = {false};
+    bool settles = command->op == WIRE_OP_TXN && command->policy == WIRE_POLICY_EXCHANGE &&
+                   command->ranges.count == 0 && command->branch_count[1] == 0;
+    for (uint32_t i = 0; settles && i < command->guard_count + command->branch_count[0]; i++) {
+        const struct wire_step *step = &command->steps[i];
+        is_named[step->key] |= step->kind == WIRE_GUARD_EQ;
+        settles = step->kind == WIRE_GUARD_EQ || step->kind == WIRE_STEP_PUT ||
+                  step->kind == WIRE_STEP_DELETE || step->kind == WIRE_STEP_LAST ||
+                  (step->kind == WIRE_GUARD_NE && kv_slice_equal(step->value, mark));
+    }
+    for (uint32_t i = 0; settles && i < command->key_count; i++) {
+        settles = is_named[i] && wire_prefixes_reach(&receipts, 1, command->keys[i]);
+    }
+    return settles;
+}
+
+/* [GR4; gate.md, R36] */
+static bool lists_garbage(const struct wire_command *command)
+{
+    const kv_slice records = kv_slice_of(WIRE_GATE_PREFIX "G", sizeof WIRE_GATE_PREFIX);
+    const kv_slice pages = kv_slice_of(WIRE_GATE_PREFIX "P", sizeof WIRE_GATE_PREFIX);
+    uint8_t room[KV_KEY_BYTES_MAX];
+    if (command->op != WIRE_OP_SCAN) {
+        return false;
+    }
+    const struct wire_range range = wire_command_range(command);
+    return wire_range_is_within(range, wire_range_of_prefix(records, room)) ||
+           ((command->number & ~WIRE_SCAN_VERSIONS) == WIRE_SCAN_KEYS &&
+            wire_range_is_within(range, wire_range_of_prefix(pages, room)));
+}
+
 const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)
 {
+    if (user->is_gateway && (command->op == WIRE_OP_USERS || settles_claims(command))) {
+        return NULL;
+    }
     const char *why = forbidden_without_grants(command, user);
     return why != NULL && user->grants.call_count > 0 && wire_command_called_tag(command).size > 0
                ? forbidden_by_grants(command, user)
@@ -257,6 +298,13 @@ static bool is_narrow(const struct wire_command *command, const struct wire_user
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user)
 {
     const bool is_view = command->op == WIRE_OP_VIEW;
+    if (user->is_gateway && command->op == WIRE_OP_USERS) {
+        command->number = WIRE_USERS_SALTS_ONLY;
+        return true;
+    }
+    if (user->is_gateway && lists_garbage(command)) {
+        return false;
+    }
     if (user->prefix_count == 0 || !(is_view || wire_op_lists_keys(command->op))) {
         return false;
     }

@@ -10,6 +10,9 @@
  * GR3 A call that only a grant allows never gets the text of an error, which may show rows. That
  *     also holds for an answer from a receipt (calls_receipt.c). A receipt from below level 48
  *     does not mark errors, but has only a text that its user was entitled to as a writer.
+ * GR4 The gateway role gets no value of any user. Beyond its prefixes it may only read the table of
+ *     users without hashes, list the records and the names of the pages of large collections, and
+ *     replace or delete an HTTP receipt whose whole value it names.
  *
  * Tests. tests/unit/command/test_rights.c, tests/gate/test_ledger.py */
 #ifndef KV_COMMAND_RIGHTS_H
@@ -19,9 +22,8 @@
 #include "partition/command/footprint.h"
 #include "partition/command/turn.h"
 
-/* A gateway keeps a user's key of another Redis database, and the pages of a large collection,
- * under this prefix, a letter, a fixed number of bytes and then the user's key. [gate.md, R24] */
-#define WIRE_GATE_PREFIX "\0kvgate\0"
+/* The `number` of a USERS whose table has no hashes, but only their salts. */
+#define WIRE_USERS_SALTS_ONLY (WIRE_USERS_WITH_GATEWAYS + 1)
 
 /* The least role that may give it. */
 enum wire_user_role wire_command_needs(const struct wire_command *command);
@@ -40,7 +42,8 @@ bool wire_command_needs_gateway(const struct wire_command *command, const struct
 
 /* The values of a read with WIRE_TRAIT_LISTS are prefixes: with any, it shows only keys that begin
  * so, and counts none. Give such a read the prefixes of the user, from whom it then borrows.
- * A VIEW gets them too (scope.h). False: the user may see everything that it asks for. */
+ * A VIEW gets them too (scope.h), and a gateway's USERS loses the hashes. False: the user may see
+ * everything that it asks for. */
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user);
 
 /* [turns.md, TU12] Let calls pass a TURN that uses a tag which its user may not call. Return

@@ -251,7 +251,7 @@ class Container(Case):
             return made["data"]
 
         first = secret("--nodes=4")
-        self.assertEqual(sorted(first), [f"node-{node}.pem" for node in (1, 2, 3, 4)] + ["user-admin.pem"])
+        self.assertEqual(sorted(first), [f"node-{node}.pem" for node in (1, 2, 3, 4)] + ["user-admin.pem", "user-gateway.pem"])
         for name, text in first.items():
             self.assertEqual(base64.b64decode(text), pathlib.Path("keys", name).read_bytes())
         self.assertEqual(secret(), first)

@@ -18,7 +18,7 @@ expect 0 kvctl keygen user bob
 refused "no user 'ann'; add it with 'kvctl user add ann'" as ann kvctl get a/1
 expect 0 kvctl user add ann --role writer --prefix c/ --prefix a/ --password < <(printf '\xef\xbb\xbfopen sesame\r\n')
 expect 0 kvctl user add bob --role reader
-same "users" '["admin","gate",true,[],"ann",true,["c/","a/"],"bob"]' "$(kvctl user list -o json | jq -c '[.users[] | .name, (select(.password) | .password, .prefixes)]')"
+same "users" '["admin","gate",true,[],"gateway","ann",true,["c/","a/"],"bob"]' "$(kvctl user list -o json | jq -c '[.users[] | .name, (select(.password) | .password, .prefixes)]')"
 expect 2 kvctl user add eve --role node
 expect 2 kvctl user add eve --role reader --prefix ''
 expect 2 kvctl keygen user ../eve

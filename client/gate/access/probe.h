@@ -23,4 +23,8 @@ void gate_mismatch_follow(struct gate_mismatch *mismatch, kv_client *client);
 /* Return the text that says which side to upgrade, or NULL. */
 const char *gate_mismatch_text(const struct gate *gate);
 
+/* Send gate_announce's entry. */
+void gate_tell_nodes(const struct gate *gate, kv_client *client, const char *address,
+                     const char *state, uint64_t candidate_us);
+
 #endif

@@ -158,7 +158,9 @@
     X(READ_ONLY, "read-only", 0, NULL, SWITCH,                                                     \
       "the call is a read, and a write in it is an error")                                         \
     X(TRY, "try", 0, NULL, SWITCH, "show what a Lua procedure would do, and change nothing")       \
-    X(ROLE, "role", 0, "ROLE", TEXT(role), "reader, writer or admin")                              \
+    X(ROLE, "role", 0, "ROLE", TEXT(role), "reader, writer, admin or gateway")                     \
+    X(ANONYMOUS, "anonymous", 0, "USER", TEXT(anonymous),                                          \
+      "let this gateway serve USER without a login")                                               \
     X(CALL, "call", 0, "PROCEDURE", OWN(call),                                                     \
       "let the user call this, or all of PROGRAM.*, on its tags; may be repeated")                 \
     X(ALL_KEYS, "all-keys", 0, NULL, SWITCH, "let a user that has prefixes access all keys")       \

@@ -3,6 +3,7 @@
  * has, addresses.old keeps those of its predecessor. */
 #include "client/kvctl/local/cluster_gate.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 
 #include "client/kvctl/cli/advice.h"
 #include "client/kvctl/cli/target.h"
+#include "client/kvctl/local/security.h"
 #include "client/lib/admin/kv_users.h"
 #include "multicast/file/file.h"
 
@@ -26,6 +28,11 @@
 #define HTTPS                 "https://"
 #define USER                  "gate"
 #define PASSWORD_RANDOM_BYTES 16
+
+/* The gateway's own user. The link to its file exists once the cluster has that user. */
+#define OWN_USER "gateway"
+#define OWN_LINK "identity.pem"
+#define OWN_FILE "../keys/user-" OWN_USER ".pem"
 
 static bool read_addresses(const struct kvctl_local *local, const char *name,
                            struct kvctl_gate_addresses *ret)
@@ -96,6 +103,65 @@ bool kvctl_gate_has_option(const struct kv_buffer *words, const char *prefix)
         }
     }
     return false;
+}
+
+/* Return the user of --anonymous, which getopt also takes abbreviated, or NULL. */
+static const char *anonymous_in(const struct kv_buffer *words)
+{
+    const char *const *all = (const char *const *)words->data;
+    const char *user = NULL;
+    for (size_t i = 0, count = words->size / sizeof *all; i < count; i++) {
+        if (strncmp(all[i], "--an", strlen("--an")) == 0) {
+            const char *equals = strchr(all[i], '=');
+            user = equals != NULL ? equals + 1 : i + 1 < count ? all[i + 1] : NULL;
+        }
+    }
+    return user;
+}
+
+static enum kvctl_exit connect_admin(const struct kvctl_cluster *cluster, kv_client **ret)
+{
+    struct kvctl_target target;
+    enum kvctl_exit code =
+        kvctl_target_of_path(cluster->options, cluster->local.directory, &target);
+    if (code == KVCTL_EXIT_OK) {
+        code = kvctl_connect(cluster->options, &target, ret);
+    }
+    kvctl_target_close(&target);
+    return code;
+}
+
+/* Whoever starts a local gateway is the admin, so its option is that admin's decision. If this
+ * fails, the gateway says what is missing. */
+static void allow_anonymous(const struct kvctl_cluster *cluster, const char *anonymous)
+{
+    struct wire_users users = {0};
+    kv_client *client = NULL;
+    if (connect_admin(cluster, &client) == KVCTL_EXIT_OK &&
+        kv_users_fetch(client, &users) == KV_OK) {
+        const struct wire_user *own =
+            wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(OWN_USER)));
+        if (own != NULL && own->is_gateway &&
+            !kv_slice_equal(own->anonymous, kv_slice_of_text(anonymous))) {
+            (void)kv_user_set_gateway(client, OWN_USER, anonymous);
+        }
+    }
+    wire_users_close(&users);
+    kv_client_close(&client);
+}
+
+bool kvctl_gate_prepare_identity(const struct kvctl_cluster *cluster, const struct kv_buffer *words,
+                                 struct file_path *ret)
+{
+    snprintf(ret->text, sizeof ret->text, "%s",
+             kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_LINK));
+    if (access(ret->text, F_OK) != 0 || kvctl_gate_has_option(words, "--id")) {
+        return false;
+    }
+    if (anonymous_in(words) != NULL) {
+        allow_anonymous(cluster, anonymous_in(words));
+    }
+    return true;
 }
 
 enum start { START_LISTENS, START_EXITED, START_FAILED };
@@ -181,6 +247,11 @@ static bool start(struct kvctl_cluster *cluster, struct file_path *program, char
     } else if (kvctl_gate_has_option(&options, "--e") || kvctl_gate_has_option(&options, "--cl")) {
         snprintf(error, ERROR_BYTES, "--endpoints and --cluster would lead it to another cluster");
     } else {
+        struct file_path identity;
+        const char *const own[] = {"--identity", identity.text};
+        if (kvctl_gate_prepare_identity(cluster, &options, &identity)) {
+            kv_buffer_append(&options, (const void *)own, sizeof own);
+        }
         result = start_with(cluster, program, &options, error);
     }
     kv_buffer_close(&options);
@@ -259,19 +330,39 @@ static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *
                             cluster->command->name, written ? kv_client_error(client) : error.text);
 }
 
+/* Below feature level 52, or if the name has another use, the gateway has the admin's identity. */
+static enum kvctl_exit add_own_user(const struct kvctl_cluster *cluster, kv_client *client,
+                                    const struct wire_users *users)
+{
+    const struct wire_user *own =
+        wire_users_at(users, wire_users_find(users, kv_slice_of_text(OWN_USER)));
+    if (!kv_knows_gateways(client) || (own != NULL && !own->is_gateway)) {
+        return KVCTL_EXIT_OK;
+    }
+    const kv_status status =
+        own == NULL ? kv_user_set_gateway(client, OWN_USER, /* anonymous */ NULL) : KV_OK;
+    if (status != KV_OK) {
+        return kvctl_fail_status(cluster->options, client, status, cluster->command->name);
+    }
+    (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
+    if (symlink(OWN_FILE, kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_LINK)) != 0 &&
+        errno != EEXIST) {
+        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: cannot create %s: %s",
+                          cluster->command->name,
+                          kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_LINK), strerror(errno));
+    }
+    return kvctl_keygen_gateway(cluster->options, cluster->local.directory);
+}
+
 enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *chosen)
 {
-    struct kvctl_target target;
     kv_client *client = NULL;
     struct wire_users users = {0};
-    enum kvctl_exit restarted = KVCTL_EXIT_OK;
-    if (kvctl_process_of(&cluster->local, KVCTL_GATE) != 0) {
+    const bool was_running = kvctl_process_of(&cluster->local, KVCTL_GATE) != 0;
+    if (was_running) {
         kvctl_gate_stop(cluster);
-        restarted = kvctl_gate_ensure(cluster);
     }
-    enum kvctl_exit code =
-        kvctl_target_of_path(cluster->options, cluster->local.directory, &target);
-    code = code == KVCTL_EXIT_OK ? kvctl_connect(cluster->options, &target, &client) : code;
+    enum kvctl_exit code = connect_admin(cluster, &client);
     const kv_status status = code == KVCTL_EXIT_OK ? kv_users_fetch(client, &users) : KV_OK;
     if (status != KV_OK) {
         code = kvctl_fail_status(cluster->options, client, status, cluster->command->name);
@@ -280,6 +371,9 @@ enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *cho
     if (code == KVCTL_EXIT_OK && wire_users_find(&users, kv_slice_of_text(USER)) == 0) {
         code = add_user(cluster, client, chosen);
     }
+    if (code == KVCTL_EXIT_OK) {
+        code = add_own_user(cluster, client, &users);
+    }
     const struct wire_user *user =
         wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(USER)));
     if (user != NULL && user->hash.size == 0) {
@@ -287,7 +381,7 @@ enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *cho
     }
     wire_users_close(&users);
     kv_client_close(&client);
-    kvctl_target_close(&target);
+    const enum kvctl_exit restarted = was_running ? kvctl_gate_ensure(cluster) : KVCTL_EXIT_OK;
     return code == KVCTL_EXIT_OK ? restarted : code;
 }
 

@@ -42,6 +42,11 @@ void kvctl_gate_stop(const struct kvctl_cluster *cluster);
  * reported. The password is random unless one is `chosen`. */
 enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *chosen);
 
+/* Find the identity file of the gateway's own user, and let that serve the user of --anonymous in
+ * `words`. False: there is none, or `words` name one. */
+bool kvctl_gate_prepare_identity(const struct kvctl_cluster *cluster, const struct kv_buffer *words,
+                                 struct file_path *ret);
+
 /* kill, pause, resume or restart it, as the command says. A failure has been reported. */
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster);
 

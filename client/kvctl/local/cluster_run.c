@@ -281,7 +281,7 @@ static enum kvctl_exit start_gateway(struct run *run)
     const char *const own[] = {
         "--cluster", run->cluster->local.directory, "--redis",     run->addresses[ADDRESS_REDIS],
         "--http",    run->addresses[ADDRESS_HTTP],  "--addresses", addresses.text};
-    struct file_path program;
+    struct file_path program, identity;
     struct kv_buffer words = {0}, text = {0};
     if (!kvctl_gate_find(&program)) {
         return fail_without_gateway(run->cluster->options);
@@ -290,6 +290,10 @@ static enum kvctl_exit start_gateway(struct run *run)
     (void)kvctl_gate_split_options(run->cluster, &text, &words); /* checked before */
     if (!kvctl_gate_has_option(&words, "--tls")) {
         add_word(&words, "--plaintext");
+    }
+    if (kvctl_gate_prepare_identity(run->cluster, &words, &identity)) {
+        add_word(&words, "--identity");
+        add_word(&words, identity.text);
     }
     kv_buffer_append(&words, (const void *)own, sizeof own);
     add_word(&words, NULL);

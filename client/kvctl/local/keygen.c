@@ -114,6 +114,14 @@ static enum kvctl_exit maybe_make_authority(const struct maker *maker, const cha
     return status == STATUS_EXISTS ? KVCTL_EXIT_OK : tell(maker, status, authority.text, &error);
 }
 
+/* A cluster runs without this identity, so a CA key that is kept elsewhere is no error. */
+static enum kvctl_exit make_gateway_user(const struct maker *maker)
+{
+    return access(path_of(maker, KEYS_NOBODY, "").text, F_OK) == 0
+               ? make(maker, KEYS_USER, "gateway", false)
+               : KVCTL_EXIT_OK;
+}
+
 enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const char *directory,
                                      const struct node_config *config, json_t *made)
 {
@@ -122,7 +130,15 @@ enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const 
     for (uint32_t i = 0; i < config->node_count && code == KVCTL_EXIT_OK; i++) {
         code = make_node(&maker, config->nodes[i].node.value, false);
     }
-    return code == KVCTL_EXIT_OK ? make(&maker, KEYS_USER, "admin", false) : code;
+    if (code == KVCTL_EXIT_OK) {
+        code = make(&maker, KEYS_USER, "admin", false);
+    }
+    return code == KVCTL_EXIT_OK ? make_gateway_user(&maker) : code;
+}
+
+enum kvctl_exit kvctl_keygen_gateway(const struct kvctl_options *options, const char *directory)
+{
+    return make_gateway_user(&(struct maker){options, directory, /* made */ NULL});
 }
 
 static bool is_host(const char *text)
@@ -261,6 +277,10 @@ static enum kvctl_exit print_secret(const struct maker *maker)
 {
     json_t *data = json_object();
     enum kvctl_exit code = add_identity(maker, path_of(maker, KEYS_USER, "admin").text, data);
+    const struct file_path gateway = path_of(maker, KEYS_USER, "gateway");
+    if (code == KVCTL_EXIT_OK && access(gateway.text, F_OK) == 0) {
+        code = add_identity(maker, gateway.text, data);
+    }
     for (uint16_t node = 1; node <= KV_NODES_MAX && code == KVCTL_EXIT_OK; node++) {
         char name[sizeof "65535"];
         snprintf(name, sizeof name, "%hu", node);

@@ -21,4 +21,7 @@ void kvctl_cluster_protect_keys(const struct kvctl_cluster *cluster);
 /* Remove its keys, and the links to them in ~/.config/kv. */
 void kvctl_cluster_remove_keys(const struct kvctl_cluster *cluster);
 
+/* Make only the gateway's identity, unless it exists or the CA's key is kept elsewhere. */
+enum kvctl_exit kvctl_keygen_gateway(const struct kvctl_options *options, const char *directory);
+
 #endif

@@ -6,7 +6,8 @@
 #include "client/lib/kv.h"
 #include "multicast/wire/users.h"
 
-/* The current table of users, for an admin's client. Blocks. The caller closes *ret in any case. */
+/* The current table of users, for an admin's client. A gateway's gets the salts instead of the
+ * hashes. Blocks. The caller closes *ret in any case. */
 kv_status kv_users_fetch(kv_client *client, struct wire_users *ret);
 
 /* Return whether any user has a password. A gateway then serves nobody without a login. */
@@ -16,8 +17,10 @@ bool kv_users_have_password(const struct wire_users *users);
 kv_status kv_user_set_rights(kv_client *client, const kv_user *user, const kv_grants *grants,
                              const char *password, bool may_widen, bool *ret_had_grants);
 
-/* Return whether the cluster's feature level, as the client last heard it, allows grants. */
+/* Return whether the cluster's feature level, as the client last heard it, allows grants; or
+ * the gateway role. */
 bool kv_knows_grants(const kv_client *client);
+bool kv_knows_gateways(const kv_client *client);
 
 /* Repeat another cluster's change of a user. With the time of its removal or rotation, certificates
  * that were issued since stay valid. Blocks. */
@@ -31,6 +34,14 @@ bool kv_requires_identity(kv_client *client);
 
 /* Return the user of the client's certificate, or "" if it has no user's certificate. */
 const char *kv_certified_user(const kv_client *client);
+
+/* Return the row of the client's certificate if that has the gateway role, and otherwise NULL. */
+const struct wire_user *kv_gateway_in(const kv_client *client, const struct wire_users *users);
+
+/* Have the nodes check the password of the user with this number, which may be 0, and keep its
+ * proof in a gateway's client. Blocks. KV_REFUSED: it is wrong; no error text is set. */
+kv_status kv_prove_password(kv_client *client, const struct wire_users *users, uint32_t number,
+                            const char *password);
 
 /* The user's generation when kv_client_login succeeded. The login is valid while it stays the
  * same. */

@@ -52,6 +52,7 @@ struct node_auth {
         uint64_t version;   /* `users` had this version at the last search. */
         uint64_t before_us; /* The node's certificates from before this time are revoked. */
     } revocations[KV_NODES_MAX + 1];
+    kv_instant wrong_proofs_until[WIRE_USER_NUMBERS]; /* Each wrong proof moves this ahead. */
     struct node_lease leases[NODE_LEASES_MAX];
     uint64_t lease_count;
 
@@ -97,6 +98,20 @@ void node_programs_notes(const struct node *node, struct kv_buffer *ret);
 struct node_lease node_leases_owner(struct node *node, kv_timestamp token);
 void node_leases_on_request(struct node *node, kv_node_id from, uint64_t number);
 void node_leases_on_reply(struct node *node, const struct wire_access_reply *reply);
+
+/* ---- node_gateways.c ---- */
+
+/* Answer an ACCESS_REQUEST of the kind PROOF. */
+void node_gateways_on_proof(struct node *node, const struct net_route *route,
+                            const struct wire_access_request *request);
+
+/* Return whether the gateway may act as the route's user, which exists, and tell it if not. */
+bool node_gateways_may_act(struct node *node, const struct net_route *route,
+                           const struct wire_user *gateway);
+
+/* Return whether a connection of this user has acted for an anonymous user that it has lost. */
+bool node_gateways_has_lost_anonymous(struct node *node, const struct net_route *route,
+                                      const struct wire_user *gateway);
 
 /* ---- node_guard.c ---- */
 

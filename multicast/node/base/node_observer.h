@@ -187,6 +187,10 @@ const struct node_config *node_file_in_force(const struct node *node);
 /* Return the name of a sample's user, which is valid until the next iteration. */
 kv_slice node_user_name(const struct node *node, uint16_t user);
 
+/* An inspection comes from an admin or from a gateway. Return whether it is from an admin, and
+ * otherwise refuse it. */
+bool node_require_admin(struct node *node, const struct net_route *route);
+
 /* Set whether the cores log their decisions, as NODE_DEBUG. */
 void node_set_debug(struct node *node, bool on);
 

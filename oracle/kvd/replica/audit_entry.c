@@ -54,6 +54,14 @@ static void add_user(kv_slice bytes, char entry[NODE_AUDIT_ENTRY_BYTES])
             (int)user.name.size, (const char *)user.name.data);
         return;
     }
+    if (user.is_gateway) {
+        add(entry, "user add %.*s: gateway", (int)user.name.size, (const char *)user.name.data);
+        if (user.anonymous.size > 0) {
+            add(entry, "anonymous %.*s", (int)user.anonymous.size,
+                (const char *)user.anonymous.data);
+        }
+        return;
+    }
     add(entry, "user add %.*s: %s, %u prefixes%s", (int)user.name.size,
         (const char *)user.name.data, wire_user_role_name(user.role), user.prefix_count,
         user.hash.size > 0 ? ", a password" : "");

@@ -46,6 +46,16 @@ uint64_t gate_account_rights(const struct gate_account *account)
     return 0;
 }
 
+struct gate_account *gate_account_watcher(struct gate_account *account)
+{
+    return account;
+}
+
+struct server_tenant *server_tenant_of(struct server *server, struct gate_account *account)
+{
+    return tenants;
+}
+
 size_t gate_scaled(const struct gate *gate, size_t full)
 {
     return facts.table_bytes != 0 ? facts.table_bytes : full;
@@ -124,6 +134,7 @@ static int reset(void **state)
     kv_buffer_close(&own.output);
     kv_buffer_close(&other.output);
     memset(&fake, 0, sizeof fake);
+    tenants[0] = (struct server_tenant){.server = &fake};
     facts = (struct facts){0};
     own = (struct server_connection){.server = &fake, .tenant = tenants, .id = 1, .resp3 = true};
     other = (struct server_connection){.server = &fake, .tenant = tenants, .id = 2};
@@ -160,8 +171,8 @@ static void run(const char *words, bool is_job, const char *expected)
 
 static void iterate(bool ticks)
 {
-    fake.tracking_tick_us = !ticks;
-    server_tracking_iterate(&fake);
+    tenants->tracking_tick_us = !ticks;
+    server_tracking_iterate(tenants);
     server_tracking_send(&own);
 }
 
@@ -197,7 +208,7 @@ CASE(a_cache_that_cannot_be_kept_correct_is_invalidated)
         iterate(true);
         expect_output(rows[i].at_tick);
         assert_int_equal(facts.has_ended, rows[i].ends);
-        assert_int_equal(fake.tracking_feed.watch == NULL, rows[i].closes_feed);
+        assert_int_equal(tenants->tracking_feed.watch == NULL, rows[i].closes_feed);
     }
 }
 

@@ -86,7 +86,10 @@ struct server_tenant {
         kv_watch *watch;
         struct gate_account *account; /* channels.c: the lender of the client */
         bool may_open_partly;         /* as kv_watch_open_partly does */
-    } feeds[SERVER_FEEDS];
+    } feeds[SERVER_FEEDS], tracking_feed;
+    uint32_t tracker_count; /* the trackers that tracking_feed serves */
+    uint64_t tracking_tick_us;
+    uint64_t tracking_silent; /* a bit for each partition that was silent at the last tick */
 };
 
 /* Work on a thread of jobs.c. That of a command is its call's context. */
@@ -210,10 +213,7 @@ struct server {
     /* tracking.c */
     LIST_HEAD(, server_tracker) trackers, broadcasts; /* all of them, and those with BCAST */
     struct read_keys read_keys;
-    struct server_feed tracking_feed;
-    uint64_t tracking_tick_us;
     _Atomic uint64_t tracking_logged_us, eviction_logged_us;
-    uint64_t tracking_silent; /* a bit for each partition that was silent at the last tick */
 };
 
 extern const struct redis_command server_session_commands[], server_greeting_commands[],

@@ -21,6 +21,7 @@ struct server_tracker {
     enum tracker_mode mode;
     bool has_exception; /* CLIENT CACHING has been sent for the next command */
     struct server_connection *connection;
+    struct server_tenant *watcher;      /* the owner of its feed */
     struct server_connection *receiver; /* NULL: the connection of REDIRECT has gone */
     int64_t redirect;
     uint64_t rights;            /* gate_account_rights at the last tick */

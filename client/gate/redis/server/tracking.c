@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tracking: see the header. The feed has the gateway's identity, because the nodes show a user with
- * prefixes only the changes of database 0. So the gateway checks the users' rights itself. */
+/* tracking: see the header. A feed may serve several users, so the gateway checks their rights
+ * itself. */
 #include "client/gate/redis/server/tracking.h"
 
 #include <stdlib.h>
@@ -205,6 +205,7 @@ bool tracker_may_read(const struct server_tracker *tracker, kv_slice stored)
 }
 
 struct telling {
+    const struct server_tenant *watcher;
     kv_slice stored;
     uint32_t count; /* the trackers that were looked at */
 };
@@ -213,7 +214,8 @@ static bool tell_of_change(struct read_keys_reader *reader, kv_slice key, void *
 {
     struct telling *telling = context;
     telling->count++;
-    if (!tracker_may_read(tracker_of(reader), telling->stored)) {
+    if (tracker_of(reader)->watcher != telling->watcher ||
+        !tracker_may_read(tracker_of(reader), telling->stored)) {
         return false;
     }
     tracker_invalidate(tracker_of(reader), key);
@@ -221,14 +223,17 @@ static bool tell_of_change(struct read_keys_reader *reader, kv_slice key, void *
 }
 
 /* Return the number of trackers that were searched. */
-static uint32_t on_change(struct server *server, const kv_change *change)
+static uint32_t on_change(const struct server_tenant *watcher, const kv_change *change)
 {
+    struct server *server = watcher->server;
     struct server_tracker *tracker;
-    struct telling telling = {.stored = gate_slice(change->key)};
+    struct telling telling = {.watcher = watcher, .stored = gate_slice(change->key)};
     if (change->kind == KV_CHANGE_GAP) {
         LIST_FOREACH(tracker, &server->trackers, in_server)
         {
-            invalidate_all(tracker);
+            if (tracker->watcher == watcher) {
+                invalidate_all(tracker);
+            }
             telling.count++;
         }
         return telling.count;
@@ -238,7 +243,8 @@ static uint32_t on_change(struct server *server, const kv_change *change)
     read_keys_tell(&server->read_keys, key, tell_of_change, &telling);
     LIST_FOREACH(tracker, &server->broadcasts, in_broadcasts)
     {
-        if (tracker_has_prefix_of(tracker, key) && tracker_may_read(tracker, telling.stored)) {
+        if (tracker->watcher == watcher && tracker_has_prefix_of(tracker, key) &&
+            tracker_may_read(tracker, telling.stored)) {
             tracker_invalidate(tracker, key);
         }
         telling.count++;
@@ -257,23 +263,34 @@ static uint64_t silent_partitions(const kv_watch *watch)
     return silent;
 }
 
-/* Invalidate the caches that the feed cannot keep correct. */
-static void tick(struct server *server)
+static struct server_tenant *watcher_of(const struct server_connection *connection)
 {
-    const struct server_feed *feed = &server->tracking_feed;
+    return server_tenant_of(connection->server, gate_account_watcher(connection->tenant->account));
+}
+
+/* Invalidate the caches that the feed cannot keep correct. */
+static void tick(struct server_tenant *watcher)
+{
+    struct server *server = watcher->server;
+    const struct server_feed *feed = &watcher->tracking_feed;
     const bool has_failed = kv_client_is_turned_away(feed->link.client) ||
                             kv_client_is_out_of_memory(feed->link.client) ||
                             kv_client_is_orphaned(feed->link.client);
     const uint64_t silent = silent_partitions(feed->watch);
-    const bool has_new_silence = (silent & ~server->tracking_silent) != 0;
+    const bool has_new_silence = (silent & ~watcher->tracking_silent) != 0;
     struct server_tracker *tracker;
-    server->tracking_silent = silent;
+    watcher->tracking_silent = silent;
     LIST_FOREACH(tracker, &server->trackers, in_server)
     {
         struct server_connection *connection = tracker->connection;
         const struct gate_account *account = connection->tenant->account;
         const uint64_t rights = gate_account_rights(account);
-        if (has_failed || !gate_account_is_valid(account)) {
+        if (tracker->watcher != watcher) {
+            continue;
+        }
+        /* After a login as another user, the feed may lack that user's keys. */
+        if (has_failed || !gate_account_is_valid(account) ||
+            gate_account_watcher(connection->tenant->account) != watcher->account) {
             invalidate_all(tracker);
             server_session_end_input(connection);
         } else if (rights != tracker->rights || has_new_silence) {
@@ -284,31 +301,32 @@ static void tick(struct server *server)
         tracker->rights = rights;
     }
     if (has_failed) {
-        server_feed_close(server, &server->tracking_feed);
+        server_feed_close(server, &watcher->tracking_feed);
     }
 }
 
-void server_tracking_iterate(struct server *server)
+void server_tracking_iterate(struct server_tenant *watcher)
 {
-    struct server_feed *feed = &server->tracking_feed;
+    struct server *server = watcher->server;
+    struct server_feed *feed = &watcher->tracking_feed;
     kv_change change;
     uint32_t count = 0, searches = 0;
     bool is_spent = false;
     if (feed->watch == NULL) {
         return;
     }
-    if (LIST_EMPTY(&server->trackers)) {
+    if (watcher->tracker_count == 0) {
         server_feed_close(server, feed);
         return;
     }
     while (!is_spent && kv_watch_next(feed->watch, 0, &change)) {
-        searches += on_change(server, &change);
+        searches += on_change(watcher, &change);
         is_spent = ++count == CHANGES_MAX || searches >= SEARCHES_MAX;
     }
     server_link_arm(server, &feed->link, is_spent ? 0 : GATE_LOOK_MS);
-    if (kv_now_us() >= server->tracking_tick_us) {
-        server->tracking_tick_us = kv_now_us() + UINT64_C(1000) * GATE_LOOK_MS;
-        tick(server);
+    if (kv_now_us() >= watcher->tracking_tick_us) {
+        watcher->tracking_tick_us = kv_now_us() + UINT64_C(1000) * GATE_LOOK_MS;
+        tick(watcher);
     }
 }
 
@@ -321,6 +339,7 @@ void server_tracking_stop(struct server_connection *connection)
         return;
     }
     LIST_REMOVE(tracker, in_server);
+    tracker->watcher->tracker_count--;
     if (tracker->mode == TRACKER_BROADCAST) {
         LIST_REMOVE(tracker, in_broadcasts);
     }
@@ -553,7 +572,7 @@ static void add_prefix(struct server_tracker *tracker, kv_slice prefix)
     kv_buffer_append(&tracker->prefixes[at], prefix.data, prefix.size);
 }
 
-static void start_tracking(struct redis_call *call)
+static void start_tracking(struct redis_call *call, struct server_tenant *watcher)
 {
     struct server_connection *connection = call->context, *receiver = connection;
     struct server_tracker *tracker = connection->tracker;
@@ -565,8 +584,11 @@ static void start_tracking(struct redis_call *call)
     }
     if (tracker == NULL) {
         tracker = kv_alloc(sizeof *tracker);
-        *tracker = (struct server_tracker){
-            .connection = connection, .rights = gate_account_rights(connection->tenant->account)};
+        *tracker =
+            (struct server_tracker){.connection = connection,
+                                    .watcher = watcher,
+                                    .rights = gate_account_rights(connection->tenant->account)};
+        watcher->tracker_count++;
         connection->tracker = tracker;
         LIST_INSERT_HEAD(&connection->server->trackers, tracker, in_server);
         if (options.broadcasts) {
@@ -589,10 +611,12 @@ static void start_tracking(struct redis_call *call)
 static void finish_on(struct server_job *job)
 {
     struct server *server = ((struct server_connection *)job->task->owner)->server;
-    if (job->feeds[SERVER_FEED_KEYS].watch != NULL) {
-        start_tracking(job->task->calls);
+    struct server_feed *feed = &job->feeds[SERVER_FEED_KEYS];
+    struct server_tenant *watcher = server_tenant_of(server, feed->account);
+    if (feed->watch != NULL) {
+        start_tracking(job->task->calls, watcher);
     }
-    server_feed_adopt(server, &server->tracking_feed, &job->feeds[SERVER_FEED_KEYS]);
+    server_feed_adopt(server, &watcher->tracking_feed, feed);
 }
 
 /* A partition that answers late gives the feed a gap, which invalidates the earlier reads. */
@@ -605,7 +629,8 @@ static void run_on(struct redis_call *call)
     }
     job->finish = finish_on;
     job->feeds[SERVER_FEED_KEYS].may_open_partly = true;
-    (void)server_feed_open(call, job->gate->own, (kv_slice){0}, &job->feeds[SERVER_FEED_KEYS]);
+    (void)server_feed_open(call, gate_account_watcher(job->account), (kv_slice){0},
+                           &job->feeds[SERVER_FEED_KEYS]);
 }
 
 void server_maybe_track(struct redis_call *call)
@@ -621,10 +646,10 @@ void server_maybe_track(struct redis_call *call)
 bool server_tracking_join(struct redis_call *call)
 {
     const struct server_connection *connection = call->context;
-    if (call->command->run != run_on || connection->server->tracking_feed.watch == NULL) {
+    if (call->command->run != run_on || watcher_of(connection)->tracking_feed.watch == NULL) {
         return false;
     }
-    start_tracking(call);
+    start_tracking(call, watcher_of(connection));
     return true;
 }
 

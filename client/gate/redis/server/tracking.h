@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tracking: CLIENT TRACKING, which tells clients what to drop from their caches. [gate.md, R77]
  *
- * Model.      While any connection tracks, the gateway has one feed of all keys. A connection
+ * Model.      While a connection tracks, its user has a feed of all keys that it may read. Users
+ *             share one feed if the gateway's own identity may read everything. A connection
  *             tracks the keys with its prefixes (BCAST), or those that it has read. On the loop's
  *             thread.
  * Guarantees. Each later change of a tracked key that the user may read is followed by an
@@ -10,12 +11,11 @@
  *             A connection's own write is also invalidated directly after its reply.
  * Ownership.  A connection owns its tracker.
  *
- * R75 A gateway has one watch of all keys under its own identity, and filters it by each user's
- *     prefixes. If its permissions are older than `--timeout`, it invalidates all keys instead of
- *     naming one. An invalidation waits for the replies of the tasks that its connection has begun,
- *     except for a blocking one. A client would otherwise cache an older value for good. The watch
- *     opens without the partitions that have not answered within WATCH_PARTLY_US, and each of those
- *     begins with a gap.
+ * R75 A gateway filters a feed by each user's prefixes. If its permissions are older than
+ *     `--timeout`, it invalidates all keys instead of naming one. An invalidation waits for the
+ *     replies of the tasks that its connection has begun, except for a blocking one. A client would
+ *     otherwise cache an older value for good. The watch opens without the partitions that have not
+ *     answered within WATCH_PARTLY_US, and each of those begins with a gap.
  *
  * Tests. tests/unit/gate/test_tracking.c, tests/gate/test_tracking.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_TRACKING_H
@@ -25,6 +25,7 @@
 
 struct server;
 struct server_connection;
+struct server_tenant;
 
 /* Make a job of a call that is CLIENT TRACKING ON, because it opens a feed. */
 void server_maybe_track(struct redis_call *call);
@@ -50,8 +51,8 @@ int64_t server_tracking_redirect(const struct server_connection *connection);
 /* Return the memory of the connection's tracker. */
 size_t server_tracking_bytes(const struct server_connection *connection);
 
-/* Take the feed's changes, and close it when nobody tracks. */
-void server_tracking_iterate(struct server *server);
+/* Take the changes of a tenant's feed, and close it when it serves nobody. */
+void server_tracking_iterate(struct server_tenant *watcher);
 
 /* Send the connection's invalidations that are due. */
 void server_tracking_send(struct server_connection *connection);
