@@ -26,12 +26,12 @@ done
 lose_store
 start --nodes 1 --partitions 1
 back_up 4
-same "files" "3f 6f 7i" "$(kept)"
+same "files" "1f 2i 3f 6f 7i" "$(kept)"
 has "the note" "keeping $(file 3)" "$err"
 has "its reason" "another cluster id" "$err"
 restores 3 "$(file 3)"
 back_up 4
-same "each id keeps its last chain" "3f 6f 7i 10f 11i" "$(kept)"
+same "no id displaces the backups of another" "1f 2i 3f 6f 7i 10f 11i" "$(kept)"
 
 say "a directory stands for its newest backup, unless it has those of several clusters"
 expect 0 kvctl put money 12
@@ -49,7 +49,7 @@ cp "$(file 12)" "$work/one"
 expect 1 kvctl restore "$work/one" --dir "$work/other"
 has "the way out" "name it: $work/one/$(basename "$(file 11)")" "$err"
 back_up 4
-same "files" "3f 6f 7i 10f 11i 12f 15f 16i" "$(kept)"
+same "files" "1f 2i 3f 6f 7i 10f 11i 12f 15f 16i" "$(kept)"
 mkdir "$work/named"
 expect 1 kvctl restore "$work/named" --dir "$work/other"
 cp "$(file 15)" "$work/named/friday.kvb"

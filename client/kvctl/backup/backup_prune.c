@@ -2,8 +2,8 @@
 /* backup_prune: --keep. It first marks what stays, and then deletes the other files of the series.
  *
  * A store that was lost or restored comes back under its name with another id, and perhaps empty.
- * So the last intact backup of every other id stays, whatever --keep says. With each file stays all
- * that it depends on. */
+ * So --keep counts and deletes only backups of the id that has just got a new one. With each file
+ * stays all that it depends on. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -56,6 +56,12 @@ static const struct backup_entry *keep_chain(struct pruning *pruning,
     return entry;
 }
 
+/* The catalog begins with the id of the new backup. */
+static bool is_of_this_id(const struct pruning *pruning, const struct backup_entry *entry)
+{
+    return backup_entry_is_of_same_cluster(entry, &pruning->catalog.entries[0]);
+}
+
 /* One that lacks its full backup does not count. Returns the lowest number among them, or 0 if
  * they are fewer than `keep`. */
 static unsigned long keep_newest(struct pruning *pruning, uint32_t keep)
@@ -63,7 +69,7 @@ static unsigned long keep_newest(struct pruning *pruning, uint32_t keep)
     unsigned long lowest = ULONG_MAX;
     for (uint32_t i = 0; i < pruning->catalog.count && keep > 0; i++) {
         const struct backup_entry *entry = &pruning->catalog.entries[i];
-        if (!entry->in_series || entry->status != STATUS_OK) {
+        if (!entry->in_series || !is_of_this_id(pruning, entry)) {
             continue;
         }
         const struct backup_entry *first = keep_chain(pruning, entry);
@@ -79,28 +85,22 @@ static unsigned long keep_newest(struct pruning *pruning, uint32_t keep)
 static void keep_other_ids(struct pruning *pruning)
 {
     const struct backup_catalog *catalog = &pruning->catalog;
-    /* This entry's cluster has a new backup. */
-    const struct backup_entry *intact = &catalog->entries[0];
+    const struct backup_entry *noted = NULL;
     for (uint32_t i = 0; i < catalog->count; i++) {
         const struct backup_entry *entry = &catalog->entries[i];
-        struct backup_error error;
-        if (!entry->in_series || entry->status != STATUS_OK ||
-            backup_entry_is_of_same_cluster(entry, intact)) {
+        if (!entry->in_series || entry->status != STATUS_OK || is_of_this_id(pruning, entry)) {
             continue;
         }
-        if (backup_catalog_check(catalog, entry, &error) == STATUS_OK) {
-            intact = entry;
-        }
-        if (pruning->kept[i]) {
+        (void)keep_chain(pruning, entry);
+        if (noted != NULL && backup_entry_is_of_same_cluster(entry, noted)) {
             continue;
         }
-        kvctl_note(
-            pruning->options,
-            "note: keeping %s to %s: the last chain of another cluster id (%016" PRIx64 "). The "
-            "cluster has since been lost, restored or upgraded from version 0.1; remove these "
-            "files when their data is no longer needed",
-            backup_catalog_path(catalog, keep_chain(pruning, entry)).text, entry->name,
-            entry->id.value);
+        noted = entry;
+        kvctl_note(pruning->options,
+                   "note: keeping %s and all earlier backups of another cluster id (%016" PRIx64
+                   "). The cluster has since been lost, restored or upgraded from version 0.1; "
+                   "remove these files when their data is no longer needed",
+                   backup_catalog_path(catalog, entry).text, entry->id.value);
     }
 }
 
