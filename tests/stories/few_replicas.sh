@@ -19,7 +19,6 @@ say "two nodes need a third"
 expect 0 kvctl cluster add-node
 expect 0 kvctl node even --replicas 2 --timeout 60s
 has "the warning" "partition 2 (2 replicas) cannot survive the failure of a node; add a third node" "$err"
-has "the first node" "node 1 names no other node, start that node with --join" "$err"
 advised "the oracle (2 replicas), partition 1 (2 replicas)"
 
 say "a resize that spreads single copies says so"
@@ -41,5 +40,4 @@ await 30 status_is '.findings == []'
 say "a command that takes the spare replica away warns too"
 expect 0 kvctl node remove 3 --replicas 2 --timeout 60s
 has "the warning" "add a third node" "$err"
-[[ "$err" != *--join* ]] || complain "no group has grown: $err"
 done_

@@ -27,7 +27,7 @@ left_ms="$(kvctl ttl expires -o json | jq .ttl_ms)"
 expect 0 kvctl backup "$work/increment" --since "$work/full" "${key[@]}"
 
 say "after the backup, buckets and keys move, and keys are deleted in the new partition"
-expect 0 kvctl partition add --yes --timeout 120s
+expect 0 kvctl partition add --replicas 1 --yes --timeout 120s
 mapfile -t deleted < <(kvctl where -o table "${keys[@]}" | awk '$2 == 3 { print $1 }' | head -n 20)
 expect 0 kvctl move stays comes expires --to 1
 expect 0 kvctl move leaves kept --to 2

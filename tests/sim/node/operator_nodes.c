@@ -229,11 +229,16 @@ bool operator_add_partition(void)
     if (hosts_map()->wanted.group_count > PARTITIONS_MAX) {
         return false;
     }
-    struct os_process *kvctl = operator_kvctl("partition add --timeout 10s");
+    /* A world with few replicas keeps them until operator_change_replicas. */
+    const struct world_text command =
+        replicas_now() == 1 || replicas_now() == 2
+            ? world_format("partition add --replicas %u", replicas_now())
+            : world_format("partition add");
+    struct os_process *kvctl = operator_kvctl("%s --timeout 10s", command.of);
     if (os_join(kvctl) != 0) {
         const bool begun = strstr((const char *)kvctl->output.data, "partition even") != NULL;
         operator_keeps_buckets = begun;
-        operator_insist(begun ? "partition even" : "partition add");
+        operator_insist(begun ? "partition even" : command.of);
         operator_keeps_buckets = false;
     }
     if (os_one_in(2)) {
