@@ -1,4 +1,5 @@
 # One machine: writes are durable, but the store is down whenever the machine is.
+# Before the first start, run "kvd init" on the data directory.
 # To serve other machines, put this host's name in the endpoint and add "security: keys".
 cluster: main
 partitions: 1

@@ -33,7 +33,7 @@ static void follow_map(struct node *node)
 static void follow_auth(struct node *node)
 {
     const enum node_security in_file = node_file_in_force(node)->security;
-    node_serve_recall(node, node_auth_tick(node, in_file, node_bootstrap_is_agreed(node)));
+    node_serve_recall(node, node_auth_tick(node, in_file));
 }
 
 static void judge_load(struct node *node)

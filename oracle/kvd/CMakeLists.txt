@@ -13,7 +13,7 @@ kv_library(kv_bft_store bft/bft_batches.c bft/bft_calls.c bft/bft_monitor.c bft/
   LIBS kvd_replica kv_bft_replica kv_bft_state kv_monitor_http)
 kv_library(kv_bft_salvage bft/bft_salvage.c LIBS kv_bft_store)
 
-kv_library(kvd_daemon kvd.c options.c join.c LIBS kvd_offline kv_bft_salvage kv_monitor kv_failpoint kv_survey kv_client)
+kv_library(kvd_daemon alone.c kvd.c options.c join.c LIBS kvd_offline kv_bft_salvage kv_monitor kv_failpoint kv_survey kv_client)
 target_compile_definitions(kvd_daemon PRIVATE KVD_VERSION="${PROJECT_VERSION}")
 kv_program(kvd main.c LIBS kvd_daemon kv_lua_process)
 install(TARGETS kvd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -91,9 +91,7 @@ static bool read_news(kv_slice frame, kv_node_id self, struct wire_directory *re
     return found;
 }
 
-/* The node named by --join may have been replaced. Today's nodes still send to this one's address,
- * and the first thing that they send is the cluster map. */
-static bool overhear(const struct join_settings *settings, struct wire_directory *ret)
+bool join_overhear(const struct join_settings *settings, struct wire_directory *ret)
 {
     char endpoint[WIRE_ENDPOINT_BYTES_MAX];
     struct net_server *server = NULL;
@@ -155,7 +153,8 @@ enum status join_cluster(const struct join_settings *settings, struct wire_direc
         status = STATUS_OK;
     }
     status = status == STATUS_NOT_FOUND ? ask(settings, ret, error) : status;
-    if (status == STATUS_NETWORK && settings->listen != NULL && overhear(settings, ret)) {
+    /* The node that --join names may have been replaced. */
+    if (status == STATUS_NETWORK && settings->listen != NULL && join_overhear(settings, ret)) {
         status = STATUS_OK;
     }
     if (status != STATUS_OK) {

@@ -23,4 +23,8 @@ KV_MUST_CHECK enum status join_cluster(const struct join_settings *settings,
                                        struct wire_directory *ret, struct node_config *ret_config,
                                        struct node_error *error);
 
+/* Listen for some seconds, and return whether a cluster has sent its map, which is the first thing
+ * that its nodes send to a peer. This reads only `identity`, `listen` and `self`. */
+bool join_overhear(const struct join_settings *settings, struct wire_directory *ret);
+
 #endif

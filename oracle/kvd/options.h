@@ -16,11 +16,13 @@ struct kvd_options {
     const char *config_path, *directory, *listen, *join, *identity, *transport_name;
     const struct wire_directory *joins; /* the cluster map obtained through `join` */
     const char *check_directory;        /* kvd check */
+    const char *init_directory;         /* kvd init */
     const char *restore_file;           /* kvd restore */
     const char *first_backup;           /* --restore */
     const char *backup_key, *zone, *machine;
     uint64_t stop_wait_us;
     bool or_join;
+    bool is_new_cluster; /* $KVD_NEW_CLUSTER */
     uint64_t restore_clock;
     uint64_t node, partitions;
     enum net_transport transport;

@@ -175,6 +175,14 @@ class Container(Case):
             self.assertEqual(process.wait(PATIENCE_S), 0)
             subprocess.run(["chmod", "-R", mode or "u+r", "."], check=True)
 
+    def test_only_the_first_start_creates_a_cluster(self):
+        process, *_ = self.start_container()
+        process.terminate()
+        self.assertEqual(process.wait(PATIENCE_S), 0)
+        subprocess.run("rm -r kv-cluster/node-1/data", shell=True, check=True)
+        self.assertIn("kvd init", refusal("kvctl", "cluster", "run", "--dir=kv-cluster", *(f"127.0.0.1:{free_port()}" for _ in range(3))))
+        self.assertFalse(os.path.exists("kv-cluster/node-1/data"))
+
     def test_a_local_cluster_starts_from_the_same(self):
         self.addCleanup(kvctl, "cluster", "destroy", "--dir=local")
         start = ("cluster", "start", "--dir=local", "--nodes=1", "--secure", "--timeout=60s")

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # shellcheck disable=SC2016,SC2154 # remote shells expand; the manual sets variables
 # An operator's first week, by the commands in docs/operations/: install, use, scrape, alert, upgrade, back up, restore,
-# replace a disk, salvage, replace a machine.
+# replace a disk, salvage, replace a machine, grow from one machine.
 # A host is a network namespace with a root of its own, in memory, over this machine's files; with "fresh", over a new minimal Debian.
 # All of it ends with the test's namespaces. Skipped where they cannot be had.
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -133,4 +133,17 @@ manual add-node
 await 60 status_is '.nodes[3].reachable' # systemd would have waited
 manual remove-node
 await 60 status_is '.healthy and (.degraded | not) and [.nodes[].node] == [1, 2, 4]'
+
+say "another cluster begins on loopback without TLS, and grows to three machines"
+for host in db1 db2 db3 db4; do ssh $host 'systemctl stop kvd; rm -rf /var/lib/kv /etc/kv/*.env /etc/kv/keys/*'; done
+rm -r keys
+cp "$examples/cluster-1.yaml" cluster.yaml
+scp cluster.yaml db1:/etc/kv
+manual init
+ssh db1 'echo KV_NODE=1 >/etc/kv/kvd.env; systemctl start kvd'
+expect 0 ssh db1 kvctl --cluster /etc/kv put day monday --timeout 60s
+manual grow-secure
+manual grow
+await 60 status_is '.healthy and .findings == [] and [.nodes[].security] == ["keys", "keys", "keys"]'
+same "the value" monday "$(kvctl get day --timeout 60s)"
 done_

@@ -12,7 +12,7 @@ kv_program(kvd-liar kvd_liar.c LIBS kv_bft_store -Wl,--wrap=link_send,--wrap=eng
 # SCRIPT or SCRIPT.ARGUMENT. Services have TLS.
 foreach(test addresses backup_age clients distant features.process liars.machine liars.process liars.process.main life.crash life.process operator
     certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures shared
-    programs results salvage salvage.main sites)
+    programs results salvage salvage.main single sites)
   string(REPLACE . ";" words ${test})
   list(POP_FRONT words script)
   kv_script(system service.${test} ${script}.sh ARGS ${words} TIMEOUT 1500)

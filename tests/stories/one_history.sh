@@ -90,29 +90,28 @@ expect 0 kvctl node even --replicas 3 --timeout 60s
 id="$(status_of .id)"
 first() {
     rm -rf "$work/first"
-    kvd --config "$work/first.yaml" --node 1 --dir "$work/first" 2>>"$work/first.log" &
+    kvd --config "$work/first.yaml" --node 1 --dir "$work/first" "$@" 2>"$work/first.log" &
     pid=$!
 }
 trap 'kill -9 "$pid" 2>/dev/null; finish' EXIT
 first_is() { KV_CLUSTER="$work/first.yaml" status_is "$1"; }
 wipe 1
 
-say "with an empty disk it begins another cluster while the others are away, and says so later"
+say "if it is told to begin another cluster while the others are away, it reports them later"
 kvctl cluster pause 2 3 -q
-first
+KVD_NEW_CLUSTER=1 first
 await 30 first_is ".healthy and .id != null and .id != \"$id\""
 kvctl cluster resume 2 3 -q
 await 30 first_is 'any(.findings[]; .kind == "other_cluster") and (.healthy | not)'
 same "keys at the others" 100 "$(KV_ENDPOINTS="$(sed -n 's,.*tcp://\([0-9.:]*\).*,\1,p' "$KV_CLUSTER/cluster.yaml" | tail -n 1)" KV_CLUSTER='' keys)"
 
-say "and it returns to its cluster if that reaches it"
-rejoins() { # on a busy machine they may be too late
-    kill -9 "$pid" && wait "$pid"
-    first
-    until first_is '.id != null'; do kill -0 "$pid" || return 1; done
-    first_is ".id == \"$id\""
-}
-await 30 rejoins
+say "otherwise it waits for them, and returns to its cluster"
+kill -9 "$pid" && wait "$pid"
+kvctl cluster pause 2 3 -q
+first --or-join
+await 30 grep -q "waits for a cluster to contact it" "$work/first.log"
+kvctl cluster resume 2 3 -q
+await 60 first_is ".id == \"$id\""
 await 60 kvctl status
 same "keys" 100 "$(keys)"
 same "data that were set aside" "" "$(find "$KV_CLUSTER" -name '*.damaged-*')"

@@ -13,6 +13,7 @@ cat >"$file" <<EOF
 # Made by kvctl cluster start.
 cluster: named
 partitions: 1
+security: none
 nodes:
   - {id: 1, endpoint: "tcp://localhost:7401"}
   - {id: 2, endpoint: "tcp://two:7402"}

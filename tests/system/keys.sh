@@ -20,13 +20,15 @@ for id in 1 2 3; do
 done
 for id in 1 2 3; do expect 78 wait "${nodes[id]}"; done
 
-say "one that exists goes on there, an emptied node too"
+say "one that exists goes on there only if its file says so; then an emptied node does too"
 describe 127.0.0.1 >"$file"
 KV_SECURE='' start
 expect 0 kvctl put a 1
 kvctl cluster kill 1 2 3 -q
 describe '*' >"$file"
 rm -r "$KV_CLUSTER/node-3/data"
+for id in 1 3; do expect 78 timeout 30 kvd --config "$file" --node $id --dir "$KV_CLUSTER/node-$id/data"; done
+echo "security: none" >>"$file"
 KV_SECURE='' start
 await 30 kvctl status
 has "status" "kvctl cluster secure" "$(kvctl status --timeout 30s)"

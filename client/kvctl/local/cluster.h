@@ -55,6 +55,9 @@ enum kvctl_exit kvctl_cluster_find_kvd(struct kvctl_cluster *cluster);
 /* Start one node; by its place in the file. A failure has been reported. */
 enum kvctl_exit kvctl_cluster_start_node(struct kvctl_cluster *cluster, uint32_t place);
 
+/* Allow the only node of a new cluster to bootstrap it, as `kvd init` does. */
+enum kvctl_exit kvctl_cluster_init_node(const struct kvctl_cluster *cluster, uint32_t node);
+
 /* The same for each node that is not running and has not been removed from the cluster. */
 enum kvctl_exit kvctl_cluster_start_missing(struct kvctl_cluster *cluster);
 

@@ -23,7 +23,7 @@ static const char *const ours[] = {
     "",
     "/@(log|links|pid|addresses?(.old)|password|paging)?(.new)",
     DATA,
-    DATA "/@(DIRECTORY|IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|PROGRAMS|AUDIT)?(.new)",
+    DATA "/@(DIRECTORY|IDENTITY|INIT|META|LOCK|PEERS|ALARM|CLOSED|USERS|PROGRAMS|AUDIT)?(.new)",
     DATA "/@(wal|state|procedures)",
     DATA "/procedures/@(STRIKES|+([0-9a-f]).so?(.new))",
     DATA "/wal/+([0-9]).@(seg|new)",

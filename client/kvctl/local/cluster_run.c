@@ -97,6 +97,16 @@ static enum kvctl_exit claim_directory(struct run *run)
     return KVCTL_EXIT_OK;
 }
 
+/* Only the first start finds no cluster file. A later one must not begin again without data. */
+static enum kvctl_exit maybe_init_node(const struct run *run)
+{
+    if (access(path_of(run, KVCTL_FILE_NAME).text, F_OK) == 0) {
+        return KVCTL_EXIT_OK;
+    }
+    (void)setenv("KVD_NEW_CLUSTER", "1", 1); /* there is no other node to wait for */
+    return kvctl_cluster_init_node(run->cluster, NODE);
+}
+
 /* A container's own address changes and is of no use outside, so the node advertises loopback. */
 static enum kvctl_exit write_cluster_file(const struct run *run)
 {
@@ -193,7 +203,6 @@ static enum kvctl_exit start_node(struct run *run)
     const struct file_path file = path_of(run, KVCTL_FILE_NAME), data = path_of(run, "node-1/data");
     const char *const words[] = {cluster->local.kvd, "--config", file.text, "--node", "1", "--dir",
                                  data.text,          NULL};
-    (void)setenv("KVD_NEW_CLUSTER", "1", 1); /* there is no other node to wait for */
     const enum kvctl_exit code = spawn(run, NODE, words);
     if (code != KVCTL_EXIT_OK) {
         return code;
@@ -368,6 +377,7 @@ enum kvctl_exit kvctl_run_cluster_run(const struct kvctl_command *command,
     code = code == KVCTL_EXIT_OK ? check_gate_options(&run) : code;
     code = code == KVCTL_EXIT_OK ? read_password(&run) : code;
     code = code == KVCTL_EXIT_OK ? claim_directory(&run) : code;
+    code = code == KVCTL_EXIT_OK ? maybe_init_node(&run) : code;
     code = code == KVCTL_EXIT_OK ? write_cluster_file(&run) : code;
     code = code == KVCTL_EXIT_OK ? make_certificates(&run) : code;
     code = code == KVCTL_EXIT_OK ? start_node(&run) : code;

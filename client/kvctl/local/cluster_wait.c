@@ -17,6 +17,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "multicast/base/note.h"
+#include "multicast/config/node_init.h"
 #include "multicast/wire/directory_file.h"
 
 /* How long the nodes have for one answer, and the pause between two questions: a new cluster is
@@ -162,6 +163,25 @@ static void find_removed(const struct kvctl_cluster *cluster, bool ret[KV_NODES_
     kv_free(map);
 }
 
+enum kvctl_exit kvctl_cluster_init_node(const struct kvctl_cluster *cluster, uint32_t node)
+{
+    const struct kvctl_local *local = &cluster->local;
+    struct file_error error;
+    if (file_create_directory(kvctl_node_path(local, node, ""), 0755, &error) != STATUS_OK ||
+        node_init_write(kvctl_node_path(local, node, "data"), &error) != STATUS_OK) {
+        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name,
+                          error.text);
+    }
+    return KVCTL_EXIT_OK;
+}
+
+/* The node's log stays when its data are lost, so only a first start finds no directory. */
+static bool is_new_and_alone(const struct kvctl_cluster *cluster, uint32_t node)
+{
+    return cluster->file.node_count == 1 &&
+           access(kvctl_node_path(&cluster->local, node, ""), F_OK) != 0;
+}
+
 enum kvctl_exit kvctl_cluster_start_missing(struct kvctl_cluster *cluster)
 {
     bool is_removed[KV_NODES_MAX + 1] = {false};
@@ -176,7 +196,12 @@ enum kvctl_exit kvctl_cluster_start_missing(struct kvctl_cluster *cluster)
         (void)kvctl_process_stop(&cluster->local, node, /* grace_ms */ 0, &(bool){false});
         if (is_removed[node]) {
             kvctl_note(cluster->options, "note: node %u was removed, so it is not started", node);
-        } else {
+            continue;
+        }
+        if (is_new_and_alone(cluster, node)) {
+            code = kvctl_cluster_init_node(cluster, node);
+        }
+        if (code == KVCTL_EXIT_OK) {
             code = kvctl_cluster_start_node(cluster, i);
         }
     }

@@ -188,6 +188,9 @@ static bool start(struct service *service, const struct service_replica *replica
         !service_certify(service, &script, replica->id, NULL)) {
         return false;
     }
+    if (joins == NULL && service->count == 1) {
+        service_say(&script, "../bin/%s/kvd init data/store >/dev/null", programs);
+    }
     service_say(&script, "command_of %s kvd --node %u --dir data/store --%s '%s' --security %s \\",
                 programs, replica->id, joins != NULL ? "join" : "config",
                 joins != NULL ? joins : "data/" KVCTL_FILE_NAME,

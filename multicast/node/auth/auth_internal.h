@@ -38,10 +38,6 @@ struct node_auth {
     struct keys_error trouble; /* reason why the last try failed, or "" */
     bool marked;               /* the data directory says that mutual TLS is required */
 
-    /* Without TLS off loopback, an empty node may join a cluster but not bootstrap one. */
-    bool may_not_bootstrap;
-    kv_instant leave_at;
-
     struct wire_users users;
     struct node_users_change change; /* This describes the last change of `users`. */
     bool known;                      /* `users` is not merely the table of a new cluster */

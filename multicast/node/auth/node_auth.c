@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_auth: decides whether the node requires mutual TLS. An explicit setting wins. Without one, a
- * node keeps its mode, and a new node requires mutual TLS if it has a certificate. */
+ * node keeps its mode, and a new node requires mutual TLS if it has a certificate. A node that is
+ * then left without TLS serves only on loopback, unless it joins a cluster that is open already. */
 #include "multicast/node/auth/node_auth.h"
 
 #include <inttypes.h>
@@ -13,10 +14,6 @@
 
 #define MARK_FILE "CLOSED"
 
-/* A node that may not bootstrap stays this long, so that the others hear that it is ready, and exit
- * too. */
-#define LEAVE_US 2000000
-
 /* A rejected identity file is tried again after this time: the clock or the peers may have caught
  * up with it. */
 #define RETRY_US 1000000
@@ -27,10 +24,11 @@ static const char no_issuer[] =
     "lacks the intermediate CA that issued its certificate, so clients may fail to connect; append "
     "that CA's certificate to the file";
 
-static const char not_founded[] =
-    "refusing to create a cluster without TLS on an address that other machines can reach; "
-    "create certificates with 'kvctl keygen', or set 'security: none' in the cluster file (kvd "
-    "--security none)";
+static const char exposed[] =
+    "refusing to serve without TLS on an address that other machines can reach, because anyone "
+    "could read and change all keys; create certificates with 'kvctl keygen' and set 'security: "
+    "keys' in the cluster file, or set 'security: none' on a network that you trust (with --join: "
+    "kvd --security keys or none)";
 
 static bool peers_accept(struct node *node, const struct keys *keys)
 {
@@ -149,6 +147,44 @@ static bool is_unsaid(const struct node_settings *settings)
            settings->config->security == NODE_SECURITY_UNSAID;
 }
 
+/* Return whether the endpoint stands only for loopback addresses. This may ask a name server. */
+static bool is_local(const char *text)
+{
+    struct names_endpoint endpoint;
+    struct names_addresses addresses = {0};
+    bool local = names_parse(text, &endpoint) && names_to_bind(&endpoint, &addresses) == NULL;
+    for (uint32_t i = 0; i < addresses.count; i++) {
+        local = local && names_is_loopback(&addresses.at[i]);
+    }
+    return local;
+}
+
+/* A node with --join has no cluster file that could say 'security: none'. If the oracle's other
+ * replicas serve beyond loopback, their operator has made that choice for the cluster. */
+static bool joins_open_cluster(const struct node_settings *settings)
+{
+    const struct wire_directory *map = settings->joins;
+    if (map == NULL || settings->config_path != NULL || access(settings->key_path, F_OK) == 0) {
+        return false;
+    }
+    const struct wire_config *oracle = &map->members[KV_GROUP_ORACLE.value].config;
+    for (uint32_t i = 0; i < oracle->count; i++) {
+        const kv_node_id id = oracle->members[i].node;
+        /* A machine may resolve its own name to loopback, so this node counts only alone. */
+        const bool counts = oracle->count == 1 || !kv_node_equal(id, settings->self);
+        if (counts && is_local(map->wanted.nodes[id.value].endpoint)) {
+            return false;
+        }
+    }
+    return oracle->count > 0;
+}
+
+static bool would_open_by_accident(const struct node *node)
+{
+    return is_unsaid(&node->settings) && node->auth->wanted == NODE_SECURITY_NONE &&
+           !net_server_is_local(node->net) && !joins_open_cluster(&node->settings);
+}
+
 void node_auth_open(struct node *node)
 {
     node->auth = kv_alloc_zero(1, sizeof *node->auth);
@@ -194,7 +230,14 @@ enum status node_auth_decide(struct node *node, struct node_error *error)
 
 enum status node_auth_secure(struct node *node, struct node_error *error)
 {
-    if (node->settings.key_path != NULL && !apply(node, true /* new_key */)) {
+    if (node->settings.key_path == NULL) {
+        return STATUS_OK;
+    }
+    if (would_open_by_accident(node)) {
+        snprintf(error->text, sizeof error->text, "%s", exposed);
+        return STATUS_UNSAFE;
+    }
+    if (!apply(node, true /* new_key */)) {
         snprintf(error->text, sizeof error->text, "%s", node->auth->trouble.text);
         return STATUS_UNSAFE;
     }
@@ -208,18 +251,11 @@ enum status node_auth_start(struct node *node, struct node_error *error)
     if (node->settings.key_path == NULL) {
         return STATUS_OK;
     }
-    auth->may_not_bootstrap = is_unsaid(&node->settings) && auth->wanted == NODE_SECURITY_NONE &&
-                              is_new(node) && !net_server_is_local(node->net);
-    auth->leave_at = KV_INSTANT_NEVER;
     if (node_auth_secure(node, error) != STATUS_OK) {
         return STATUS_UNSAFE;
     }
     if (auth->keys != NULL && !keys_has_issuer(auth->keys)) {
         node_complain(node, NODE_WARN, "%s %s", node->settings.key_path, no_issuer);
-    }
-    if (auth->may_not_bootstrap) {
-        node_report(node, "no local data, no certificate and no 'security: none'; this node can "
-                          "join an existing cluster but will not bootstrap one");
     }
     ensure_mark(node);
     node_users_open(node);
@@ -238,19 +274,11 @@ bool node_auth_restores_closed(const struct node_settings *settings)
 
 enum status node_auth_before_restore(const struct node_settings *settings, struct node_error *error)
 {
-    struct names_endpoint endpoint;
-    struct names_addresses addresses = {0};
-    bool local = true;
-    if (is_unsaid(settings) && access(settings->key_path, F_OK) != 0) {
-        local = names_parse(node_config_listen(node_config_find(settings->config, settings->self)),
-                            &endpoint) &&
-                names_to_bind(&endpoint, &addresses) == NULL;
-    }
-    for (uint32_t i = 0; i < addresses.count; i++) {
-        local = local && names_is_loopback(&addresses.at[i]);
-    }
-    snprintf(error->text, sizeof error->text, "%s", local ? "" : not_founded);
-    return local ? STATUS_OK : STATUS_UNSAFE;
+    const char *listen = node_config_listen(node_config_find(settings->config, settings->self));
+    const bool is_safe =
+        !is_unsaid(settings) || access(settings->key_path, F_OK) == 0 || is_local(listen);
+    snprintf(error->text, sizeof error->text, "%s", is_safe ? "" : exposed);
+    return is_safe ? STATUS_OK : STATUS_UNSAFE;
 }
 
 enum status node_auth_after_restore(const struct node_settings *settings, struct node_error *error)
@@ -290,8 +318,7 @@ static void follow(struct node *node, enum node_security wanted, bool changed)
     }
 }
 
-const struct node_users_change *node_auth_tick(struct node *node, enum node_security in_file,
-                                               bool agreed)
+const struct node_users_change *node_auth_tick(struct node *node, enum node_security in_file)
 {
     struct node_auth *auth = node->auth;
     node_programs_tick(node);
@@ -308,38 +335,12 @@ const struct node_users_change *node_auth_tick(struct node *node, enum node_secu
         follow(node, wanted, new_key);
     }
     ensure_mark(node);
-    auth->may_not_bootstrap = auth->may_not_bootstrap && said != auth->security;
-    if (auth->may_not_bootstrap && agreed) {
-        const uint64_t stay_us = node->config->node_count > 1 ? LEAVE_US : 0;
-        auth->leave_at = kv_instant_min(auth->leave_at, kv_instant_add(node->now, stay_us));
-    }
-    if (auth->may_not_bootstrap && kv_instant_reached(auth->leave_at, node->now)) {
-        node_fail(node, STATUS_UNSAFE, "%s", not_founded);
-    }
     const struct node_users_change *change = node_users_tick(node);
     if (auth->swept_map != node->map->wanted.version && auth->keys != NULL) {
         auth->swept_map = node->map->wanted.version;
         node_guard_sweep(node); /* a node may have been removed */
     }
     return change;
-}
-
-bool node_auth_may_not_bootstrap(const struct node *node)
-{
-    return node->auth->may_not_bootstrap;
-}
-
-bool node_auth_holds_back(struct node *node, const struct wire_message *message)
-{
-    struct node_auth *auth = node->auth;
-    if (!auth->may_not_bootstrap) {
-        return false;
-    }
-    /* Only a cluster that exists sends anything else. */
-    auth->may_not_bootstrap = message->kind == WIRE_MESSAGE_ROLL_CALL ||
-                              (message->kind == WIRE_MESSAGE_ROLL_REPLY &&
-                               message->as.roll_reply.state == WIRE_ROLL_BLANK);
-    return auth->may_not_bootstrap;
 }
 
 void node_auth_facts(const struct node *node, struct node_facts *ret)

@@ -62,10 +62,9 @@ struct node_users_change {
     bool changed[WIRE_USER_NUMBERS];
 };
 
-/* Follow the identity file, the mode in the cluster file, and the oracle's users. `agreed` says
- * that all nodes are ready to bootstrap. Return NULL unless the users have changed. */
-const struct node_users_change *node_auth_tick(struct node *node, enum node_security in_file,
-                                               bool agreed);
+/* Follow the identity file, the mode in the cluster file, and the oracle's users. Return NULL
+ * unless the users have changed. */
+const struct node_users_change *node_auth_tick(struct node *node, enum node_security in_file);
 
 /* Handle an ACCESS_REQUEST or ACCESS_REPLY of a peer. Return NULL unless the users have changed. */
 const struct node_users_change *node_users_on_peer(struct node *node,
@@ -79,11 +78,6 @@ void node_programs_on_greeting(struct node *node, kv_node_id from);
 /* Answer a client's ACCESS_REQUEST of the kind CHECK. */
 void node_programs_on_check(struct node *node, const struct net_route *route,
                             const struct wire_access_request *request);
-
-/* Without TLS off loopback, an empty node may join a cluster but not bootstrap one. Until a message
- * shows that the cluster exists, the second function keeps messages from the replicas. */
-bool node_auth_may_not_bootstrap(const struct node *node);
-bool node_auth_holds_back(struct node *node, const struct wire_message *message);
 
 /* ---- Checks of frames and messages ---- */
 

@@ -48,6 +48,11 @@ done
 [[ "$(render --set backup.uploader.image=up)" == *"# WARNING: backup.uploader"* ]] || fail "an unused value gets no warning"
 [[ "$(render)" != *kv-balance* && "$(render --set balance=null)" != *kv-balance* ]] || fail "a balancer runs unasked"
 [[ "$(render)" == *"partitions: 1"$'\n'* && "$(render --set partitions=6)" == *"partitions: 6"* ]] || fail "the partitions are wrong"
+[[ "$(render --set replicas=1)" == *"[kvd, init,"* ]] || fail "a single node is not told to create its cluster"
+for words in "--set replicas=3" "--set replicas=1 --is-upgrade" "--set replicas=1,restore=old/a.kvb"; do
+    read -ra options <<<"$words"
+    [[ "$(render "${options[@]}")" != *"[kvd, init,"* ]] || fail "with $words, an empty volume becomes a new cluster"
+done
 [[ "$(render --set balance.every=1h30m)" == *'even, "--every=1h30m"'* ]] || fail "no balancer runs"
 [[ "$(render --set minReadySeconds=40)" == *"initialDelaySeconds: 40"* ]] || fail "an update does not pause"
 [ "$(render --set gateway.replicas=2,podMonitor=true | grep -cE '^kind: Pod(Monitor|DisruptionBudget)')" = 4 ] ||

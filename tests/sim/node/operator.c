@@ -7,6 +7,7 @@
 
 #include "client/kvctl/commands.h"
 #include "multicast/base/assert.h"
+#include "multicast/config/node_init.h"
 #include "tests/sim/gate/run.h"
 #include "tests/sim/node/clocks.h"
 #include "tests/sim/node/network.h"
@@ -587,6 +588,11 @@ int operator_run(void *unused)
     (void)unused;
     hosts_begin();
     operator_lay_out(world.nodes, world.replicas, world.partitions);
+    if (world.nodes == 1) { /* as `kvd init` does */
+        struct disk *disk = world.hosts[0].machine->disk;
+        disk_put(disk, WORLD_DATA, &(struct disk_file){.is_directory = true});
+        disk_put_bytes(disk, WORLD_DATA "/" NODE_INIT_FILE, kv_slice_of_text(""));
+    }
     for (uint32_t i = 0; i < world.nodes; i++) {
         world.hosts[i].level_held = world.level_held;
         host_enable(&world.hosts[i]);

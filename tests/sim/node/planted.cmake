@@ -81,8 +81,8 @@ mutate(client/survey/recovery.c
   "if (PLANTED(LAG_IGNORED)) { recovery.groups.bits = 0; } for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {")
 
 mutate(multicast/node/membership/node_bootstrap.c
-  ": node->membership->bootstrap.agreed && !node_auth_may_not_bootstrap(node)"
-  ": (node->membership->bootstrap.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !node_auth_may_not_bootstrap(node)")
+  ": node->membership->bootstrap.agreed && !will_restore(node)"
+  ": (node->membership->bootstrap.agreed || PLANTED(BOOTSTRAP_AGAIN)) && !will_restore(node)")
 mutate(multicast/node/membership/node_bootstrap.c
   "if (!joins && own->backup != theirs->backup) {"
   "if (!joins && own->backup != theirs->backup && !PLANTED(MIXED_RESTORES)) {")
