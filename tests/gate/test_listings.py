@@ -180,10 +180,16 @@ class Crowd(Busy):
                 wire("set", f"w/own{number}", "0")
                 self.assertIn(b"$w/own%d" % number, wire("keys", "w/*"))
 
+        def with_own_pattern(number):
+            wire = Wire(gate.redis)
+            with wire.socket, wire.file:
+                wire("set", f"w/mine:{number}", "0")
+                self.assertEqual(wire("keys", f"w/*:{number}"), [b"*", b"$w/mine:%d" % number])
+
         def over_http(_):
             self.assertGreaterEqual(len(self.expect(200, "GET", "/v1/keys?prefix=w/&limit=1000&versions=true", gate=gate)["result"]), 20)
 
-        for listing in over_redis, over_http:
+        for listing in over_redis, with_own_pattern, over_http:
             with concurrent.futures.ThreadPoolExecutor(150) as threads:
                 list(threads.map(listing, range(300)))
 

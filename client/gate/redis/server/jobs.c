@@ -3,7 +3,8 @@
  * of its own. A connection has one job at a time, which bounds their queue.
  *
  * A listing of a busy range holds its thread until it may pause the writers. So it also answers the
- * equal listings that were waiting when it began: its moment lies within their time too. */
+ * listings within its range that were waiting when it began: its moment lies within their time
+ * too. */
 #include "client/gate/redis/server/server_internal.h"
 #include "multicast/base/assert.h"
 
@@ -13,9 +14,6 @@
 
 /* The default of 8 MiB would count against a limit on address space. */
 #define STACK_BYTES ((size_t)2 * 1024 * 1024)
-
-/* A reply of up to this size is copied for equal listings. */
-#define SHARED_REPLY_BYTES_MAX ((size_t)256 * 1024)
 
 STAILQ_HEAD(line, server_job);
 
@@ -89,37 +87,27 @@ static struct server_job *next_job(const struct pool *pool)
     return best;
 }
 
-static bool is_equal_command(const struct server_job *job, const struct server_job *other)
+/* The caller holds the mutex. It is released while the patterns are matched. */
+static void share_listing(struct pool *pool, const struct server_job *job, uint64_t began_us)
 {
-    if (other->work != NULL || other->account != job->account) {
-        return false;
-    }
-    const struct redis_call *a = job->task->calls, *b = other->task->calls;
-    bool is_equal = a->command == b->command && a->database == b->database &&
-                    a->reply.resp3 == b->reply.resp3 && a->count == b->count;
-    for (uint32_t i = 1; is_equal && i < a->count; i++) {
-        is_equal = kv_slice_equal(a->words[i], b->words[i]);
-    }
-    return is_equal;
-}
-
-static void share_reply(struct pool *pool, const struct server_job *job, uint64_t began_us)
-{
-    const struct kv_buffer *reply = &job->task->calls->reply.bytes;
-    struct line line = STAILQ_HEAD_INITIALIZER(line);
-    if (reply->size > SHARED_REPLY_BYTES_MAX) {
-        return;
-    }
+    struct line line = STAILQ_HEAD_INITIALIZER(line), served = STAILQ_HEAD_INITIALIZER(served);
+    struct server_job *other;
     STAILQ_CONCAT(&line, &pool->waiting);
-    for (struct server_job *other; (other = STAILQ_FIRST(&line)) != NULL;) {
+    while ((other = STAILQ_FIRST(&line)) != NULL) {
+        const bool is_served = other->arrived_us < began_us && other->work == NULL &&
+                               other->account == job->account &&
+                               server_listing_covers(job, other->task->calls);
+        struct line *to = is_served ? &served : &pool->waiting;
         STAILQ_REMOVE_HEAD(&line, in_line);
-        if (other->arrived_us < began_us && is_equal_command(job, other)) {
-            kv_buffer_append(&other->task->calls->reply.bytes, reply->data, reply->size);
-            STAILQ_INSERT_TAIL(&pool->jobs->done, other, in_line);
-        } else {
-            STAILQ_INSERT_TAIL(&pool->waiting, other, in_line);
-        }
+        STAILQ_INSERT_TAIL(to, other, in_line);
     }
+    pthread_mutex_unlock(&pool->jobs->mutex);
+    STAILQ_FOREACH(other, &served, in_line)
+    {
+        server_listing_answer(job, other->task->calls);
+    }
+    pthread_mutex_lock(&pool->jobs->mutex);
+    STAILQ_CONCAT(&pool->jobs->done, &served);
 }
 
 static void *run_thread(void *context)
@@ -145,7 +133,7 @@ static void *run_thread(void *context)
         pthread_mutex_lock(&jobs->mutex);
         pool->running[place] = NULL;
         if (job->has_listed) {
-            share_reply(pool, job, began_us);
+            share_listing(pool, job, began_us);
         }
         STAILQ_INSERT_TAIL(&jobs->done, job, in_line);
         ev_async_send(jobs->server->loop, &jobs->returned);

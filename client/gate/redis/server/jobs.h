@@ -42,6 +42,10 @@ void server_jobs_start(struct server_jobs *jobs, struct server_job job);
 /* On a job's thread: an operation with the gateway's own identity. */
 kv_status server_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret);
 
+/* A job with `has_listed` can answer other calls of its user (keyspace.c). On that job's thread. */
+bool server_listing_covers(const struct server_job *job, const struct redis_call *call);
+void server_listing_answer(const struct server_job *job, struct redis_call *call);
+
 /* Waits for the jobs that are running. All their tasks are done then. */
 void server_jobs_destroy(struct server_jobs **jobs);
 

@@ -44,6 +44,9 @@
 #define FIRST_COUNTED_KEYS 64
 #define WALKED_PARTS       32
 
+/* KEYS keeps up to this much of its range's keys for other listings. */
+#define SHARED_BYTES_MAX ((size_t)256 * 1024)
+
 struct walk {
     struct redis_call *call;
     struct server_job *job;
@@ -175,6 +178,19 @@ static size_t add_matches(const struct walk *walk, const struct redis_scan *want
     return count;
 }
 
+/* Append the page's keys to the job's `found`, each after its size. */
+static void keep_keys(const struct walk *walk)
+{
+    struct kv_buffer *kept = &walk->job->found;
+    for (uint32_t row = 0; row < kv_result_count(walk->page) && kept->size <= SHARED_BYTES_MAX;
+         row++) {
+        const kv_slice key = key_at(walk, row);
+        const uint16_t size = (uint16_t)key.size;
+        kv_buffer_append(kept, &size, sizeof size);
+        kv_buffer_append(kept, key.data, key.size);
+    }
+}
+
 static void run_keys(struct redis_call *call)
 {
     const struct redis_scan wanted = {.pattern = call->words[1]};
@@ -186,6 +202,7 @@ static void run_keys(struct redis_call *call)
     size_t count = 0;
     while (!redis_reply_is_too_large(&found) && next_page(&walk)) {
         count += add_matches(&walk, &wanted, &found);
+        keep_keys(&walk);
     }
     kv_moment_close(&moment);
     if (redis_reply_is_too_large(&found)) {
@@ -193,10 +210,47 @@ static void run_keys(struct redis_call *call)
     } else if (!walk.failed) {
         redis_array(&call->reply, count);
         redis_elements(&call->reply, &found);
-        walk.job->has_listed = true;
+        walk.job->has_listed = walk.job->found.size <= SHARED_BYTES_MAX;
     }
     kv_buffer_close(&found.bytes);
     walk_close(&walk);
+}
+
+bool server_listing_covers(const struct server_job *job, const struct redis_call *call)
+{
+    const struct redis_call *own = job->task->calls;
+    if (call->command != own->command || call->database != own->database) {
+        return false;
+    }
+    if (own->command->run != run_keys) {
+        return true;
+    }
+    const kv_slice listed = redis_pattern_prefix(own->words[1]);
+    return wire_prefixes_reach(&listed, 1, redis_pattern_prefix(call->words[1]));
+}
+
+void server_listing_answer(const struct server_job *job, struct redis_call *call)
+{
+    const struct redis_call *own = job->task->calls;
+    struct redis_reply found = {0};
+    size_t count = 0;
+    if (own->command->run != run_keys) {
+        kv_buffer_append(&call->reply.bytes, own->reply.bytes.data, own->reply.bytes.size);
+        return;
+    }
+    for (size_t at = 0; at < job->found.size;) {
+        uint16_t size;
+        memcpy(&size, job->found.data + at, sizeof size);
+        const kv_slice key = kv_slice_of(job->found.data + at + sizeof size, size);
+        if (size > 0 && redis_pattern_matches(call->words[1], key)) {
+            redis_bulk(&found, key);
+            count++;
+        }
+        at += sizeof size + size;
+    }
+    redis_array(&call->reply, count);
+    redis_elements(&call->reply, &found);
+    kv_buffer_close(&found.bytes);
 }
 
 /* ---- SCAN ---- */

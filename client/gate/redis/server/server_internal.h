@@ -103,7 +103,7 @@ struct server_job {
     struct server_feed feeds[SERVER_FEEDS]; /* opened for the tenant */
     uint64_t deadline_us;   /* the deadline for walks over keys; 0: each page has --timeout */
     struct kv_buffer found; /* for `finish` */
-    bool has_listed;        /* the command's reply shows one moment, and has changed nothing */
+    bool has_listed;        /* DBSIZE's reply, or the keys in `found`, show one moment */
     void *context;
     void (*work)(struct server_job *job);   /* NULL: the command of the task */
     void (*finish)(struct server_job *job); /* then on the loop's thread; may be NULL */
