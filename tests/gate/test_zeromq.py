@@ -3,6 +3,7 @@ import json
 import pathlib
 import subprocess
 import sys
+import time
 
 import zmq
 
@@ -47,6 +48,16 @@ class ZeroMQ(Case):
         for key in set(names):
             sums = [int(answer["rows"][0][1] if "rows" in answer else answer["result"]) for answer, name in zip(answers, names) if name == key]
             self.assertEqual(sums, list(range(1, len(sums) + 1)))
+
+    def test_a_queue_on_one_key_that_moves_outlasts_the_timeout(self):
+        gate = self.another_gate("--timeout=1s", listeners=("zeromq",))
+        self.socket.disconnect(self.gate.zeromq)
+        self.socket.connect(gate.zeromq)
+        began, count = time.monotonic(), 500
+        while time.monotonic() - began < 2:  # Each burst is larger, until one has taken two timeouts.
+            began, count = time.monotonic(), 2 * count
+            answers = self.answers_to([{"op": "txn", "ops": [["put", f"{{m}}{n}", "1"], ["incr", "{m}n"]]} for n in range(count)])
+            self.assertEqual({answer["status"] for answer in answers}, {"ok"})
 
     def test_a_queue_on_one_key_delays_no_other_connection_and_no_holder(self):
         token = kvctl("lock", "{q}held", "--ttl=10m")

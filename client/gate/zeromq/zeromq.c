@@ -218,6 +218,7 @@ static struct place *place_new(const struct envelope *from, const struct kvctl_o
                             .id = json_incref(operation->id),
                             .arrived_us = from->arrived_us,
                             .due_us = from->arrived_us + 1000 * timeout_ms};
+    place->queue_due_us = place->due_us + (operation->timeout_ms > 0 ? 0 : KV_CALLER_QUEUE_US);
     if (gate_is_plain_data(&operation->op) || gate_is_plain_placement(&operation->op)) {
         place->window = gate_window_of(&server->windows, lane, gate_is_write(&operation->op));
     }

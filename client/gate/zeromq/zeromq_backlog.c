@@ -327,7 +327,8 @@ static bool advance(struct zeromq_server *server, struct backlog *backlog)
     const bool pauses = is_paused(server, backlog->peer, backlog->lane, backlog->has_tokens);
     const bool is_overloaded =
         place->window != NULL && (place->window->limits || place->ticket.state == WINDOW_WAITS);
-    const bool is_late = now_us >= place->due_us && (is_overloaded || pauses); /* [ZO4] */
+    const bool is_late = (is_overloaded && now_us >= place->due_us) ||
+                         (pauses && now_us >= place->queue_due_us); /* [ZO4] */
     while (!is_late && place->ticket.state == WINDOW_WAITS) {
         if (window_next(place->window, now_us) == NULL) {
             return false;

@@ -6,6 +6,9 @@
 
 #include "client/lib/kv.h"
 
+/* A caller's queue on a key outlasts the timeout by this much at most, and only while it moves. */
+#define KV_CALLER_QUEUE_US 60000000
+
 /* The operations that follow keep their order only among those with this number. With 0 they keep
  * none. */
 void kv_client_order_for(kv_client *client, uint64_t caller);
