@@ -60,8 +60,24 @@ void kv_renewal_stop(kv_snapshot *snapshot)
     }
 }
 
+/* The next turn begins with this snapshot, so that the same ones are not always left out. */
+static void rotate_to(kv_client *client, kv_snapshot *first)
+{
+    kv_snapshot **link = &client->renewed, **end = &first->renewal.next;
+    while (*link != first) {
+        link = &(*link)->renewal.next;
+    }
+    while (*end != NULL) {
+        end = &(*end)->renewal.next;
+    }
+    *link = NULL;
+    *end = client->renewed;
+    client->renewed = first;
+}
+
 void kv_renewal_turn(kv_client *client)
 {
+    kv_snapshot *left_out = NULL;
     const uint64_t now_us = kv_now_us();
     uint32_t views = 0;
     for (kv_snapshot *next = client->renewed; next != NULL;) {
@@ -76,8 +92,13 @@ void kv_renewal_turn(kv_client *client)
             snapshot->renewal.due_us = now_us + (fits ? RENEW_US : RENEWAL_PAUSE_US);
             if (fits) {
                 notify(snapshot, WIRE_OP_SCAN);
+            } else if (left_out == NULL) {
+                left_out = snapshot;
             }
         }
+    }
+    if (left_out != NULL) {
+        rotate_to(client, left_out);
     }
 }
 
