@@ -206,12 +206,19 @@ static bool holds_variables(const struct object *object, const ElfW(Shdr) * sect
            !has_word(".tm_clone_table .ctors .dtors .jcr .eh_frame .plt", kv_slice_of_text(name));
 }
 
-/* The start-up code has a flag at the beginning of .bss, and C++ some objects of its own. */
+/* The start-up code has a flag at the beginning of .bss. C++, sanitizers and profilers have some
+ * objects of their own. */
 static bool is_of_toolchain(const char *name, const ElfW(Sym) * symbol, const ElfW(Shdr) * section)
 {
-    return begins_with(name, "__") || begins_with(name, "DW.ref.") ||
-           begins_with(name, "_ZStL8__ioinit") ||
-           (begins_with(name, "completed.") && symbol->st_value == section->sh_addr);
+    static const char *const fronts[] = {"__dso_handle", "__TMC_",         "__do_",  "__EH_",
+                                         "DW.ref.",      "_ZStL8__ioinit", "__gcov", "__llvm",
+                                         "__prof",       "__odr_asan",     "__asan", "___asan",
+                                         "__sancov",     "__unnamed_"};
+    bool is_known = begins_with(name, "completed.") && symbol->st_value == section->sh_addr;
+    for (size_t i = 0; i < sizeof fronts / sizeof *fronts; i++) {
+        is_known |= begins_with(name, fronts[i]);
+    }
+    return is_known;
 }
 
 /* Return the name of the first variable, which may be empty, or NULL. */
@@ -231,12 +238,16 @@ static const char *find_named_variable(const struct object *object, struct symbo
     return NULL;
 }
 
-/* The start-up code has local objects, so a table without any was stripped of them. */
-static bool has_local_objects(struct symbols symbols)
+/* A source file's name precedes its local symbols, and is stripped with them. The linker makes up
+ * names that are empty or those of object files, and the start-up code has its own. */
+static bool has_local_symbols(struct symbols symbols)
 {
     ElfW(Sym) symbol;
     for (uint64_t i = 0; read_entry(symbols.entries, i, &symbol, sizeof symbol); i++) {
-        if (symbol.st_info == ELF64_ST_INFO(STB_LOCAL, STT_OBJECT) && symbol.st_size > 0) {
+        const char *name = symbol_at(symbols.names, symbol.st_name);
+        const size_t size = strlen(name);
+        if (ELF64_ST_TYPE(symbol.st_info) == STT_FILE && size > strlen(".o") &&
+            !begins_with(name + size - strlen(".o"), ".o") && !begins_with(name, "crt")) {
             return true;
         }
     }
@@ -284,7 +295,7 @@ static void add_variable(const struct object *object, char list[CALLS_IMPORTS_BY
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
     const struct symbols symbols = symbols_of(object, SHT_SYMTAB);
     const char *name = find_named_variable(object, symbols);
-    if (name == NULL && !has_local_objects(symbols) && has_unnamed_variable(object)) {
+    if (name == NULL && !has_local_symbols(symbols) && has_unnamed_variable(object)) {
         name = "";
     }
     if (name != NULL) {

@@ -51,7 +51,7 @@ for import in "time(NULL):kv_call_time_us" "rand():kv_call_random" 'getenv("A"):
     expect 4 kvctl procedures use clock
     expect 0 grep "clock.so uses '${import%%(*}', .*${import##*:}.*KV_ALLOW_IMPORTS" <<<"$err"
 done
-for flags in -O0 -O2 "-O2 -s" "-O2 -Wl,-x"; do
+for flags in -O0 -O2 "-O2 -s" "-O2 -Wl,-x" "-O2 -Wl,-x -fvisibility=hidden" "-O2 -Druns=__runs"; do
     for variable in "static int runs" "static char runs = 5" "static long runs"; do
         # shellcheck disable=SC2086 # words are wanted
         make_procedures "$files/clock.so" "$variable; if (count < 0) fprintf(stderr, \"%d\", ++runs)" $flags -DCHECKS_IMPORTS
