@@ -50,12 +50,11 @@ func flag(value bool) string {
 func milliseconds(d time.Duration) int64 { return (d + time.Millisecond - 1).Milliseconds() }
 
 // A number without a unit counts nanoseconds. A year in seconds, or a day in milliseconds, is then
-// shorter than this. A large one is also a round number, which a computed duration seldom is.
+// shorter than this.
 const unitlessBelow = 100 * time.Millisecond
 
 func checkTTL(ttl time.Duration) error {
-	isComputed := ttl > time.Millisecond && ttl%100 != 0
-	if ttl <= 0 || ttl >= unitlessBelow || ttl%time.Millisecond == 0 || isComputed {
+	if ttl <= 0 || ttl >= unitlessBelow || ttl%time.Millisecond == 0 {
 		return nil
 	}
 	const text = "the TTL is only %v, because a number counts nanoseconds; write %d*time.Second, " +

@@ -186,12 +186,12 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
                        word, word);
         }
     }
-    if (column == ROWS_COLUMN_TTL && strcmp(word, "0") == 0) {
+    const bool is_zero = format_integer_parse(word, &ms) && ms == 0;
+    if (column == ROWS_COLUMN_TTL && is_zero) {
         rows_doubt(rows, ROWS_TTL " 0 would store a key that lasts for ever; leave the field empty "
                                   "for that, or remove the row");
     }
-    if (word[0] == '\0' || strcmp(word, "0") == 0 || strcmp(word, "null") == 0 ||
-        strcasecmp(word, "false") == 0) {
+    if (word[0] == '\0' || is_zero || strcmp(word, "null") == 0 || strcasecmp(word, "false") == 0) {
         return ROWS_ROW;
     }
     if (rows->row.ttl_ms != 0 || rows->row.expires_at_ms != 0) {

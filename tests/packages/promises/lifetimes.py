@@ -109,7 +109,7 @@ def a_ttl_of_zero_is_refused(stage):
 @ASKED.holds_in(["go"])
 def a_ttl_without_its_unit_is_refused(stage):
     front, key = stage.front, stage.prefix + "key"
-    for ttl in (3600e-9, 2592000e-9):
+    for ttl in (3600e-9, 2592000e-9, 2591999e-9):
         for write in (lambda: front.put(key, "", ttl=ttl), lambda: front.mput([key], "", ttl=ttl), lambda: front.txn([["put", key, "", {"ttl": ttl}]]),
                       lambda: front.ask("script", lines=[{"op": "put", "key": key, "ttl": ttl}]), lambda: front.ask("lease", ttl=ttl),
                       lambda: front.ask("lock", keys=[key], ttl=ttl)):
