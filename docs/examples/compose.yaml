@@ -25,7 +25,8 @@ services:
     user: "0:0"
     working_dir: /ca
     healthcheck: {disable: true}
-    volumes: [ca:/ca, db1-config:/out/db1, db2-config:/out/db2, db3-config:/out/db3, gate-config:/out/gate]
+    volumes: [ca:/ca, db1-config:/out/db1, db2-config:/out/db2, db3-config:/out/db3, gate-config:/out/gate,
+              admin-config:/out/admin]
     command:
       - sh
       - -ec
@@ -49,7 +50,9 @@ services:
         give db1 node-1
         give db2 node-2
         give db3 node-3
-        give gate user-admin
+        give gate user-gateway
+        give admin user-admin
+        rm -f /out/gate/keys/user-admin.pem
 
   db1:
     <<: *node
@@ -64,13 +67,22 @@ services:
     command: [--node=3]
     volumes: [db3:/var/lib/kv, db3-config:/config:ro]
 
+  # It adds the gateway's user, and then waits for `docker compose exec admin kvctl ...`.
+  admin:
+    <<: *kv
+    init: true
+    command: [sh, -c, "until kvctl user add gateway --role gateway -q; do sleep 1; done; exec sleep infinity"]
+    environment: {KV_CLUSTER: /config}
+    healthcheck: {test: [CMD-SHELL, "kvctl user list | grep -q '^gateway ' || exit 1"]}
+    volumes: [admin-config:/config:ro]
+
   # It has no TLS, so its ports are published only on loopback. Clients must log in.
   gate:
     <<: *kv
     command: [kvgate, --plaintext, --redis=0.0.0.0:6379, --http=0.0.0.0:7380]
-    environment: {KV_CLUSTER: /config}
+    environment: {KV_CLUSTER: /config, KV_IDENTITY: /config/keys/user-gateway.pem}
     healthcheck: {test: [CMD-SHELL, "kvctl ready 127.0.0.1:7380 || exit 1"]}
     volumes: [gate-config:/config:ro]
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:7380:7380"]
 
-volumes: {ca: {}, db1: {}, db2: {}, db3: {}, db1-config: {}, db2-config: {}, db3-config: {}, gate-config: {}}
+volumes: {ca: {}, db1: {}, db2: {}, db3: {}, db1-config: {}, db2-config: {}, db3-config: {}, gate-config: {}, admin-config: {}}

@@ -72,6 +72,11 @@ class Gate:
     def __init__(self, *options, listeners=("redis", "http", "zeromq"), environment=(), **more):
         if not {"--plaintext", "--tls-cert"} & set(options):
             options = (*os.environ.get("KVGATE_OPTIONS", "").split(), *options)
+        cluster = pathlib.Path(dict(environment).get("KV_CLUSTER", os.environ.get("KV_CLUSTER", "")))
+        # As the manual says. An anonymous user would need a permission, so those gateways test an admin's identity.
+        if (cluster / "gate/role").exists() and not any(str(option).startswith(("--id", "--an", "--cl", "--e")) for option in options) \
+                and not {**os.environ, **dict(environment)}.get("KV_IDENTITY"):
+            options = (f"--identity={cluster}/keys/user-gateway.pem", *options)
         self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{listener}=127.0.0.1:0" for listener in listeners)],
                                         stdout=subprocess.PIPE, text=True, env={**os.environ, **dict(environment)}, **more)
         for _ in listeners:

@@ -17,6 +17,11 @@ if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
   kv_label(extras system.imitated_machines)
 endif()
 
+kv_script(system hardened hardened.sh)
+
+# A client of tests/gate/test_role.py.
+kv_program(gateway_role gateway_role.c LIBS kv_client)
+
 # A client of users.sh and keys.sh.
 kv_program(guest guest.c LIBS kv_client)
 add_dependencies(kv_quick guest)

@@ -3,7 +3,6 @@
  * has, addresses.old keeps those of its predecessor. */
 #include "client/kvctl/local/cluster_gate.h"
 
-#include <errno.h>
 #include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -29,10 +28,9 @@
 #define USER                  "gate"
 #define PASSWORD_RANDOM_BYTES 16
 
-/* The gateway's own user. The link to its file exists once the cluster has that user. */
+/* The gateway's own user. The mark exists once the cluster has that user. */
 #define OWN_USER "gateway"
-#define OWN_LINK "identity.pem"
-#define OWN_FILE "../keys/user-" OWN_USER ".pem"
+#define OWN_MARK "role"
 
 static bool read_addresses(const struct kvctl_local *local, const char *name,
                            struct kvctl_gate_addresses *ret)
@@ -153,9 +151,10 @@ static void allow_anonymous(const struct kvctl_cluster *cluster, const char *ano
 bool kvctl_gate_prepare_identity(const struct kvctl_cluster *cluster, const struct kv_buffer *words,
                                  struct file_path *ret)
 {
-    snprintf(ret->text, sizeof ret->text, "%s",
-             kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_LINK));
-    if (access(ret->text, F_OK) != 0 || kvctl_gate_has_option(words, "--id")) {
+    if (access(kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_MARK), F_OK) != 0 ||
+        kvctl_gate_has_option(words, "--id") ||
+        file_path_join(ret, cluster->local.directory, "keys/user-" OWN_USER ".pem", NULL) !=
+            STATUS_OK) {
         return false;
     }
     if (anonymous_in(words) != NULL) {
@@ -345,13 +344,15 @@ static enum kvctl_exit add_own_user(const struct kvctl_cluster *cluster, kv_clie
         return kvctl_fail_status(cluster->options, client, status, cluster->command->name);
     }
     (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
-    if (symlink(OWN_FILE, kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_LINK)) != 0 &&
-        errno != EEXIST) {
-        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: cannot create %s: %s",
-                          cluster->command->name,
-                          kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_LINK), strerror(errno));
+    struct file_error error;
+    const enum kvctl_exit code = kvctl_keygen_gateway(cluster->options, cluster->local.directory);
+    if (code == KVCTL_EXIT_OK &&
+        file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_MARK),
+                     kv_slice_of_text(OWN_USER "\n"), &error) != STATUS_OK) {
+        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name,
+                          error.text);
     }
-    return kvctl_keygen_gateway(cluster->options, cluster->local.directory);
+    return code;
 }
 
 enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *chosen)

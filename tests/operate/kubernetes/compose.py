@@ -66,7 +66,7 @@ def main():
     run("ip", "link", "add", "services", "up", "address", "02:00:00:00:00:01", "type", "bridge")
     run("ip", "address", "add", "10.87.0.1/24", "dev", "services")
     containers = {name: Container(name, spec, addresses[name]) for name, spec in specs.items()}
-    keys, gate = containers.pop("keys"), containers["gate"]
+    keys, admin = containers.pop("keys"), containers["admin"]
     redis = ("redis-cli", "-h", addresses["gate"], "--user", "app", "--pass", "secret-word", "--no-auth-warning")
 
     for count in 1, 2:  # the second `up` finds the volumes of the first
@@ -76,10 +76,10 @@ def main():
             container.start()
         for container in containers.values():
             container.await_health()
-        run(*gate.words("kvctl", "user", "add", "app", "--role", "writer", "--password"), input="secret-word\n")
-        run(*gate.words("kvctl", "status"))
+        run(*admin.words("kvctl", "user", "add", "app", "--role", "writer", "--password"), input="secret-word\n")
+        run(*admin.words("kvctl", "status"))
         containers["db1"].process.kill()
-        run(*gate.words("kvctl", "incr", "starts", "--timeout", "30s"))
+        run(*admin.words("kvctl", "incr", "starts", "--timeout", "30s"))
         assert run(*redis, "get", "starts").stdout == f"{count}\n"
         for container in containers.values():
             container.process.terminate()
@@ -93,7 +93,7 @@ def main():
 
     for name, container in containers.items():
         found = [file.name for mount in container.spec["volumes"] for file in Path("volumes", mount["source"]).rglob("*.pem")]
-        assert found == ["user-admin.pem" if name == "gate" else f"node-{name[-1]}.pem"], f"{name} can read {found}"
+        assert found == [{"gate": "user-gateway.pem", "admin": "user-admin.pem"}.get(name, f"node-{name[-1]}.pem")], f"{name} can read {found}"
     print("ok: compose")
 
 

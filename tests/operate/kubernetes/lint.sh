@@ -57,6 +57,11 @@ done
 [[ "$(render --set minReadySeconds=40)" == *"initialDelaySeconds: 40"* ]] || fail "an update does not pause"
 [ "$(render --set gateway.replicas=2,podMonitor=true | grep -cE '^kind: Pod(Monitor|DisruptionBudget)')" = 4 ] ||
     fail "the gateways lack a PodMonitor or a disruption budget"
+for values in levelMax=:user-gateway levelMax=49:user-admin certManagerIssuer.name=ca:user-gateway; do
+    pods="$(render --set "gateway.replicas=1,${values%:*}" --show-only templates/gateway.yaml | sed -n '/^kind: Deployment/,/^---/p')"
+    [ "$(grep -oE 'user-(admin|gateway)' <<<"$pods" | sort -u)" = "${values#*:}" ] || fail "with $values, the gateways get another identity"
+done
+[[ "$(render --set gateway.replicas=1)" == *'["add","gateway","--role=gateway"'* ]] || fail "no Job adds the gateway's user"
 
 # Every address fits, and one that fitted before is unchanged, because the cluster file cannot change.
 release="$(printf 'r%.0s' {1..32})"

@@ -306,6 +306,34 @@ CASE(each_further_prefix_or_grant_makes_other_rights)
     }
 }
 
+CASE(each_form_of_a_table_with_a_gateway_is_a_table)
+{
+    struct wire_users users = {0}, copy = {0};
+    struct kv_buffer salts = {0};
+    struct wire_user user = {.name = TEXT("ann"), .role = WIRE_USER_WRITER, .hash = TEXT("$s$h")};
+    assert_int_equal(change(&users, WIRE_USER_SET, user), STATUS_OK);
+    user.name = TEXT("door");
+    assert_int_equal(change(&users, WIRE_USER_SET, user), STATUS_OK);
+    user = (struct wire_user){user.name, user.role, .is_gateway = true, .anonymous = TEXT("ann")};
+    assert_int_equal(change(&users, WIRE_USER_SET, user), STATUS_OK);
+    assert_int_equal(wire_users_at(&users, 3)->hash.size, 0);
+    assert_int_equal(
+        change(&users, WIRE_USER_ROTATE, (struct wire_user){user.name, .hash = TEXT("h")}),
+        STATUS_CORRUPT);
+    for (enum wire_users_form form = WIRE_USERS_PLAIN; form <= WIRE_USERS_WITH_GATEWAYS; form++) {
+        assert_true(wire_users_load(&copy, wire_users_in_form(&users, form)));
+        assert_int_equal(wire_users_at(&copy, 3)->is_gateway, form == WIRE_USERS_WITH_GATEWAYS);
+        assert_false(wire_user_reaches_key(wire_users_at(&copy, 3), TEXT("k")));
+    }
+    wire_users_encode_salts(&users, &salts);
+    assert_true(wire_users_load(&copy, kv_buffer_slice(&salts)));
+    assert_true(kv_slice_equal(wire_users_at(&copy, 2)->hash, TEXT("$s$")));
+    assert_true(wire_user_has_same_rights(wire_users_at(&copy, 3), wire_users_at(&users, 3)));
+    kv_buffer_close(&salts);
+    wire_users_close(&copy);
+    wire_users_close(&users);
+}
+
 CASE(a_full_table_takes_no_user_and_still_removes_one)
 {
     struct wire_users users = {0};

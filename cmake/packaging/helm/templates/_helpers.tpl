@@ -83,7 +83,23 @@ image: {{ quote .Values.image }}
 env: {{- include "kv.env" (list . "user-admin") | nindent 2 }}
 {{- end }}
 
-{{/* The volume with identities. Takes (list $ "user-admin") or (list $ "nodes"). */}}
+{{/* The pod of a Job that runs kvctl as the admin. Takes (list $ COMMAND WORD...). */}}
+{{- define "kv.job" -}}
+template:
+  metadata: {labels: {{ include "kv.labels" (list (first .) "kvctl") }}}
+  spec:
+    {{- include "kv.pod" (first .) | nindent 4 }}
+    restartPolicy: Never
+    containers:
+      - name: kvctl
+        {{- include "kv.client" (first .) | nindent 8 }}
+        command: [kvctl, {{ index . 1 }}]
+        args: {{ rest . | rest | toStrings | toJson }}
+        volumeMounts: [{name: keys, mountPath: /keys}]
+    volumes: {{- include "kv.keys" (list (first .) "user-admin") | nindent 6 }}
+{{- end }}
+
+{{/* The volume with identities. Takes (list $ "user-NAME") or (list $ "nodes"). */}}
 {{- define "kv.keys" -}}
 {{- $top := first . }}
 {{- $nodes := eq (last .) "nodes" -}}
@@ -96,7 +112,7 @@ env: {{- include "kv.env" (list . "user-admin") | nindent 2 }}
     sources:
     {{- /* At least 9 nodes are listed, because a change of this list restarts all pods. */}}
     {{- range $i := until (ternary (int (max 9 $top.Values.replicas)) 1 $nodes) }}
-    {{- $name := ternary (printf "node-%d" (add1 $i)) "user-admin" $nodes }}
+    {{- $name := ternary (printf "node-%d" (add1 $i)) (last $) $nodes }}
       - secret:
           name: {{ $top.Release.Name }}-{{ $name }}
           optional: {{ ge $i (int (min 3 $top.Values.replicas)) }}
@@ -110,7 +126,7 @@ env: {{- include "kv.env" (list . "user-admin") | nindent 2 }}
     secretName: {{ $top.Values.keysSecret | default (print $top.Release.Name "-keys") | quote }}
     defaultMode: 0440
     {{- if not $nodes }}
-    items: [{key: user-admin.pem, path: user-admin.pem}]
+    items: [{key: {{ last . }}.pem, path: {{ last . }}.pem}]
     {{- end }}
 {{- end }}
 {{- end }}

@@ -1,8 +1,8 @@
 {{- include "kv.readValues" . }}
 {{- if and .Values.certManagerIssuer (eq .Values.security "keys") }}
-{{- range $id := until (int (add1 .Values.replicas)) }}
-{{- $kind := ternary "user" "node" (eq $id 0) }}
-{{- $name := ternary "admin" (toString $id) (eq $id 0) }}
+{{- $users := ternary (list "admin" "gateway") (list "admin") (gt (int .Values.gateway.replicas) 0) }}
+{{- range $name := concat $users (untilStep 1 (int (add1 .Values.replicas)) 1 | toStrings) }}
+{{- $kind := ternary "user" "node" (has $name $users) }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

@@ -2,7 +2,20 @@
 {{- $gateway := .Values.gateway }}
 {{- $labels := include "kv.labels" (list . "kvgate") }}
 {{- $name := print .Release.Name "-gateway" }}
+{{- /* The gateway role needs feature level 52, which an upgrade may hold back. */}}
+{{- $hasRole := and (eq .Values.security "keys") (ge (int (.Values.levelMax | default 52)) 52) }}
+{{- $identity := ternary "user-gateway" "user-admin" $hasRole }}
 {{- if int $gateway.replicas }}
+{{- if $hasRole }}
+# This cannot be a hook: `helm --wait` runs hooks after the pods are ready, and the gateways wait for it.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "kv.metadata" (list . (print .Release.Name "-role-" .Release.Revision) "kvctl" "gateway") | nindent 2 }}
+spec:
+  backoffLimit: 20 # it fails until the nodes serve
+  {{- include "kv.job" (list . "user" "add" "gateway" "--role=gateway" "--timeout=5m") | nindent 2 }}
+---
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata: {{- include "kv.metadata" (list . $name "kvgate" "gateway") | nindent 2 }}
@@ -40,7 +53,9 @@ spec:
         {{- end }}
       containers:
         - name: kvgate
-          {{- include "kv.client" . | nindent 10 }}
+          image: {{ quote .Values.image }}
+          {{- include "kv.restricted" . | nindent 10 }}
+          env: {{- include "kv.env" (list . $identity) | nindent 12 }}
           command:
             - kvgate
             - --redis={{ if $.Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:6379
@@ -66,7 +81,7 @@ spec:
             - {name: tls, mountPath: /tls}
             {{- end }}
       volumes:
-        {{- include "kv.keys" (list . "user-admin") | nindent 8 }}
+        {{- include "kv.keys" (list . $identity) | nindent 8 }}
         {{- if not $gateway.plaintext }}
         - {name: tls, secret: {secretName: {{ $gateway.tlsSecret | default $name | quote }}, defaultMode: 0440}}
         {{- end }}

@@ -1,19 +1,3 @@
-{{/* Takes (list $ WORD...), the words after `kvctl node`. */}}
-{{- define "kv.nodeJob" -}}
-template:
-  metadata: {labels: {{ include "kv.labels" (list (first .) "kvctl") }}}
-  spec:
-    {{- include "kv.pod" (first .) | nindent 4 }}
-    restartPolicy: Never
-    containers:
-      - name: kvctl
-        {{- include "kv.client" (first .) | nindent 8 }}
-        command: [kvctl, node]
-        args: {{ rest . | toStrings | toJson }}
-        volumeMounts: [{name: keys, mountPath: /keys}]
-    volumes: {{- include "kv.keys" (list (first .) "user-admin") | nindent 6 }}
-{{- end }}
-
 {{- include "kv.readValues" . }}
 {{- $replicas := int .Values.replicas }}
 {{- if ge $replicas 3 }}
@@ -26,7 +10,7 @@ metadata: {{- include "kv.metadata" (list . (print .Release.Name "-shrink") "kvc
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 2
-  {{- include "kv.nodeJob" (list . "shrink" $replicas) | nindent 2 }}
+  {{- include "kv.job" (list . "node" "shrink" $replicas) | nindent 2 }}
 {{- end }}
 {{- if gt $replicas 3 }}
 ---
@@ -36,5 +20,5 @@ kind: Job
 metadata: {{- include "kv.metadata" (list . (print .Release.Name "-resize-" .Release.Revision) "kvctl" "resize") | nindent 2 }}
 spec:
   backoffLimit: 20 # it fails until the first three nodes serve
-  {{- include "kv.nodeJob" (list . "resize" $replicas (include "kv.address" (list . $replicas))) | nindent 2 }}
+  {{- include "kv.job" (list . "node" "resize" $replicas (include "kv.address" (list . $replicas))) | nindent 2 }}
 {{- end }}
