@@ -83,9 +83,10 @@ class Random(Case):
 
     def test_no_rule_is_broken_whatever_the_operator_draws(self):
         kvctl("user", "add", actions.USER, "--role", "writer", f"--timeout={PATIENCE_S}s")
+        kvctl("user", "add", "door", "--role", "gateway", "--anonymous", actions.USER, f"--timeout={PATIENCE_S}s")
         gate = self.another_gate("--anonymous", "admin", "--timeout", "30s", listeners=("http",))
         app = Application(drivers_of_checkout(self.work), gate, prefix=actions.TAG + "/", workers=2, rest_s=0.2, kept="",
-                          gateway_options=("--anonymous", actions.USER))
+                          gateway_options=("--anonymous", actions.USER, "--identity", kvctl("keygen", "user", "door")))
         with app, Counters(app, app.proxies[0].gate) as counters:
             actions.Operator(app, self.work).play_deck()
             counters.await_progress()
