@@ -104,16 +104,16 @@ class OneMoment(Busy):
         self.assertEqual([sum(int(value) for _, value in json.loads(line)["result"]) for line in lines], [0] * 300)
         self.assertEqual(kvctl("scan", "--keys-only", "--prefix=b/", "--at", at).split(), ["b/hidden"])
 
-    def test_a_long_listing_has_all_rows_of_one_moment(self):
+    def test_a_long_listing_of_a_user_with_prefixes_has_all_rows_of_one_moment(self):
+        """The table of promises has the listings of other users."""
         keys = [f"a/long/{i:04}" for i in range(3500)]
         for first in range(0, len(keys), 500):
             kvctl("mput", *(word for key in keys[first:first + 500] for word in (key, 0)))
         self.addCleanup(kvctl, "delete", "--prefix=a/long/")
         self.keep_writing(lambda n: {"op": "txn", "ops": [["incr", keys[0], 1], ["incr", keys[-1], -1]]}, 2)
-        for user in "ann", "bob":
-            printed = [line.split() for line in self.kvctl_as(user, "scan", "-q", "a/l", "b").splitlines()]
-            for rows in printed, self.listing("from=a/l&to=b&limit=4000", user)["result"]:
-                self.assertEqual(([key for key, _ in rows], sum(int(value) for _, value in rows)), (keys, 0))
+        printed = [line.split() for line in self.kvctl_as("ann", "scan", "-q", "a/l", "b").splitlines()]
+        for rows in printed, self.listing("from=a/l&to=b&limit=4000", "ann")["result"]:
+            self.assertEqual(([key for key, _ in rows], sum(int(value) for _, value in rows)), (keys, 0))
         self.assertEqual(kvctl("scan", "--no-snapshot", "--keys-only", "--prefix=a/long/").split(), keys)
         short, long = (json.loads(kvctl("scan", "--prefix=a/long/", "-o", "json", "--limit", limit)) for limit in (5, 1500))
         self.assertEqual((set(long), len(long["result"]), long["more"]), (set(short), 1500, True))

@@ -8,7 +8,7 @@ import threading
 
 from harness import exchange
 from rig import Wire, kvctl, program
-from scenarios import events, same
+from scenarios import before, events, same
 
 from . import LINES, PACKAGES, Promise, without
 from .fronts import TIMEOUT, refused
@@ -60,6 +60,15 @@ def beside_renames(stage):
 def a_key_that_is_renamed_is_listed_once(stage):
     with beside_renames(stage):
         same([len(stage.front.items("moving/")) for _ in range(LISTINGS)], [ROWS + 1] * LISTINGS)
+
+
+@MOMENT.holds_in(PACKAGES)
+def a_later_page_is_of_the_first_moment_and_the_snapshot_is_closed(stage):
+    relay, keys = stage.relay(), [f"{stage.prefix}{i:04}" for i in range(1001)]
+    stage.txn(*(["put", key, "old"] for key in keys))
+    relay.on("cursor=", before(lambda: stage.txn(["put", keys[-1], "new"])))
+    same([(entry["key"], entry["value"]) for entry in stage.client(relay).items(prefix=stage.prefix)], [(key, "old") for key in keys])
+    same([relay.script, relay.seen[-1].line.split("/")[:3]], [[], ["DELETE ", "v1", "snapshots"]])
 
 
 @MOMENT.holds_in(["kvctl", "http", "redis"])
