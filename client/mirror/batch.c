@@ -69,6 +69,17 @@ bool mirror_batch_add(struct mirror_batch *batch, struct mirror_write write)
     return true;
 }
 
+void mirror_batch_put(struct mirror *mirror, struct mirror_write write)
+{
+    const size_t bytes = write.key.size + (write.value != NULL ? write.value->size : 0);
+    if (mirror->status != KV_OK ||
+        (mirror_batch_is_full(&mirror->batch, 1, bytes) && !mirror_flush(mirror))) {
+        return;
+    }
+    const bool fits = mirror_batch_add(&mirror->batch, write);
+    KV_ASSERT(fits);
+}
+
 /* MR3: an operator may thaw the copy while this mirror waits for the source, or for the target. So
  * each try of a batch needs a recent look at the freeze. KV_OK without a result: it has ended. */
 static kv_status try_if_frozen(struct mirror *mirror, const kv_op *op, kv_result **ret)

@@ -31,17 +31,11 @@
 /* A prefix has keys in each database, and among the records and the pages of collections. */
 enum { PART_RECORDS = REDIS_DATABASES, PART_PAGES, PARTS };
 
-struct side {
-    kv_cursor cursor;
-    const kv_result *page;
-    uint32_t row;
-};
-
 struct comparison {
     struct mirror *mirror;
     bool writes;
     struct mirror_counts counts;
-    struct side source, target;
+    struct mirror_side source, target;
 };
 
 static uint32_t parts_of(const struct mirror *mirror)
@@ -50,7 +44,7 @@ static uint32_t parts_of(const struct mirror *mirror)
 }
 
 static void open_side(const struct mirror *mirror, kv_client *client, uint32_t part,
-                      struct side *ret)
+                      struct mirror_side *ret)
 {
     struct redis_name room;
     KV_ASSERT(part < parts_of(mirror));
@@ -65,7 +59,7 @@ static void open_side(const struct mirror *mirror, kv_client *client, uint32_t p
 }
 
 /* Move to the next row that counts, unless the side is at one. A source's leased keys do not. */
-static bool has_row(struct comparison *comparison, struct side *side)
+static bool has_row(struct comparison *comparison, struct mirror_side *side)
 {
     struct mirror *mirror = comparison->mirror;
     for (;;) {
@@ -87,14 +81,14 @@ static bool has_row(struct comparison *comparison, struct side *side)
     }
 }
 
-static kv_bytes key_of(const struct side *side)
+kv_bytes mirror_key_of(const struct mirror_side *side)
 {
     KV_ASSERT(side->row < kv_result_count(side->page));
     return kv_result_key(side->page, side->row);
 }
 
-/* Return the row's expiry in Unix ms, 0 for none, or TTL_LEASE. A TTL becomes a date. */
-static int64_t expiry_of(const struct side *side)
+/* A TTL becomes a date. */
+int64_t mirror_expiry_of(const struct mirror_side *side)
 {
     const int64_t end_ms = kv_result_end(side->page, side->row);
     const int64_t ttl_ms = kv_result_ttl(side->page, side->row);
@@ -107,14 +101,10 @@ static int64_t expiry_of(const struct side *side)
 static void put(struct comparison *comparison, struct mirror_write write)
 {
     struct mirror *mirror = comparison->mirror;
-    const size_t bytes = write.key.size + (write.value != NULL ? write.value->size : 0);
     KV_ASSERT(mirror_covers(mirror->options.prefix, mirror_slice(write.key)));
-    if (!comparison->writes ||
-        (mirror_batch_is_full(&mirror->batch, 1, bytes) && !mirror_flush(mirror))) {
-        return;
+    if (comparison->writes) {
+        mirror_batch_put(mirror, write);
     }
-    const bool fits = mirror_batch_add(&mirror->batch, write);
-    KV_ASSERT(fits);
 }
 
 bool mirror_spares(const struct mirror *mirror, kv_slice key)
@@ -156,9 +146,9 @@ static void note_leased(struct comparison *comparison, kv_bytes key)
 /* `order` compares the source's key with the target's. The higher one is next. */
 static void take_row(struct comparison *comparison, int order)
 {
-    struct side *source = &comparison->source, *target = &comparison->target;
-    if (order <= 0 && expiry_of(target) == TTL_LEASE) {
-        note_leased(comparison, key_of(target));
+    struct mirror_side *source = &comparison->source, *target = &comparison->target;
+    if (order <= 0 && mirror_expiry_of(target) == TTL_LEASE) {
+        note_leased(comparison, mirror_key_of(target));
         if (comparison->mirror->options.restores) {
             comparison->counts.read += order == 0;
             source->row += order == 0;
@@ -167,7 +157,7 @@ static void take_row(struct comparison *comparison, int order)
         }
     }
     if (order < 0) {
-        put(comparison, (struct mirror_write){.key = key_of(target)});
+        put(comparison, (struct mirror_write){.key = mirror_key_of(target)});
         comparison->counts.deleted++;
         target->row++;
         return;
@@ -176,8 +166,9 @@ static void take_row(struct comparison *comparison, int order)
     const bool is_kept =
         order == 0 && kv_slice_equal(mirror_slice(value),
                                      mirror_slice(kv_result_value(target->page, target->row)));
-    if (!is_kept || expiry_of(source) != expiry_of(target)) {
-        put(comparison, (struct mirror_write){key_of(source), &value, expiry_of(source)});
+    if (!is_kept || mirror_expiry_of(source) != mirror_expiry_of(target)) {
+        put(comparison,
+            (struct mirror_write){mirror_key_of(source), &value, mirror_expiry_of(source)});
     }
     comparison->counts.read++;
     comparison->counts.added += order > 0;
@@ -189,7 +180,7 @@ static void take_row(struct comparison *comparison, int order)
 static void compare_part(struct comparison *comparison, uint32_t part)
 {
     struct mirror *mirror = comparison->mirror;
-    struct side *source = &comparison->source, *target = &comparison->target;
+    struct mirror_side *source = &comparison->source, *target = &comparison->target;
     open_side(mirror, mirror->options.source, part, source);
     open_side(mirror, mirror->options.target, part, target);
     bool has_source = true, has_target = true;
@@ -202,10 +193,10 @@ static void compare_part(struct comparison *comparison, uint32_t part)
         if (comparison->writes && !mirror_maybe_revoke(mirror)) {
             break;
         }
-        take_row(comparison,
-                 has_source && has_target
-                     ? kv_slice_compare(mirror_slice(key_of(source)), mirror_slice(key_of(target)))
-                     : has_source - has_target);
+        take_row(comparison, has_source && has_target
+                                 ? kv_slice_compare(mirror_slice(mirror_key_of(source)),
+                                                    mirror_slice(mirror_key_of(target)))
+                                 : has_source - has_target);
     }
     (void)kv_cursor_finish(&source->cursor);
     (void)kv_cursor_finish(&target->cursor);
@@ -245,7 +236,8 @@ bool mirror_copy(struct mirror *mirror)
 {
     struct mirror_counts counts;
     KV_ASSERT(mirror->position.facts.state == MIRROR_COPYING);
-    if (!compare(mirror, /* writes */ true, &counts) || !mirror_copy_receipts(mirror)) {
+    if (!compare(mirror, /* writes */ true, &counts) || !mirror_copy_receipts(mirror) ||
+        !mirror_copy_write_receipts(mirror)) {
         return false;
     }
     mirror->position.facts.state = MIRROR_PARTIAL;

@@ -58,18 +58,31 @@ static kv_status get_record(kv_client *target, kv_slice prefix, kv_result **ret)
     return status;
 }
 
-static kv_status fetch_settings(kv_client *client, kv_slice prefix, struct wire_users *ret_users,
-                                struct mirror_settings *ret)
+/* One cluster's users and map, and the settings in them. */
+struct site {
+    struct wire_users users;
+    struct wire_directory *map;
+    struct mirror_settings settings;
+};
+
+static void close_site(struct site *site)
 {
-    struct wire_directory *map = kv_alloc_zero(1, sizeof *map);
-    kv_status status = kv_users_fetch(client, ret_users);
+    wire_users_close(&site->users);
+    kv_free(site->map);
+    mirror_settings_close(&site->settings);
+}
+
+/* The caller closes *ret in any case. */
+static kv_status fetch_site(kv_client *client, kv_slice prefix, struct site *ret)
+{
+    ret->map = kv_alloc_zero(1, sizeof *ret->map);
+    kv_status status = kv_users_fetch(client, &ret->users);
     if (status == KV_OK) {
-        status = kv_directory_get(client, map);
+        status = kv_directory_get(client, ret->map);
     }
     if (status == KV_OK) {
-        mirror_settings_collect(ret, prefix, ret_users, map);
+        mirror_settings_collect(&ret->settings, prefix, &ret->users, ret->map);
     }
-    kv_free(map);
     return status;
 }
 
@@ -164,31 +177,28 @@ static kv_status fetch_reversed(struct mirror *mirror, struct mirror_settings *r
 
 /* Both clusters' settings at about one moment. */
 struct sides {
-    struct mirror_settings source, target;
-    struct wire_users source_users, target_users;
+    struct site source, target;
     kv_result *record;
+    struct mirror_settings earlier; /* the last comparison's result, or empty */
 };
 
 static void close_sides(struct sides *sides)
 {
-    mirror_settings_close(&sides->source);
-    mirror_settings_close(&sides->target);
-    wire_users_close(&sides->source_users);
-    wire_users_close(&sides->target_users);
+    close_site(&sides->source);
+    close_site(&sides->target);
     kv_result_free(sides->record);
+    mirror_settings_close(&sides->earlier);
 }
 
 /* The caller closes *ret in any case. Here and below, *ret_client is the one that has failed. */
 static kv_status fetch_sides(struct mirror *mirror, struct sides *ret, kv_client **ret_client)
 {
     const struct mirror_options *options = &mirror->options;
-    struct mirror_settings earlier = {0};
     *ret_client = options->source;
-    kv_status status =
-        fetch_settings(options->source, options->prefix, &ret->source_users, &ret->source);
+    kv_status status = fetch_site(options->source, options->prefix, &ret->source);
     if (status == KV_OK) {
         *ret_client = options->target;
-        status = fetch_settings(options->target, options->prefix, &ret->target_users, &ret->target);
+        status = fetch_site(options->target, options->prefix, &ret->target);
     }
     if (status == KV_OK) {
         status = get_record(options->target, options->prefix, &ret->record);
@@ -196,15 +206,15 @@ static kv_status fetch_sides(struct mirror *mirror, struct sides *ret, kv_client
     /* The record of an earlier copy may be that of another source. */
     const bool is_first = status == KV_NOT_FOUND || mirror->position.facts.compared_us == 0;
     if (status == KV_OK && !is_first) {
-        mirror_settings_read(&earlier, mirror_slice(kv_result_value(ret->record, 0)));
+        mirror_settings_read(&ret->earlier, mirror_slice(kv_result_value(ret->record, 0)));
     } else if (status == KV_OK || status == KV_NOT_FOUND) {
         *ret_client = options->source;
-        status = fetch_reversed(mirror, &earlier);
+        status = fetch_reversed(mirror, &ret->earlier);
     }
     if (status == KV_OK) {
-        mirror_settings_follow(&ret->source, &ret->target, &earlier, is_first);
+        mirror_settings_follow(&ret->source.settings, &ret->target.settings, &ret->earlier,
+                               is_first);
     }
-    mirror_settings_close(&earlier);
     return status;
 }
 
@@ -219,12 +229,12 @@ static kv_slice spared_admin(const struct mirror *mirror, const struct sides *si
     if (spared.size > 0) {
         return spared;
     }
-    for (uint32_t i = 1; (own = wire_users_at(&sides->target_users, i)) != NULL; i++) {
+    for (uint32_t i = 1; (own = wire_users_at(&sides->target.users, i)) != NULL; i++) {
         if (own->role != WIRE_USER_ADMIN) {
             continue;
         }
         const struct wire_user *user =
-            wire_users_at(&sides->source_users, wire_users_find(&sides->source_users, own->name));
+            wire_users_at(&sides->source.users, wire_users_find(&sides->source.users, own->name));
         spared = own->name;
         if (user == NULL || user->role != WIRE_USER_NONE) {
             break;
@@ -260,18 +270,18 @@ static kv_status revoke_users(struct mirror *mirror, kv_client **ret_client)
     KV_ASSERT(mirror->options.revokes && !mirror->options.restores);
     kv_status status = fetch_sides(mirror, &sides, ret_client);
     const kv_slice spared = spared_admin(mirror, &sides);
-    for (uint32_t i = 1; status == KV_OK && (user = wire_users_at(&sides.source_users, i)) != NULL;
+    for (uint32_t i = 1; status == KV_OK && (user = wire_users_at(&sides.source.users, i)) != NULL;
          i++) {
         if (!kv_slice_equal(user->name, spared) &&
-            mirror_settings_must_revoke(&sides.source, &sides.target, user)) {
+            mirror_settings_must_revoke(&sides.source.settings, &sides.target.settings, user)) {
             *ret_client = mirror->options.target;
             status = revoke_user(mirror, user);
         }
     }
-    close_sides(&sides);
-    if (status == KV_OK && mirror->options.copies_users) {
-        status = mirror_copy_users(mirror, ret_client);
+    if (status == KV_OK && mirror->options.restricts) {
+        status = mirror_update_users(mirror, &sides.source.settings, spared, ret_client);
     }
+    close_sides(&sides);
     mirror->revoke_at_us = kv_now_us() + (status == KV_OK ? COMPARE_US : COMPARE_AGAIN_US);
     return status;
 }
@@ -282,6 +292,9 @@ bool mirror_maybe_revoke(struct mirror *mirror)
     if (!mirror->options.revokes || kv_now_us() < mirror->revoke_at_us) {
         return true;
     }
+    if (!mirror_maybe_check_security(mirror)) {
+        return false;
+    }
     kv_status status = revoke_users(mirror, &client);
     while (mirror->options.once && mirror_retries(mirror, client, status)) {
         status = revoke_users(mirror, &client);
@@ -289,7 +302,7 @@ bool mirror_maybe_revoke(struct mirror *mirror)
     if (status != KV_OK && mirror->status == KV_OK) {
         mirror_say(mirror, MIRROR_WARNING,
                    "cannot repeat the source's %s, and will try again within a minute: %s",
-                   mirror->options.copies_users ? "changes of users" : "revocations",
+                   mirror->options.restricts ? "changes of users" : "revocations",
                    kv_client_error(client));
     }
     return mirror->status == KV_OK;
@@ -297,7 +310,26 @@ bool mirror_maybe_revoke(struct mirror *mirror)
 
 /* ---- Comparing ---- */
 
-static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **ret_client)
+/* [MI17] The record must describe the target as it is afterwards. */
+static kv_status protect(struct mirror *mirror, struct sides *sides, kv_client **ret_client)
+{
+    bool has_changed = false;
+    *ret_client = mirror->options.target;
+    const kv_status status =
+        mirror_copy_protections(mirror, &sides->source.map->wanted, &sides->target.map->wanted,
+                                &sides->earlier, &has_changed);
+    if (status != KV_OK || !has_changed) {
+        return status;
+    }
+    struct site target = {0};
+    const kv_status fetched = fetch_site(mirror->options.target, mirror->options.prefix, &target);
+    close_site(&sides->target);
+    sides->target = target;
+    return fetched;
+}
+
+static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **ret_client,
+                         uint64_t *ret_history_id)
 {
     const struct mirror_options *options = &mirror->options;
     struct sides sides = {0};
@@ -307,10 +339,17 @@ static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **r
         status = fetch_sides(mirror, &sides, ret_client);
     }
     if (status == KV_OK) {
-        tell(mirror, mirror_settings_compare(&sides.source, &sides.target, options->prefix,
+        status = protect(mirror, &sides, ret_client);
+    }
+    if (status == KV_OK) {
+        struct mirror_settings *source = &sides.source.settings;
+        mirror_settings_note_history(source, &sides.target.settings, &sides.earlier,
+                                     mirror->history_id, options->prefix);
+        tell(mirror, mirror_settings_compare(source, &sides.target.settings, options->prefix,
                                              MIRROR_EVERYTHING, NULL, NULL));
-        store(mirror, &sides.source, mirror_slice(kv_result_value(sides.record, 0)));
+        store(mirror, source, mirror_slice(kv_result_value(sides.record, 0)));
         mirror->position.facts.compared_us = asked_us;
+        *ret_history_id = source->history.id;
     }
     close_sides(&sides);
     return status == KV_OK ? mirror_copy_programs(mirror, ret_client) : status;
@@ -319,6 +358,7 @@ static kv_status compare(struct mirror *mirror, uint64_t asked_us, kv_client **r
 bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us)
 {
     kv_client *client = NULL;
+    uint64_t history_id = mirror->history_id;
     if (mirror->options.restores || kv_now_us() < mirror->compare_at_us) {
         return true;
     }
@@ -327,25 +367,29 @@ bool mirror_maybe_compare(struct mirror *mirror, uint64_t asked_us)
         return false;
     }
     /* A switch relies on the last comparison, but a standby must not stop for one. */
-    kv_status status = compare(mirror, asked_us, &client);
+    kv_status status = compare(mirror, asked_us, &client, &history_id);
     while (mirror->options.once && mirror_retries(mirror, client, status)) {
-        status = compare(mirror, asked_us, &client);
+        status = compare(mirror, asked_us, &client, &history_id);
     }
     if (status != KV_OK && mirror->status == KV_OK) {
         mirror_say(mirror, MIRROR_WARNING,
-                   "cannot compare the two clusters' settings or copy the Lua programs, and will "
+                   "cannot copy the source's settings or Lua programs, and will "
                    "try again in a minute: %s",
                    kv_client_error(client));
     }
     mirror->compare_at_us = kv_now_us() + (status == KV_OK ? COMPARE_US : COMPARE_AGAIN_US);
+    if (history_id != mirror->history_id) { /* [MI17] The next present has all that came before. */
+        mirror->history_id = history_id;
+        mirror->compare_at_us = 0;
+    }
     return mirror->status == KV_OK;
 }
 
 kv_status mirror_differences(kv_client *target, kv_slice prefix, enum mirror_scope scope,
                              mirror_difference_visitor *each, void *context)
 {
-    struct mirror_settings source = {0}, own = {0};
-    struct wire_users users = {0};
+    struct mirror_settings source = {0};
+    struct site own = {0};
     kv_result *record = NULL;
     kv_status status = get_record(target, prefix, &record);
     if (status == KV_NOT_FOUND && scope == MIRROR_LEFTOVERS) {
@@ -360,16 +404,15 @@ kv_status mirror_differences(kv_client *target, kv_slice prefix, enum mirror_sco
         return KV_OK;
     }
     if (status == KV_OK) {
-        status = fetch_settings(target, prefix, &users, &own);
+        status = fetch_site(target, prefix, &own);
     }
     if (status == KV_OK) {
         mirror_settings_read(&source, mirror_slice(kv_result_value(record, 0)));
-        (void)mirror_settings_compare(&source, &own, prefix, scope, each, context);
+        (void)mirror_settings_compare(&source, &own.settings, prefix, scope, each, context);
     }
     kv_result_free(record);
     mirror_settings_close(&source);
-    mirror_settings_close(&own);
-    wire_users_close(&users);
+    close_site(&own);
     return status;
 }
 

@@ -233,6 +233,12 @@ static bool is_applicable(struct mirror *mirror, const kv_commit_change *change)
     return true;
 }
 
+static bool is_copied_key(const struct mirror *mirror, kv_bytes key)
+{
+    return mirror_covers(mirror->options.prefix, mirror_slice(key)) &&
+           !mirror_spares(mirror, mirror_slice(key));
+}
+
 /* [MI5] MR1: the batch ends before the transaction, unless that alone exceeds a command. The token
  * then stays before it, so a mirror that resumes applies all of it again. */
 static bool apply(struct follower *follower, const kv_commit *commit)
@@ -241,6 +247,7 @@ static bool apply(struct follower *follower, const kv_commit *commit)
     struct mirror_position *position = &mirror->position;
     const enum mirror_state state = position->facts.state;
     size_t bytes = 0;
+    bool has_copied_key = false;
     KV_ASSERT(state == MIRROR_PARTIAL || state == MIRROR_WHOLE); /* MR1 */
     KV_ASSERT(commit->count > 0 && !commit->gap);
     for (uint32_t i = 0; i < commit->count; i++) {
@@ -248,6 +255,7 @@ static bool apply(struct follower *follower, const kv_commit *commit)
             return false;
         }
         bytes += 2 * commit->changes[i].key.size + commit->changes[i].value.size;
+        has_copied_key = has_copied_key || is_copied_key(mirror, commit->changes[i].key);
     }
     if (mirror_batch_is_full(&mirror->batch, commit->count, bytes) && !mirror_flush(mirror)) {
         return false;
@@ -255,11 +263,11 @@ static bool apply(struct follower *follower, const kv_commit *commit)
     for (uint32_t i = 0; i < commit->count; i++) {
         uint8_t room[KV_KEY_BYTES_MAX];
         struct mirror_write write = write_of(follower->watch, commit, i);
-        const kv_slice key = mirror_slice(write.key);
-        const bool is_copied =
-            wire_is_receipt(key)
-                ? mirror_rename_receipt(mirror, &write.key, room)
-                : mirror_covers(mirror->options.prefix, key) && !mirror_spares(mirror, key);
+        const bool is_copied = wire_is_receipt(mirror_slice(write.key))
+                                   ? mirror_rename_receipt(mirror, &write.key, room)
+                               : mirror_is_write_receipt(mirror, write.key)
+                                   ? mirror_adapt_write_receipt(mirror, &write, has_copied_key)
+                                   : is_copied_key(mirror, write.key);
         if (mirror->status != KV_OK) {
             return false;
         }
@@ -297,7 +305,8 @@ static bool reach_present(struct follower *follower)
             return false;
         }
     }
-    if (!mirror_maybe_compare(mirror, follower->asked_unix_us)) {
+    if (!mirror_follow_write_receipts(mirror) ||
+        !mirror_maybe_compare(mirror, follower->asked_unix_us)) {
         return false;
     }
     KV_ASSERT(position->facts.state == MIRROR_PARTIAL || was_whole); /* MR1 */

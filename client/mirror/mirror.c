@@ -34,6 +34,10 @@ void mirror_destroy(struct mirror **mirror)
     kv_buffer_close(&(*mirror)->key);
     kv_buffer_close(&(*mirror)->stored);
     kv_buffer_close(&(*mirror)->spared);
+    kv_buffer_close(&(*mirror)->receipts_to);
+    kv_buffer_close(&(*mirror)->stripped_room);
+    wire_users_close(&(*mirror)->source_users.table);
+    wire_users_close(&(*mirror)->target_users.table);
     kv_free((*mirror)->batch.steps);
     kv_free((*mirror)->batch.bytes);
     kv_free(*mirror);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mirror: copies a prefix from one cluster's history to another cluster, and promotes that copy.
- * docs/internals/protocol/mirror.md has the idea, and leads to the rules MI1 to MI15.
+ * docs/internals/protocol/mirror.md has the idea, and leads to the rules MI1 to MI19.
  *
  * The target's prefix is frozen for all other writers. A reserved key there, the *position*, says
  * how far the copy is. Each batch is one transaction that guards and replaces the position.
@@ -16,7 +16,7 @@
  * Errors. After any status but KV_OK, mirror_error says why, and only mirror_destroy may follow.
  *   KV_MISMATCH          the target is in the wrong state, or another mirror writes to it
  *   KV_SNAPSHOT_TOO_OLD  the source's history lacks changes that the copy needs
- *   KV_REFUSED           no admin, or no history for a first copy
+ *   KV_REFUSED           no admin, no history for a first copy, or a target without mutual TLS
  *   KV_INVALID           source and target are the same cluster, or the prefix is reserved
  * The other statuses are those of the clients.
  *
@@ -75,12 +75,14 @@ struct mirror_options {
     kv_client *source, *target; /* admins' clients, without a watch */
     const char *source_name;    /* as the operator gave it */
     kv_slice prefix;
-    bool once;     /* Return when the copy has caught up. */
-    bool again;    /* Begin with a first copy, whatever the position says. */
-    bool restores; /* Keep the target's leased keys and freeze. This needs `once` and `again`. */
-    bool revokes;  /* Repeat the source's removals and revocations of users. [MI12] */
-    bool copies_users;   /* Also copy all their other changes. This needs `revokes` and all keys. */
+    bool once;      /* Return when the copy has caught up. */
+    bool again;     /* Begin with a first copy, whatever the position says. */
+    bool restores;  /* Keep the target's leased keys and freeze. This needs `once` and `again`. */
+    bool revokes;   /* Repeat the source's removals and revocations of users. [MI12] */
+    bool restricts; /* Also end the rights and passwords that it has ended. [MI19] */
+    bool copies_users;   /* Also copy their other changes. This needs `restricts` and all keys. */
     bool removes_users;  /* With `copies_users`, remove the users that only the target has. */
+    bool allows_open;    /* The target may lack the source's mutual TLS. [MI16] */
     uint64_t timeout_ms; /* for one wait of mirror_run or mirror_promote; 0: without end */
     void (*say)(void *context, enum mirror_tone tone, const char *text);
     void (*progress)(void *context, const struct mirror_counts *counts); /* after each page */

@@ -6,8 +6,9 @@
 #ifndef CLIENT_MIRROR_MIRROR_INTERNAL_H
 #define CLIENT_MIRROR_MIRROR_INTERNAL_H
 
+#include "client/lib/kv_cursor.h"
 #include "client/mirror/position.h"
-#include "multicast/wire/users.h"
+#include "client/mirror/settings.h"
 
 #define MIRROR_TEXT_BYTES 1024
 
@@ -24,6 +25,12 @@ struct mirror_batch {
     uint8_t *bytes;
     size_t used;
     size_t weight; /* an upper bound of the steps' size in a command */
+};
+
+/* A copy of one cluster's users, which is read again from `stale_us` on. */
+struct mirror_users {
+    struct wire_users table;
+    uint64_t stale_us;
 };
 
 struct mirror {
@@ -45,6 +52,15 @@ struct mirror {
     uint64_t revoke_at_us; /* [MI12] when revocations are repeated next */
 
     uint16_t numbers[WIRE_USER_NUMBERS]; /* [MI15] the target's by the source's; 0: unknown */
+
+    uint64_t secure_until_us; /* [MI16] when the target's mutual TLS is checked next */
+    uint64_t history_id; /* [MI17] the source's, as read before the last question for its present */
+
+    /* [MI18] */
+    struct mirror_users source_users, target_users;
+    struct kv_buffer receipts_to; /* The comparison goes on below this key; empty: at the top. */
+    struct kv_buffer stripped_room;
+    kv_bytes stripped; /* the last receipt that has lost its answer */
 
     uint64_t source_id, target_id;
     bool is_new;    /* The run begins with a new position. */
@@ -134,10 +150,25 @@ bool mirror_batch_is_full(const struct mirror_batch *batch, uint32_t writes, siz
 /* Copy a write into the batch. Return false if one command cannot take it too. */
 bool mirror_batch_add(struct mirror_batch *batch, struct mirror_write write);
 
+/* Add a write that belongs to no transaction of the source, after a flush if the batch is full. */
+void mirror_batch_put(struct mirror *mirror, struct mirror_write write);
+
 /* MR2: write the batch, which may be empty, together with the position. */
 bool mirror_flush(struct mirror *mirror);
 
 /* ---- copy.c ---- */
+
+/* One cluster's present row in a comparison. */
+struct mirror_side {
+    kv_cursor cursor;
+    const kv_result *page;
+    uint32_t row;
+};
+
+kv_bytes mirror_key_of(const struct mirror_side *side);
+
+/* Return the row's expiry in Unix ms, or 0 for none. It is negative for a key with a lease. */
+int64_t mirror_expiry_of(const struct mirror_side *side);
 
 /* [MI4] Make the target's keys equal to the source's, as each page of those is read. */
 bool mirror_copy(struct mirror *mirror);
@@ -160,6 +191,37 @@ kv_status mirror_copy_programs(struct mirror *mirror, kv_client **ret_client);
  * failure is only a warning, because the next comparison reports what is left. */
 bool mirror_maybe_revoke(struct mirror *mirror);
 
+/* ---- protections.c ---- */
+
+/* Ask whether each node that answers refuses clients without a certificate. */
+enum mirror_security { MIRROR_OPEN, MIRROR_SECURED, MIRROR_SECURITY_UNKNOWN };
+enum mirror_security mirror_security_of(kv_client *client);
+
+/* [MI16] Fail if the target would expose the copy. The first function waits for an answer. The
+ * second one asks only if that is due, and goes on without an answer. */
+bool mirror_check_security(struct mirror *mirror);
+bool mirror_maybe_check_security(struct mirror *mirror);
+
+/* [MI17] Repeat the source's freezes and erasures since `earlier`, which is the last record. Call
+ * this only at the source's present. A failure is the target's. */
+kv_status mirror_copy_protections(struct mirror *mirror, const struct wire_wanted *source,
+                                  const struct wire_wanted *target,
+                                  const struct mirror_settings *earlier, bool *ret_has_changed);
+
+/* ---- write_receipts.c [MI18] ---- */
+
+/* Return whether the key is a write's receipt, and this mirror of a prefix copies such keys. */
+bool mirror_is_write_receipt(const struct mirror *mirror, kv_bytes key);
+
+/* Give such a receipt the value that the target may have, which lasts until the next call. Return
+ * false if it is not copied. */
+bool mirror_adapt_write_receipt(struct mirror *mirror, struct mirror_write *write,
+                                bool is_beside_copied_key);
+
+/* Compare both clusters' receipts: for the first copy, and at the present of a narrow history. */
+bool mirror_copy_write_receipts(struct mirror *mirror);
+bool mirror_follow_write_receipts(struct mirror *mirror);
+
 /* ---- receipts.c [MI15] ---- */
 
 /* Return whether this is no restore, and both clusters have the feature level. */
@@ -179,7 +241,14 @@ struct wire_user mirror_user_without_keys(kv_slice name);
 /* [MI14] Return whether the target has mutual TLS, but anybody can add an admin at the source. */
 bool mirror_distrusts_users(const struct mirror *mirror);
 
-/* Copy the users once. *ret_client is the client that has failed, if any has. */
-kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client);
+/* Say whether a user reaches no key of the prefix, only such keys, or also others. */
+enum mirror_reach { MIRROR_REACHES_NOTHING, MIRROR_REACHES_ONLY, MIRROR_REACHES_MORE };
+enum mirror_reach mirror_reach_of(const struct wire_user *user, kv_slice prefix);
+
+/* Copy or restrict the users once. `followed` has the source's settings after
+ * mirror_settings_follow, and the admin `spared` keeps its rights. *ret_client is the client that
+ * has failed, if any has. */
+kv_status mirror_update_users(struct mirror *mirror, const struct mirror_settings *followed,
+                              kv_slice spared, kv_client **ret_client);
 
 #endif

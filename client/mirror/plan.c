@@ -178,6 +178,7 @@ static bool choose_history(struct mirror *mirror, const struct wire_histories *k
     const struct wire_history *history = wire_history_find(kept, prefix);
     if (history != NULL) {
         mirror->is_narrow = history->prefix.size > 0;
+        mirror->history_id = history->id;
         return true;
     }
     return mirror_fail(mirror, mirror->is_new ? KV_REFUSED : KV_SNAPSHOT_TOO_OLD,
@@ -231,7 +232,8 @@ static bool check_clusters(struct mirror *mirror)
                            "source and target are the same cluster; select the target with "
                            "--cluster or --endpoints");
     }
-    return mirror_visit(mirror, options->source, check_source, mirror) &&
+    return mirror_check_security(mirror) &&
+           mirror_visit(mirror, options->source, check_source, mirror) &&
            mirror_visit(mirror, options->target, check_neighbour, mirror);
 }
 

@@ -157,7 +157,7 @@ bool mirror_covers(kv_slice prefix, kv_slice key)
         return has_prefix_at(key, REDIS_RECORD_FRONT, prefix);
     case 'P':
         return has_prefix_at(key, REDIS_PAGE_FRONT, prefix);
-    case 'I': /* Receipts and scripts belong to no prefix. */
+    case 'I': /* Receipts and scripts belong to no prefix; but see MI18. */
     case 'S':
         return prefix.size == 0;
     default: /* Messages, cursors and positions belong to their cluster. */

@@ -103,14 +103,10 @@ static void take_row(struct mirror *mirror, const kv_result *page, uint32_t row,
     const kv_bytes value = kv_result_value(page, row);
     struct mirror_write write = {kv_result_key(page, row), deletes ? NULL : &value,
                                  kv_result_end(page, row)};
-    if (!wire_is_receipt(mirror_slice(write.key)) ||
-        (!deletes && !mirror_rename_receipt(mirror, &write.key, room)) ||
-        (mirror_batch_is_full(&mirror->batch, 1, write.key.size + value.size) &&
-         !mirror_flush(mirror))) {
-        return;
+    if (wire_is_receipt(mirror_slice(write.key)) &&
+        (deletes || mirror_rename_receipt(mirror, &write.key, room))) {
+        mirror_batch_put(mirror, write);
     }
-    const bool fits = mirror_batch_add(&mirror->batch, write);
-    KV_ASSERT(fits);
 }
 
 static bool take_rows(struct mirror *mirror, kv_client *client)

@@ -39,20 +39,22 @@ enum kind {
     MODE,
     PLACED_TAG,
     FREEZE,
+    HISTORY,
     OWN_PASSWORD,
     OWN_USER,
     OUTSIDE,
     KINDS
 };
 
-static const char *const kind_names[KINDS] = {"user",         "revocation", "password",   "tags",
-                                              "procedures",   "mode",       "placed-tag", "freeze",
-                                              "own-password", "own-user",   "outside"};
+static const char *const kind_names[KINDS] = {
+    "user",       "revocation", "password", "tags",         "procedures", "mode",
+    "placed-tag", "freeze",     "history",  "own-password", "own-user",   "outside"};
 
 /* One user or setting. `number`, `seen` and `needed` are generations of the user in a row for a
  * password, and times in a row for a revocation. An OWN_USER row has the time of the last
  * revocation in `number`, the generation of the password in `seen`, and a hash of the rights as
- * its state. */
+ * its state. The HISTORY row has the ids of the source's and the target's histories in `number` and
+ * `seen`; only a record has it. */
 struct row {
     enum kind kind;
     char name[NAME_BYTES];
@@ -124,8 +126,7 @@ static bool is_quotable(uint8_t byte)
     return byte >= ' ' && byte <= '~' && byte != '\'' && byte != '\\';
 }
 
-/* Append the bytes as one quoted word, in which bash expands nothing. */
-static void append_word(struct kv_buffer *ret, kv_slice word)
+void mirror_append_word(struct kv_buffer *ret, kv_slice word)
 {
     bool is_plain = true;
     for (size_t i = 0; i < word.size; i++) {
@@ -147,7 +148,7 @@ static struct row *add(struct mirror_settings *settings, enum kind kind, kv_slic
 {
     struct row row = {.kind = kind};
     struct kv_buffer word = {0};
-    append_word(&word, name);
+    mirror_append_word(&word, name);
     KV_ASSERT(word.size < sizeof row.name && strlen(state) < sizeof row.state);
     memcpy(row.name, word.data, word.size);
     memcpy(row.state, state, strlen(state));
@@ -180,7 +181,7 @@ static bool describe_rights(enum wire_user_role role, struct kv_buffer *prefixes
 static void append_prefix(struct kv_buffer *ret, kv_slice prefix)
 {
     append_text(ret, " --prefix ");
-    append_word(ret, prefix);
+    mirror_append_word(ret, prefix);
 }
 
 static void append_grants(struct kv_buffer *ret, struct wire_grants grants)
@@ -189,8 +190,8 @@ static void append_grants(struct kv_buffer *ret, struct wire_grants grants)
     qsort(grants.borrows, grants.borrow_count, sizeof *grants.borrows, compare_slices);
     for (uint32_t i = 0; i < grants.call_count + grants.borrow_count; i++) {
         append_text(ret, i < grants.call_count ? " --call " : " --borrow ");
-        append_word(ret, i < grants.call_count ? grants.calls[i]
-                                               : grants.borrows[i - grants.call_count]);
+        mirror_append_word(ret, i < grants.call_count ? grants.calls[i]
+                                                      : grants.borrows[i - grants.call_count]);
     }
 }
 
@@ -275,6 +276,13 @@ static void collect_tags(struct mirror_settings *settings, kv_slice prefix,
     }
 }
 
+/* A freeze of the whole prefix is a step of a planned switch, which the target must not copy. */
+bool mirror_copies_freeze(kv_slice prefix, const struct wire_freeze *freeze)
+{
+    return freeze->size > prefix.size && freeze->kind != WIRE_FREEZE_BUT_MIRROR &&
+           mirror_prefixes_meet(wire_freeze_prefix(freeze), prefix);
+}
+
 void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
                              const struct wire_users *users, const struct wire_directory *map)
 {
@@ -286,12 +294,11 @@ void mirror_settings_collect(struct mirror_settings *settings, kv_slice prefix,
     if (mirror_prefixes_meet(prefix, kv_slice_of_text("{"))) {
         collect_tags(settings, prefix, map);
     }
-    /* A freeze of the whole prefix is a step of a planned switch, which the target must not
-     * copy. */
+    const struct wire_history *history = wire_history_find(&map->wanted.histories, prefix);
+    settings->history = history != NULL ? *history : (struct wire_history){0};
     for (uint32_t i = 0; i < map->wanted.freezes.count; i++) {
         const struct wire_freeze *freeze = &map->wanted.freezes.of[i];
-        if (freeze->size > prefix.size && freeze->kind != WIRE_FREEZE_BUT_MIRROR &&
-            mirror_prefixes_meet(wire_freeze_prefix(freeze), prefix)) {
+        if (mirror_copies_freeze(prefix, freeze)) {
             (void)add(settings, FREEZE, wire_freeze_prefix(freeze),
                       freeze->kind == WIRE_FREEZE_BUT_DELETES ? " --allow-deletes" : "");
         }
@@ -404,6 +411,23 @@ void mirror_settings_reverse(struct mirror_settings *settings)
     }
 }
 
+static const struct row *find_word(const struct mirror_settings *settings, enum kind kind,
+                                   kv_slice name)
+{
+    struct kv_buffer word = {0};
+    mirror_append_word(&word, name);
+    kv_buffer_append(&word, "", 1);
+    const struct row *row = find(settings, kind, (const char *)word.data);
+    kv_buffer_close(&word);
+    return row;
+}
+
+bool mirror_settings_has_replaced(const struct mirror_settings *source, const struct wire_user *own)
+{
+    const struct row *row = find_word(source, PASSWORD, own->name);
+    return own->hash.size > 0 && row != NULL && own->generation < row->needed;
+}
+
 bool mirror_settings_must_revoke(const struct mirror_settings *source,
                                  const struct mirror_settings *target, const struct wire_user *user)
 {
@@ -428,6 +452,39 @@ void mirror_settings_dismiss(struct mirror_settings *settings)
         kept++;
     }
     settings->rows.size = kept * sizeof(struct row);
+}
+
+/* ---- Freezes and histories ---- */
+
+enum wire_freeze_kind mirror_settings_freeze_of(const struct mirror_settings *settings,
+                                                kv_slice prefix)
+{
+    const struct row *row = find_word(settings, FREEZE, prefix);
+    return row == NULL             ? WIRE_FREEZE_NONE
+           : row->state[0] == '\0' ? WIRE_FREEZE_ALL
+                                   : WIRE_FREEZE_BUT_DELETES;
+}
+
+/* A cluster's very first history has replaced none. */
+bool mirror_settings_must_forget(const struct mirror_settings *earlier, uint64_t id)
+{
+    return id > 1 && id != number_of(earlier, HISTORY, "''");
+}
+
+void mirror_settings_note_history(struct mirror_settings *source,
+                                  const struct mirror_settings *target,
+                                  const struct mirror_settings *earlier, uint64_t id,
+                                  kv_slice prefix)
+{
+    const struct row *last = find(earlier, HISTORY, "''");
+    const bool is_shared = target->history.id != 0 && target->history.prefix.size < prefix.size;
+    struct row *row = add(source, HISTORY, kv_slice_of_text(""), "");
+    row->number = id;
+    row->seen = target->history.id;
+    if (is_shared && last != NULL) {
+        row->needed = mirror_settings_must_forget(earlier, id) ? row->seen + 1 : last->needed;
+    }
+    settle(source);
 }
 
 /* ---- The stored form ---- */
@@ -567,6 +624,19 @@ static uint64_t partition_for(kv_group_set serving, uint64_t wanted)
     return kv_group_set_take(&serving).value;
 }
 
+static void judge_history(struct comparison *comparison, const struct row *row)
+{
+    const struct wire_history *own = &comparison->target->history;
+    struct kv_buffer word = {0};
+    if (own->id != 0 && own->id < row->needed) {
+        mirror_append_word(&word, wire_kept_slice(&own->prefix));
+        MEND(comparison,
+             "the source has discarded its history, but this one also has other keys' changes",
+             "keep-history --forget -- %.*s", (int)word.size, (const char *)word.data);
+    }
+    kv_buffer_close(&word);
+}
+
 /* Find what the target must do to match a row of the source. `own` is the target's row of the same
  * kind and name, or NULL. */
 static void judge_wanted(struct comparison *comparison, const struct row *row,
@@ -585,6 +655,8 @@ static void judge_wanted(struct comparison *comparison, const struct row *row,
              "user rotate %s", row->name);
     } else if (row->kind == PASSWORD && user != NULL && (differs || own->number < row->needed)) {
         add_user(comparison, user, NEWER_PASSWORD, " --password");
+    } else if (row->kind == HISTORY) {
+        judge_history(comparison, row);
     } else if (!differs) {
         return;
     } else if (row->kind == USER) {

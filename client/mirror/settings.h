@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* settings: the users and settings of a cluster that a mirror does not copy, and how two clusters
- * differ in them. [mirror.md, MI10]
+/* settings: the users and settings of a cluster, and how two clusters differ in them.
+ * [mirror.md, MI10]
  *
  * The target stores the source's settings, one line each, with tabs between these fields:
  *
@@ -25,8 +25,15 @@
 
 struct mirror_settings {
     struct kv_buffer rows;
-    kv_group_set serving; /* the partitions that can take a tag; never written */
+    kv_group_set serving;        /* the partitions that can take a tag; never written */
+    struct wire_history history; /* the one that covers the prefix, or zero; never written */
 };
+
+/* Append the bytes as one quoted word, in which bash expands nothing. */
+void mirror_append_word(struct kv_buffer *ret, kv_slice word);
+
+/* [MI17] Return whether the mirror of this prefix copies a freeze of the source. */
+bool mirror_copies_freeze(kv_slice prefix, const struct wire_freeze *freeze);
 
 void mirror_settings_close(struct mirror_settings *settings);
 
@@ -48,6 +55,24 @@ void mirror_settings_reverse(struct mirror_settings *settings);
 bool mirror_settings_must_revoke(const struct mirror_settings *source,
                                  const struct mirror_settings *target,
                                  const struct wire_user *user);
+
+/* [MI19] Return whether the source has replaced the password that the target's user has. `source`
+ * has been followed. */
+bool mirror_settings_has_replaced(const struct mirror_settings *source,
+                                  const struct wire_user *own);
+
+/* [MI17] Return how the table has frozen exactly this prefix. */
+enum wire_freeze_kind mirror_settings_freeze_of(const struct mirror_settings *settings,
+                                                kv_slice prefix);
+
+/* [MI17] Return whether the source, whose history has this id, may have discarded one since
+ * `earlier`. The second function notes in `source` that the target has followed, as far as a mirror
+ * of this prefix can do that. */
+bool mirror_settings_must_forget(const struct mirror_settings *earlier, uint64_t id);
+void mirror_settings_note_history(struct mirror_settings *source,
+                                  const struct mirror_settings *target,
+                                  const struct mirror_settings *earlier, uint64_t id,
+                                  kv_slice prefix);
 
 /* [MI13] Make a table that was read give no more MIRROR_LEFTOVERS. */
 void mirror_settings_dismiss(struct mirror_settings *settings);

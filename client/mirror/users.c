@@ -8,8 +8,15 @@
  *      rights and certificates. No hash goes to where somebody new can read it. No user goes from
  *      a source without mutual TLS to a target with it. Only `removes_users` takes away what the
  *      source never had: a user, or a password that differs and cannot be copied.
+ * MI19 What the source has ended also ends at the target, even where users are not copied. A user
+ *      that reaches only the prefix at the target keeps just the rights that it has at both. A
+ *      password that the source has replaced is copied if MI14 allows that, and is otherwise
+ *      removed.
  *
  * Tests. tests/system/test_mirror.py */
+#include <string.h>
+#include <sys/param.h>
+
 #include "client/lib/admin/kv_users.h"
 #include "client/mirror/mirror_internal.h"
 #include "multicast/base/assert.h"
@@ -21,6 +28,7 @@
 struct round {
     struct mirror *mirror;
     struct wire_users source, target;
+    const struct mirror_settings *followed;
     kv_slice own;   /* the mirror's user at the target; empty: it has none */
     bool has_ended; /* The target was promoted meanwhile, or the source is not trusted. */
     bool has_begun; /* A change has been tried. */
@@ -35,7 +43,8 @@ static struct wire_user find(const struct wire_users *users, kv_slice name)
 
 bool mirror_distrusts_users(const struct mirror *mirror)
 {
-    return kv_has_identity(mirror->options.target) && !kv_requires_identity(mirror->options.source);
+    return kv_has_identity(mirror->options.target) &&
+           mirror_security_of(mirror->options.source) != MIRROR_SECURED;
 }
 
 /* The question may wait for a node that is down, so only a round with a change asks it. */
@@ -47,7 +56,8 @@ static void begin_changes(struct round *round)
     if (round->has_ended && !mirror->has_withheld_users) {
         mirror->has_withheld_users = true;
         mirror_say(mirror, MIRROR_NOTE,
-                   "only removals of users are repeated, because the source does not require "
+                   "only removals of users and their rights are repeated, because the source does "
+                   "not require "
                    "mutual TLS, so anybody can add an admin there");
     } else if (!round->has_ended && !mirror->has_copied_users) {
         mirror->has_copied_users = true;
@@ -70,7 +80,7 @@ static void change(struct round *round, enum wire_user_change kind, struct wire_
     if (round->status != KV_OK || round->has_ended) {
         return;
     }
-    round->status = mirror_read_freeze(target, /* prefix */ (kv_slice){0}, &freeze);
+    round->status = mirror_read_freeze(target, round->mirror->options.prefix, &freeze);
     round->has_ended = !freeze.is_mirrored;
     if (round->status != KV_OK || round->has_ended) {
         return;
@@ -181,7 +191,7 @@ static const char *find_reader_of_hashes(const struct round *round)
     if (!kv_has_identity(options->source)) {
         return NULL;
     }
-    if (!kv_requires_identity(options->target)) {
+    if (mirror_security_of(options->target) != MIRROR_SECURED) {
         return "anybody, because it does not require mutual TLS";
     }
     const struct wire_user *user = NULL;
@@ -221,7 +231,9 @@ static void copy_passwords(struct round *round)
         if (reader == NULL) {
             change(round, WIRE_USER_ROTATE, (struct wire_user){user->name, .hash = user->hash},
                    "copied the password of");
-        } else if (own.hash.size > 0 && round->mirror->options.removes_users) {
+        } else if (round->mirror->options.removes_users
+                       ? own.hash.size > 0
+                       : mirror_settings_has_replaced(round->followed, &own)) {
             change(round, WIRE_USER_ROTATE, (struct wire_user){.name = user->name},
                    "removed the differing password of");
         }
@@ -236,29 +248,165 @@ static void fetch_target(struct round *round)
     }
 }
 
-kv_status mirror_copy_users(struct mirror *mirror, kv_client **ret_client)
+static void copy_users(struct round *round)
 {
-    struct round round = {mirror,
+    KV_ASSERT(round->mirror->options.prefix.size == 0);
+    /* A target that refuses grants must still get the users' other changes. */
+    for (uint32_t i = 0; i < round->source.count && !kv_knows_grants(round->mirror->options.target);
+         i++) {
+        round->source.at[i].grants = (struct wire_grants){0};
+    }
+    copy_all_rights(round, /* insists */ false);
+    remove_others(round);
+    fetch_target(round);
+    copy_all_rights(round, /* insists */ false); /* The removals may have made room. */
+    fetch_target(round);
+    copy_passwords(round);
+    copy_removals(round);
+    copy_all_rights(round, /* insists */ true);
+}
+
+/* ---- Restricting [MI19] ---- */
+
+enum mirror_reach mirror_reach_of(const struct wire_user *user, kv_slice prefix)
+{
+    uint32_t meeting = 0, within = 0;
+    if (user->prefix_count == 0) {
+        return prefix.size == 0 ? MIRROR_REACHES_ONLY : MIRROR_REACHES_MORE;
+    }
+    for (uint32_t i = 0; i < user->prefix_count; i++) {
+        meeting += mirror_prefixes_meet(user->prefixes[i], prefix);
+        within += wire_prefixes_reach(&prefix, 1, user->prefixes[i]);
+    }
+    if (meeting == 0) {
+        return MIRROR_REACHES_NOTHING;
+    }
+    return within == user->prefix_count ? MIRROR_REACHES_ONLY : MIRROR_REACHES_MORE;
+}
+
+static_assert(WIRE_USER_GRANTS_MAX == WIRE_USER_PREFIXES_MAX, "one kind of list serves for both");
+
+/* A user's prefixes, grants to call, or prefixes to borrow. */
+struct list {
+    uint32_t count;
+    const kv_slice *of;
+};
+
+static bool has_prefix(struct list list, kv_slice key)
+{
+    return list.count > 0 && wire_prefixes_reach(list.of, list.count, key);
+}
+
+static bool has_grant(struct list list, kv_slice name)
+{
+    struct wire_grants grants = {.call_count = list.count};
+    memcpy(grants.calls, list.of, list.count * sizeof *list.of);
+    return wire_grants_cover(&grants, name);
+}
+
+/* Put what both lists cover into `ret`, and return its number. If `other` covers all of `own`, the
+ * result is `own`. */
+static uint32_t intersect(struct list own, struct list other, bool (*has)(struct list, kv_slice),
+                          kv_slice ret[WIRE_USER_PREFIXES_MAX])
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < own.count; i++) {
+        if (has(other, own.of[i])) {
+            ret[count++] = own.of[i];
+        }
+    }
+    for (uint32_t i = 0; i < other.count && count < WIRE_USER_PREFIXES_MAX; i++) {
+        if (has(own, other.of[i]) && !has((struct list){count, ret}, other.of[i])) {
+            ret[count++] = other.of[i];
+        }
+    }
+    return count;
+}
+
+/* Return the rights that both users have. The role is NONE if they share no key. */
+static struct wire_user common_rights(const struct wire_user *own, const struct wire_user *user)
+{
+    const struct wire_grants *a = &own->grants, *b = &user->grants;
+    struct wire_user common = own->prefix_count > 0 ? *own : *user;
+    struct wire_grants *grants = &common.grants;
+    common.hash = (kv_slice){0};
+    common.role = MIN(own->role, user->role);
+    if (own->prefix_count > 0 && user->prefix_count > 0) {
+        common.prefix_count = intersect((struct list){own->prefix_count, own->prefixes},
+                                        (struct list){user->prefix_count, user->prefixes},
+                                        has_prefix, common.prefixes);
+        common.role = common.prefix_count > 0 ? common.role : WIRE_USER_NONE;
+    }
+    *grants = *a;
+    if (user->role != WIRE_USER_ADMIN) { /* An admin may call everything. */
+        grants->call_count =
+            intersect((struct list){a->call_count, a->calls},
+                      (struct list){b->call_count, b->calls}, has_grant, grants->calls);
+        grants->borrow_count =
+            intersect((struct list){grants->call_count > 0 ? a->borrow_count : 0, a->borrows},
+                      (struct list){b->borrow_count, b->borrows}, has_prefix, grants->borrows);
+    }
+    return common;
+}
+
+static void restrict_user(struct round *round, const struct wire_user *own,
+                          const struct wire_user *user, bool is_spared)
+{
+    const struct wire_user common = is_spared ? *own : common_rights(own, user);
+    if (common.role == WIRE_USER_NONE) {
+        change(round, WIRE_USER_REMOVE, (struct wire_user){.name = own->name}, "removed");
+        return;
+    }
+    if (!wire_user_has_same_rights(own, &common)) {
+        change(round, WIRE_USER_SET, common, "reduced the rights of");
+    }
+    if (!mirror_settings_has_replaced(round->followed, own) ||
+        kv_slice_equal(own->hash, user->hash)) {
+        return;
+    }
+    if (user->hash.size > 0 && !mirror_distrusts_users(round->mirror) &&
+        find_reader_of_hashes(round) == NULL) {
+        change(round, WIRE_USER_ROTATE, (struct wire_user){own->name, .hash = user->hash},
+               "copied the password of");
+    } else {
+        change(round, WIRE_USER_ROTATE, (struct wire_user){.name = own->name},
+               "removed the replaced password of");
+    }
+}
+
+/* This grants nothing, so it needs no trust in the source. */
+static void restrict_users(struct round *round, kv_slice spared)
+{
+    const struct wire_user *own = NULL;
+    round->has_begun = true;
+    round->has_ended = false;
+    for (uint32_t i = 1; (own = wire_users_at(&round->target, i)) != NULL; i++) {
+        const struct wire_user user = find(&round->source, own->name);
+        if (own->role != WIRE_USER_NONE && user.role != WIRE_USER_NONE &&
+            mirror_reach_of(own, round->mirror->options.prefix) == MIRROR_REACHES_ONLY) {
+            restrict_user(round, own, &user, kv_slice_equal(own->name, spared));
+        }
+    }
+}
+
+kv_status mirror_update_users(struct mirror *mirror, const struct mirror_settings *followed,
+                              kv_slice spared, kv_client **ret_client)
+{
+    struct round round = {mirror, .followed = followed,
                           .own = kv_slice_of_text(kv_certified_user(mirror->options.target))};
-    KV_ASSERT(mirror->options.copies_users && mirror->options.prefix.size == 0);
+    KV_ASSERT(mirror->options.restricts);
     *ret_client = mirror->options.source;
     round.status = kv_users_fetch(mirror->options.source, &round.source);
     if (round.status == KV_OK) {
         *ret_client = mirror->options.target;
     }
     fetch_target(&round);
-    /* A target that refuses grants must still get the users' other changes. */
-    for (uint32_t i = 0; i < round.source.count && !kv_knows_grants(mirror->options.target); i++) {
-        round.source.at[i].grants = (struct wire_grants){0};
+    if (mirror->options.copies_users) {
+        copy_users(&round);
     }
-    copy_all_rights(&round, /* insists */ false);
-    remove_others(&round);
-    fetch_target(&round);
-    copy_all_rights(&round, /* insists */ false); /* The removals may have made room. */
-    fetch_target(&round);
-    copy_passwords(&round);
-    copy_removals(&round);
-    copy_all_rights(&round, /* insists */ true);
+    if (!mirror->options.copies_users || round.has_ended) {
+        restrict_users(&round, spared);
+    }
     wire_users_close(&round.source);
     wire_users_close(&round.target);
     return round.status;

@@ -3,9 +3,10 @@
  * that has changed meanwhile is that of a later request. */
 #include "client/request/request_answers.h"
 
-#include "client/format/line.h"
+#include <jansson.h>
+
 #include "client/format/removal.h"
-#include "client/format/reserved.h"
+#include "client/format/write_receipt.h"
 #include "client/lib/kv_cursor.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_pages.h"
@@ -44,24 +45,9 @@ static bool strip_call(const kv_result *page, uint32_t row, struct kv_buffer *re
     return true;
 }
 
-/* The fields are those of request_receipt.c, and keep their order. A receipt without "version"
- * reports its own, which is about to change. */
 static bool strip_write(const kv_result *page, uint32_t row, struct kv_buffer *ret)
 {
-    const kv_bytes value = kv_result_value(page, row);
-    json_t *fields = json_loadb(value.data, value.size, JSON_ALLOW_NUL, NULL);
-    const bool had_answer = json_object_del(fields, "answer") == 0;
-    const bool had_rows = json_object_del(fields, "rows") == 0;
-    if (!had_answer && !had_rows) {
-        json_decref(fields);
-        return false;
-    }
-    if (json_object_get(fields, "version") == NULL) {
-        json_object_set_new(fields, "version",
-                            format_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(page, row)));
-    }
-    format_line_append(ret, fields);
-    return true;
+    return format_receipt_strip(kv_result_value(page, row), kv_result_version(page, row), ret);
 }
 
 static void on_done(void *context, kv_status status, kv_result *result)

@@ -467,7 +467,20 @@ class Switches(Case):
         target(f"mirror {source} --once")
 
 
-class Receipts(Case):
+class Logins(Case):
+    def post(self, cluster: Cluster, user: str, path: str, body: object, key: str = "") -> tuple[bool, Any]:
+        """Return whether the request was a repeat, and its answer."""
+        host, port = cluster.gate["http"].split("//")[-1].rsplit(":", 1)
+        headers = {"Content-Type": "application/json", "Authorization": "Basic " + base64.b64encode(f"{user}:secret".encode()).decode()}
+        with contextlib.closing(http.client.HTTPConnection(host, int(port), timeout=PATIENCE_S)) as connection:
+            connection.request("POST", path, json.dumps(body), {**headers, **({"Idempotency-Key": key} if key else {})})
+            response = connection.getresponse()
+            answer = json.load(response)
+        self.assertEqual(response.status, 200, answer)
+        return "Idempotent-Replayed" in response.headers, answer
+
+
+class Receipts(Logins):
     PROGRAM = """
     function pay(a) local sum = (kv.get("paid") or 0) + 1; kv.put("paid", sum); return sum end
     function show(key) return kv.get(key) end
@@ -481,17 +494,6 @@ class Receipts(Case):
         self.source("user add ann --role writer --password --yes <<<secret")
         self.source("user add bob --role writer --password <<<secret")
         self.target("user add bob --role writer --password --yes <<<secret")  # So it has ann's number.
-
-    def post(self, cluster: Cluster, user: str, path: str, body: object, key: str = "") -> tuple[bool, Any]:
-        """Return whether the request was a repeat, and its answer."""
-        host, port = cluster.gate["http"].split("//")[-1].rsplit(":", 1)
-        headers = {"Content-Type": "application/json", "Authorization": "Basic " + base64.b64encode(f"{user}:secret".encode()).decode()}
-        with contextlib.closing(http.client.HTTPConnection(host, int(port), timeout=PATIENCE_S)) as connection:
-            connection.request("POST", path, json.dumps(body), {**headers, **({"Idempotency-Key": key} if key else {})})
-            response = connection.getresponse()
-            answer = json.load(response)
-        self.assertEqual(response.status, 200, answer)
-        return "Idempotent-Replayed" in response.headers, answer
 
     def pay(self, cluster: Cluster, user: str, key: str) -> tuple[bool, Any]:
         repeated, answer = self.post(cluster, user, "/v1/call", {"tag": "{a}", "procedure": "p.pay"}, key)
@@ -567,6 +569,169 @@ class Receipts(Case):
             self.assertEqual(cluster("scan --prefix '{a}/'"), "")
 
 
+class Protections(Logins):
+    """Each row of the table in docs/operations/mirror-safety.md, beside those that Surprises and Receipts test."""
+
+    def logs_in(self, cluster: Cluster, user: str, password: str) -> bool:
+        try:
+            return bool(cluster.redis().execute_command("AUTH", user, password))
+        except redis.AuthenticationError:
+            return False
+
+    def rights(self, cluster: Cluster) -> dict[str, Any]:
+        return {row["name"]: (row["role"], row["prefixes"], row["calls"]) for row in json.loads(cluster("user list -o json"))["users"]}
+
+    @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
+    def test_a_secured_source_goes_to_an_open_target_only_when_told(self) -> None:
+        source, target = Cluster(self, "--secure"), Cluster(self)
+        source("keep-history '' --for 1h")
+        source("put a/secret 1")
+        copy = f"mirror {source} --source-identity={source}/keys/user-admin.pem"
+        for options in "--once", "--once --prefix a/", "--restore":
+            self.exits(7, target, f"{copy} {options}", "--no-secure")
+        self.assertEqual((target("scan"), target("freeze -q")), ("", ""))
+        target(f"{copy} --once --no-secure")
+        self.exits(7, target, f"{copy} --once", "--no-secure")
+        self.assertTrue(target.has("a/secret"))
+
+    def test_a_write_that_is_repeated_after_a_tenants_switch_runs_once(self) -> None:
+        for kept in "''", "a/":
+            source, target = self.pair(kept)
+            for cluster in source, target:
+                for line in "ann --prefix a/", "all", "other --prefix b/":
+                    cluster(f"user add {line} --role writer --password --yes <<<secret")
+            source("put b/card Zq7-private")
+
+            def pay(cluster: Cluster, user: str, number: int, slot: bool) -> tuple[bool, Any]:
+                path, key = (f"/v1/txn?once={'7' * 32}.{number}", "") if slot else ("/v1/txn", f"k{number}")
+                repeated, answer = self.post(cluster, user, path, {"ops": [["incr", "a/paid"]] + [["get", "b/card"]] * (user == "all")}, key)
+                return repeated, answer.get("rows")
+
+            requests = list(itertools.product(("ann", "all"), (False, True)))
+            self.post(source, "other", "/v1/txn", {"ops": [["incr", "b/paid"]]}, "foreign")
+            own = (target, "all", "/v1/txn", {"ops": [["incr", "c/paid"]]}, "own")
+            self.post(*own)
+            for number in 1, 2:  # The first copy brings the first ones.
+                answers = [pay(source, user, number, slot)[1] for user, slot in requests]
+                if number == 2:
+                    source("freeze a/")
+                target(f"mirror {source} --prefix a/ --once")
+            target("promote --prefix a/")
+            self.assertEqual([pay(target, user, 2, slot) for user, slot in requests],
+                             [(True, answers[0]), (True, answers[1]), (True, None), (True, None)], kept)
+            self.assertEqual([pay(target, user, 1, False)[0] for user in ("ann", "all")] + [self.post(*own)[0]], [True] * 3, kept)
+            self.assertEqual(target("get a/paid"), "8")
+            target("backup switched.kvb")
+            backup = pathlib.Path("switched.kvb").read_bytes()
+            self.assertEqual([part in backup for part in (RESERVED + b"Iann", RESERVED + b"Iother", b"Zq7", b"Zq7".hex().encode())], [True, False, False, False])
+
+            # The next tenant's copy has older numbers of the same slot.
+            pay(target, "all", 3, True)
+            source("keep-history c/ --for 1h" if kept == "a/" else "put c/key 1")
+            target(f"mirror {source} --prefix c/ --once --yes")
+            self.assertTrue(pay(target, "all", 3, True)[0], kept)
+
+    def test_a_running_mirror_of_a_narrow_history_brings_receipts(self) -> None:
+        source, target = self.pair("a/")
+        write = ("/v1/txn", {"ops": [["incr", "a/paid"]]}, "key")
+        for cluster in source, target:
+            cluster("user add ann --prefix a/ --role writer --password --yes <<<secret")
+        with self.following(source, target, "--prefix", "a/"):
+            until(lambda: target.state() == "whole")
+            self.post(source, "ann", *write)
+            written_us = time.time() * 1e6
+            until(lambda: json.loads(target("mirror -o json"))["result"][0]["time_us"] > written_us)
+        target("promote --prefix a/")
+        self.assertEqual((self.post(target, "ann", *write)[0], target("get a/paid")), (True, "1"))
+
+    def test_a_tenants_users_lose_what_they_have_lost_at_the_source(self) -> None:
+        source, target = self.pair()
+        for cluster in source, target:
+            for line in "ann --prefix {a} --password", "shared --prefix {a} --prefix b/ --password", "less --prefix {a} --call p.*", "left --prefix {a}":
+                cluster(f"user add {line} --role writer --yes <<<old")
+            cluster("user add more --role reader --prefix {a}x")
+        target(f"mirror {source} --prefix {{a}} --once")
+        for line in ("password ann", "password shared", "add less --role reader --prefix {a} --call p.show", "add left --role writer --prefix b/",
+                     "add more --role writer --prefix {a}", "add new --role writer --prefix {a}"):
+            source(f"user {line} <<<new")
+        target(f"mirror {source} --prefix {{a}} --once")
+        target("promote --prefix {a}")
+        self.assertEqual([self.logs_in(target, *login) for login in (("ann", "old"), ("ann", "new"), ("shared", "old"))], [False, True, True])
+        self.assertEqual(self.rights(target), {
+            "admin": ("admin", [], []), "ann": ("writer", ["{a}"], []), "shared": ("writer", ["{a}", "b/"], []),
+            "less": ("reader", ["{a}"], ["p.show"]), "more": ("reader", ["{a}x"], [])})
+
+    @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
+    def test_a_replaced_password_that_must_not_be_copied_ends(self) -> None:
+        secured, plain, target = Cluster(self, "--secure"), Cluster(self), Cluster(self, "--secure")
+        target("user add own --role admin")
+        for source, prefix in (secured, "--prefix a/"), (secured, ""), (plain, ""):
+            source("keep-history '' --for 1h")
+            for cluster in source, target:
+                cluster("user add ann --role reader --prefix a/ --password --yes <<<old")
+            source("user password ann --yes <<<new")
+            self.exits(0, target, f"mirror {source} --once --again --yes {prefix}", "password of the user 'ann'")
+            target(f"promote {prefix}")
+            self.assertEqual([self.logs_in(target, "ann", password) for password in ("old", "new")], [False, False])
+
+    def test_a_standby_has_the_sources_freezes_and_its_own(self) -> None:
+        for prefix in "", "--prefix a/":
+            source, target = self.pair()
+            source("put a/held/key 1")
+            for line in "a/held/", "a/eased/", "a/thawed/", "a/strict/ --allow-deletes", "b/":
+                source(f"freeze {line}")
+            for line in "a/own/", "a/strict/":
+                target(f"freeze {line}")
+            target(f"mirror {source} --once {prefix}")
+            for line in "a/eased/ --allow-deletes", "a/thawed/ --off", "a/" if prefix else "'' --yes":
+                source(f"freeze {line}")
+            target(f"mirror {source} --once {prefix}")
+            target(f"promote {prefix}")
+            self.exits(7, target, "delete a/held/key", "frozen")
+            self.assertEqual(target("freeze").split(), ["a/eased/", "allows-deletes", "a/held/", "frozen", "a/own/", "frozen", "a/strict/", "frozen"]
+                             + ([] if prefix else ["b/", "frozen"]))
+
+    def erase(self, source: Cluster, target: Cluster) -> None:
+        source("put a/secret Zq7")
+        until(lambda: target.has("a/secret"))
+        source("delete a/secret")
+        source("keep-history '' --forget")
+
+    def test_a_value_that_the_source_has_erased_leaves_the_standbys_history(self) -> None:
+        source, target = self.pair()
+        target("keep-history '' --for 1h")
+        with self.following(source, target):
+            self.erase(source, target)
+            self.await_message("discarded the history")
+            self.assertNotIn("Zq7", target("history -q a/secret"))
+            source("put kept 1")
+            until(lambda: target.has("kept"))
+        target(f"mirror {source} --once")
+        self.assertIn("kept", target("history -q --prefix ''"))
+
+        source("put a/secret Zq7")  # This time, the mirror is stopped.
+        target(f"mirror {source} --once")
+        source("delete a/secret")
+        source("keep-history '' --off --yes")
+        source("keep-history '' --for 1h")
+        target(f"mirror {source} --once --again --yes")
+        self.assertNotIn("Zq7", target("history -q a/secret"))
+
+    def test_an_erasure_spares_the_history_of_other_tenants(self) -> None:
+        source, target = self.pair()
+        target("keep-history '' --for 1h")
+        target("put b/key 1")
+        with self.following(source, target, "--prefix", "a/"):
+            until(lambda: target.state() == "whole")
+            self.erase(source, target)
+            self.await_message("different users or settings")
+            until(lambda: json.loads(target("mirror -o json"))["result"][0]["mend"])
+        self.assertIn("b/key", target("history -q --prefix b/"))
+        self.exits(0, target, "promote --prefix a/", "kvctl keep-history --forget -- ''")
+        target("keep-history --forget -- ''")
+        self.assertNotIn("keep-history", self.exits(0, target, "promote --prefix a/"))
+
+
 class Surprises(Case):
     def mends(self, target: Cluster) -> list[str]:
         row = json.loads(run("kvctl mirror -o json", KV_CLUSTER=target.dir).stdout)["result"][0]
@@ -608,15 +773,17 @@ class Surprises(Case):
             source("freeze thawed/ --off")
             source("freeze full/ --allow-deletes")
             source("freeze '' --yes")
-            until(lambda: any("full/" in command for command in self.mends(target)))
+            until(lambda: "full/" in target("freeze") and any("move" in command for command in self.mends(target)))
             self.await_message("different users or settings")
         source("cluster stop")
+        target("freeze full/ --off")
+        target("freeze own/")
         self.assertEqual(self.findings(target), {"mirror_differs": "note"})
         commands = self.mends(target)
         self.assertEqual([command.removeprefix("kvctl ") for command in commands], [
             "user add 'new' --role reader --prefix $'it\\x27s $(touch injected)'",
             "user add 'ann' --role writer --password", "tags enable --yes", "procedures use 'examples'", "procedures mode '{a}' verify",
-            "move --tag '{a}' --to 2", "freeze --allow-deletes -- 'full/'", "freeze --off -- 'thawed/'"])
+            "move --tag '{a}' --to 2", "freeze --allow-deletes -- 'full/'", "freeze --off -- 'own/'"])
         self.exits(0, target, "mirror --lag 1h", *commands)
         self.assertNotIn("argon", target("scan --all --encoding escape"))
         self.assertNotIn("settings", target("export"))
@@ -714,7 +881,7 @@ class Surprises(Case):
         source("keep-history '' --for 1h")
         source("user add ann --role reader --password <<<secret")
         target("user add ann --role reader --password --yes <<<outdated")
-        copy = f"mirror {source} --once --source-identity={source}/keys/user-admin.pem"
+        copy = f"mirror {source} --once --no-secure --source-identity={source}/keys/user-admin.pem"
         self.exits(0, target, copy, "could be read at the target by anybody")
         self.exits(0, target, copy + " --copy-users", "removed the differing password of")
         self.assertEqual([row["password"] for row in json.loads(target("user list -o json"))["users"] if row["name"] == "ann"], [False])
@@ -993,7 +1160,7 @@ class Surprises(Case):
             with subprocess.Popen(f"while [ ! -e stop ]; do kvctl --cluster {source} pipe <requests >/dev/null; done", shell=True):
                 try:
                     for _ in range(3):
-                        self.exits(0, source, "keep-history '' --forget", "a standby keeps its own history")
+                        self.exits(0, source, "keep-history '' --forget", "a running mirror repeats this")
                 finally:
                     pathlib.Path("stop").touch()
             self.assertEqual(source("history -q secret"), "")

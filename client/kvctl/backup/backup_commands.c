@@ -233,13 +233,13 @@ static const struct kvctl_command commands[] = {
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(ONCE), KVCTL_WITH(AGAIN),
                KVCTL_WITH(RESTORE), KVCTL_WITH(YES), KVCTL_WITH(SOURCE_IDENTITY), KVCTL_WITH(LAG),
                KVCTL_WITH(REVOKE), KVCTL_WITH(COPY_USERS), KVCTL_WITH(NO_COPY_USERS),
-               KVCTL_WITH(DISMISS)),
+               KVCTL_WITH(NO_SECURE), KVCTL_WITH(DISMISS)),
      0, kvctl_run_mirror, "keep this cluster a copy of another one, or list its mirrors",
      "The cluster that is selected as usual is the TARGET: its keys are replaced, and it refuses "
      "other writers until 'kvctl promote'. SOURCE is a cluster file, its directory or "
      "HOST:PORT,..., and needs a history ('kvctl keep-history'). The first copy asks if the "
-     "target has keys. A mirror of all keys also copies the users. A later run goes on where the "
-     "last one stopped. Exit code 4 if the target "
+     "target has keys. It also gets the source's freezes, and with all keys its users. A later "
+     "run goes on where the last one stopped. Exit code 4 if the target "
      "was promoted or another mirror runs, and 8 if the history is too short. Without SOURCE, "
      "the exit code is 9 if a mirror lags, and 3 if there is none. See "
      "docs/operations/mirror.md.\n"
@@ -250,6 +250,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl --cluster west mirror --lag 10s\n",
      .has_table = true,
      KVCTL_TEXTS({KVCTL_OPTION_PREFIX, NULL, "only this prefix, with its Redis databases"},
+                 {KVCTL_OPTION_NO_SECURE, NULL, "copy a secured cluster to one without mutual TLS"},
                  KVCTL_TIMEOUT_TEXT("5s, but --once waits 90s for a failed cluster"))},
     {"promote", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(YES)), 0,
      kvctl_run_promote, "end a mirror, and let clients write to its copy",

@@ -124,8 +124,10 @@ static enum kvctl_exit open_run(struct run *run, const char *source)
         .again = restores || kvctl_given(options, KVCTL_OPTION_AGAIN),
         .restores = restores,
         .revokes = !restores,
+        .restricts = removes_users || (!restores && !only_revokes),
         .copies_users = removes_users || (!restores && options->prefix == NULL && !only_revokes),
         .removes_users = removes_users,
+        .allows_open = kvctl_given(options, KVCTL_OPTION_NO_SECURE),
         .timeout_ms = follows ? 0 : kvctl_timeout_ms(options, WAIT_MS_DEFAULT),
         .say = say,
         .progress = show_progress,
@@ -347,11 +349,11 @@ enum kvctl_exit kvctl_run_mirror(const struct kvctl_command *command,
     const bool copies_users = kvctl_given(options, KVCTL_OPTION_COPY_USERS);
     const bool revokes = copies_users || kvctl_given(options, KVCTL_OPTION_REVOKE);
     const bool dismisses = kvctl_given(options, KVCTL_OPTION_DISMISS);
-    const bool copies = revokes || kvctl_given(options, KVCTL_OPTION_NO_COPY_USERS) ||
-                        kvctl_given(options, KVCTL_OPTION_ONCE) ||
-                        kvctl_given(options, KVCTL_OPTION_AGAIN) ||
-                        kvctl_given(options, KVCTL_OPTION_RESTORE) ||
-                        kvctl_given(options, KVCTL_OPTION_YES) || options->source_identity != NULL;
+    const bool copies =
+        revokes || kvctl_given(options, KVCTL_OPTION_NO_COPY_USERS) ||
+        kvctl_given(options, KVCTL_OPTION_NO_SECURE) || kvctl_given(options, KVCTL_OPTION_ONCE) ||
+        kvctl_given(options, KVCTL_OPTION_AGAIN) || kvctl_given(options, KVCTL_OPTION_RESTORE) ||
+        kvctl_given(options, KVCTL_OPTION_YES) || options->source_identity != NULL;
     if (arguments.count == 0 ? copies : options->lag_ms != 0 || dismisses) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "mirror: --lag and --dismiss are for the listing without a SOURCE, and "

@@ -241,8 +241,8 @@ static enum kvctl_exit change(const struct kvctl_options *options, kv_client *cl
                             "collections cannot be brought back");
     }
     if (status == KV_OK && flags == KV_HISTORY_FORGET) {
-        kvctl_note(options, "keep-history: a standby keeps its own history, so repeat this there; "
-                            "a mirror that is stopped or lags by over 5 s now needs --again");
+        kvctl_note(options, "keep-history: a running mirror repeats this at its standby; one that "
+                            "is stopped or lags by over 5 s now needs --again");
     }
     if (status != KV_OK) {
         return kvctl_fail_status(options, client, status, "keep-history");

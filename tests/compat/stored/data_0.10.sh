@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
 # Tags that were enabled in steps, and a mirror's record of its source's users. The variant, 'log' or
 # 'checkpoint', says where they are.
-mirror() { ctl mirror "$work/source" --prefix copy/ --once; }
+mirror() { ctl mirror "$work/source" --prefix copy/ --once "$@"; }
 mends() { ctl mirror --lag 1d -o json | jq -r '.result[].mend[].command'; }
 contents() { ctl scan --limit 10000 && ctl where --prefix '{' --limit 10000 && mends; }
 
@@ -36,7 +36,7 @@ check() {
     at_source reopen
     matches contents contents
     await 60 is_pruned
-    expect 0 mirror
+    expect 0 mirror --no-copy-users
     same "the old password" "kvctl user add 'ann' --role writer --prefix 'copy/' --password" "$(mends)"
     expect 0 ctl user password ann <<<second
     same "the differences after its change" "" "$(mends)"

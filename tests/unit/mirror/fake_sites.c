@@ -362,9 +362,11 @@ const char *kv_certified_user(const kv_client *client)
     return "";
 }
 
-bool kv_requires_identity(kv_client *client)
+/* The source's history is its first. */
+kv_status kv_history_keep(kv_client *client, kv_bytes prefix, uint64_t age_ms, uint64_t bytes_max,
+                          unsigned flags)
 {
-    return false;
+    KV_UNREACHABLE();
 }
 
 bool kv_knows_grants(const kv_client *client)
