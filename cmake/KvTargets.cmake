@@ -145,7 +145,8 @@ function(kv_add_test_ ring name timeout slots program)
   set_tests_properties(${ring}.${name} PROPERTIES LABELS "${ring};${tier}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
     RESOURCE_GROUPS ${slots} ENVIRONMENT KV_BIN=${PROJECT_BINARY_DIR}/bin)
   # Under plain ctest too, a user's settings must not lead a test to a real cluster.
-  set_property(TEST ${ring}.${name} APPEND PROPERTY ENVIRONMENT KV_ENDPOINTS= KV_IDENTITY= KVGATE_OPTIONS=)
+  set_property(TEST ${ring}.${name} APPEND PROPERTY ENVIRONMENT KV_ENDPOINTS= KVGATE_OPTIONS=)
+  set_property(TEST ${ring}.${name} PROPERTY ENVIRONMENT_MODIFICATION KV_IDENTITY=unset:)
 endfunction()
 
 function(kv_test ring name)

@@ -262,8 +262,7 @@ enum bench_end service_run(const struct service_settings *settings, const char *
         end = BENCH_END_UNAVAILABLE;
     } else if (status != KV_OK) {
         snprintf(error, BENCH_RUN_ERROR_BYTES, "the keys cannot be used: %s: %s",
-                 kv_status_text(status),
-                 service.client == NULL ? "" : kv_client_error(service.client));
+                 kv_status_text(status), kv_client_error(service.client));
         end = BENCH_END_UNAVAILABLE;
     } else {
         snprintf(ret->stats, sizeof ret->stats, "%s", kv_client_stats_json(service.client));

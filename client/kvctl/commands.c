@@ -15,6 +15,7 @@
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/service/service_commands.h"
 #include "client/kvctl/history/history_commands.h"
+#include "client/lib/admin/kv_identity.h"
 
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
@@ -87,6 +88,11 @@ enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
     enum kvctl_exit code = kvctl_command_check(command, options);
     if (code != KVCTL_EXIT_OK) {
         return code;
+    }
+    /* Only commands that reach a cluster have a timeout. Some start it before they connect. */
+    const char *fault = kv_identity_fault(options->identity);
+    if (fault != NULL && kvctl_command_knows(command, KVCTL_OPTION_TIMEOUT)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s: %s", command->name, fault);
     }
     code = kvctl_fence_begin(command, options);
     if (code != KVCTL_EXIT_OK) {

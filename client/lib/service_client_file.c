@@ -103,8 +103,9 @@ const char *service_client_secret(const struct service_client_file *client_file,
 {
     const char *path = secure_getenv("KV_CLIENT_KEY");
     *ret = bft_secret_new();
-    if (path != NULL && path[0] != '\0') {
-        return service_secret_read(path, ret);
+    if (path != NULL) { /* The key beside the client file may have more rights. */
+        return path[0] != '\0' ? service_secret_read(path, ret)
+                               : "the variable is set but empty; name a file there, or unset it";
     }
     return access(client_file->secret, R_OK) == 0 ? service_secret_read(client_file->secret, ret)
                                                   : NULL;
@@ -114,7 +115,5 @@ const char *service_client_file_identity(const struct service_client_file *clien
                                          const char *named)
 {
     named = named != NULL ? named : secure_getenv("KV_IDENTITY");
-    return client_file->identity[0] == '\0'    ? NULL
-           : named != NULL && named[0] != '\0' ? named
-                                               : client_file->identity;
+    return client_file->identity[0] == '\0' ? NULL : named != NULL ? named : client_file->identity;
 }

@@ -18,8 +18,9 @@ from supervise import Result, end_with_parent, supervise
 CORES = len(os.sched_getaffinity(0))
 # Tests of real processes often wait for timers, so two run for each core. Any other slot is a lock.
 SLOTS = {"cores": CORES, "clusters": min(max(2 * CORES, 4), 24)}
-PROPERTIES = {"ENVIRONMENT", "FIXTURES_REQUIRED", "FIXTURES_SETUP", "DEPENDS", "LABELS", "RESOURCE_GROUPS", "RESOURCE_LOCK", "RUN_SERIAL",
-              "SKIP_RETURN_CODE", "TIMEOUT", "WORKING_DIRECTORY"}
+# ENVIRONMENT_MODIFICATION only unsets a variable that main.py removes for all tests.
+PROPERTIES = {"ENVIRONMENT", "ENVIRONMENT_MODIFICATION", "FIXTURES_REQUIRED", "FIXTURES_SETUP", "DEPENDS", "LABELS", "RESOURCE_GROUPS",
+              "RESOURCE_LOCK", "RUN_SERIAL", "SKIP_RETURN_CODE", "TIMEOUT", "WORKING_DIRECTORY"}
 
 
 @dataclass(eq=False)

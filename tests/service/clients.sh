@@ -72,6 +72,7 @@ mv vault.service/client.key moved.key
 expect 0 kvctl service deploy vault.yaml --anyway --timeout 200s
 expect 1 test -e vault.service/client.key
 KV_CLIENT_KEY=moved.key expect 0 ask get a
+KV_CLIENT_KEY='' expect 7 ask get a; has "an empty name" "set but empty" "$err"
 mv moved.key vault.service/client.key
 
 if [ -x "$KV_BIN/kvgate" ]; then

@@ -8,7 +8,7 @@ import socket
 import subprocess
 import threading
 
-from harness import ROOT, exchange, kill
+from harness import PATIENCE_S, ROOT, exchange, kill
 from rig import Gate, Wire, kvctl, ordered_commands, pack, place, program, until
 from scenarios import same
 
@@ -24,6 +24,7 @@ GUARD = Promise("A guard is never dropped.")
 SCRIPT = Promise("A Redis script does not fail for a conflict.")
 ELECTION = Promise("An election takes about a second.")
 STAYS = Promise("An acknowledged value stays.")
+IDENTITY = Promise("An empty identity is never replaced by another.")
 
 ORDER.exempt(["kvctl"], "Each command is a process, which ends with its answer.")
 ORDER.exempt(PACKAGES, "Concurrent calls of a package are independent callers.")
@@ -32,6 +33,7 @@ GUARD.exempt(["redis"], "Its conditions are words of a command, and an empty wor
 SCRIPT.exempt(without("redis"), "Only Redis has such scripts.")
 ELECTION.exempt(COLUMNS, "Only nodes elect. system.thin_line times that, and the next write, beside a full line.")
 STAYS.exempt(without("kvctl"), "Only kvctl puts a file of procedures in use.")
+IDENTITY.exempt(["http_pipe", "zeromq", "redis", *PACKAGES], "They have no identity file. The column http starts their gateway.")
 
 
 def set_up(case):
@@ -175,3 +177,16 @@ def a_procedure_with_a_static_counter_is_not_put_in_use(stage):
     subprocess.run(["install", "-D", "-t", os.environ["KV_CLUSTER"] + "/procedures", built], check=True)
     with refused("static variable 'runs'"):
         stage.front.run("procedures", "use", "counter")
+
+
+@IDENTITY.holds_in(["libkv", "kvctl", "kvctl_pipe", "http"])
+def a_program_with_an_empty_identity_does_not_run(stage):
+    kvgate = [program("kvgate"), "--http", "127.0.0.1:0"]
+    commands = {"libkv": [stage.command, [program("kvbench"), "run", "-n", "1"]],
+                "kvctl": [[program("kvctl"), "get", "key"], [program("kvctl"), "cluster", "start", "--dir", stage.case.work + "/never"]],
+                "kvctl_pipe": [[program("kvctl"), "pipe"]], "http": [kvgate]}[stage.column]
+    runs = [(command, {"KV_IDENTITY": ""}) for command in commands]
+    runs += [([*command, "--identity="], {}) for command in {"kvctl": commands[:1], "http": [kvgate, [program("kvd"), "--dev"]]}.get(stage.column, [])]
+    for command, variables in runs:
+        done = subprocess.run(command, env={**os.environ, **variables}, input="", capture_output=True, text=True, timeout=PATIENCE_S)
+        same((done.returncode != 0, "empty" in done.stderr), (True, True))
