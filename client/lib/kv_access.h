@@ -42,12 +42,28 @@ typedef struct kv_grants {
     uint32_t call_count, borrow_count;
 } kv_grants;
 
-/* As kv_user_set, which takes all grants away. KV_REFUSED: the feature level is below 48. */
+/* As kv_user_set, which takes all grants away unless it only sets a new password. KV_INVALID: a
+ * loaded program lacks a procedure. KV_REFUSED: the feature level is below 48. */
 kv_status kv_user_set_with_grants(kv_client *client, const kv_user *user, const kv_grants *grants,
                                   const char *password);
 
 /* Return the grants of a user that kv_user_list has given to its callback. They last as long. */
 const kv_grants *kv_user_grants(const kv_user *listed);
+
+/* Call `each` for every grant to call of this user, or of all users if `name` is NULL. `procedures`
+ * has the names of those that it opens now, with spaces between them. It is "" if there is none,
+ * and NULL if no node can tell. The texts last for the call, which must not use the client. */
+typedef void (*kv_grant_cb)(void *context, const char *user, const char *grant,
+                            const char *procedures);
+kv_status kv_grant_list(kv_client *client, const char *name, kv_grant_cb each, void *context);
+
+/* This gets each node that has not confirmed a change in time, as one that is down or out of space.
+ * Such a node may go by the old users or programs until it recovers. */
+typedef void (*kv_unconfirmed_cb)(void *context, uint32_t node);
+
+/* Wait until the nodes that answer have the present users, and report each node that does not have
+ * them on its disk. `unconfirmed` may be NULL. */
+kv_status kv_user_await(kv_client *client, kv_unconfirmed_cb unconfirmed, void *context);
 
 /* Add a user with the gateway role, or give a user that role. It may act as `anonymous` without a
  * password, unless that is NULL. KV_NOT_FOUND: there is no such user. KV_REFUSED: the feature level

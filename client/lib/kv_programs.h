@@ -17,10 +17,6 @@ extern "C" {
 #pragma GCC visibility push(default)
 #endif
 
-/* This gets each node that has not confirmed a change in time, as one that is down or out of space.
- * Such a node may run the old version until it recovers. */
-typedef void (*kv_unconfirmed_cb)(void *context, uint32_t node);
-
 /* `hash` tells versions apart. It is the XXH3-64 of the source. */
 typedef void (*kv_program_cb)(void *context, const char *name, kv_bytes source, uint64_t hash);
 

@@ -59,7 +59,7 @@
 /* ---- Procedures ---- */
 
 #define NOTE_PROGRAMS     "programs"   /* the version of the Lua programs, unless it is 0 */
-#define NOTE_UNSAVED      "unsaved"    /* "programs" while the disk lacks that version */
+#define NOTE_UNSAVED      "unsaved"    /* "programs", "users" or both, while the disk lacks them */
 #define NOTE_PROGRAM      "program.%u" /* NAME HEX_HASH BYTES of each of them, numbered from 0 */
 
 #define NOTE_CALLS        "calls"        /* CALLS REDONE, and BATCHES for each mode */

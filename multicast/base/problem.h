@@ -130,6 +130,7 @@ enum problem_flag {
     X(OVERLOADED, "overloaded", ADVICE, DOCTOR, PLAIN, "requests keep waiting for their turn")     \
     X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, NOTE,                                      \
       "an event loop is saturated while its machine has idle cores")                               \
+    X(DEAD_GRANT, "dead_grant", ADVICE, DOCTOR, PLAIN, "a grant opens no procedure")               \
     X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \
     X(SETTINGS, "settings", ADVICE, DOCTOR, PLAIN, "settings differ, or debug logging is on")
 

@@ -144,6 +144,8 @@ class Grants(Secured):
         add_user("carl", "reader", "--prefix", "{c}", "--call", "transfer")
         self.assertEqual([self.run_as("carl", "call", "{c}", *words)[0] for words in (("transfer", "ann bob 5"), ("give", "x"))], [0, 7])
         self.assertEqual((kvctl("get", "{c}bob"), self.stats("transfer")["calls"]), ("5", 1))
+        self.assertNotIn("carl", self.admin("procedures", "use", "examples")[1])
+        self.assertIn("'transfer' of the user carl", self.admin("procedures", "drop", "examples")[1])
 
     def test_what_is_no_grant_is_refused(self):
         many = [word for i in range(17) for word in ("--call", f"p.f{i}")]
@@ -159,6 +161,44 @@ class Grants(Secured):
     def test_user_add_says_that_it_has_replaced_grants(self):
         said = [kvctl("user", "add", "rita", "--role=reader", "--prefix={a}", *words, stderr=subprocess.STDOUT) for words in (["--call=p.who"], [], [])]
         self.assertEqual(["former grants" in text for text in said], [False, True, False])
+
+    def admin(self, *words, **options):
+        done = subprocess.run([program("kvctl"), "--timeout=60s", *words], capture_output=True, text=True, **options)
+        return done.returncode, done.stderr
+
+    def grants_of(self, name):
+        return next(user["calls"] for user in json.loads(kvctl("user", "list", "-o", "json"))["users"] if user["name"] == name)
+
+    def test_grants_and_programs_look_at_each_other(self):
+        def load(source):
+            return self.admin("procedures", "load", "-", "--name=shop", input=source)
+
+        def dead_grants():
+            findings = json.loads(kvctl("doctor", "-o", "json", "--timeout=60s", check=False))["result"]
+            return [row["verdict"] for row in findings if row.get("kind") == "dead_grant" and "sam" in row["finding"]]
+
+        add = ("user", "add", "sam", "--role=reader", "--prefix={s}")
+        self.addCleanup(kvctl, "user", "remove", "sam")
+        self.assertRegex(str(self.admin(*add, "--call=shop.buy")), "^.0.*'shop.buy' opens nothing")
+        self.assertNotIn("grant", load("function buy() end function credit() end")[1])
+        self.assertRegex(str(self.admin(*add, "--call=shop.bye")), "^.2.*no procedure .?'shop.bye.*buy credit")
+        self.assertEqual((self.grants_of("sam"), dead_grants()), (["shop.buy"], []))
+        self.assertRegex(str(self.admin(*add, "--call=buy")), "^.0.*opens nothing.*PROGRAM.FUNCTION")
+        self.assertIn("call shop.buy shop.credit", self.admin(*add, "--call=shop.*")[1])
+        self.assertNotIn("warning", self.admin(*add, "--call=shop.buy")[1])
+        self.assertIn("'shop.buy' of the user sam", load("function sell() end")[1])
+        until(lambda: dead_grants() == ["warning"])
+        self.assertEqual(self.admin(*add, "--call=shop.buy", "--call=shop.sell")[0], 0)
+        self.assertIn("'shop.sell' of the user sam", self.admin("procedures", "drop", "shop")[1])
+
+    def test_a_new_password_ends_no_grant(self):
+        add = ("user", "add", "pat", "--role=reader", "--prefix={a}")
+        kvctl(*add, "--call=p.who")
+        for password in "first", "secret":
+            self.assertIn("the grants stay", self.admin(*add, "--password", input=password)[1])
+        self.assertEqual((self.call(0, "who", "", user="pat")[0], self.grants_of("pat")), (200, ["p.who"]))
+        self.assertEqual((self.admin(*add, "--prefix={b}", "--password", input="third")[0], self.grants_of("pat")), (2, ["p.who"]))
+        self.assertEqual((self.admin(*add, "--password", input="secret")[0], self.grants_of("pat")), (0, []))
 
     def test_a_caller_without_a_user_is_not_nil(self):
         said = kvctl("call", "{a}", "p.who", f"--identity={os.environ['KV_CLUSTER']}/keys/node-1.pem", check=False, stderr=subprocess.STDOUT)

@@ -125,6 +125,18 @@ refused "was revoked; issue a new one with 'kvctl keygen user ann'" as ann kvctl
 refused "was revoked" as old kvctl get d --endpoints "$last"
 expect 0 as bob kvctl get d
 
+say "a node that cannot save a change is named, because a restart would undo it"
+copy="$KV_CLUSTER/node-4/data/USERS"
+await 60 test -f "$copy"
+rm "$copy" && mkdir "$copy"
+for words in "add zoe --role reader" "password zoe" "rotate zoe" "remove zoe"; do
+    read -ra words <<<"$words"
+    expect 0 kvctl user "${words[@]}" --timeout 60s <<<"unsaved"
+    has "the warning" "node 4 has not confirmed" "$err"
+done
+rmdir "$copy"
+await 60 bash -c '! kvctl user add zoe --role reader --timeout 60s 2>&1 | grep "not confirmed"'
+
 say "what was done and refused is told, and no secret"
 expect 0 kvctl audit
 has "audit" "admin  user add ann: writer, 2 prefixes, a password" "$out"

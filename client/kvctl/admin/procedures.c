@@ -105,6 +105,15 @@ static enum kvctl_exit change(struct kvctl_elastic *elastic, kvctl_edit edit)
 
 /* ---- use, drop ---- */
 
+static enum kvctl_exit change_files(struct kvctl_elastic *elastic, kvctl_edit edit)
+{
+    const enum kvctl_exit code = change(elastic, edit);
+    if (code == KVCTL_EXIT_OK) {
+        kvctl_procedures_review_grants(elastic, /* program */ kv_slice_of_text(""));
+    }
+    return code;
+}
+
 static uint32_t find_module(const struct wire_procedures *procedures, const char *name)
 {
     uint32_t at = 0;
@@ -259,7 +268,7 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
         return code;
     }
     code = kvctl_tags_ensure(elastic);
-    return code == KVCTL_EXIT_OK ? change(elastic, edit_use) : code;
+    return code == KVCTL_EXIT_OK ? change_files(elastic, edit_use) : code;
 }
 
 /* Copy the argument of `drop` without this suffix, if it has it. */
@@ -293,7 +302,7 @@ enum kvctl_exit kvctl_procedures_drop(struct kvctl_elastic *elastic)
     char name[NOTE_BYTES];
     drop_name(elastic, ".lua", name);
     if (!kvctl_programs_include(elastic, name)) {
-        return change(elastic, edit_drop);
+        return change_files(elastic, edit_drop);
     }
     /* A cluster of an earlier release may have stored this clash. */
     if (find_module(procedures, word) < procedures->module_count) {

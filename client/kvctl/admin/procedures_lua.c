@@ -45,6 +45,32 @@ static void warn_of_node(void *context, uint32_t node)
                elastic->command->name, node);
 }
 
+struct review {
+    const struct kvctl_elastic *elastic;
+    kv_slice program;
+};
+
+static void warn_of_grant(void *context, const char *user, const char *grant,
+                          const char *procedures)
+{
+    const struct review *review = context;
+    const kv_slice program = wire_program_of(kv_slice_of_text(grant));
+    const bool is_concerned = kv_slice_equal(program, review->program);
+    if (is_concerned && procedures != NULL && procedures[0] == '\0') {
+        kvctl_warn(review->elastic->options,
+                   "%s: the grant '%s' of the user %s opens no procedure now; bring that procedure "
+                   "back, or change the grant with 'kvctl user add'",
+                   review->elastic->command->name, grant, user);
+    }
+}
+
+void kvctl_procedures_review_grants(const struct kvctl_elastic *elastic, kv_slice program)
+{
+    /* After a failure, only the warnings are missing, and the doctor gives them too. */
+    (void)kv_grant_list(elastic->client, /* name */ NULL, warn_of_grant,
+                        &(struct review){elastic, program});
+}
+
 static enum kvctl_exit change(struct kvctl_elastic *elastic, struct wire_program program)
 {
     uint64_t version = 0;
@@ -53,6 +79,7 @@ static enum kvctl_exit change(struct kvctl_elastic *elastic, struct wire_program
         return fail(elastic, status);
     }
     kv_programs_await(elastic->client, version, warn_of_node, elastic);
+    kvctl_procedures_review_grants(elastic, program.name);
     kvctl_elastic_ask(elastic);
     return kvctl_procedures_print(elastic);
 }

@@ -416,6 +416,15 @@ static void check_answers(struct doctor *doctor)
     }
 }
 
+static void check_grant(void *doctor, const char *user, const char *grant, const char *procedures)
+{
+    if (procedures != NULL && procedures[0] == '\0') {
+        find(doctor, PROBLEM_DEAD_GRANT,
+             "load that procedure, or change the grant with 'kvctl user add'",
+             "the grant '%s' of the user %s opens no procedure", grant, user);
+    }
+}
+
 static void check_health(struct doctor *doctor, const struct node_config *config, kv_client *client)
 {
     static const char advice[] = "see 'kvctl status', and docs/reference/problems.md";
@@ -432,6 +441,10 @@ static void check_health(struct doctor *doctor, const struct node_config *config
                                         json_array_get(mirrors, i)));
     }
     json_decref(mirrors);
+    doctor->check = "grants";
+    if (health.healthy) { /* Otherwise this could wait for the oracle. */
+        (void)kv_grant_list(client, /* name */ NULL, check_grant, doctor);
+    }
     doctor->check = "health";
     for (size_t i = 0; i < json_array_size(health.findings); i++) {
         const json_t *finding = json_array_get(health.findings, i);

@@ -13,9 +13,13 @@ kv_status kv_users_fetch(kv_client *client, struct wire_users *ret);
 /* Return whether any user has a password. A gateway then serves nobody without a login. */
 bool kv_users_have_password(const struct wire_users *users);
 
-/* As kv_user_set_with_grants. With `may_widen`, an existing user may lose all its prefixes. */
+enum kv_former_grants { KV_GRANTS_NONE, KV_GRANTS_REPLACED, KV_GRANTS_KEPT };
+
+/* As kv_user_set_with_grants. With `may_widen`, an existing user may lose all its prefixes.
+ * `ret_former` may be NULL. */
 kv_status kv_user_set_rights(kv_client *client, const kv_user *user, const kv_grants *grants,
-                             const char *password, bool may_widen, bool *ret_had_grants);
+                             const char *password, bool may_widen,
+                             enum kv_former_grants *ret_former);
 
 /* Return whether the cluster's feature level, as the client last heard it, allows grants; or
  * the gateway role. */
@@ -28,9 +32,6 @@ kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct w
 
 /* Return whether the client uses mutual TLS. */
 bool kv_has_identity(const kv_client *client);
-
-/* Return true if nodes answer, and each of them refuses clients without a certificate. Blocks. */
-bool kv_requires_identity(kv_client *client);
 
 /* Return the user of the client's certificate, or "" if it has no user's certificate. */
 const char *kv_certified_user(const kv_client *client);
