@@ -253,6 +253,7 @@ static kv_status revoke_user(struct mirror *mirror, const struct wire_user *user
     if (status != KV_OK || !freeze.is_mirrored) {
         return status;
     }
+    mirror->has_changed_users = true;
     status = kv_user_repeat(target, removes ? WIRE_USER_REMOVE : WIRE_USER_ROTATE,
                             (struct wire_user){.name = user->name, .since_us = user->since_us});
     if (status == KV_OK) {
@@ -261,6 +262,14 @@ static kv_status revoke_user(struct mirror *mirror, const struct wire_user *user
                    (int)user->name.size, (const char *)user->name.data);
     }
     return status == KV_NOT_FOUND ? KV_OK : status;
+}
+
+static void warn_of_node(void *context, uint32_t node)
+{
+    mirror_say(context, MIRROR_WARNING,
+               "node %u of the target has not confirmed the change of users; it may enforce the "
+               "old rights until it has heard from the others and its disk has room",
+               node);
 }
 
 static kv_status revoke_users(struct mirror *mirror, kv_client **ret_client)
@@ -282,6 +291,10 @@ static kv_status revoke_users(struct mirror *mirror, kv_client **ret_client)
         status = mirror_update_users(mirror, &sides.source.settings, spared, ret_client);
     }
     close_sides(&sides);
+    if (status == KV_OK && mirror->has_changed_users) {
+        mirror->has_changed_users = false;
+        (void)kv_user_await(mirror->options.target, warn_of_node, mirror);
+    }
     mirror->revoke_at_us = kv_now_us() + (status == KV_OK ? COMPARE_US : COMPARE_AGAIN_US);
     return status;
 }

@@ -49,7 +49,8 @@ struct mirror {
     uint32_t differences;   /* at the last comparison */
     /* [MI14] Each of these is reported once. */
     bool has_withheld_passwords, has_withheld_users, has_copied_users;
-    uint64_t revoke_at_us; /* [MI12] when revocations are repeated next */
+    bool has_changed_users; /* in the present round */
+    uint64_t revoke_at_us;  /* [MI12] when revocations are repeated next */
 
     uint16_t numbers[WIRE_USER_NUMBERS]; /* [MI15] the target's by the source's; 0: unknown */
 

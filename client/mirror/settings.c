@@ -26,6 +26,8 @@
 /* Rights that exceed STATE_BYTES have this text in place of their prefixes. */
 #define TOO_LONG " (too long to record)"
 
+#define GATEWAY  "--role gateway"
+
 /* The kinds are in the order in which their commands must run: a rotation removes the password, and
  * a mode needs tags. The last three are never reported. OWN_PASSWORD is a password that only the
  * target had at the last comparison, and OWN_USER describes a user of the target at that time.
@@ -195,6 +197,20 @@ static void append_grants(struct kv_buffer *ret, struct wire_grants grants)
     }
 }
 
+/* A gateway reaches no tenant's keys by itself. */
+static bool collect_gateway(struct mirror_settings *settings, const struct wire_user *user,
+                            kv_slice prefix)
+{
+    char rights[STATE_BYTES] = GATEWAY;
+    if (user->anonymous.size > 0) { /* A user's name has nothing to escape. */
+        (void)snprintf(rights, sizeof rights, GATEWAY " --anonymous '%.*s'",
+                       (int)user->anonymous.size, (const char *)user->anonymous.data);
+    }
+    (void)add(settings, prefix.size == 0 ? USER : OUTSIDE, user->name,
+              prefix.size == 0 ? rights : "");
+    return prefix.size == 0;
+}
+
 /* Add a USER row for the user's rights within the mirror's prefix, and an OUTSIDE row for any
  * others. Return whether there is a USER row. A user without prefixes gets one only if the whole
  * cluster is mirrored. */
@@ -234,7 +250,9 @@ static void collect_users(struct mirror_settings *settings, kv_slice prefix,
 {
     const struct wire_user *user = NULL;
     for (uint32_t number = 1; (user = wire_users_at(users, number)) != NULL; number++) {
-        if (user->role == WIRE_USER_NONE || !collect_rights(settings, *user, prefix)) {
+        if (user->role == WIRE_USER_NONE ||
+            !(user->is_gateway ? collect_gateway(settings, user, prefix)
+                               : collect_rights(settings, *user, prefix))) {
             continue;
         }
         if (user->since_us != 0) {
@@ -591,8 +609,10 @@ static void add_user(struct comparison *comparison, const struct row *user, cons
     } else {
         const struct row *own = find(comparison->target, USER, user->name);
         const bool widens =
-            prefixes_of(user->state)[0] == '\0' && own != NULL &&
-            (prefixes_of(own->state)[0] != '\0' || strstr(own->state, TOO_LONG) != NULL);
+            prefixes_of(user->state)[0] == '\0' && strstr(user->state, GATEWAY) == NULL &&
+            own != NULL &&
+            (prefixes_of(own->state)[0] != '\0' || strstr(own->state, TOO_LONG) != NULL ||
+             strstr(own->state, GATEWAY) != NULL);
         MEND(comparison, why, "user add %s %s%s%s", user->name, user->state,
              widens ? " --all-keys" : others, option);
     }

@@ -7,7 +7,8 @@
  *      new user gets no rights until the source's revocation holds. The mirror's own user keeps its
  *      rights and certificates. No hash goes to where somebody new can read it. No user goes from
  *      a source without mutual TLS to a target with it. Only `removes_users` takes away what the
- *      source never had: a user, or a password that differs and cannot be copied.
+ *      source never had: a user, or a password that differs and cannot be copied. Gateways come
+ *      after the users that they may serve. Where their role does not exist, they reach no key.
  * MI19 What the source has ended also ends at the target, even where users are not copied. A user
  *      that reaches only the prefix at the target keeps just the rights that it has at both. A
  *      password that the source has replaced is copied if MI14 allows that, and is otherwise
@@ -85,6 +86,7 @@ static void change(struct round *round, enum wire_user_change kind, struct wire_
     if (round->status != KV_OK || round->has_ended) {
         return;
     }
+    round->mirror->has_changed_users = true;
     round->status = kv_user_repeat(target, kind, user);
     if (round->status == KV_OK && done != NULL) {
         mirror_say(round->mirror, MIRROR_NOTE, "%s the user '%.*s'", done, (int)user.name.size,
@@ -133,15 +135,23 @@ static void pass_over(struct round *round, kv_slice name)
     round->status = round->status == KV_TOO_LARGE ? KV_OK : round->status;
 }
 
+enum turn { TURN_ADMINS, TURN_OTHERS, TURN_GATEWAYS, TURNS };
+
+static enum turn turn_of(const struct wire_user *user)
+{
+    return user->role == WIRE_USER_ADMIN ? TURN_ADMINS
+           : user->is_gateway            ? TURN_GATEWAYS
+                                         : TURN_OTHERS;
+}
+
 /* A user that does not fit into the target's table must not delay removals and passwords, so only
  * the last pass of a round `insists`. */
 static void copy_all_rights(struct round *round, bool insists)
 {
     const struct wire_user *user = NULL;
-    for (int admins = 1; admins >= 0; admins--) {
+    for (enum turn turn = 0; turn < TURNS; turn++) {
         for (uint32_t i = 1; (user = wire_users_at(&round->source, i)) != NULL; i++) {
-            if (user->role == WIRE_USER_NONE || (user->role == WIRE_USER_ADMIN) != admins ||
-                round->status != KV_OK) {
+            if (user->role == WIRE_USER_NONE || turn_of(user) != turn || round->status != KV_OK) {
                 continue;
             }
             copy_rights(round, *user);
@@ -248,14 +258,26 @@ static void fetch_target(struct round *round)
     }
 }
 
+/* A target at a lower feature level must still get the users' other changes. */
+static void fit_to_target(struct round *round)
+{
+    const kv_client *target = round->mirror->options.target;
+    for (uint32_t i = 0; i < round->source.count; i++) {
+        struct wire_user *user = &round->source.at[i];
+        if (!kv_knows_grants(target)) {
+            user->grants = (struct wire_grants){0};
+        }
+        if (user->is_gateway && !kv_knows_gateways(target)) {
+            const uint64_t since_us = user->since_us;
+            *user = mirror_user_without_keys(user->name);
+            user->since_us = since_us;
+        }
+    }
+}
+
 static void copy_users(struct round *round)
 {
     KV_ASSERT(round->mirror->options.prefix.size == 0);
-    /* A target that refuses grants must still get the users' other changes. */
-    for (uint32_t i = 0; i < round->source.count && !kv_knows_grants(round->mirror->options.target);
-         i++) {
-        round->source.at[i].grants = (struct wire_grants){0};
-    }
     copy_all_rights(round, /* insists */ false);
     remove_others(round);
     fetch_target(round);
@@ -323,9 +345,26 @@ static uint32_t intersect(struct list own, struct list other, bool (*has)(struct
     return count;
 }
 
+/* A gateway shares rights only with an admin, and with another gateway. */
+static struct wire_user common_with_gateway(const struct wire_user *own,
+                                            const struct wire_user *user)
+{
+    struct wire_user common = own->is_gateway ? *own : *user;
+    if (own->is_gateway != user->is_gateway) {
+        const bool is_within = own->role == WIRE_USER_ADMIN || user->role == WIRE_USER_ADMIN;
+        common.role = is_within ? common.role : WIRE_USER_NONE;
+    } else if (!kv_slice_equal(own->anonymous, user->anonymous)) {
+        common.anonymous = (kv_slice){0};
+    }
+    return common;
+}
+
 /* Return the rights that both users have. The role is NONE if they share no key. */
 static struct wire_user common_rights(const struct wire_user *own, const struct wire_user *user)
 {
+    if (own->is_gateway || user->is_gateway) {
+        return common_with_gateway(own, user);
+    }
     const struct wire_grants *a = &own->grants, *b = &user->grants;
     struct wire_user common = own->prefix_count > 0 ? *own : *user;
     struct wire_grants *grants = &common.grants;
@@ -360,7 +399,7 @@ static void restrict_user(struct round *round, const struct wire_user *own,
     if (!wire_user_has_same_rights(own, &common)) {
         change(round, WIRE_USER_SET, common, "reduced the rights of");
     }
-    if (!mirror_settings_has_replaced(round->followed, own) ||
+    if (common.is_gateway || !mirror_settings_has_replaced(round->followed, own) ||
         kv_slice_equal(own->hash, user->hash)) {
         return;
     }
@@ -401,6 +440,7 @@ kv_status mirror_update_users(struct mirror *mirror, const struct mirror_setting
         *ret_client = mirror->options.target;
     }
     fetch_target(&round);
+    fit_to_target(&round);
     if (mirror->options.copies_users) {
         copy_users(&round);
     }

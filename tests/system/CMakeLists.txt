@@ -74,7 +74,7 @@ add_dependencies(kv_quick command_table)
 kv_python(system job_signals test_job_signals)
 kv_plant(kv_planted_mirror mirror/planted.cmake LIBS kvctl_commands)
 kv_program(kvctl-planted ${PROJECT_SOURCE_DIR}/client/kvctl/main.c LIBS kv_planted_mirror kvctl_commands kv_scout kv_survey kv_client)
-foreach(case Copies Refusals Switches Receipts Protections Surprises Outage)
+foreach(case Copies Refusals Switches Receipts Protections SlowProtections Surprises Outage)
   kv_python(system mirror.${case} test_mirror.${case})
 endforeach()
 

@@ -479,6 +479,13 @@ class Logins(Case):
         self.assertEqual(response.status, 200, answer)
         return "Idempotent-Replayed" in response.headers, answer
 
+    def logs_in(self, cluster: Cluster, user: str, password: str) -> bool:
+        try:
+            return bool(cluster.redis().execute_command("AUTH", user, password))
+        except (redis.AuthenticationError, redis.ResponseError) as error:
+            self.assertIn("invalid username-password pair", str(error))
+            return False
+
 
 class Receipts(Logins):
     PROGRAM = """
@@ -572,12 +579,6 @@ class Receipts(Logins):
 class Protections(Logins):
     """Each row of the table in docs/operations/mirror-safety.md, beside those that Surprises and Receipts test."""
 
-    def logs_in(self, cluster: Cluster, user: str, password: str) -> bool:
-        try:
-            return bool(cluster.redis().execute_command("AUTH", user, password))
-        except redis.AuthenticationError:
-            return False
-
     def rights(self, cluster: Cluster) -> dict[str, Any]:
         return {row["name"]: (row["role"], row["prefixes"], row["calls"]) for row in json.loads(cluster("user list -o json"))["users"]}
 
@@ -631,19 +632,6 @@ class Protections(Logins):
             target(f"mirror {source} --prefix c/ --once --yes")
             self.assertTrue(pay(target, "all", 3, True)[0], kept)
 
-    def test_a_running_mirror_of_a_narrow_history_brings_receipts(self) -> None:
-        source, target = self.pair("a/")
-        write = ("/v1/txn", {"ops": [["incr", "a/paid"]]}, "key")
-        for cluster in source, target:
-            cluster("user add ann --prefix a/ --role writer --password --yes <<<secret")
-        with self.following(source, target, "--prefix", "a/"):
-            until(lambda: target.state() == "whole")
-            self.post(source, "ann", *write)
-            written_us = time.time() * 1e6
-            until(lambda: json.loads(target("mirror -o json"))["result"][0]["time_us"] > written_us)
-        target("promote --prefix a/")
-        self.assertEqual((self.post(target, "ann", *write)[0], target("get a/paid")), (True, "1"))
-
     def test_a_tenants_users_lose_what_they_have_lost_at_the_source(self) -> None:
         source, target = self.pair()
         for cluster in source, target:
@@ -661,18 +649,24 @@ class Protections(Logins):
             "admin": ("admin", [], []), "ann": ("writer", ["{a}"], []), "shared": ("writer", ["{a}", "b/"], []),
             "less": ("reader", ["{a}"], ["p.show"]), "more": ("reader", ["{a}x"], [])})
 
-    @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
-    def test_a_replaced_password_that_must_not_be_copied_ends(self) -> None:
-        secured, plain, target = Cluster(self, "--secure"), Cluster(self), Cluster(self, "--secure")
-        target("user add own --role admin")
-        for source, prefix in (secured, "--prefix a/"), (secured, ""), (plain, ""):
-            source("keep-history '' --for 1h")
-            for cluster in source, target:
-                cluster("user add ann --role reader --prefix a/ --password --yes <<<old")
-            source("user password ann --yes <<<new")
-            self.exits(0, target, f"mirror {source} --once --again --yes {prefix}", "password of the user 'ann'")
-            target(f"promote {prefix}")
-            self.assertEqual([self.logs_in(target, "ann", password) for password in ("old", "new")], [False, False])
+    def test_a_gateway_keeps_its_role_or_reaches_nothing(self) -> None:
+        source, target = self.pair()
+        old = Cluster(self, KV_LEVEL_MAX="51")
+        for cluster in target, old:
+            cluster("user add edge --role admin")
+        source("user add guest --role reader --prefix a/")
+        until(lambda: run("kvctl user add edge --role gateway --anonymous guest", KV_CLUSTER=source.dir).returncode == 0)
+        until(lambda: run("kvctl user add own --role gateway", KV_CLUSTER=target.dir).returncode == 0)
+        command = "user add 'edge' --role gateway --anonymous 'guest'"
+        self.assertNotIn("edge", self.exits(0, target, f"mirror {source} --once --prefix a/") + self.exits(0, target, "promote --prefix a/"))
+        target(f"mirror {source} --once --no-copy-users")
+        self.exits(0, target, "mirror --lag 1h", command)
+        for cluster in target, old:
+            cluster(f"mirror {source} --once")
+        self.assertIn("edge may serve guest", target("user list"))
+        self.assertNotIn("edge", self.exits(0, target, "promote"))
+        self.assertEqual(self.rights(old)["edge"][0], "reader")
+        self.exits(0, old, "promote", command)
 
     def test_a_standby_has_the_sources_freezes_and_its_own(self) -> None:
         for prefix in "", "--prefix a/":
@@ -690,6 +684,36 @@ class Protections(Logins):
             self.exits(7, target, "delete a/held/key", "frozen")
             self.assertEqual(target("freeze").split(), ["a/eased/", "allows-deletes", "a/held/", "frozen", "a/own/", "frozen", "a/strict/", "frozen"]
                              + ([] if prefix else ["b/", "frozen"]))
+
+
+class SlowProtections(Logins):
+    """These rows of that table wait for a running mirror, or need three clusters."""
+
+    def test_a_running_mirror_of_a_narrow_history_brings_receipts(self) -> None:
+        source, target = self.pair("a/")
+        write = ("/v1/txn", {"ops": [["incr", "a/paid"]]}, "key")
+        for cluster in source, target:
+            cluster("user add ann --prefix a/ --role writer --password --yes <<<secret")
+        with self.following(source, target, "--prefix", "a/"):
+            until(lambda: target.state() == "whole")
+            self.post(source, "ann", *write)
+            written_us = time.time() * 1e6
+            until(lambda: json.loads(target("mirror -o json"))["result"][0]["time_us"] > written_us)
+        target("promote --prefix a/")
+        self.assertEqual((self.post(target, "ann", *write)[0], target("get a/paid")), (True, "1"))
+
+    @unittest.skipIf(os.environ.get("KV_TRANSPORT") == "zeromq", "libzmq has no TLS")
+    def test_a_replaced_password_that_must_not_be_copied_ends(self) -> None:
+        secured, plain, target = Cluster(self, "--secure"), Cluster(self), Cluster(self, "--secure")
+        target("user add own --role admin")
+        for source, prefix in (secured, "--prefix a/"), (secured, ""), (plain, ""):
+            source("keep-history '' --for 1h")
+            for cluster in source, target:
+                cluster("user add ann --role reader --prefix a/ --password --yes <<<old")
+            source("user password ann --yes <<<new")
+            self.exits(0, target, f"mirror {source} --once --again --yes {prefix}", "password of the user 'ann'")
+            target(f"promote {prefix}")
+            self.assertEqual([self.logs_in(target, "ann", password) for password in ("old", "new")], [False, False])
 
     def erase(self, source: Cluster, target: Cluster) -> None:
         source("put a/secret Zq7")

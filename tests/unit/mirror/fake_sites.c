@@ -504,6 +504,9 @@ GIVES(-1, int64_t kv_result_ttl(const kv_result *result, uint32_t row))
 GIVES(client == &sites.source ? 1 : 2, uint64_t kv_client_cluster_id(const kv_client *client))
 GIVES(answer(KV_OK, (kv_result){0}, ret),
       kv_status kv_read_with_receipts(void *source, const kv_op *op, kv_result **ret))
+GIVES(true, bool kv_knows_gateways(const kv_client *client))
+GIVES(KV_OK,
+      kv_status kv_user_await(kv_client *client, kv_unconfirmed_cb unconfirmed, void *context))
 GIVES(false, bool kv_client_is_out_of_memory(const kv_client *client))
 GIVES("", const char *kv_client_error(const kv_client *client))
 GIVES("", const char *kv_status_name(kv_status status))
