@@ -181,6 +181,7 @@ static void block_on_all(void *context, kv_status status, kv_result *result)
     BLOCKS(kv_user_set_all_keys(client, "ann", "reader", NULL));
     BLOCKS(kv_user_set_with_grants(client, &(kv_user){.name = "ann", .role = "reader"},
                                    &(kv_grants){0}, NULL));
+    BLOCKS(kv_user_set_gateway(client, "edge", NULL));
     BLOCKS(kv_user_remove(client, "ann"));
     BLOCKS(kv_user_await(client, NULL, NULL));
     BLOCKS(kv_grant_list(client, NULL, NULL, NULL));
