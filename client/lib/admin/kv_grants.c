@@ -114,8 +114,8 @@ static bool add_covered(struct catalog *catalog, kv_slice grant, kv_slice progra
     return strlen(names) < WHOLE_LIST_BYTES;
 }
 
-/* Return the procedures that the grant opens, or NULL if the nodes cannot tell. The text lasts until
- * the next call. */
+/* Return the procedures that the grant opens, or NULL if the nodes cannot tell. The text lasts
+ * until the next call. */
 static const char *resolve(struct catalog *catalog, kv_slice grant)
 {
     const struct wire_procedures *files = &catalog->map.wanted.procedures;

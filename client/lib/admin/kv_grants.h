@@ -6,8 +6,8 @@
 #include "client/lib/kv.h"
 #include "multicast/wire/users.h"
 
-/* Return KV_INVALID if one of the `wanted` grants is not among the `old` ones, and names a procedure
- * that its loaded program lacks. Blocks, and sets the client's error after a failure. */
+/* Return KV_INVALID if one of the `wanted` grants is not among the `old` ones, and names a
+ * procedure that its loaded program lacks. Blocks, and sets the client's error after a failure. */
 kv_status kv_grants_check(kv_client *client, const struct wire_grants *wanted,
                           const struct wire_grants *old);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_identity: the check of an identity file's name, for libkv and for the programs that must refuse
- * it before they start anything. Threads: any. */
+/* kv_identity: the check of an identity file's name, for libkv and for the programs that must
+ * refuse it before they start anything. Threads: any. */
 #ifndef CLIENT_LIB_ADMIN_KV_IDENTITY_H
 #define CLIENT_LIB_ADMIN_KV_IDENTITY_H
 
