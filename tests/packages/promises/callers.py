@@ -182,7 +182,7 @@ def a_procedure_with_a_static_counter_is_not_put_in_use(stage):
 @IDENTITY.holds_in(["libkv", "kvctl", "kvctl_pipe", "http"])
 def a_program_with_an_empty_identity_does_not_run(stage):
     kvgate = [program("kvgate"), "--http", "127.0.0.1:0"]
-    commands = {"libkv": [stage.command, [program("kvbench"), "run", "-n", "1"]],
+    commands = {"libkv": [stage.command, [program("kvbench"), "run", "-n", "2"]],
                 "kvctl": [[program("kvctl"), "get", "key"], [program("kvctl"), "cluster", "start", "--dir", stage.case.work + "/never"]],
                 "kvctl_pipe": [[program("kvctl"), "pipe"]], "http": [kvgate]}[stage.column]
     runs = [(command, {"KV_IDENTITY": ""}) for command in commands]
