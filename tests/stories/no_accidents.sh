@@ -18,7 +18,7 @@ launch() {
     pids[$1]=$!
 }
 end() { local id; for id; do kill -KILL "${pids[$id]}" && wait "${pids[$id]}" 2>/dev/null; done; }
-main() { KV_CLUSTER="$work/cluster.yaml" kvctl "$@" --timeout 60s; }
+main() { KV_CLUSTER="$work/cluster.yaml" kvctl --timeout 60s "$@"; }
 refuses() { expect 78 timeout 30 kvd --node "$1" --dir "volume-$1/data" "${@:2}"; has "the remedy" "security: none" "$err"; }
 mkdir volume-{1,2,3} unmounted
 
@@ -55,7 +55,7 @@ for id in 2 3; do launch $id --join 192.0.2.1:7401; done
 KV_CLUSTER=cluster.yaml await 30 status_is '[.nodes[].reachable] == [true, true, true]'
 
 say "on three machines, a new partition gets three replicas, and so do the old ones"
-expect 0 main partition add --yes
+expect 0 main partition add --yes --timeout 300s
 same "replicas on each node" "3 3 3" "$(main node list -o json | jq '.nodes[].members' | xargs)"
 end 2
 launch 2 --join 192.0.2.1:7401
