@@ -399,6 +399,9 @@ enum status wire_users_change(struct wire_users *users, kv_slice change)
     rows[(found == 0 ? count : found) - 1] = changed(before, kind, wanted);
     for (uint32_t i = 0; i < count; i++) {
         has_admin |= rows[i].role == WIRE_USER_ADMIN;
+        if (kind == WIRE_USER_REMOVE && kv_slice_equal(rows[i].anonymous, wanted.name)) {
+            rows[i].anonymous = (kv_slice){0}; /* The name's next user is somebody else. */
+        }
     }
     pack_table(users->version + 1, rows, count, &bytes);
     kv_free(rows);

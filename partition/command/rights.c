@@ -218,8 +218,19 @@ static const char *forbidden_by_grants(const struct wire_command *command,
     return NULL;
 }
 
-/* [GR4; gate.md, R54] A claim's value has a nonce, which only its gateway knows. In a bundle, a
- * key's guard and steps belong to the same member. */
+/* [gate.md, R54] Only a claim has this field, and only its gateway knows the field's value. The
+ * rest of a receipt can be guessed. Within an answer's text, the quotes are escaped. */
+static bool is_claim(kv_slice value)
+{
+    static const char field[] = "\"nonce\":\"";
+    bool has_field = false;
+    for (size_t at = 0; at + sizeof field <= value.size && !has_field; at++) {
+        has_field = memcmp(value.data + at, field, sizeof field - 1) == 0;
+    }
+    return has_field;
+}
+
+/* [GR4] In a bundle, a key's guard and steps belong to the same member. */
 static bool settles_claims(const struct wire_command *command)
 {
     const kv_slice receipts = kv_slice_of(WIRE_GATE_PREFIX "I", sizeof WIRE_GATE_PREFIX);
@@ -229,7 +240,7 @@ static bool settles_claims(const struct wire_command *command)
                    command->ranges.count == 0 && command->branch_count[1] == 0;
     for (uint32_t i = 0; settles && i < command->guard_count + command->branch_count[0]; i++) {
         const struct wire_step *step = &command->steps[i];
-        is_named[step->key] |= step->kind == WIRE_GUARD_EQ;
+        is_named[step->key] |= step->kind == WIRE_GUARD_EQ && is_claim(step->value);
         settles = step->kind == WIRE_GUARD_EQ || step->kind == WIRE_STEP_PUT ||
                   step->kind == WIRE_STEP_DELETE || step->kind == WIRE_STEP_LAST ||
                   (step->kind == WIRE_GUARD_NE && kv_slice_equal(step->value, mark));

@@ -12,7 +12,7 @@
  *     does not mark errors, but has only a text that its user was entitled to as a writer.
  * GR4 The gateway role gets no value of any user. Beyond its prefixes it may only read the table of
  *     users without hashes, list the records and the names of the pages of large collections, and
- *     replace or delete an HTTP receipt whose whole value it names.
+ *     replace or delete the claim of an HTTP request, if it names its whole value.
  *
  * Tests. tests/unit/command/test_rights.c, tests/gate/test_ledger.py */
 #ifndef KV_COMMAND_RIGHTS_H

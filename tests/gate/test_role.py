@@ -4,7 +4,7 @@ import os
 import pathlib
 import subprocess
 
-from rig import PATIENCE_S, Case, Wire, kvctl, pack, program, until
+from rig import PATIENCE_S, Case, Wire, kvctl, pack, place, program, until
 
 RESERVED = b"\0kvgate\0"
 
@@ -66,7 +66,8 @@ class Role(Case):
         self.assertEqual((done.returncode, kvctl("get", "own/k")), (0, "proven"), done.stdout)
 
     def test_the_local_gateway_has_the_role_and_announces_itself(self):
-        self.assertIn(self.identity, pathlib.Path(f"/proc/{self.started['pid']}/cmdline").read_text())
+        pid = int(pathlib.Path(os.environ["KV_CLUSTER"], "gate/pid").read_text())
+        self.assertIn(self.identity, pathlib.Path(f"/proc/{pid}/cmdline").read_text())
         until(lambda: self.started["redis"] in kvctl("top", "--count=1", "--interval=1ms", "-o", "json", "--timeout=30s"))
 
     def test_users_get_the_changes_of_their_keys_in_every_database(self):
@@ -121,6 +122,37 @@ class Role(Case):
         kvctl("user", "add", "door", "--role=gateway")
         self.assertNotEqual(Wire(address)("set", "own/a", 2), b"+OK")
         self.assertEqual((kvctl("get", "own/a"), self.log_in("ann", address)("get", "own/a")), ("1", b"$1"))
+
+    def test_that_permission_ends_with_its_user_and_with_the_local_option(self):
+        kvctl("user", "add", "guest", "--role=reader")
+        for options in "--anonymous guest", "":
+            kvctl("cluster", "restart", "gate", "--timeout=60s", env={**os.environ, "KVGATE_OPTIONS": options})
+            self.assertEqual("gateway may serve guest" in kvctl("user", "list"), options != "")
+        kvctl("user", "add", "porter", "--role=gateway", "--anonymous=guest")
+        kvctl("user", "remove", "guest")
+        kvctl("user", "add", "guest", "--role=admin")
+        self.assertNotIn("may serve guest", kvctl("user", "list"))
+
+    def test_securing_again_brings_a_removed_gateway_user_back(self):
+        kvctl("user", "remove", "gateway", "--timeout=60s")
+        kvctl("cluster", "secure", "--timeout=60s")
+        self.assertEqual(self.log_in("ann")("set", "own/back", 1), b"+OK")
+
+    def test_gateways_of_different_users_send_no_sentinel_client_to_each_other(self):
+        def start(user):
+            return self.another_gate("--identity", identities[user], listeners=self.listeners)
+
+        def master_at(gate):
+            return int(self.log_in("ann", gate.redis)("sentinel", "get-master-addr-by-name", "kv")[2][1:])
+
+        identities = {}
+        for user in "east", "west":
+            kvctl("user", "add", user, "--role=gateway")
+            identities[user] = kvctl("keygen", "user", user)
+        stranger = start("west")
+        until(lambda: stranger.redis in kvctl("top", "--count=1", "--interval=1ms", "-o", "json", "--timeout=30s"))
+        first, second = start("east"), start("east")
+        until(lambda: master_at(second) == place(first.redis)[1], pause_s=0.2)
 
     def test_a_login_outlasts_a_restart_of_the_nodes_but_not_its_password(self):
         add_user("carl", "--prefix=carl/")

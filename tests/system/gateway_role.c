@@ -10,6 +10,7 @@
 
 #define TEXT(text) kv_bytes_of(text, sizeof text - 1)
 #define RECEIPT    TEXT(WIRE_GATE_PREFIX "Iann\0receipt")
+#define CLAIM      "{\"until\":1,\"nonce\":\"00\"}"
 
 #define GUESSES    200
 
@@ -48,9 +49,9 @@ static kv_status put_as(const struct wire_user *user, const kv_client *proven)
     return status;
 }
 
-static kv_status settle(kv_client *client, kv_step_code guard, kv_step_code code)
+static kv_status settle(kv_client *client, kv_step_code guard, const char *value, kv_step_code code)
 {
-    const kv_step guards[] = {kv_step_of(guard, RECEIPT, TEXT("claim"))};
+    const kv_step guards[] = {kv_step_of(guard, RECEIPT, kv_bytes_of(value, strlen(value)))};
     const kv_step steps[] = {{.code = code, .key = RECEIPT}};
     const kv_op op = {
         .code = KV_OP_TXN, .guards = guards, .guard_count = 1, .steps = steps, .step_count = 1};
@@ -109,9 +110,10 @@ int main(int count, char **words)
             "a login needs the password");
     require(put_as(user, NULL) == KV_REFUSED && put_as(admin, NULL) == KV_REFUSED,
             "the nodes want a proof");
-    require(settle(client, KV_GUARD_EQ, KV_STEP_DELETE) == KV_OK &&
-                settle(client, KV_GUARD_NE, KV_STEP_DELETE) == KV_REFUSED &&
-                settle(client, KV_GUARD_EQ, KV_STEP_GET) == KV_REFUSED,
+    require(settle(client, KV_GUARD_EQ, CLAIM, KV_STEP_DELETE) == KV_OK &&
+                settle(client, KV_GUARD_EQ, "{\"status\":0}", KV_STEP_DELETE) == KV_REFUSED &&
+                settle(client, KV_GUARD_NE, CLAIM, KV_STEP_DELETE) == KV_REFUSED &&
+                settle(client, KV_GUARD_EQ, CLAIM, KV_STEP_GET) == KV_REFUSED,
             "it settles only a claim that it names, and reads no receipt");
     require(are_guesses_limited(client, number), "a node takes ten guesses a second");
     require(kv_client_login(proven, words[2], words[3]) == KV_OK &&

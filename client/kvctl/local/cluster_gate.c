@@ -32,6 +32,9 @@
 #define OWN_USER "gateway"
 #define OWN_MARK "role"
 
+/* This file exists while that user may serve another because of $KVGATE_OPTIONS. */
+#define ANONYMOUS_MARK "anonymous"
+
 static bool read_addresses(const struct kvctl_local *local, const char *name,
                            struct kvctl_gate_addresses *ret)
 {
@@ -129,19 +132,42 @@ static enum kvctl_exit connect_admin(const struct kvctl_cluster *cluster, kv_cli
     return code;
 }
 
-/* Whoever starts a local gateway is the admin, so its option is that admin's decision. If this
- * fails, the gateway says what is missing. */
-static void allow_anonymous(const struct kvctl_cluster *cluster, const char *anonymous)
+static bool has_mark(const struct kvctl_cluster *cluster, const char *name)
+{
+    return access(kvctl_node_path(&cluster->local, KVCTL_GATE, name), F_OK) == 0;
+}
+
+static enum kvctl_exit set_mark(const struct kvctl_cluster *cluster, const char *name, bool is_set)
+{
+    struct file_error error;
+    (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
+    if (has_mark(cluster, name) == is_set) {
+        return KVCTL_EXIT_OK;
+    }
+    const char *path = kvctl_node_path(&cluster->local, KVCTL_GATE, name);
+    const enum status status = is_set ? file_replace(NULL, path, kv_slice_of_text("\n"), &error)
+                                      : file_unlink(NULL, path, &error);
+    return status == STATUS_OK ? KVCTL_EXIT_OK
+                               : kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: %s",
+                                            cluster->command->name, error.text);
+}
+
+/* Whoever starts a local gateway is the admin, so its option is that admin's decision, and so is
+ * leaving it out later. If this fails, the gateway says what is missing. */
+static void follow_anonymous(const struct kvctl_cluster *cluster, const char *anonymous)
 {
     struct wire_users users = {0};
     kv_client *client = NULL;
-    if (connect_admin(cluster, &client) == KVCTL_EXIT_OK &&
+    if (set_mark(cluster, ANONYMOUS_MARK, true) == KVCTL_EXIT_OK &&
+        connect_admin(cluster, &client) == KVCTL_EXIT_OK &&
         kv_users_fetch(client, &users) == KV_OK) {
         const struct wire_user *own =
             wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(OWN_USER)));
-        if (own != NULL && own->is_gateway &&
-            !kv_slice_equal(own->anonymous, kv_slice_of_text(anonymous))) {
-            (void)kv_user_set_gateway(client, OWN_USER, anonymous);
+        const bool differs =
+            own != NULL && own->is_gateway &&
+            !kv_slice_equal(own->anonymous, kv_slice_of_text(anonymous == NULL ? "" : anonymous));
+        if (!differs || kv_user_set_gateway(client, OWN_USER, anonymous) == KV_OK) {
+            (void)set_mark(cluster, ANONYMOUS_MARK, anonymous != NULL);
         }
     }
     wire_users_close(&users);
@@ -151,14 +177,13 @@ static void allow_anonymous(const struct kvctl_cluster *cluster, const char *ano
 bool kvctl_gate_prepare_identity(const struct kvctl_cluster *cluster, const struct kv_buffer *words,
                                  struct file_path *ret)
 {
-    if (access(kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_MARK), F_OK) != 0 ||
-        kvctl_gate_has_option(words, "--id") ||
+    if (!has_mark(cluster, OWN_MARK) || kvctl_gate_has_option(words, "--id") ||
         file_path_join(ret, cluster->local.directory, "keys/user-" OWN_USER ".pem", NULL) !=
             STATUS_OK) {
         return false;
     }
-    if (anonymous_in(words) != NULL) {
-        allow_anonymous(cluster, anonymous_in(words));
+    if (anonymous_in(words) != NULL || has_mark(cluster, ANONYMOUS_MARK)) {
+        follow_anonymous(cluster, anonymous_in(words));
     }
     return true;
 }
@@ -335,24 +360,21 @@ static enum kvctl_exit add_own_user(const struct kvctl_cluster *cluster, kv_clie
 {
     const struct wire_user *own =
         wire_users_at(users, wire_users_find(users, kv_slice_of_text(OWN_USER)));
-    if (!kv_knows_gateways(client) || (own != NULL && !own->is_gateway)) {
-        return KVCTL_EXIT_OK;
+    const bool is_new = own == NULL || own->role == WIRE_USER_NONE;
+    if (!kv_knows_gateways(client) || !(is_new || own->is_gateway)) {
+        return set_mark(cluster, OWN_MARK, false);
+    }
+    /* The removal of a user has revoked its certificates. */
+    const enum kvctl_exit code = kvctl_keygen_gateway(cluster->options, cluster->local.directory,
+                                                      /* replace */ is_new && own != NULL);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
     }
     const kv_status status =
-        own == NULL ? kv_user_set_gateway(client, OWN_USER, /* anonymous */ NULL) : KV_OK;
-    if (status != KV_OK) {
-        return kvctl_fail_status(cluster->options, client, status, cluster->command->name);
-    }
-    (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
-    struct file_error error;
-    const enum kvctl_exit code = kvctl_keygen_gateway(cluster->options, cluster->local.directory);
-    if (code == KVCTL_EXIT_OK &&
-        file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, OWN_MARK),
-                     kv_slice_of_text(OWN_USER "\n"), &error) != STATUS_OK) {
-        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name,
-                          error.text);
-    }
-    return code;
+        is_new ? kv_user_set_gateway(client, OWN_USER, /* anonymous */ NULL) : KV_OK;
+    return status == KV_OK
+               ? set_mark(cluster, OWN_MARK, true)
+               : kvctl_fail_status(cluster->options, client, status, cluster->command->name);
 }
 
 enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster, const char *chosen)

@@ -21,7 +21,7 @@
 /* Below node-N and gate. */
 static const char *const ours[] = {
     "",
-    "/@(log|links|pid|addresses?(.old)|password|role|paging)?(.new)",
+    "/@(log|links|pid|addresses?(.old)|password|role|anonymous|paging)?(.new)",
     DATA,
     DATA "/@(DIRECTORY|IDENTITY|INIT|META|LOCK|PEERS|ALARM|CLOSED|USERS|PROGRAMS|AUDIT)?(.new)",
     DATA "/@(wal|state|procedures)",

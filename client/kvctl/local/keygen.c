@@ -115,10 +115,10 @@ static enum kvctl_exit maybe_make_authority(const struct maker *maker, const cha
 }
 
 /* A cluster runs without this identity, so a CA key that is kept elsewhere is no error. */
-static enum kvctl_exit make_gateway_user(const struct maker *maker)
+static enum kvctl_exit make_gateway_user(const struct maker *maker, bool replace)
 {
     return access(path_of(maker, KEYS_NOBODY, "").text, F_OK) == 0
-               ? make(maker, KEYS_USER, "gateway", false)
+               ? make(maker, KEYS_USER, "gateway", replace)
                : KVCTL_EXIT_OK;
 }
 
@@ -133,12 +133,13 @@ enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const 
     if (code == KVCTL_EXIT_OK) {
         code = make(&maker, KEYS_USER, "admin", false);
     }
-    return code == KVCTL_EXIT_OK ? make_gateway_user(&maker) : code;
+    return code == KVCTL_EXIT_OK ? make_gateway_user(&maker, /* replace */ false) : code;
 }
 
-enum kvctl_exit kvctl_keygen_gateway(const struct kvctl_options *options, const char *directory)
+enum kvctl_exit kvctl_keygen_gateway(const struct kvctl_options *options, const char *directory,
+                                     bool replace)
 {
-    return make_gateway_user(&(struct maker){options, directory, /* made */ NULL});
+    return make_gateway_user(&(struct maker){options, directory, /* made */ NULL}, replace);
 }
 
 static bool is_host(const char *text)

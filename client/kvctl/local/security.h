@@ -21,7 +21,8 @@ void kvctl_cluster_protect_keys(const struct kvctl_cluster *cluster);
 /* Remove its keys, and the links to them in ~/.config/kv. */
 void kvctl_cluster_remove_keys(const struct kvctl_cluster *cluster);
 
-/* Make only the gateway's identity, unless it exists or the CA's key is kept elsewhere. */
-enum kvctl_exit kvctl_keygen_gateway(const struct kvctl_options *options, const char *directory);
+/* Make only the gateway's identity, unless the CA's key is kept elsewhere. */
+enum kvctl_exit kvctl_keygen_gateway(const struct kvctl_options *options, const char *directory,
+                                     bool replace);
 
 #endif

@@ -3,8 +3,8 @@
  *
  * GY1 A gateway acts as a user only on a connection on which it has proven that user's present
  *     password, or if an admin has made that user its anonymous one.
- * GY2 A node looks at no more wrong proofs for one user than one gateway can make. So whoever has a
- *     gateway's identity guesses no faster at a node than a stranger does at a gateway.
+ * GY2 A node looks at no more wrong proofs of one gateway user for one user than a gateway can make.
+ *     So whoever has that identity guesses no faster at a node than a stranger does at a gateway.
  *
  * Tests. tests/gate/test_role.py, tests/system/gateway_role.c */
 #include <stdio.h>
@@ -16,6 +16,9 @@
 /* [GY2] One wrong proof in this time, after a first burst. */
 #define WRONG_PROOF_US    100000
 #define WRONG_PROOFS_FREE 10
+
+/* This is odd, and spreads the gateway users evenly over the table of wrong proofs. */
+#define SPREAD 633
 
 /* A reply repeats this much of the proof, so that a late one is not taken for another's. */
 #define ECHO_BYTES 16
@@ -44,7 +47,10 @@ static enum wire_proof judge_proof(struct node *node, const struct net_route *ro
     const uint32_t number = request->number < WIRE_USER_NUMBERS ? (uint32_t)request->number : 0;
     const struct wire_user *user = wire_users_at(&auth->users, number);
     uint64_t *note = net_server_note(node->net, route);
-    kv_instant *paid_until = &auth->wrong_proofs_until[number];
+    /* Gateway users have different places for a user. The place of one pair may also be that of a
+     * pair with another user, which matters only in a cluster with hundreds of users. */
+    kv_instant *paid_until =
+        &auth->wrong_proofs_until[(number + SPREAD * (uint32_t)route->user) % WIRE_USER_NUMBERS];
     if (user == NULL || note == NULL ||
         paid_until->us > node->now.us + (WRONG_PROOFS_FREE - 1) * WRONG_PROOF_US) {
         return WIRE_PROOF_LATER;

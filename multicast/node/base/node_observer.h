@@ -187,8 +187,10 @@ const struct node_config *node_file_in_force(const struct node *node);
 /* Return the name of a sample's user, which is valid until the next iteration. */
 kv_slice node_user_name(const struct node *node, uint16_t user);
 
-/* An inspection comes from an admin or from a gateway. Return whether it is from an admin, and
- * otherwise refuse it. */
+/* An inspection comes from an admin or from a gateway. The first function returns the gateway's
+ * user, or nothing for an admin. The second returns whether it is an admin, and otherwise refuses
+ * the inspection. */
+kv_slice node_inspecting_gateway(const struct node *node, const struct net_route *route);
 bool node_require_admin(struct node *node, const struct net_route *route);
 
 /* Set whether the cores log their decisions, as NODE_DEBUG. */
