@@ -624,7 +624,8 @@ class Protections(Logins):
             self.assertEqual(target("get a/paid"), "8")
             target("backup switched.kvb")
             backup = pathlib.Path("switched.kvb").read_bytes()
-            self.assertEqual([part in backup for part in (RESERVED + b"Iann", RESERVED + b"Iother", b"Zq7", b"Zq7".hex().encode())], [True, False, False, False])
+            self.assertEqual([part in backup for part in (RESERVED + b"Iann", RESERVED + b"Iother", b"Zq7", b"Zq7".hex().encode())],
+                             [True, False, False, False])
 
             # The next tenant's copy has older numbers of the same slot.
             pay(target, "all", 3, True)
