@@ -34,7 +34,7 @@ expect 1 kvctl backup --since b.gz next; has "remedy" "gzip -d" "$err"
 say "cluster start clears only another cluster's identity"
 expect 0 kvctl keygen --cluster-name demo --nodes 1
 KV_IDENTITY=keys/user-admin.pem expect 0 kvctl cluster start -q --dir restored
-has "foreign" "export KV_IDENTITY=" "$out"
+has "foreign" "unset KV_IDENTITY" "$out"
 KV_IDENTITY=restored/keys/user-admin.pem expect 0 kvctl cluster start -q --dir restored
 same "its own" 1 "$(wc -l <<<"$out")"
 

@@ -116,7 +116,7 @@ static void print_result(const struct kvctl_cluster *cluster, bool with_export)
         printf("export KV_ENDPOINTS=\n"); /* which would take precedence over KV_CLUSTER */
     }
     if (with_export && cluster->hidden_identity != NULL) {
-        printf("export KV_IDENTITY=\n"); /* which belongs to another cluster */
+        printf("unset KV_IDENTITY\n"); /* which belongs to another cluster */
     }
     if (with_export) { /* quoted, so that eval takes any path */
         printf("export KV_CLUSTER='");
