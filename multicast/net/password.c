@@ -12,11 +12,11 @@
 /* All releases have made their hashes with these parameters. */
 #define HASH_FRONT "$argon2id$v=19$m=65536,t=2,p=1$"
 enum { BLOCKS = 65536, PASSES = 2, VERSION = 19, TYPE_ID = 2, DIGEST_BYTES = 32 };
-static_assert(crypto_pwhash_MEMLIMIT_INTERACTIVE == BLOCKS * WIRE_PROOF_BYTES &&
+static_assert(crypto_pwhash_MEMLIMIT_INTERACTIVE == BLOCKS * PASSWORD_PROOF_BYTES &&
                   crypto_pwhash_OPSLIMIT_INTERACTIVE == PASSES,
               "new hashes have the same parameters");
 
-enum { SLICES = 4, SLICE_BLOCKS = BLOCKS / SLICES, WORDS = WIRE_PROOF_BYTES / 8 };
+enum { SLICES = 4, SLICE_BLOCKS = BLOCKS / SLICES, WORDS = PASSWORD_PROOF_BYTES / 8 };
 enum { BLAKE_BYTES = crypto_generichash_BYTES_MAX };
 
 struct block {
@@ -191,7 +191,7 @@ bool password_is_proven(kv_slice hash, kv_slice proof)
 {
     uint8_t wanted[DIGEST_BYTES], found[DIGEST_BYTES];
     crypto_generichash_state state;
-    if (proof.size != WIRE_PROOF_BYTES || !read_field(hash, 1, wanted, sizeof wanted)) {
+    if (proof.size != PASSWORD_PROOF_BYTES || !read_field(hash, 1, wanted, sizeof wanted)) {
         return false;
     }
     crypto_generichash_init(&state, NULL, 0, sizeof found);

@@ -16,10 +16,12 @@
 #ifndef KV_NET_PASSWORD_H
 #define KV_NET_PASSWORD_H
 
-#include "multicast/wire/message_access.h"
+#include "multicast/base/bytes.h"
+
+#define PASSWORD_PROOF_BYTES 1024
 
 struct password_proof {
-    uint8_t bytes[WIRE_PROOF_BYTES];
+    uint8_t bytes[PASSWORD_PROOF_BYTES];
 };
 
 /* Compute the proof for a stored hash, which may end after its salt. For anything else, such as no

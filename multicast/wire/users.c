@@ -25,7 +25,7 @@
     }
 #define CURSOR_KEY(letter) GATE_KEY("cursor\0" letter)
 
-/* What a gateway reads and writes in its own name: loaded scripts, lists of subscriptions,
+/* A gateway reads and writes these in its own name: loaded scripts, lists of subscriptions,
  * published messages, probes and SCAN cursors. A mirror's record lies among the cursors. */
 static const kv_slice gateway_prefixes[] = {
     GATE_KEY("S"),   GATE_KEY("U"),   GATE_KEY("messages"), GATE_KEY("probe"), CURSOR_KEY("s"),

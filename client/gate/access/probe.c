@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* probe: what a gateway asks and tells the cluster about itself, with its own account (account.h). */
+/* probe: what a gateway asks and tells the cluster about itself, with its own account. */
 #include "client/gate/access/probe.h"
 
 #include <limits.h>

@@ -57,7 +57,7 @@ struct place {
     struct window_ticket ticket;
     uint64_t arrived_us;
     uint64_t due_us;       /* The request waits for its window until then. */
-    uint64_t queue_due_us; /* It waits behind its peer's queue on a key until then. */
+    uint64_t queue_due_us; /* The request waits behind a key's queue until then. */
     json_t *id;            /* With this, a refusal need not parse the request again. */
     struct peer *behind;   /* the peer, if the client has kept it behind an earlier request */
 };

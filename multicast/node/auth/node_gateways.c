@@ -3,7 +3,7 @@
  *
  * GY1 A gateway acts as a user only on a connection on which it has proven that user's present
  *     password, or if an admin has made that user its anonymous one.
- * GY2 A node looks at no more wrong proofs of one gateway user for one user than a gateway can make.
+ * GY2 For each user, a node looks at no more wrong proofs of a gateway user than a gateway makes.
  *     So whoever has that identity guesses no faster at a node than a stranger does at a gateway.
  *
  * Tests. tests/gate/test_role.py, tests/system/gateway_role.c */
@@ -12,6 +12,8 @@
 #include "multicast/net/net_note.h"
 #include "multicast/net/password.h"
 #include "multicast/node/auth/auth_internal.h"
+
+static_assert(PASSWORD_PROOF_BYTES == WIRE_PROOF_BYTES, "a message carries a whole proof");
 
 /* [GY2] One wrong proof in this time, after a first burst. */
 #define WRONG_PROOF_US    100000
