@@ -8,6 +8,7 @@ void kvctl_moment_init(struct kvctl_moment *moment, const struct kvctl_options *
     *moment = (struct kvctl_moment){
         .base = {.client = client,
                  .rows_wanted = rows_wanted,
+                 .skips_count = true,
                  .is_loose = kvctl_given(options, KVCTL_OPTION_STALE) ||
                              kvctl_given(options, KVCTL_OPTION_NO_SNAPSHOT),
                  .advice = "try again, or add --no-snapshot, for pages of different moments"},

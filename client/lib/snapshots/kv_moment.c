@@ -22,6 +22,7 @@ static kv_status submit_first(struct kv_moment *moment, const kv_op *op, kv_done
     }
     const struct kv_variant variant = {.keeps_place = true,
                                        .takes_place = moment->insists,
+                                       .skips_count = moment->skips_count,
                                        .paging = {.rows_wanted = moment->rows_wanted,
                                                   .keeps_views = true,
                                                   .needs_views = moment->insists},

@@ -22,6 +22,7 @@ struct kv_moment {
     kv_client *client;
     uint32_t rows_wanted;
     bool is_loose;      /* The `number` of the reads does not decide that. */
+    bool skips_count;   /* A read of keys within a tag then asks only that tag's partition. */
     const char *advice; /* ends the error about a lost snapshot */
 
     kv_snapshot *snapshot; /* NULL: none has been needed so far */

@@ -197,6 +197,7 @@ static void run_keys(struct redis_call *call)
     struct walk walk;
     walk_of(&walk, call, call->database, redis_pattern_prefix(wanted.pattern));
     struct kv_moment moment = new_moment();
+    moment.skips_count = true;
     join_moment(&walk, &moment);
     struct redis_reply found = {0};
     size_t count = 0;
