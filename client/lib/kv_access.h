@@ -42,7 +42,7 @@ typedef struct kv_grants {
     uint32_t call_count, borrow_count;
 } kv_grants;
 
-/* As kv_user_set, which takes all grants away unless it only sets a new password. KV_INVALID: a
+/* As kv_user_set, which takes all grants away unless it changes only a password. KV_INVALID: a
  * loaded program lacks a procedure. KV_REFUSED: the feature level is below 48. */
 kv_status kv_user_set_with_grants(kv_client *client, const kv_user *user, const kv_grants *grants,
                                   const char *password);

@@ -210,6 +210,10 @@ static kv_status fetch_sides(struct mirror *mirror, struct sides *ret, kv_client
     } else if (status == KV_OK || status == KV_NOT_FOUND) {
         *ret_client = options->source;
         status = fetch_reversed(mirror, &ret->earlier);
+        if (options->again) {
+            mirror_settings_recall_history(&ret->earlier,
+                                           mirror_slice(kv_result_value(ret->record, 0)));
+        }
     }
     if (status == KV_OK) {
         mirror_settings_follow(&ret->source.settings, &ret->target.settings, &ret->earlier,
@@ -288,7 +292,8 @@ static kv_status revoke_users(struct mirror *mirror, kv_client **ret_client)
         }
     }
     if (status == KV_OK && mirror->options.restricts) {
-        status = mirror_update_users(mirror, &sides.source.settings, spared, ret_client);
+        status =
+            mirror_update_users(mirror, &sides.source.settings, &sides.earlier, spared, ret_client);
     }
     close_sides(&sides);
     if (status == KV_OK && mirror->has_changed_users) {

@@ -250,6 +250,7 @@ enum mirror_reach mirror_reach_of(const struct wire_user *user, kv_slice prefix)
  * mirror_settings_follow, and the admin `spared` keeps its rights. *ret_client is the client that
  * has failed, if any has. */
 kv_status mirror_update_users(struct mirror *mirror, const struct mirror_settings *followed,
-                              kv_slice spared, kv_client **ret_client);
+                              const struct mirror_settings *earlier, kv_slice spared,
+                              kv_client **ret_client);
 
 #endif

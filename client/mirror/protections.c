@@ -7,9 +7,9 @@
  * MI17 Each comparison repeats the source's freezes and erasures at the target.
  *      - A freeze within the prefix is copied. It is ended or eased only if the last record has it
  *        as the source's, so the target's own freezes stay.
- *      - When the source's history has a new id, the target discards its histories within the
- *        prefix. The id counts only if it was read before the mirror asked for the source's
- *        present. Otherwise a delete could arrive later, and record the erased value again.
+ *      - When the source's history has another id than the recorded one, the target discards its
+ *        histories within the prefix. The id counts only if it was read before the mirror asked for
+ *        the source's present. Otherwise a later delete could record the erased value again.
  *      - A history of a shorter prefix has other tenants' changes, and so is only a difference.
  *
  * Tests. tests/system/test_mirror.py */

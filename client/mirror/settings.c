@@ -443,7 +443,13 @@ static const struct row *find_word(const struct mirror_settings *settings, enum 
 bool mirror_settings_has_replaced(const struct mirror_settings *source, const struct wire_user *own)
 {
     const struct row *row = find_word(source, PASSWORD, own->name);
-    return own->hash.size > 0 && row != NULL && own->generation < row->needed;
+    /* A first password has replaced none, and differs only because the target has. */
+    return own->hash.size > 0 && row != NULL && row->number > 1 && own->generation < row->needed;
+}
+
+bool mirror_settings_has_user(const struct mirror_settings *settings, kv_slice name)
+{
+    return find_word(settings, USER, name) != NULL;
 }
 
 bool mirror_settings_must_revoke(const struct mirror_settings *source,
@@ -483,10 +489,23 @@ enum wire_freeze_kind mirror_settings_freeze_of(const struct mirror_settings *se
                                    : WIRE_FREEZE_BUT_DELETES;
 }
 
-/* A cluster's very first history has replaced none. */
+/* Ids count all of a cluster's histories, so one id alone says nothing about an erasure. */
 bool mirror_settings_must_forget(const struct mirror_settings *earlier, uint64_t id)
 {
-    return id > 1 && id != number_of(earlier, HISTORY, "''");
+    const uint64_t known = number_of(earlier, HISTORY, "''");
+    return known != 0 && id != 0 && id != known;
+}
+
+void mirror_settings_recall_history(struct mirror_settings *earlier, kv_slice text)
+{
+    struct mirror_settings stored = {0};
+    mirror_settings_read(&stored, text);
+    const struct row *row = find(&stored, HISTORY, "''");
+    if (row != NULL && find(earlier, HISTORY, "''") == NULL) {
+        kv_buffer_append(&earlier->rows, row, sizeof *row);
+        settle(earlier);
+    }
+    mirror_settings_close(&stored);
 }
 
 void mirror_settings_note_history(struct mirror_settings *source,

@@ -61,11 +61,14 @@ bool mirror_settings_must_revoke(const struct mirror_settings *source,
 bool mirror_settings_has_replaced(const struct mirror_settings *source,
                                   const struct wire_user *own);
 
+/* Return whether the table has a user of that name with rights within the prefix. */
+bool mirror_settings_has_user(const struct mirror_settings *settings, kv_slice name);
+
 /* [MI17] Return how the table has frozen exactly this prefix. */
 enum wire_freeze_kind mirror_settings_freeze_of(const struct mirror_settings *settings,
                                                 kv_slice prefix);
 
-/* [MI17] Return whether the source, whose history has this id, may have discarded one since
+/* [MI17] Return whether the source, whose history has this id, has discarded one since
  * `earlier`. The second function notes in `source` that the target has followed, as far as a mirror
  * of this prefix can do that. */
 bool mirror_settings_must_forget(const struct mirror_settings *earlier, uint64_t id);
@@ -73,6 +76,9 @@ void mirror_settings_note_history(struct mirror_settings *source,
                                   const struct mirror_settings *target,
                                   const struct mirror_settings *earlier, uint64_t id,
                                   kv_slice prefix);
+
+/* [MI17] A copy that is made again takes the history's id from the last one's stored text. */
+void mirror_settings_recall_history(struct mirror_settings *earlier, kv_slice text);
 
 /* [MI13] Make a table that was read give no more MIRROR_LEFTOVERS. */
 void mirror_settings_dismiss(struct mirror_settings *settings);

@@ -29,7 +29,7 @@
 struct round {
     struct mirror *mirror;
     struct wire_users source, target;
-    const struct mirror_settings *followed;
+    const struct mirror_settings *followed, *earlier;
     kv_slice own;   /* the mirror's user at the target; empty: it has none */
     bool has_ended; /* The target was promoted meanwhile, or the source is not trusted. */
     bool has_begun; /* A change has been tried. */
@@ -416,22 +416,27 @@ static void restrict_user(struct round *round, const struct wire_user *own,
 /* This grants nothing, so it needs no trust in the source. */
 static void restrict_users(struct round *round, kv_slice spared)
 {
+    const kv_slice prefix = round->mirror->options.prefix;
     const struct wire_user *own = NULL;
     round->has_begun = true;
     round->has_ended = false;
     for (uint32_t i = 1; (own = wire_users_at(&round->target, i)) != NULL; i++) {
         const struct wire_user user = find(&round->source, own->name);
-        if (own->role != WIRE_USER_NONE && user.role != WIRE_USER_NONE &&
-            mirror_reach_of(own, round->mirror->options.prefix) == MIRROR_REACHES_ONLY) {
+        /* Otherwise the source's user of that name is another tenant's. */
+        const bool is_same = mirror_reach_of(&user, prefix) != MIRROR_REACHES_NOTHING ||
+                             mirror_settings_has_user(round->earlier, own->name);
+        if (own->role != WIRE_USER_NONE && user.role != WIRE_USER_NONE && is_same &&
+            mirror_reach_of(own, prefix) == MIRROR_REACHES_ONLY) {
             restrict_user(round, own, &user, kv_slice_equal(own->name, spared));
         }
     }
 }
 
 kv_status mirror_update_users(struct mirror *mirror, const struct mirror_settings *followed,
-                              kv_slice spared, kv_client **ret_client)
+                              const struct mirror_settings *earlier, kv_slice spared,
+                              kv_client **ret_client)
 {
-    struct round round = {mirror, .followed = followed,
+    struct round round = {mirror, .followed = followed, .earlier = earlier,
                           .own = kv_slice_of_text(kv_certified_user(mirror->options.target))};
     KV_ASSERT(mirror->options.restricts);
     *ret_client = mirror->options.source;

@@ -182,6 +182,7 @@ class Grants(Secured):
         self.assertRegex(str(self.admin(*add, "--call=shop.buy")), "^.0.*'shop.buy' opens nothing")
         self.assertNotIn("grant", load("function buy() end function credit() end")[1])
         self.assertRegex(str(self.admin(*add, "--call=shop.bye")), "^.2.*no procedure .?'shop.bye.*buy credit")
+        self.assertRegex(str(self.admin(*add, "--call=shpo.buy")), "^.2.*would replace the working grant")
         self.assertEqual((self.grants_of("sam"), dead_grants()), (["shop.buy"], []))
         self.assertRegex(str(self.admin(*add, "--call=buy")), "^.0.*opens nothing.*PROGRAM.FUNCTION")
         self.assertIn("call shop.buy shop.credit", self.admin(*add, "--call=shop.*")[1])
@@ -194,11 +195,11 @@ class Grants(Secured):
     def test_a_new_password_ends_no_grant(self):
         add = ("user", "add", "pat", "--role=reader", "--prefix={a}")
         kvctl(*add, "--call=p.who")
-        for password in "first", "secret":
+        for password in "first", "secret", "secret":
             self.assertIn("the grants stay", self.admin(*add, "--password", input=password)[1])
         self.assertEqual((self.call(0, "who", "", user="pat")[0], self.grants_of("pat")), (200, ["p.who"]))
         self.assertEqual((self.admin(*add, "--prefix={b}", "--password", input="third")[0], self.grants_of("pat")), (2, ["p.who"]))
-        self.assertEqual((self.admin(*add, "--password", input="secret")[0], self.grants_of("pat")), (0, []))
+        self.assertEqual((self.admin(*add)[0], self.grants_of("pat")), (0, []))
 
     def test_a_caller_without_a_user_is_not_nil(self):
         said = kvctl("call", "{a}", "p.who", f"--identity={os.environ['KV_CLUSTER']}/keys/node-1.pem", check=False, stderr=subprocess.STDOUT)

@@ -650,6 +650,24 @@ class Protections(Logins):
             "admin": ("admin", [], []), "ann": ("writer", ["{a}"], []), "shared": ("writer", ["{a}", "b/"], []),
             "less": ("reader", ["{a}"], ["p.show"]), "more": ("reader", ["{a}x"], [])})
 
+    def test_a_tenants_first_copy_and_its_way_back_leave_the_targets_own_things(self) -> None:
+        source, target = self.pair("a/")
+        for value in "v1", "v2":
+            source(f"put a/key {value}")
+        for cluster, prefix in (source, "b/"), (target, "a/"):
+            cluster("user add app --role writer --prefix a/ --password --yes <<<old")
+            cluster(f"user add namesake --role writer --prefix {prefix}")
+        target("user password app <<<new")
+        target("keep-history other/ --for 1h")
+        source("freeze a/")
+        target(f"mirror {source} --prefix a/ --once")
+        target("promote --prefix a/")
+        self.assertEqual([self.logs_in(target, "app", password) for password in ("old", "new")], [False, True])
+        self.assertIn("namesake", self.rights(target))
+        target("keep-history a/ --for 1h")
+        source(f"mirror {target} --prefix a/ --once --yes")
+        self.assertIn("v1", source("history -q a/key"))
+
     def test_a_gateway_keeps_its_role_or_reaches_nothing(self) -> None:
         source, target = self.pair()
         old = Cluster(self, KV_LEVEL_MAX="51")

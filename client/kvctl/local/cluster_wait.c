@@ -175,11 +175,14 @@ enum kvctl_exit kvctl_cluster_init_node(const struct kvctl_cluster *cluster, uin
     return KVCTL_EXIT_OK;
 }
 
-/* The node's log stays when its data are lost, so only a first start finds no directory. */
+/* The node's log stays when its data are lost, and the gateway's if its whole directory is. So only
+ * a first start finds neither. */
 static bool is_new_and_alone(const struct kvctl_cluster *cluster, uint32_t node)
 {
     return cluster->file.node_count == 1 &&
-           access(kvctl_node_path(&cluster->local, node, ""), F_OK) != 0;
+           access(kvctl_node_path(&cluster->local, node, ""), F_OK) != 0 &&
+           (cluster->created ||
+            access(kvctl_node_path(&cluster->local, KVCTL_GATE, "log"), F_OK) != 0);
 }
 
 enum kvctl_exit kvctl_cluster_start_missing(struct kvctl_cluster *cluster)

@@ -143,14 +143,37 @@ static bool has(const struct wire_grants *grants, kv_slice name)
     return false;
 }
 
-/* A grant for a program that is not loaded yet stays possible. */
-static kv_status check_one(struct catalog *catalog, kv_slice grant)
+/* A grant for a program that is not loaded yet stays possible. In place of one that works, it is
+ * taken for a mistyped name. */
+static kv_status check_replaced(struct catalog *catalog, kv_slice grant,
+                                const struct wire_grants *wanted, const struct wire_grants *old)
+{
+    for (const kv_slice *lost = old->calls; lost < old->calls + old->call_count; lost++) {
+        const char *opened = has(wanted, *lost) ? NULL : resolve(catalog, *lost);
+        if (opened != NULL && opened[0] != '\0') {
+            kv_set_error(catalog->client,
+                         "nothing was changed, because '%.*s' opens nothing, and would replace the "
+                         "working grant '%.*s'; correct the name, load that program first, or "
+                         "repeat the working grant",
+                         (int)grant.size, (const char *)grant.data, (int)lost->size,
+                         (const char *)lost->data);
+            return KV_INVALID;
+        }
+    }
+    return KV_OK;
+}
+
+static kv_status check_one(struct catalog *catalog, kv_slice grant,
+                           const struct wire_grants *wanted, const struct wire_grants *old)
 {
     const struct wire_program *program =
         wire_programs_find(&catalog->programs, wire_program_of(grant));
-    const char *opened = program != NULL ? resolve(catalog, grant) : NULL;
+    const char *opened = resolve(catalog, grant);
     if (opened == NULL || opened[0] != '\0') {
         return KV_OK;
+    }
+    if (program == NULL) {
+        return check_replaced(catalog, grant, wanted, old);
     }
     kv_set_error(catalog->client,
                  "nothing was changed, because there is no procedure '%.*s'; correct the name, or "
@@ -173,7 +196,7 @@ kv_status kv_grants_check(kv_client *client, const struct wire_grants *wanted,
             status = fetch(client, &catalog);
         }
         if (status == KV_OK) {
-            status = check_one(catalog, wanted->calls[i]);
+            status = check_one(catalog, wanted->calls[i], wanted, old);
         }
     }
     destroy(&catalog);

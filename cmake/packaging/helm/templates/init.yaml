@@ -7,6 +7,7 @@ apiVersion: batch/v1
 kind: Job
 metadata: {{- include "kv.metadata" (list . (print .Release.Name "-init") "kvd-init" "init") | nindent 2 }}
 spec:
+  ttlSecondsAfterFinished: 300 # its finished pod would keep the claim from being deleted
   template:
     metadata: {labels: {{ include "kv.labels" (list . "kvd-init") }}}
     spec:
