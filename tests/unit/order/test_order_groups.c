@@ -605,13 +605,13 @@ static void a_held_message_comes_once_in_its_last_form_and_before_the_next_one(v
     struct fixture *f = *state;
     assert_int_equal(submit_tick(f, 1, "0", /* held */ true), STATUS_NOT_LEADER);
     lead(f);
-    submit_tick(f, 1, "1", /* held */ true);
-    submit_tick(f, 1, "2", /* held */ true);
+    (void)submit_tick(f, 1, "1", /* held */ true);
+    (void)submit_tick(f, 1, "2", /* held */ true);
     submit(f, 1, 0, (kv_group_set){1u << 1});
-    submit_tick(f, 2, "c", /* held */ true); /* It would not be the next delivery. */
+    (void)submit_tick(f, 2, "c", /* held */ true); /* It would not be the next delivery. */
     sync_all(f);
-    submit_tick(f, 3, "d", /* held */ true);
-    submit_tick(f, 3, "e", /* held */ false);
+    (void)submit_tick(f, 3, "d", /* held */ true);
+    (void)submit_tick(f, 3, "e", /* held */ false);
     sync_all(f);
     assert_int_equal(f->effects.delivery_count, 4);
     for (uint32_t i = 0; i < 4; i++) {

@@ -549,7 +549,7 @@ static void bytes_do_not_keep_a_leader_from_a_candidate_that_has_them(void **sta
     (void)state;
     open_led(0);
     cluster.cut[1][3] = true;
-    cluster_propose(&cluster, 1, 1);
+    (void)cluster_propose(&cluster, 1, 1);
     cluster_settle(&cluster);
     cluster_isolate(&cluster, 1, true);
     run_with_bytes_for_3(2);
