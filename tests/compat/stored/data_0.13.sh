@@ -74,7 +74,8 @@ write() {
 works() {
     matches rows rows
     matches changes changes
-    matches users ctl user list
+    # A restore adds the user of the new cluster's gateway, whose name widens the columns.
+    same "the users" "$(recorded users | tr -s ' ')" "$(ctl user list | grep -vE '^gateway +gateway ' | tr -s ' ')"
     matches receipts receipts
     matches rows rows
 
