@@ -14,7 +14,9 @@ while (($#)); do
     esac
     shift
 done
-"${command[@]}" -O2 -g0 -ffixed-r11 -fno-asynchronous-unwind-tables -S -o "$object.s"
+# Stack probes use r11 too. The counts leave out all hardening, whose cost bench/BUDGET.md includes.
+"${command[@]}" -O2 -g0 -ffixed-r11 -fno-asynchronous-unwind-tables \
+    -fno-stack-clash-protection -fno-stack-protector -U_FORTIFY_SOURCE -S -o "$object.s"
 awk '
     # A call costs `fixed`, and the argument in `register` after the instructions `scaling`.
     function price(names, fixed, register, scaling,    each, i) {
