@@ -429,7 +429,8 @@ static enum bench_end open_control(struct benchmark *benchmark, const char *endp
     kv_status status = kv_client_open(endpoints, &options, &benchmark->control);
 
     if (status != KV_OK) {
-        return fail(benchmark, endpoints, kv_client_error(NULL));
+        const char *why = kv_client_error(NULL);
+        return fail(benchmark, endpoints, why[0] != '\0' ? why : kv_status_text(status));
     }
     status = bench_usage_read(benchmark->control, settings->timeout_ms, &benchmark->result->before);
     if (status == KV_REFUSED && service_is_client_file(endpoints)) {
