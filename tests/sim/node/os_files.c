@@ -462,6 +462,13 @@ OS_WRAP(realpath, char *, (const char *path, char *ret), (path, ret))
     return ret;
 }
 
+/* A fortified realpath has this name. */
+OS_WRAP(__realpath_chk, char *, (const char *path, char *ret, size_t size), (path, ret, size))
+{
+    (void)size;
+    return simulated_realpath(path, ret);
+}
+
 OS_WRAP(mkdir, int, (const char *path, mode_t mode), (path, mode))
 {
     (void)mode;
