@@ -123,27 +123,6 @@ static void append_text(struct kv_buffer *ret, const char *text)
     kv_buffer_append(ret, text, strlen(text));
 }
 
-static bool is_quotable(uint8_t byte)
-{
-    return byte >= ' ' && byte <= '~' && byte != '\'' && byte != '\\';
-}
-
-void mirror_append_word(struct kv_buffer *ret, kv_slice word)
-{
-    bool is_plain = true;
-    for (size_t i = 0; i < word.size; i++) {
-        is_plain = is_plain && is_quotable(word.data[i]);
-    }
-    append_text(ret, is_plain ? "'" : "$'");
-    for (size_t i = 0; i < word.size; i++) {
-        char code[sizeof "\\xff"];
-        (void)snprintf(code, sizeof code, is_quotable(word.data[i]) ? "%c" : "\\x%02x",
-                       word.data[i]);
-        append_text(ret, code);
-    }
-    append_text(ret, "'");
-}
-
 /* The result is valid until the next row is added. */
 static struct row *add(struct mirror_settings *settings, enum kind kind, kv_slice name,
                        const char *state)
