@@ -8,7 +8,7 @@
 #include "client/lib/admin/kv_users.h"
 #include "client/lib/kv_internal.h"
 
-#define TEXT(text) kv_bytes_of(text, sizeof text - 1)
+#define TEXT(text) kv_bytes_of(text, sizeof(text) - 1)
 #define RECEIPT    TEXT(WIRE_GATE_PREFIX "Iann\0receipt")
 #define CLAIM      "{\"until\":1,\"nonce\":\"00\"}"
 
