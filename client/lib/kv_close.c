@@ -23,7 +23,7 @@ static void kv_free_client(kv_client *client)
         }
     }
     kv_bundles_close(&client->bundles);
-    kv_runs_close(&client->runs);
+    kv_coalesce_close(&client->coalesce);
     kv_sequence_close(&client->sequence);
     while (client->calls != NULL) {
         struct kv_call *call = client->calls;

@@ -135,13 +135,13 @@ void admit_hold(struct admit *admit, const struct admit_facts *facts, struct adm
     struct admit_request *queued = facts->queued;
     const struct admit_arrival *arrival = &queued->arrival;
     KV_ASSERT(queued->copies > 0);
-    KV_ASSERT(admit_reasons[wait.reason].scope != ADMIT_SCOPE_LANE);
+    KV_ASSERT(admit_reasons[wait.reason].scope != ADMIT_SCOPE_CLASS);
     if (facts->missing_pages > 0 || wait.reason == ADMIT_SLICE) {
         admit_note_read(admit, ADMIT_READ_WORK + arrival->request.body.size);
     }
     if (admit_reasons[wait.reason].scope == ADMIT_SCOPE_CONNECTION) {
         admit_queue_pause(admit->queue, queued);
-        admit->lanes[admit_lane_of(arrival)].paused_by = wait.reason;
+        admit->classes[admit_class_of(arrival)].paused_by = wait.reason;
         admit->writes_paused |= admit_is_write(queued);
         admit->reads_paused |= !admit_is_write(queued);
         return;
@@ -162,19 +162,19 @@ void admit_hold(struct admit *admit, const struct admit_facts *facts, struct adm
     }
 }
 
-void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv_instant now)
+void admit_resume(struct admit *admit, uint32_t class_id, struct admit_wait wait, kv_instant now)
 {
     KV_ASSERT(admit_reasons[wait.reason].scope == ADMIT_SCOPE_REQUEST);
-    for (struct admit_request *queued = admit_queue_first_held(admit->queue, lane, wait);
+    for (struct admit_request *queued = admit_queue_first_held(admit->queue, class_id, wait);
          queued != NULL; queued = TAILQ_NEXT(queued, in_share)) {
         admit_cause_settle(admit, queued, now);
     }
-    admit_queue_resume(admit->queue, lane, wait);
+    admit_queue_resume(admit->queue, class_id, wait);
 }
 
-void admit_resume_all(struct admit *admit, uint32_t lane)
+void admit_resume_all(struct admit *admit, uint32_t class_id)
 {
-    admit_queue_resume_all(admit->queue, lane);
+    admit_queue_resume_all(admit->queue, class_id);
 }
 
 const struct admit_request *admit_find_write(const struct admit *admit, kv_group_id group,
@@ -184,9 +184,9 @@ const struct admit_request *admit_find_write(const struct admit *admit, kv_group
     return queued != NULL && queued->copies > 0 ? queued : NULL;
 }
 
-bool admit_has_resumed(const struct admit *admit, uint32_t lane)
+bool admit_has_resumed(const struct admit *admit, uint32_t class_id)
 {
-    return admit_queue_has_resumed(admit->queue, lane);
+    return admit_queue_has_resumed(admit->queue, class_id);
 }
 
 /* ---- Leaving ---- */

@@ -115,10 +115,10 @@ void admit_note_returned(struct admit_request *queued);
 /* Let facts->queued wait, for a reason that admit_decide or the application has given. */
 void admit_hold(struct admit *admit, const struct admit_facts *facts, struct admit_wait wait);
 
-/* End a wait in a lane, or all of them. Those requests then go first, in their order. */
-void admit_resume(struct admit *admit, uint32_t lane, struct admit_wait wait, kv_instant now);
-void admit_resume_all(struct admit *admit, uint32_t lane);
-bool admit_has_resumed(const struct admit *admit, uint32_t lane);
+/* End a wait in a class, or all of them. Those requests then go first, in their order. */
+void admit_resume(struct admit *admit, uint32_t class_id, struct admit_wait wait, kv_instant now);
+void admit_resume_all(struct admit *admit, uint32_t class_id);
+bool admit_has_resumed(const struct admit *admit, uint32_t class_id);
 
 /* Return a copy of a write that waits and has not been refused, or NULL. */
 const struct admit_request *admit_find_write(const struct admit *admit, kv_group_id group,

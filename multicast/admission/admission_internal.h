@@ -75,7 +75,7 @@ struct admit {
     /* The reads of this iteration have done, and may do, this. */
     uint64_t read_work, read_work_max;
     bool reads_left;                  /* The last iteration has done its share of reads. */
-    bool reads_paused, writes_paused; /* Some connections are paused in those lanes. */
+    bool reads_paused, writes_paused; /* Some connections are paused in those classes. */
     uint32_t disk_pages;              /* Held requests wait for this many pages. */
     kv_instant disk_at;               /* Those requests are polled then. */
     uint64_t *proposed; /* These are hashes of commands that other groups have begun, or NULL. */
@@ -84,11 +84,11 @@ struct admit {
     uint64_t longest_wait_us[2]; /* The first is for this second, and the other for the last. */
     kv_instant slow_since;
 
-    struct admit_lane {
-        enum admit_reason stopped_by; /* The lane has been waiting for this since tally.until. */
-        enum admit_reason paused_by;  /* A connection of the lane was last paused for this. */
+    struct admit_class {
+        enum admit_reason stopped_by; /* The class has been waiting for this since tally.until. */
+        enum admit_reason paused_by;  /* A connection of the class was last paused for this. */
         struct admit_tally tally;
-    } lanes[ADMIT_LANE_READS + 1];
+    } classes[ADMIT_CLASS_READS + 1];
     struct admit_window *windows[KV_GROUPS_MAX];
     struct admit_uplink uplink;
     struct admit_large large;
@@ -122,11 +122,12 @@ static inline enum admit_reason admit_obstacle_of(const struct admit *admit,
     return admit_window_is_full(admit_window_of(admit, group.id)) ? ADMIT_WINDOW : ADMIT_NO_REASON;
 }
 
-/* cause.c: note that a request has been added, that its present wait ends, and what a lane waits
+/* cause.c: note that a request has been added, that its present wait ends, and what a class waits
  * for from now on. */
 void admit_cause_enter(struct admit *admit, struct admit_request *queued, kv_instant now);
 void admit_cause_settle(const struct admit *admit, struct admit_request *queued, kv_instant now);
-void admit_cause_stop(struct admit *admit, uint32_t lane, enum admit_reason reason, kv_instant now);
+void admit_cause_stop(struct admit *admit, uint32_t class_id, enum admit_reason reason,
+                      kv_instant now);
 
 /* decide.c: return when a request that arrives is to be refused. */
 kv_instant admit_expiry_of(const struct admit *admit, const struct admit_arrival *arrival,

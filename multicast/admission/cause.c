@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cause: finds the main reason of a request's wait, for operators. No decision depends on it.
  *
- * A held request has a reason of its own. One that waits for its turn has that of its lane, which
+ * A held request has a reason of its own. One that waits for its turn has that of its class, which
  * changes with every iteration. So both keep a majority vote, weighted by time [Boyer and Moore]:
  * a reason that has had more than half of the time is the leader. */
 #include <sys/param.h>
@@ -23,11 +23,12 @@ static void count(struct admit_tally *tally, enum admit_reason reason, kv_instan
     }
 }
 
-/* A lane's lead is limited, so that a lasting backlog shows its present reason. */
-void admit_cause_stop(struct admit *admit, uint32_t lane, enum admit_reason reason, kv_instant now)
+/* A class's lead is limited, so that a lasting backlog shows its present reason. */
+void admit_cause_stop(struct admit *admit, uint32_t class_id, enum admit_reason reason,
+                      kv_instant now)
 {
-    KV_ASSERT(lane <= ADMIT_LANE_READS && admit_reasons[reason].scope != ADMIT_SCOPE_REQUEST);
-    struct admit_lane *state = &admit->lanes[lane];
+    KV_ASSERT(class_id <= ADMIT_CLASS_READS && admit_reasons[reason].scope != ADMIT_SCOPE_REQUEST);
+    struct admit_class *state = &admit->classes[class_id];
     if (state->stopped_by == ADMIT_NO_REASON) {
         state->tally = (struct admit_tally){.leader = ADMIT_TURN, .until = now};
     } else {
@@ -39,14 +40,14 @@ void admit_cause_stop(struct admit *admit, uint32_t lane, enum admit_reason reas
 
 void admit_cause_enter(struct admit *admit, struct admit_request *queued, kv_instant now)
 {
-    const uint32_t lane = admit_lane_of(&queued->arrival);
-    KV_ASSERT(queued->copies == 1 && admit->counts->waiting[lane] > 0);
+    const uint32_t class_id = admit_class_of(&queued->arrival);
+    KV_ASSERT(queued->copies == 1 && admit->counts->waiting[class_id] > 0);
     queued->entered = now;
     queued->tally =
         (struct admit_tally){queued->arrival.waited.reason, queued->arrival.waited.us, now};
-    if (admit->counts->waiting[lane] == 1) {
-        admit->lanes[lane].stopped_by = ADMIT_NO_REASON; /* A new backlog has a new tally. */
-        admit_cause_stop(admit, lane, ADMIT_TURN, now);
+    if (admit->counts->waiting[class_id] == 1) {
+        admit->classes[class_id].stopped_by = ADMIT_NO_REASON; /* A new backlog has a new tally. */
+        admit_cause_stop(admit, class_id, ADMIT_TURN, now);
     }
 }
 
@@ -55,7 +56,7 @@ static enum admit_reason present_reason(const struct admit *admit,
 {
     const enum admit_reason own = admit_held_for(queued);
     return own != ADMIT_NO_REASON ? own
-                                  : admit->lanes[admit_lane_of(&queued->arrival)].tally.leader;
+                                  : admit->classes[admit_class_of(&queued->arrival)].tally.leader;
 }
 
 void admit_cause_settle(const struct admit *admit, struct admit_request *queued, kv_instant now)

@@ -41,9 +41,9 @@ void admit_check(const struct admit *admit)
 {
     const struct admit_counts *counts = admit->counts;
     admit_queue_check(admit->queue);
-    KV_ASSERT(counts->by_reason[ADMIT_PAGES] == 0 || admit->disk_pages > 0);       /* A19 */
-    KV_ASSERT(counts->by_reason[ADMIT_PROPOSAL] == counts->held[ADMIT_LANE_KEPT]); /* AD1 */
-    KV_ASSERT(counts->waiting[ADMIT_LANE_KEPT] == 0);                              /* AD1 */
+    KV_ASSERT(counts->by_reason[ADMIT_PAGES] == 0 || admit->disk_pages > 0);        /* A19 */
+    KV_ASSERT(counts->by_reason[ADMIT_PROPOSAL] == counts->held[ADMIT_CLASS_KEPT]); /* AD1 */
+    KV_ASSERT(counts->waiting[ADMIT_CLASS_KEPT] == 0);                              /* AD1 */
     KV_ASSERT(admit->lines.count <= ADMIT_LINES_MAX && admit->lines.offered == NULL);
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
         if (admit->windows[g] != NULL) {

@@ -93,17 +93,17 @@ static bool is_over(const struct admit_facts *facts)
 }
 
 /* [admission.md, A1, A7] Return the reason why a new request must wait, or ADMIT_NO_REASON. */
-static enum admit_reason reason_of_lane(const struct admit *admit, const struct admit_facts *facts)
+static enum admit_reason reason_of_class(const struct admit *admit, const struct admit_facts *facts)
 {
     const struct admit_counts *counts = admit->counts;
     if (!facts->is_write) {
         const bool waits =
-            counts->waiting[ADMIT_LANE_READS] > 0 || admit->read_work >= admit->read_work_max;
+            counts->waiting[ADMIT_CLASS_READS] > 0 || admit->read_work >= admit->read_work_max;
         return waits ? ADMIT_TURN : ADMIT_NO_REASON;
     }
-    const uint16_t lane = facts->group.id.value;
-    const bool may_follow_cold_write = admit->disk_pages > 0 && counts->held[lane] > 0;
-    if (counts->waiting[lane] > 0 || may_follow_cold_write ||
+    const uint16_t class_id = facts->group.id.value;
+    const bool may_follow_cold_write = admit->disk_pages > 0 && counts->held[class_id] > 0;
+    if (counts->waiting[class_id] > 0 || may_follow_cold_write ||
         needs_of(admit, facts) > UINT64_C(1000) * facts->budget_ms) {
         return ADMIT_TURN;
     }
@@ -160,7 +160,7 @@ static enum admit_reason reason_of(const struct admit *admit, const struct admit
         return facts->is_write && admit_large_holds(admit, facts) ? ADMIT_COPIES : ADMIT_NO_REASON;
     }
     if (facts->queued == NULL) {
-        return reason_of_lane(admit, facts);
+        return reason_of_class(admit, facts);
     }
     return facts->is_write && follows_cold_write(admit, facts->queued) ? ADMIT_PAGES
                                                                        : ADMIT_NO_REASON;

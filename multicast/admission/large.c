@@ -219,9 +219,10 @@ static bool is_stalled(const struct wire_request *request, kv_group_set stalled)
     return (request->destinations.bits & stalled.bits) != 0;
 }
 
-static struct admit_request *first_in(const struct admit *admit, uint32_t lane)
+static struct admit_request *first_in(const struct admit *admit, uint32_t class_id)
 {
-    return admit_queue_first_held(admit->queue, lane, (struct admit_wait){.reason = ADMIT_COPIES});
+    return admit_queue_first_held(admit->queue, class_id,
+                                  (struct admit_wait){.reason = ADMIT_COPIES});
 }
 
 struct admit_request *admit_large_oldest(const struct admit *admit, kv_group_set stalled)

@@ -15,13 +15,13 @@ TAILQ_HEAD(share_list, admit_share);
 
 enum share_place { SHARE_NEW, SHARE_OUT, SHARE_IN_ROUND, SHARE_PAUSED };
 
-/* A lane has users, a user has connections, and a connection has requests. Held requests
- * have a share for each wait, and those that were resumed one for each lane. Only lanes, and what
- * was resumed, exist without a backlog. */
+/* A class has users, a user has connections, and a connection has requests. Held requests
+ * have a share for each wait, and those that were resumed one for each class. Only classes, and
+ * what was resumed, exist without a backlog. */
 struct admit_share {
     struct share_key {
         uint64_t wait_key;
-        uint16_t lane, user;
+        uint16_t class_id, user;
         uint8_t reason;                         /* NO_REASON unless the share has held requests */
         uint8_t route_size;                     /* 0 for a user's share */
         uint8_t route[NET_ROUTE_BYTES_MAX + 2]; /* sized so that the key has no padding */
@@ -41,7 +41,7 @@ struct admit_share {
 
 struct admit_queue {
     struct admit_counts counts;
-    struct admit_share lanes[ADMIT_LANES], resumed[ADMIT_LANES];
+    struct admit_share classes[ADMIT_CLASSES], resumed[ADMIT_CLASSES];
     struct admit_share *shares; /* all other shares, by key */
     struct admit_request *by_id;
     struct share_list paused;
@@ -62,10 +62,10 @@ static void share_init(struct admit_share *share)
 struct admit_queue *admit_queue_new(void)
 {
     struct admit_queue *queue = kv_alloc_zero(1, sizeof *queue);
-    for (uint32_t lane = 0; lane < ADMIT_LANES; lane++) {
-        share_init(&queue->lanes[lane]);
-        share_init(&queue->resumed[lane]);
-        queue->resumed[lane].key.lane = (uint16_t)lane;
+    for (uint32_t class_id = 0; class_id < ADMIT_CLASSES; class_id++) {
+        share_init(&queue->classes[class_id]);
+        share_init(&queue->resumed[class_id]);
+        queue->resumed[class_id].key.class_id = (uint16_t)class_id;
     }
     TAILQ_INIT(&queue->paused);
     return queue;
@@ -144,14 +144,15 @@ static struct admit_share *share_of(struct admit_queue *queue, const struct shar
 static struct admit_share *connection_of(struct admit_queue *queue,
                                          const struct admit_arrival *arrival)
 {
-    struct share_key key = {.lane = (uint16_t)admit_lane_of(arrival),
+    struct share_key key = {.class_id = (uint16_t)admit_class_of(arrival),
                             .user = arrival->route.user,
                             .route_size = (uint8_t)(arrival->route.size + 1)};
     KV_ASSERT(arrival->route.size <= NET_ROUTE_BYTES_MAX);
     memcpy(key.route, arrival->route.bytes, arrival->route.size);
     if (queue->latest == NULL || memcmp(&queue->latest->key, &key, sizeof key) != 0) {
-        const struct share_key user = {.lane = key.lane, .user = key.user};
-        queue->latest = share_of(queue, &key, share_of(queue, &user, &queue->lanes[key.lane]));
+        const struct share_key user = {.class_id = key.class_id, .user = key.user};
+        queue->latest =
+            share_of(queue, &key, share_of(queue, &user, &queue->classes[key.class_id]));
     }
     return queue->latest;
 }
@@ -186,8 +187,8 @@ static uint64_t bytes_of(const struct admit_request *queued)
 
 static uint32_t *count_of(struct admit_queue *queue, const struct admit_share *share)
 {
-    return share->key.reason != ADMIT_NO_REASON ? &queue->counts.held[share->key.lane]
-                                                : &queue->counts.waiting[share->key.lane];
+    return share->key.reason != ADMIT_NO_REASON ? &queue->counts.held[share->key.class_id]
+                                                : &queue->counts.waiting[share->key.class_id];
 }
 
 static bool is_same_route(const struct net_route *a, const struct net_route *b)
@@ -358,17 +359,17 @@ static bool follows_backlog(struct admit_queue *queue, const struct admit_reques
     return first != NULL && is_of_backlog(first) && admit_queue_is_older(first, queued);
 }
 
-struct admit_request *admit_queue_next(struct admit_queue *queue, uint32_t lane)
+struct admit_request *admit_queue_next(struct admit_queue *queue, uint32_t class_id)
 {
-    while (admit_queue_has_resumed(queue, lane)) {
-        struct admit_request *queued = TAILQ_FIRST(&queue->resumed[lane].requests);
+    while (admit_queue_has_resumed(queue, class_id)) {
+        struct admit_request *queued = TAILQ_FIRST(&queue->resumed[class_id].requests);
         if (!follows_backlog(queue, queued)) {
             return queued;
         }
         (void)admit_queue_rejoin(queue, queued);
     }
-    while (!TAILQ_EMPTY(&queue->lanes[lane].round)) {
-        struct admit_share *user = first_with_credit(queue, &queue->lanes[lane]);
+    while (!TAILQ_EMPTY(&queue->classes[class_id].round)) {
+        struct admit_share *user = first_with_credit(queue, &queue->classes[class_id]);
         if (user != NULL && TAILQ_EMPTY(&user->round)) {
             KV_ASSERT(user->children > 0); /* all the user's connections are paused */
             leave_list(queue, user);
@@ -403,11 +404,11 @@ void admit_queue_finish(struct admit_queue *queue, struct admit_request *queued,
     admit_queue_remove(queue, queued);
 }
 
-static void hold_in(struct admit_queue *queue, struct admit_request *queued, uint32_t lane,
+static void hold_in(struct admit_queue *queue, struct admit_request *queued, uint32_t class_id,
                     struct admit_wait wait)
 {
     const struct share_key key = {
-        .wait_key = wait.key, .reason = (uint8_t)wait.reason, .lane = (uint16_t)lane};
+        .wait_key = wait.key, .reason = (uint8_t)wait.reason, .class_id = (uint16_t)class_id};
     KV_ASSERT(admit_reasons[wait.reason].scope == ADMIT_SCOPE_REQUEST);
     if (memcmp(&queued->share->key, &key, sizeof key) != 0) {
         detach(queue, queued);
@@ -418,16 +419,16 @@ static void hold_in(struct admit_queue *queue, struct admit_request *queued, uin
 void admit_queue_hold(struct admit_queue *queue, struct admit_request *queued,
                       struct admit_wait wait)
 {
-    hold_in(queue, queued, admit_lane_of(&queued->arrival), wait);
+    hold_in(queue, queued, admit_class_of(&queued->arrival), wait);
     queued->reasons |= UINT32_C(1) << wait.reason;
     queued->last_reason = wait.reason;
 }
 
-static struct admit_share *share_for(const struct admit_queue *queue, uint32_t lane,
+static struct admit_share *share_for(const struct admit_queue *queue, uint32_t class_id,
                                      struct admit_wait wait)
 {
     const struct share_key key = {
-        .wait_key = wait.key, .reason = (uint8_t)wait.reason, .lane = (uint16_t)lane};
+        .wait_key = wait.key, .reason = (uint8_t)wait.reason, .class_id = (uint16_t)class_id};
     struct admit_share *share = NULL;
     HASH_FIND(hh, queue->shares, &key, sizeof key, share);
     return share;
@@ -438,11 +439,11 @@ enum admit_reason admit_held_for(const struct admit_request *queued)
     return queued->share->key.reason;
 }
 
-struct admit_request *admit_queue_first_held(const struct admit_queue *queue, uint32_t lane,
+struct admit_request *admit_queue_first_held(const struct admit_queue *queue, uint32_t class_id,
                                              struct admit_wait wait)
 {
     const struct admit_share *share =
-        queue->counts.held[lane] > 0 ? share_for(queue, lane, wait) : NULL;
+        queue->counts.held[class_id] > 0 ? share_for(queue, class_id, wait) : NULL;
     return share == NULL ? NULL : TAILQ_FIRST(&share->requests);
 }
 
@@ -461,8 +462,8 @@ void admit_queue_put_first(struct admit_request *queued)
 
 static void resume(struct admit_queue *queue, const struct admit_share *share)
 {
-    KV_ASSERT(share->key.lane != ADMIT_LANE_KEPT); /* AD1 */
-    struct admit_share *resumed = &queue->resumed[share->key.lane];
+    KV_ASSERT(share->key.class_id != ADMIT_CLASS_KEPT); /* AD1 */
+    struct admit_share *resumed = &queue->resumed[share->key.class_id];
     for (struct admit_request *next = TAILQ_FIRST(&share->requests); next != NULL;) {
         struct admit_request *queued = next;
         next = TAILQ_NEXT(queued, in_share);
@@ -471,35 +472,35 @@ static void resume(struct admit_queue *queue, const struct admit_share *share)
     }
 }
 
-void admit_queue_resume(struct admit_queue *queue, uint32_t lane, struct admit_wait wait)
+void admit_queue_resume(struct admit_queue *queue, uint32_t class_id, struct admit_wait wait)
 {
-    const struct admit_share *share = share_for(queue, lane, wait);
+    const struct admit_share *share = share_for(queue, class_id, wait);
     if (share != NULL) {
         resume(queue, share);
     }
 }
 
-void admit_queue_resume_all(struct admit_queue *queue, uint32_t lane)
+void admit_queue_resume_all(struct admit_queue *queue, uint32_t class_id)
 {
     for (struct admit_share *next = queue->shares; next != NULL;) {
         const struct admit_share *share = next;
         next = share->hh.next;
-        if (share->key.reason != ADMIT_NO_REASON && share->key.lane == lane) {
+        if (share->key.reason != ADMIT_NO_REASON && share->key.class_id == class_id) {
             resume(queue, share);
         }
     }
 }
 
-bool admit_queue_has_resumed(const struct admit_queue *queue, uint32_t lane)
+bool admit_queue_has_resumed(const struct admit_queue *queue, uint32_t class_id)
 {
-    return !TAILQ_EMPTY(&queue->resumed[lane].requests);
+    return !TAILQ_EMPTY(&queue->resumed[class_id].requests);
 }
 
 void admit_queue_keep(struct admit_queue *queue, struct admit_request *queued, kv_instant expires)
 {
     KV_ASSERT(queued->copies > 0);
     queued->copies = 0;
-    hold_in(queue, queued, ADMIT_LANE_KEPT, (struct admit_wait){.reason = ADMIT_PROPOSAL});
+    hold_in(queue, queued, ADMIT_CLASS_KEPT, (struct admit_wait){.reason = ADMIT_PROPOSAL});
     admit_queue_postpone(queue, queued, expires);
 }
 
@@ -522,9 +523,9 @@ bool admit_queue_rejoin(struct admit_queue *queue, struct admit_request *queued)
     return was_resumed;
 }
 
-void admit_queue_rejoin_backlogs(struct admit_queue *queue, uint32_t lane)
+void admit_queue_rejoin_backlogs(struct admit_queue *queue, uint32_t class_id)
 {
-    struct queued_list *resumed = &queue->resumed[lane].requests;
+    struct queued_list *resumed = &queue->resumed[class_id].requests;
     if (TAILQ_EMPTY(resumed) || !is_of_backlog(TAILQ_FIRST(resumed))) {
         return;
     }
@@ -593,8 +594,9 @@ void admit_queue_recall(struct admit_queue *queue, const bool *users, uint32_t u
 static struct admit_share *find_heaviest(struct admit_queue *queue)
 {
     struct admit_share *heaviest = &queue->resumed[0];
-    for (uint32_t lane = 1; lane < ADMIT_LANES; lane++) {
-        heaviest = queue->resumed[lane].bytes > heaviest->bytes ? &queue->resumed[lane] : heaviest;
+    for (uint32_t class_id = 1; class_id < ADMIT_CLASSES; class_id++) {
+        heaviest =
+            queue->resumed[class_id].bytes > heaviest->bytes ? &queue->resumed[class_id] : heaviest;
     }
     for (struct admit_share *share = queue->shares; share != NULL; share = share->hh.next) {
         heaviest = share->bytes > heaviest->bytes ? share : heaviest;
@@ -618,14 +620,15 @@ void admit_queue_check(const struct admit_queue *queue)
     for (const struct admit_request *queued = queue->by_id; queued != NULL;
          queued = queued->hh.next) {
         const struct admit_share *share = queued->share;
-        const uint32_t lane =
-            queued->copies == 0 ? ADMIT_LANE_KEPT : admit_lane_of(&queued->arrival);
+        const uint32_t class_id =
+            queued->copies == 0 ? ADMIT_CLASS_KEPT : admit_class_of(&queued->arrival);
         KV_ASSERT(queued->copies <= ADMIT_QUEUE_COPIES_MAX); /* AQ1 */
-        KV_ASSERT(share->key.lane == lane && share->bytes >= bytes_of(queued));
+        KV_ASSERT(share->key.class_id == class_id && share->bytes >= bytes_of(queued));
         KV_ASSERT(share->parent == NULL || share->place > SHARE_OUT);
         found.bytes += bytes_of(queued);
         found.by_reason[share->key.reason]++;
-        ++*(share->key.reason != ADMIT_NO_REASON ? &found.held[lane] : &found.waiting[lane]);
+        ++*(share->key.reason != ADMIT_NO_REASON ? &found.held[class_id]
+                                                 : &found.waiting[class_id]);
     }
     const struct admit_counts *counts = &queue->counts;
     KV_ASSERT(found.bytes == counts->bytes); /* AQ2 */

@@ -2,7 +2,7 @@
 /* queue: requests that wait at a node, and whose turn it is
  * (docs/internals/protocol/admission.md). Pure.
  *
- * A request waits in a *lane*: that of its group's writes, or that of all reads. Within a lane
+ * A request waits in a *class*: that of its group's writes, or that of all reads. Within a class
  * users take turns, and then each user's connections, by deficit round robin. The cost of a request
  * is charged when it is known, which is after its turn. A connection's requests keep the order
  * of their ids.
@@ -14,7 +14,7 @@
  *
  * Invariants. AQ1 A request is stored once for each connection; further copies are counted.
  *             AQ2 Every request is in exactly one list of waiting or held requests, and `bytes`
- *                 and the lanes' counts are the sums over them.
+ *                 and the classes' counts are the sums over them.
  *             AQ3 Between two turns of a connection, no other connection of its user, and no other
  *                 user, is served more than a quantum and one request in each round.
  *             Asserted in admit_queue_check; AQ3 is tested.
@@ -30,7 +30,7 @@
  *       and then take their connections' turns again, as in A25. Pauses take a tenth of the time
  *       at most, so they cannot starve those writes. Their client's later writes stay behind them,
  *       even after a wait for a lock.
- * A10 Each group's writes have a lane, and all reads share one. In a lane, users take turns, and
+ * A10 Each group's writes have a class, and all reads share one. In a class, users take turns, and
  *     then each user's connections. A turn is ADMIT_QUANTUM_WORK, and an excess is deducted from
  *     later turns. The callers of one gateway who are one user share a connection.
  * A11 A light client should not wait for a whole round of turns. So a connection that had no
@@ -65,9 +65,9 @@
 
 struct admit_queue;
 
-static inline uint32_t admit_lane_of(const struct admit_arrival *arrival)
+static inline uint32_t admit_class_of(const struct admit_arrival *arrival)
 {
-    return arrival->request.mode == WIRE_REQUEST_ORDERED ? arrival->group.value : ADMIT_LANE_READS;
+    return arrival->request.mode == WIRE_REQUEST_ORDERED ? arrival->group.value : ADMIT_CLASS_READS;
 }
 
 struct admit_queue *admit_queue_new(void);
@@ -82,10 +82,10 @@ struct admit_request *admit_queue_find_write(const struct admit_queue *queue, kv
                                              kv_message_id id);
 
 /* Return the request whose turn it is, which stays until it is finished. Return NULL if all of the
- * lane's requests are held or paused. */
-struct admit_request *admit_queue_next(struct admit_queue *queue, uint32_t lane);
+ * class's requests are held or paused. */
+struct admit_request *admit_queue_next(struct admit_queue *queue, uint32_t class_id);
 
-/* Return the memory of all requests that the connection of this one has in its lane. */
+/* Return the memory of all requests that the connection of this one has in its class. */
 uint64_t admit_queue_backlog_bytes(const struct admit_request *queued);
 
 /* Charge work to the connection and user of the request from `next`. `finish` also removes it. */
@@ -93,16 +93,16 @@ void admit_queue_charge(struct admit_request *queued, uint64_t work);
 void admit_queue_finish(struct admit_queue *queue, struct admit_request *queued, uint64_t work);
 void admit_queue_remove(struct admit_queue *queue, struct admit_request *queued);
 
-/* Hold a request, so that it holds back no other, until those of its lane and wait are resumed.
+/* Hold a request, so that it holds back no other, until those of its class and wait are resumed.
  * They then go first, in their order. */
 void admit_queue_hold(struct admit_queue *queue, struct admit_request *queued,
                       struct admit_wait wait);
 
-struct admit_request *admit_queue_first_held(const struct admit_queue *queue, uint32_t lane,
+struct admit_request *admit_queue_first_held(const struct admit_queue *queue, uint32_t class_id,
                                              struct admit_wait wait); /* NULL: there is none */
-void admit_queue_resume(struct admit_queue *queue, uint32_t lane, struct admit_wait wait);
-void admit_queue_resume_all(struct admit_queue *queue, uint32_t lane);
-bool admit_queue_has_resumed(const struct admit_queue *queue, uint32_t lane);
+void admit_queue_resume(struct admit_queue *queue, uint32_t class_id, struct admit_wait wait);
+void admit_queue_resume_all(struct admit_queue *queue, uint32_t class_id);
+bool admit_queue_has_resumed(const struct admit_queue *queue, uint32_t class_id);
 
 /* [A12] Return whether one client has sent `a` before `b`. The ids tell that within a session, and
  * the order of arrival between the sessions of one connection. */
@@ -115,9 +115,9 @@ void admit_queue_put_first(struct admit_request *queued);
 /* If the next request is a resumed one, return it to its connection's turn, and return true. */
 bool admit_queue_rejoin(struct admit_queue *queue, struct admit_request *queued);
 
-/* [A6, A25] If the lane's next request comes from a pause, or has waited only for pages, all such
+/* [A6, A25] If the class's next request comes from a pause, or has waited only for pages, all such
  * resumed requests rejoin. */
-void admit_queue_rejoin_backlogs(struct admit_queue *queue, uint32_t lane);
+void admit_queue_rejoin_backlogs(struct admit_queue *queue, uint32_t class_id);
 
 void admit_queue_postpone(struct admit_queue *queue, struct admit_request *queued,
                           kv_instant expires);

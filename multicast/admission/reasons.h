@@ -5,21 +5,21 @@
 
 #include <stdint.h>
 
-/* A wait holds back the request's whole lane, its connection, or only the request itself. In the
+/* A wait holds back the request's whole class, its connection, or only the request itself. In the
  * last case the request is *held*, in one list with the others of the same reason and key. */
-enum admit_scope { ADMIT_SCOPE_LANE, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST };
+enum admit_scope { ADMIT_SCOPE_CLASS, ADMIT_SCOPE_CONNECTION, ADMIT_SCOPE_REQUEST };
 
 /* X(NAME, the name that operators see, the scope, true for a sign of overload). Each comment says
  * what the request waits for. */
 /* clang-format off */
 #define ADMIT_REASON_MAP(X)                                                                        \
-    X(NO_REASON,  "none",       LANE,       true)                                                  \
-    X(TURN,       "turn",       LANE,       true)  /* earlier requests */                          \
-    X(WINDOW,     "window",     LANE,       true)  /* commits of its group */                      \
-    X(EXECUTION,  "execution",  LANE,       true)  /* committed commands to run, as a write */     \
+    X(NO_REASON,  "none",       CLASS,      true)                                                  \
+    X(TURN,       "turn",       CLASS,      true)  /* earlier requests */                          \
+    X(WINDOW,     "window",     CLASS,      true)  /* commits of its group */                      \
+    X(EXECUTION,  "execution",  CLASS,      true)  /* committed commands to run, as a write */     \
     X(SLICE,      "execution",  REQUEST,    false) /* those, as a read; key: the group */          \
-    X(CHECKPOINT, "checkpoint", LANE,       true)  /* room in the write buffer */                  \
-    X(CLOCK,      "clock",      LANE,       false) /* the other nodes to confirm a new time */     \
+    X(CHECKPOINT, "checkpoint", CLASS,      true)  /* room in the write buffer */                  \
+    X(CLOCK,      "clock",      CLASS,      false) /* the other nodes to confirm a new time */     \
     X(CONNECTION, "connection", CONNECTION, true)  /* the client to take earlier replies */        \
     X(DISK,       "pages",      CONNECTION, true)  /* a turn at a busy disk */                     \
     X(PAGES,      "pages",      REQUEST,    false) /* pages that have been requested */            \

@@ -11,10 +11,10 @@
 #include "multicast/net/net.h"
 #include "multicast/wire/message.h"
 
-/* Each group's writes have the lane with the group's number. */
-#define ADMIT_LANE_READS KV_GROUPS_MAX
-#define ADMIT_LANE_KEPT  (ADMIT_LANE_READS + 1) /* This lane has only held requests. */
-#define ADMIT_LANES      (ADMIT_LANE_KEPT + 1)
+/* Each group's writes have the class with the group's number. */
+#define ADMIT_CLASS_READS KV_GROUPS_MAX
+#define ADMIT_CLASS_KEPT  (ADMIT_CLASS_READS + 1) /* This class has only held requests. */
+#define ADMIT_CLASSES     (ADMIT_CLASS_KEPT + 1)
 
 struct admit_arrival {
     struct net_route route;
@@ -58,7 +58,7 @@ struct admit_request {
 
 struct admit_counts {
     uint64_t bytes; /* All stored requests take this memory. */
-    uint32_t waiting[ADMIT_LANES], held[ADMIT_LANES];
+    uint32_t waiting[ADMIT_CLASSES], held[ADMIT_CLASSES];
     uint32_t by_reason[ADMIT_REASONS]; /* Requests that are not held count under NO_REASON. */
 };
 

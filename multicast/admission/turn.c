@@ -7,7 +7,8 @@
  *     connection with the most bytes loses its newest requests.
  * A24 While a checkpoint holds back writes [storage.md], each group has a small *allowance*, which
  *     each checkpoint of the node renews. A connection still gets its turn if its backlog in the
- *     lane fits LIGHT_TIMES into what is left of that allowance. Other connections are passed over.
+ *     class fits LIGHT_TIMES into what is left of that allowance. Other connections are passed
+ *     over.
  *
  * Tests. tests/unit/admission/test_queue.c and tests/unit/admission/test_core.c for A14;
  * tests/unit/node/test_node_memory.c for A24 */
@@ -21,7 +22,7 @@
  * Heavier connections therefore stop early, and leave the rest to lighter ones. */
 #define LIGHT_TIMES 8
 
-/* In its search for a light connection, one iteration skips at most this many others in a lane. */
+/* In its search for a light connection, one iteration skips at most this many others in a class. */
 #define PASSED_MAX 4
 
 /* [admission.md, A19] Return whether the request should keep waiting for its pages. After a second
@@ -42,9 +43,9 @@ void admit_begin_writes(struct admit *admit, kv_instant now)
 {
     if (admit->disk_pages > 0 && kv_instant_reached(admit->disk_at, now)) {
         admit->disk_pages = 0;
-        for (uint32_t lane = 0; lane <= ADMIT_LANE_READS; lane++) {
-            if (admit->counts->held[lane] > 0) {
-                admit_resume(admit, lane, (struct admit_wait){.reason = ADMIT_PAGES}, now);
+        for (uint32_t class_id = 0; class_id <= ADMIT_CLASS_READS; class_id++) {
+            if (admit->counts->held[class_id] > 0) {
+                admit_resume(admit, class_id, (struct admit_wait){.reason = ADMIT_PAGES}, now);
             }
         }
         KV_ASSERT(admit->counts->by_reason[ADMIT_PAGES] == 0);
@@ -60,23 +61,23 @@ bool admit_has_room(const struct admit *admit, struct admit_group_facts group)
     return admit_obstacle_of(admit, group) == ADMIT_NO_REASON;
 }
 
-static struct admit_request *next_in(struct admit *admit, uint32_t lane)
+static struct admit_request *next_in(struct admit *admit, uint32_t class_id)
 {
-    KV_ASSERT(lane <= ADMIT_LANE_READS);
-    return admit->counts->waiting[lane] > 0 ? admit_queue_next(admit->queue, lane) : NULL;
+    KV_ASSERT(class_id <= ADMIT_CLASS_READS);
+    return admit->counts->waiting[class_id] > 0 ? admit_queue_next(admit->queue, class_id) : NULL;
 }
 
-static struct admit_request *next_unless(struct admit *admit, uint32_t lane,
+static struct admit_request *next_unless(struct admit *admit, uint32_t class_id,
                                          enum admit_reason obstacle, kv_instant now)
 {
-    struct admit_request *queued = obstacle == ADMIT_NO_REASON ? next_in(admit, lane) : NULL;
+    struct admit_request *queued = obstacle == ADMIT_NO_REASON ? next_in(admit, class_id) : NULL;
     enum admit_reason reason = obstacle;
-    if (admit->counts->waiting[lane] == 0) {
+    if (admit->counts->waiting[class_id] == 0) {
         reason = ADMIT_NO_REASON;
     } else if (obstacle == ADMIT_NO_REASON) {
-        reason = queued != NULL ? ADMIT_TURN : admit->lanes[lane].paused_by;
+        reason = queued != NULL ? ADMIT_TURN : admit->classes[class_id].paused_by;
     }
-    admit_cause_stop(admit, lane, reason, now);
+    admit_cause_stop(admit, class_id, reason, now);
     return queued;
 }
 
@@ -136,7 +137,7 @@ void admit_begin_reads(struct admit *admit)
 struct admit_request *admit_next_read(struct admit *admit, kv_instant now)
 {
     const bool has_room = admit->read_work < admit->read_work_max;
-    return next_unless(admit, ADMIT_LANE_READS, has_room ? ADMIT_NO_REASON : ADMIT_TURN, now);
+    return next_unless(admit, ADMIT_CLASS_READS, has_room ? ADMIT_NO_REASON : ADMIT_TURN, now);
 }
 
 void admit_note_read(struct admit *admit, uint64_t work)
@@ -174,7 +175,7 @@ kv_instant admit_deadline(const struct admit *admit, bool writes_have_room, kv_i
     if (counts->bytes == 0) {
         return KV_INSTANT_NEVER;
     }
-    if (counts->waiting[ADMIT_LANE_READS] > 0 && (admit->reads_left || !admit->reads_paused)) {
+    if (counts->waiting[ADMIT_CLASS_READS] > 0 && (admit->reads_left || !admit->reads_paused)) {
         return now;
     }
     if (writes_have_room && !admit->writes_paused) {

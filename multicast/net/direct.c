@@ -225,16 +225,17 @@ static int server_bind(void *self, const union names_address *address)
     return link_set_listen(direct_set(self), address);
 }
 
-static bool server_send(void *self, uint32_t slot, enum net_lane lane, kv_slice frame)
+static bool server_send(void *self, uint32_t slot, enum net_priority priority, kv_slice frame)
 {
-    return direct_link_in(self, slot) != NULL && link_send(direct_link_in(self, slot), lane, frame);
+    return direct_link_in(self, slot) != NULL &&
+           link_send(direct_link_in(self, slot), priority, frame);
 }
 
-static bool server_answer(void *self, const struct net_route *route, enum net_lane lane,
+static bool server_answer(void *self, const struct net_route *route, enum net_priority priority,
                           kv_slice frame)
 {
     struct link *link = direct_link_of(self, route);
-    return link != NULL && link_send(link, lane, frame);
+    return link != NULL && link_send(link, priority, frame);
 }
 
 static bool server_receive(void *self, struct net_route *ret_route, kv_slice *ret_frame)

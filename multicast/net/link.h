@@ -95,7 +95,7 @@ void link_set_relay(struct link_set *set, kv_node_id self);
 void link_allow_relay(struct link *link, kv_node_id node);
 
 /* Send a frame; only what the kernel does not take at once is copied. False: dropped. */
-bool link_send(struct link *link, enum net_lane lane, kv_slice frame);
+bool link_send(struct link *link, enum net_priority priority, kv_slice frame);
 
 /* Return whether so many answers wait on an accepted link that it is not read any more. */
 bool link_is_backed_up(const struct link *link);

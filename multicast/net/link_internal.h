@@ -68,15 +68,15 @@ struct link_frame {
 };
 
 /* In the order in which they leave; the first holds at most the one frame that has begun to. */
-enum link_lane { LINK_BEGUN, LINK_PROMPT, LINK_BULK, LINK_LANES };
+enum link_priority { LINK_BEGUN, LINK_PROMPT, LINK_BULK, LINK_PRIORITIES };
 
 struct link_queue {
     struct link_frame *first, *last;
 };
 
 struct link_output {
-    struct link_queue lanes[LINK_LANES];
-    size_t bytes; /* memory used by the lanes */
+    struct link_queue queues[LINK_PRIORITIES];
+    size_t bytes; /* memory used by the queues */
     uint32_t frames;
     /* Bytes of this connection: given to the link, to the kernel, and confirmed by the other host
      * as far as we have asked. */
@@ -224,7 +224,7 @@ void link_forget_input(struct link *link);
 void link_cut_stalled(struct link_set *set);
 
 /* link_write.c: the first two may fail the link. */
-bool link_write(struct link *link, enum link_lane lane, kv_slice head, kv_slice body);
+bool link_write(struct link *link, enum link_priority priority, kv_slice head, kv_slice body);
 void link_write_on(struct link *link);
 void link_forget_output(struct link *link);
 

@@ -2,7 +2,7 @@
 /* link_write: from frames to sockets.
  *
  * 1. If nothing waits, head and body leave by one system call. What the kernel does not take is
- *    copied into a lane, and written on when the epoll tells of room.
+ *    copied into a queue, and written on when the epoll tells of room.
  * 2. A frame that has begun to leave is finished first; then prompt ones go before bulk.
  * 3. Bytes have left when the other host has confirmed them: on a slow link the kernel alone holds
  *    seconds of them. */
@@ -35,10 +35,10 @@ static void push(struct link_queue *queue, struct link_frame *frame)
 
 static struct link_frame *pop(struct link_output *output)
 {
-    for (size_t lane = 0; lane < LINK_LANES; lane++) {
-        struct link_frame *frame = output->lanes[lane].first;
+    for (size_t priority = 0; priority < LINK_PRIORITIES; priority++) {
+        struct link_frame *frame = output->queues[priority].first;
         if (frame != NULL) {
-            output->lanes[lane].first = frame->next;
+            output->queues[priority].first = frame->next;
             return frame;
         }
     }
@@ -84,14 +84,14 @@ static ssize_t write_socket(struct link *link, struct iovec *parts, size_t count
 }
 
 /* One system call; returns whether the kernel took all that it was offered. */
-static bool write_lanes(struct link *link)
+static bool write_queues(struct link *link)
 {
     struct link_output *output = &link->output;
     struct iovec parts[WRITE_FRAMES_MAX];
     size_t count = 0;
     size_t offered = 0;
-    for (size_t lane = 0; lane < LINK_LANES; lane++) {
-        for (struct link_frame *frame = output->lanes[lane].first;
+    for (size_t priority = 0; priority < LINK_PRIORITIES; priority++) {
+        for (struct link_frame *frame = output->queues[priority].first;
              frame != NULL && count < WRITE_FRAMES_MAX; frame = frame->next) {
             parts[count++] = (struct iovec){frame->bytes + frame->sent, frame->size - frame->sent};
             offered += frame->size - frame->sent;
@@ -106,7 +106,7 @@ static bool write_lanes(struct link *link)
         if (frame->sent == frame->size) {
             free_frame(link, frame);
         } else {
-            push(&output->lanes[LINK_BEGUN], frame);
+            push(&output->queues[LINK_BEGUN], frame);
         }
     }
     return taken == (ssize_t)offered;
@@ -116,7 +116,7 @@ void link_write_on(struct link *link)
 {
     bool room = link->tls == NULL || write_socket(link, &(struct iovec){0}, 0) == 0;
     while (room && link->output.frames > 0) {
-        room = write_lanes(link);
+        room = write_queues(link);
     }
     if (link->input == LINK_INPUT_HELD &&
         link->output.bytes <= link->set->settings.answer_bytes_max) {
@@ -125,11 +125,12 @@ void link_write_on(struct link *link)
 }
 
 /* Keep all but the first `sent` bytes of head and body. */
-static void keep(struct link *link, enum link_lane lane, const struct iovec parts[2], size_t sent)
+static void keep(struct link *link, enum link_priority priority, const struct iovec parts[2],
+                 size_t sent)
 {
     struct link_frame *frame = kv_alloc(sizeof *frame + parts[0].iov_len + parts[1].iov_len - sent);
     *frame = (struct link_frame){0};
-    push(&link->output.lanes[sent > 0 ? LINK_BEGUN : lane], frame);
+    push(&link->output.queues[sent > 0 ? LINK_BEGUN : priority], frame);
     for (size_t i = 0; i < 2; i++) {
         const size_t gone = net_min(sent, parts[i].iov_len);
         if (gone < parts[i].iov_len) {
@@ -156,7 +157,7 @@ static void cut_fullest(struct link_set *set)
     link_fail(fullest, why);
 }
 
-bool link_write(struct link *link, enum link_lane lane, kv_slice head, kv_slice body)
+bool link_write(struct link *link, enum link_priority priority, kv_slice head, kv_slice body)
 {
     struct link_set *set = link->set;
     const size_t size = head.size + body.size;
@@ -174,7 +175,7 @@ bool link_write(struct link *link, enum link_lane lane, kv_slice head, kv_slice 
     if ((size_t)sent == size) {
         return true;
     }
-    keep(link, lane, parts, (size_t)sent);
+    keep(link, priority, parts, (size_t)sent);
     while (set->waiting_bytes > set->settings.waiting_bytes_max) {
         cut_fullest(set);
     }
@@ -203,7 +204,7 @@ static void renew_if_closed(struct link *link)
     }
 }
 
-bool link_send(struct link *link, enum net_lane lane, kv_slice frame)
+bool link_send(struct link *link, enum net_priority priority, kv_slice frame)
 {
     const uint64_t now_us = kv_monotonic_us();
     if (link->state == LINK_OPEN && now_us - link->set->now_us >= REST_US) {
@@ -215,7 +216,7 @@ bool link_send(struct link *link, enum net_lane lane, kv_slice frame)
     }
     uint8_t head[ZMTP_HEAD_BYTES_MAX];
     note_time(&link->output, now_us);
-    return link_write(link, lane == NET_BULK ? LINK_BULK : LINK_PROMPT,
+    return link_write(link, priority == NET_BULK ? LINK_BULK : LINK_PROMPT,
                       zmtp_head(frame.size, link->reader.delimited, head), frame);
 }
 

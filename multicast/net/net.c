@@ -114,9 +114,9 @@ static uint64_t release_held(struct net_server *server, uint32_t peer, uint64_t 
     while ((held = net_faults_take(faults, now_us)) != NULL) {
         const kv_slice frame = kv_slice_of(held->bytes, held->size);
         if (peer == KV_NODE_NONE.value) {
-            (void)server->transport->answer(server->self, &held->route, held->lane, frame);
+            (void)server->transport->answer(server->self, &held->route, held->priority, frame);
         } else {
-            (void)server->transport->send(server->self, peer, held->lane, frame);
+            (void)server->transport->send(server->self, peer, held->priority, frame);
         }
         kv_free(held);
     }
@@ -217,17 +217,18 @@ static void count_sent(struct net_server *server, bool sent, size_t size)
     }
 }
 
-void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
+void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_priority priority,
                           kv_slice frame)
 {
     const uint32_t slot = slot_of(peer);
     KV_ASSERT(frame.size <= (size_t)KV_FRAME_BYTES_MAX);
     if (server->faults == NULL) {
-        count_sent(server, server->transport->send(server->self, slot, lane, frame), frame.size);
+        count_sent(server, server->transport->send(server->self, slot, priority, frame),
+                   frame.size);
         return;
     }
     const uint64_t now_us = kv_monotonic_us();
-    count_sent(server, net_faults_hold(&server->faults[slot], now_us, lane, frame), frame.size);
+    count_sent(server, net_faults_hold(&server->faults[slot], now_us, priority, frame), frame.size);
     (void)release_held(server, slot, now_us);
 }
 
@@ -238,7 +239,7 @@ static bool hinders(const struct net_fault *fault)
 }
 
 void net_server_send_route(struct net_server *server, const struct net_route *route,
-                           enum net_lane lane, kv_slice frame)
+                           enum net_priority priority, kv_slice frame)
 {
     KV_ASSERT(route->size <= NET_ROUTE_BYTES_MAX);
     KV_ASSERT(frame.size <= (size_t)KV_FRAME_BYTES_MAX);
@@ -246,12 +247,13 @@ void net_server_send_route(struct net_server *server, const struct net_route *ro
         return;
     }
     if (server->faults == NULL || !hinders(&server->faults[KV_NODE_NONE.value].fault)) {
-        count_sent(server, server->transport->answer(server->self, route, lane, frame), frame.size);
+        count_sent(server, server->transport->answer(server->self, route, priority, frame),
+                   frame.size);
         return;
     }
     struct net_faults *faults = &server->faults[KV_NODE_NONE.value];
     const uint64_t now_us = kv_monotonic_us();
-    const bool held = net_faults_hold(faults, now_us, lane, frame);
+    const bool held = net_faults_hold(faults, now_us, priority, frame);
     if (held) {
         faults->last->route = *route;
     }

@@ -33,14 +33,14 @@
 enum net_transport {
     NET_TRANSPORT_DEFAULT, /* the one that $KV_TRANSPORT names, or DIRECT */
     NET_TRANSPORT_DIRECT,  /* sockets of our own, in the caller's thread */
-    NET_TRANSPORT_ZEROMQ /* libzmq and its threads; it has one lane, and tells no flow or reason */
+    NET_TRANSPORT_ZEROMQ /* libzmq and its threads; it has one priority, and tells no flow or reason */
 };
 
 /* The transport called "direct" or "zeromq"; NULL and "" ask $KV_TRANSPORT. False: another name. */
 bool net_transport_named(const char *name, enum net_transport *ret);
 
-/* Prompt frames overtake bulk frames that have not begun to leave. Order holds within a lane. */
-enum net_lane { NET_PROMPT, NET_BULK };
+/* Prompt frames overtake bulk frames that have not begun to leave. Order holds within a priority. */
+enum net_priority { NET_PROMPT, NET_BULK };
 
 /* A route leads back to a frame's sender. The transport chooses it, not the sender. An empty route
  * leads nowhere. */
@@ -119,12 +119,12 @@ bool net_server_admit(struct net_server *server, const struct net_route *route, 
 void net_server_guess(struct net_server *server, const struct net_route *route, kv_node_id peer);
 
 /* Send one frame to a peer, or to where a request came from; dropped if that is not connected. */
-void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
+void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_priority priority,
                           kv_slice frame);
 void net_server_send_route(struct net_server *server, const struct net_route *route,
-                           enum net_lane lane, kv_slice frame);
+                           enum net_priority priority, kv_slice frame);
 
-/* Bytes that wait in a peer's lanes; costs next to nothing. */
+/* Bytes that wait in a peer's queues; costs next to nothing. */
 size_t net_server_waiting(const struct net_server *server, kv_node_id peer);
 
 /* Like net_server_waiting, but bytes that an injected delay holds back count as sent. */

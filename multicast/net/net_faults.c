@@ -10,7 +10,8 @@
 
 #define PERMILLE 1000
 
-bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_lane lane, kv_slice frame)
+bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_priority priority,
+                     kv_slice frame)
 {
     const struct net_fault *fault = &faults->fault;
     if (fault->cut_out || faults->bytes + frame.size > NET_PEER_BYTES_MAX) {
@@ -27,7 +28,7 @@ bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_lane l
     struct net_held *held = kv_alloc(sizeof *held + frame.size);
     *held = (struct net_held){.sent_us = now_us,
                               .due_us = faults->busy_until_us + fault->delay_us,
-                              .lane = lane,
+                              .priority = priority,
                               .size = frame.size};
     if (frame.size > 0) {
         memcpy(held->bytes, frame.data, frame.size);

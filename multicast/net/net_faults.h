@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* net_faults: the frames to one peer that a fault loses or holds back. Time is an argument.
  *
- * Held frames leave in the order in which they came, whatever their lane, as from the queue of a
- * router. Frames are copied; one thread at a time. */
+ * Held frames leave in the order in which they came, whatever their priority, as from the queue of
+ * a router. Frames are copied; one thread at a time. */
 #ifndef KV_NET_NET_FAULTS_H
 #define KV_NET_NET_FAULTS_H
 
@@ -12,7 +12,7 @@
 struct net_held {
     struct net_held *next;
     uint64_t sent_us, due_us;
-    enum net_lane lane;
+    enum net_priority priority;
     struct net_route route; /* set for an answer to a client */
     size_t size;
     uint8_t bytes[];
@@ -29,7 +29,7 @@ struct net_faults {
 };
 
 /* Hold a frame until it is due, as `faults->last`; false: it is lost. */
-bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_lane lane,
+bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_priority priority,
                      kv_slice frame);
 
 /* The next frame that is due, for the caller to kv_free; or NULL. */

@@ -79,8 +79,9 @@ struct net_server_transport {
     int (*bind)(void *self, const union names_address *address);
     enum status (*connect)(void *self, uint32_t slot, const char *endpoint);
     void (*disconnect)(void *self, uint32_t slot);
-    bool (*send)(void *self, uint32_t slot, enum net_lane lane, kv_slice frame);
-    bool (*answer)(void *self, const struct net_route *route, enum net_lane lane, kv_slice frame);
+    bool (*send)(void *self, uint32_t slot, enum net_priority priority, kv_slice frame);
+    bool (*answer)(void *self, const struct net_route *route, enum net_priority priority,
+                   kv_slice frame);
     bool (*receive)(void *self, struct net_route *ret_route, kv_slice *ret_frame);
     int (*last_socket)(void *self); /* the last received frame's socket; -1: unknown */
     void (*watch)(void *self, int wake_fd);

@@ -62,7 +62,7 @@ struct order_message {
     struct kv_buffer votes; /* those votes, as the body of a VOTES entry */
     kv_group_set settles;   /* the groups whose votes are in its RESOLVE (rules 41, 44) */
     kv_group_set settled;   /* groups that have said so of this group's */
-    bool forecast;          /* it has been given as one */
+    bool tentative;         /* it has been given as one */
     kv_instant proposed_at; /* by this member; 0: by another */
     kv_instant retry_at;
     uint32_t retries;

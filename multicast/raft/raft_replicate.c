@@ -306,7 +306,7 @@ void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link)
         peer->heard_at = link.behind || link.arriving ? raft->now : peer->heard_at;
         peer->chunk_at = link.behind ? raft->now : peer->chunk_at;
         if (link.behind && !link.full) {
-            /* Other APPENDs may wait in the bulk lane, and PINGs overtake them. This replaces no
+            /* Other APPENDs may wait with bulk priority, and PINGs overtake them. This replaces no
              * ordinary heartbeat, because only those reveal a lost APPEND. */
             raft_emit_bare_heartbeat(raft, peer);
         }

@@ -119,7 +119,7 @@ struct wire_signal_ack {
 };
 
 /* [docs/internals/protocol/locks.md, K6] What has the oracle among its destinations enters the order there (placement.md), so a group that
- * wants it asks the oracle's leader; repeated until it is delivered. With an id without a session it is an errand
+ * wants it asks the oracle's leader; repeated until it is delivered. With an id without a session it is a maintenance command
  * (docs/internals/protocol/elastic.md, B12): said once, to any group, whose leader gives it an id. */
 struct wire_forward {
     struct wire_speaker speaker;

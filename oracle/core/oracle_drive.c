@@ -60,7 +60,7 @@ static int compare_keys(const void *left, const void *right)
     return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
 }
 
-static kv_instant send_move(struct oracle_machine *machine, struct machine_errand *ret)
+static kv_instant send_move(struct oracle_machine *machine, struct machine_maintenance *ret)
 {
     struct oracle_drive *drive = &machine->drive;
     struct wire_command *move = &machine->dispatch;
@@ -303,7 +303,7 @@ static void stop_planning(struct oracle_drive *drive)
 }
 
 kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
-                        struct machine_errand *ret)
+                        struct machine_maintenance *ret)
 {
     struct oracle_machine *machine = state;
     struct oracle_drive *drive = &machine->drive;

@@ -47,7 +47,7 @@ uint64_t oracle_directory_digest(const struct oracle_machine *machine);
 
 /* oracle_drive.c */
 kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
-                        struct machine_errand *ret);
+                        struct machine_maintenance *ret);
 void oracle_drive_receipt(void *state, uint64_t number, kv_instant rest);
 void oracle_drive_hear(void *state, kv_slice bytes);
 void oracle_drive_clear(struct oracle_drive *drive);

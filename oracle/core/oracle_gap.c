@@ -57,15 +57,15 @@ static bool is_open_for(const struct oracle_gap *gap, const struct oracle_fence 
 
 uint64_t oracle_machine_gap_review(const struct machine *machine)
 {
-    const struct oracle_gap *gap = &((const struct oracle_machine *)machine->state)->line.gap;
+    const struct oracle_gap *gap = &((const struct oracle_machine *)machine->state)->wait_queue.gap;
     return gap->is_open ? gap->review_at : 0;
 }
 
 /* Return whether a lock that is held or awaited conflicts with this LOCK. */
-static bool meets_lock(const struct oracle_line *line, const struct wire_command *lock)
+static bool meets_lock(const struct oracle_wait_queue *queue, const struct wire_command *lock)
 {
     for (uint32_t i = 0; i < lock->key_count; i++) {
-        const struct oracle_key *key = oracle_keys_find(line, lock->keys[i]);
+        const struct oracle_key *key = oracle_keys_find(queue, lock->keys[i]);
         if (key == NULL) {
             continue;
         }
@@ -84,7 +84,7 @@ static bool meets_lock(const struct oracle_line *line, const struct wire_command
 static bool outlasts_gap(const struct oracle_machine *machine, uint32_t budget_ms)
 {
     return budget_ms == 0 || machine->leases.now + UINT64_C(1000) * budget_ms >=
-                                 machine->line.gap.review_at + ANSWER_US;
+                                 machine->wait_queue.gap.review_at + ANSWER_US;
 }
 
 /* [LG2, LG5] */
@@ -92,7 +92,7 @@ bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_c
                               uint32_t budget_ms)
 {
     const struct oracle_machine *oracle = machine->state;
-    const struct oracle_gap *gap = &oracle->line.gap;
+    const struct oracle_gap *gap = &oracle->wait_queue.gap;
     bool is_covered = false;
     for (uint32_t i = 0; gap->is_open && command->op == WIRE_OP_LOCK && i < command->key_count;
          i++) {
@@ -103,7 +103,7 @@ bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_c
     }
     if (gap->is_strict) {
         return outlasts_gap(oracle, budget_ms) &&
-               !(command->no_wait && meets_lock(&oracle->line, command));
+               !(command->no_wait && meets_lock(&oracle->wait_queue, command));
     }
     const bool is_patient = budget_ms == 0 || UINT64_C(1000) * budget_ms >= GAP_US_MAX + ANSWER_US;
     return is_patient && !command->no_wait;
@@ -129,14 +129,14 @@ static void unmark(struct oracle_gap *gap, struct oracle_lease *lease)
 }
 
 /* Return NULL if no lock is held on the fence's keys, or if there are too many keys to search. */
-static struct oracle_lease *find_oldest(const struct oracle_line *line,
+static struct oracle_lease *find_oldest(const struct oracle_wait_queue *queue,
                                         const struct oracle_fence *fence)
 {
     struct oracle_lease *oldest = NULL;
-    if (HASH_COUNT(line->keys) > ORACLE_SEARCH_STEPS_MAX) {
+    if (HASH_COUNT(queue->keys) > ORACLE_SEARCH_STEPS_MAX) {
         return NULL;
     }
-    for (const struct oracle_key *key = line->keys; key != NULL; key = key->hh.next) {
+    for (const struct oracle_key *key = queue->keys; key != NULL; key = key->hh.next) {
         const struct oracle_hold *hold = covers(fence, key->name) ? LIST_FIRST(&key->holds) : NULL;
         for (; hold != NULL; hold = LIST_NEXT(hold, link)) {
             if (hold->lease->held && (oldest == NULL || hold->lease->serial < oldest->serial)) {
@@ -150,7 +150,7 @@ static struct oracle_lease *find_oldest(const struct oracle_line *line,
 /* [LG5, LG6] The fence of the open gap has been refused. `oldest` is the oldest lock on it. */
 static void await_lock(struct oracle_machine *machine, const struct oracle_lease *oldest)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     if (oldest->serial > gap->serial && !gap->is_strict) {
         gap->is_strict = true;
         gap->serial = machine->leases.serials;
@@ -161,14 +161,14 @@ static void await_lock(struct oracle_machine *machine, const struct oracle_lease
 /* [LG1] Only the oldest lock opens a gap, so one that is held for good never delays the others. */
 static void on_refusal(struct oracle_machine *machine, const struct oracle_fence *fence)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     struct oracle_fence_record *record = &gap->records[fence->record];
     record->refusals = is_recent(machine, record) ? MIN(record->refusals + 1, REFUSALS_MIN) : 1;
     record->refused_at = machine->leases.now;
     if (record->refusals < REFUSALS_MIN || record->is_marked) {
         return;
     }
-    struct oracle_lease *oldest = find_oldest(&machine->line, fence);
+    struct oracle_lease *oldest = find_oldest(&machine->wait_queue, fence);
     if (oldest == NULL) {
         record->refusals = 0;
         return;
@@ -187,7 +187,7 @@ static void on_refusal(struct oracle_machine *machine, const struct oracle_fence
 /* [LG2] */
 void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease *lease)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     const uint64_t now = machine->leases.now;
     if (lease->starved == NULL) {
         return;
@@ -211,12 +211,12 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
     unmark(gap, lease);
 }
 
-static void look_at_waiters(struct oracle_line *line)
+static void recheck_waiters(struct oracle_wait_queue *queue)
 {
     struct oracle_waiter *waiter;
-    TAILQ_FOREACH(waiter, &line->all, by_ticket)
+    TAILQ_FOREACH(waiter, &queue->all, by_ticket)
     {
-        oracle_line_look(line, waiter);
+        oracle_wait_queue_recheck(queue, waiter);
     }
 }
 
@@ -226,8 +226,8 @@ static void look_at_waiters(struct oracle_line *line)
 static uint64_t spare_us_of_locks(const struct oracle_machine *machine)
 {
     uint64_t spare_us = GAP_US_MAX;
-    for (const struct oracle_key *key = machine->line.keys; key != NULL; key = key->hh.next) {
-        const bool is_covered = covers(&machine->line.gap.fence, key->name);
+    for (const struct oracle_key *key = machine->wait_queue.keys; key != NULL; key = key->hh.next) {
+        const bool is_covered = covers(&machine->wait_queue.gap.fence, key->name);
         for (const struct oracle_hold *hold = LIST_FIRST(&key->holds); hold != NULL;
              hold = LIST_NEXT(hold, link)) {
             const struct oracle_lease *lease = hold->lease;
@@ -247,36 +247,36 @@ static uint64_t spare_us_of_locks(const struct oracle_machine *machine)
 /* [LG6] Only a refusal extends the gap, so it soon closes when the fence stops coming. */
 static void maybe_extend(struct oracle_machine *machine)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     const uint64_t now = machine->leases.now;
     const uint64_t latest = MIN(now, gap->extends_until) + GAP_US_MAX;
     if (now >= gap->awaits_until || latest < gap->closes_at + REVIEW_US ||
-        HASH_COUNT(machine->line.keys) > ORACLE_SEARCH_STEPS_MAX) {
+        HASH_COUNT(machine->wait_queue.keys) > ORACLE_SEARCH_STEPS_MAX) {
         return;
     }
     const uint64_t closes_at = MIN(latest, now + spare_us_of_locks(machine));
     if (closes_at >= gap->closes_at + REVIEW_US) {
         gap->review_at = MIN(gap->review_at, now + REVIEW_US);
         gap->closes_at = closes_at;
-        look_at_waiters(&machine->line);
+        recheck_waiters(&machine->wait_queue);
     }
 }
 
 /* [LG3] */
 static void close_gap(struct oracle_machine *machine, bool has_passed)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     const uint64_t rest_us = REST_TIMES * (machine->leases.now - gap->opened_at);
     gap->is_open = false;
     gap->next_at =
         machine->leases.now + MIN(has_passed ? rest_us : rest_us << gap->failures, REST_US_MAX);
     gap->failures = has_passed ? 0 : MIN(gap->failures + 1, FAILURES_MAX);
-    look_at_waiters(&machine->line);
+    recheck_waiters(&machine->wait_queue);
 }
 
 void oracle_gap_tick(struct oracle_machine *machine)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     if (gap->is_open && machine->leases.now >= gap->closes_at) {
         close_gap(machine, /* has_passed */ false);
     } else if (gap->is_open && machine->leases.now >= gap->review_at) {
@@ -286,7 +286,7 @@ void oracle_gap_tick(struct oracle_machine *machine)
 
 void oracle_gap_clear(struct oracle_machine *machine)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     for (struct oracle_lease *lease = machine->leases.by_token; lease != NULL;
          lease = lease->hh.next) {
         unmark(gap, lease);
@@ -302,7 +302,7 @@ void oracle_gap_clear(struct oracle_machine *machine)
 static void on_keys(struct oracle_machine *machine, const struct oracle_fence *fence,
                     enum wire_verdict verdict)
 {
-    struct oracle_gap *gap = &machine->line.gap;
+    struct oracle_gap *gap = &machine->wait_queue.gap;
     if (verdict == WIRE_VERDICT_LOCKED) {
         on_refusal(machine, fence);
         if (is_open_for(gap, fence)) {

@@ -9,8 +9,8 @@
  * LG1 A fence is *starved* after three refusals in a row, until it has not come for 5 s. The oracle
  *     then marks the oldest lock on its keys, unless more than 65,536 keys are locked or awaited.
  * LG2 The end of that lock opens the *gap*. Waiting LOCKs on the fence's keys are not dispatched,
- *     and new ones stay in the admission queue. They have no place in the line yet. A new one goes
- *     on if it has `no_wait`, or less than 3 s left. All other commands go on too.
+ *     and new ones stay in the admission queue. They have no place in the wait queue yet. A new one
+ *     goes on if it has `no_wait`, or less than 3 s left. All other commands go on too.
  * LG3 The gap closes when the fence passes, or after 2 s unless it is extended. There is one gap at
  *     a time, and the next waits four times as long as this one lasted. Each further gap in vain
  *     doubles that, up to a minute.
@@ -94,10 +94,11 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
 /* Replicated time has passed. */
 void oracle_gap_tick(struct oracle_machine *machine);
 
-/* Forget the gap, the refusals and the marks. The caller looks at the waiters again. */
+/* Forget the gap, the refusals and the marks. The caller rechecks the waiters. */
 void oracle_gap_clear(struct oracle_machine *machine);
 
-/* Return whether a gap keeps a LOCK on this key in the line, if its caller leaves at `deadline`. */
+/* Return whether a gap keeps a LOCK on this key in the wait queue, if its caller leaves at
+ * `deadline`. */
 bool oracle_gap_holds_waiter(const struct oracle_gap *gap, kv_slice key, uint64_t deadline);
 
 /* Return by when the requests that a gap holds are judged again, or 0 if none is open. */

@@ -4,7 +4,7 @@
  * 1. oracle_machine.c is the vtable; oracle_read.c answers questions.
  * 2. oracle_places.c is the map of placed keys, with counts and history; oracle_vote.c votes on changes of it and carries them out.
  * 3. oracle_pins.c runs commands in their clients' names: pin lists and dispatch.
- * 4. oracle_leases.c knows locks, and ordered time; oracle_line.c the requests that wait for them.
+ * 4. oracle_leases.c knows locks, and ordered time; oracle_wait_queue.c the requests that wait for them.
  * 5. oracle_sessions.c is the registry of sessions, oracle_save.c makes bytes of everything. */
 #ifndef KV_ORACLE_ORACLE_INTERNAL_H
 #define KV_ORACLE_ORACLE_INTERNAL_H
@@ -17,7 +17,7 @@
 #include "multicast/wire/programs.h"
 #include "oracle/core/oracle_elastic.h"
 #include "oracle/core/oracle_leases.h"
-#include "oracle/core/oracle_line.h"
+#include "oracle/core/oracle_wait_queue.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/store/store.h"
 #include "partition/placement/placement.h"
@@ -140,7 +140,7 @@ struct oracle_machine {
     struct oracle_drive drive;
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct oracle_leases leases;
-    struct oracle_line line;
+    struct oracle_wait_queue wait_queue;
     struct oracle_sessions sessions;
     struct oracle_places places;
     struct oracle_pins pins;

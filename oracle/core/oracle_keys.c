@@ -19,16 +19,16 @@ RB_PROTOTYPE_INTERNAL(oracle_key_tree, oracle_key, in_order, compare_keys, stati
 RB_GENERATE_INTERNAL(oracle_key_tree, oracle_key, in_order, compare_keys, static)
 #pragma GCC diagnostic pop
 
-struct oracle_key *oracle_keys_find(const struct oracle_line *line, kv_slice name)
+struct oracle_key *oracle_keys_find(const struct oracle_wait_queue *queue, kv_slice name)
 {
     struct oracle_key *key = NULL;
-    HASH_FIND(hh, line->keys, name.data, name.size, key);
+    HASH_FIND(hh, queue->keys, name.data, name.size, key);
     return key;
 }
 
-struct oracle_key *oracle_keys_ensure(struct oracle_line *line, kv_slice name)
+struct oracle_key *oracle_keys_ensure(struct oracle_wait_queue *queue, kv_slice name)
 {
-    struct oracle_key *key = oracle_keys_find(line, name);
+    struct oracle_key *key = oracle_keys_find(queue, name);
     if (key == NULL) {
         key = kv_alloc_zero(1, sizeof *key + name.size);
         memcpy(key->bytes, name.data, name.size);
@@ -36,17 +36,17 @@ struct oracle_key *oracle_keys_ensure(struct oracle_line *line, kv_slice name)
         for (unsigned kind = 0; kind < ORACLE_CLAIMS; kind++) {
             TAILQ_INIT(&key->claims[kind]);
         }
-        HASH_ADD_KEYPTR(hh, line->keys, key->bytes, (unsigned)name.size, key);
-        (void)RB_INSERT(oracle_key_tree, &line->keys_in_order, key);
+        HASH_ADD_KEYPTR(hh, queue->keys, key->bytes, (unsigned)name.size, key);
+        (void)RB_INSERT(oracle_key_tree, &queue->keys_in_order, key);
     }
     return key;
 }
 
-void oracle_keys_remove(struct oracle_line *line, struct oracle_key *key)
+void oracle_keys_remove(struct oracle_wait_queue *queue, struct oracle_key *key)
 {
     KV_ASSERT(LIST_EMPTY(&key->holds)); /* LN2 */
-    HASH_DELETE(hh, line->keys, key);
-    (void)RB_REMOVE(oracle_key_tree, &line->keys_in_order, key);
+    HASH_DELETE(hh, queue->keys, key);
+    (void)RB_REMOVE(oracle_key_tree, &queue->keys_in_order, key);
     kv_free(key);
 }
 
@@ -109,15 +109,15 @@ static void sort_without_repeats(struct kv_buffer *found)
     found->size = kept * sizeof *lockers;
 }
 
-bool oracle_keys_find_lockers(struct oracle_line *line, const kv_slice *prefixes, uint32_t count,
-                              struct kv_buffer *ret)
+bool oracle_keys_find_lockers(struct oracle_wait_queue *queue, const kv_slice *prefixes,
+                              uint32_t count, struct kv_buffer *ret)
 {
     struct search search = {.found = ret};
     for (uint32_t i = 0; i < count; i++) {
         struct oracle_key first = {.name = prefixes[i]};
-        for (struct oracle_key *key = RB_NFIND(oracle_key_tree, &line->keys_in_order, &first);
+        for (struct oracle_key *key = RB_NFIND(oracle_key_tree, &queue->keys_in_order, &first);
              key != NULL && wire_prefixes_reach(&prefixes[i], 1, key->name) && take_step(&search);
-             key = RB_NEXT(oracle_key_tree, &line->keys_in_order, key)) {
+             key = RB_NEXT(oracle_key_tree, &queue->keys_in_order, key)) {
             add_lockers(&search, key);
         }
     }

@@ -133,7 +133,7 @@ static bool is_shown_as_waiter(const struct oracle_machine *machine,
                                const struct oracle_lease *lease)
 {
     const kv_message_id id = {.session = lease->session, .sequence = lease->sequence};
-    return !lease->held && oracle_line_find(&machine->line, id) != NULL;
+    return !lease->held && oracle_wait_queue_find(&machine->wait_queue, id) != NULL;
 }
 
 static void read_lease(struct oracle_machine *machine, const struct oracle_lease *lease,
@@ -162,7 +162,7 @@ static void read_all(struct oracle_machine *machine, struct wire_answer *ret)
         read_clients(machine, ret);
         return;
     }
-    for (const struct oracle_waiter *waiter = TAILQ_FIRST(&machine->line.all);
+    for (const struct oracle_waiter *waiter = TAILQ_FIRST(&machine->wait_queue.all);
          waiter != NULL && !ret->more; waiter = TAILQ_NEXT(waiter, by_ticket)) {
         read_waiter(machine, waiter, &skipped, ret);
     }
@@ -174,8 +174,8 @@ static bool read_prefixes(struct oracle_machine *machine, struct wire_answer *re
 {
     const struct wire_command *command = &machine->command;
     struct kv_buffer found = {0};
-    const bool is_whole =
-        oracle_keys_find_lockers(&machine->line, command->values, command->value_count, &found);
+    const bool is_whole = oracle_keys_find_lockers(&machine->wait_queue, command->values,
+                                                   command->value_count, &found);
     const struct oracle_locker *lockers = (const void *)found.data;
     int64_t skipped = 0;
     for (size_t i = 0; is_whole && i < found.size / sizeof *lockers && !ret->more; i++) {
@@ -214,7 +214,8 @@ static void read_keys(struct oracle_machine *machine, struct wire_answer *ret)
 {
     int64_t skipped = 0;
     for (uint32_t i = 0; i < machine->command.key_count && !ret->more; i++) {
-        const struct oracle_key *key = oracle_keys_find(&machine->line, machine->command.keys[i]);
+        const struct oracle_key *key =
+            oracle_keys_find(&machine->wait_queue, machine->command.keys[i]);
         if (key != NULL) {
             read_obstacles(machine, key, &skipped, ret);
         }

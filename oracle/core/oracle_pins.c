@@ -220,8 +220,8 @@ enum wire_verdict oracle_exec_begin(struct oracle_machine *machine)
     if (verdict != WIRE_VERDICT_OK) {
         return verdict;
     }
-    if (oracle_may_wait(&machine->command) && oracle_line_is_ahead(machine) &&
-        oracle_line_join(machine)) {
+    if (oracle_may_wait(&machine->command) && oracle_wait_queue_is_ahead(machine) &&
+        oracle_wait_queue_join(machine)) {
         return WIRE_VERDICT_OK; /* [LW3] many of them would each wait for the pins of the last */
     }
     /* Whether there is room has been asked before it was ordered: how many are under way now is each member's own. */
@@ -339,7 +339,8 @@ bool oracle_next_dispatch(struct oracle_machine *machine, uint64_t after,
         return false; /* the usual case */
     }
     bool any = next_exec(machine, after, ret);
-    if (oracle_line_next(&machine->line, after, &waiter) && (!any || waiter.number < ret->number)) {
+    if (oracle_wait_queue_next(&machine->wait_queue, after, &waiter) &&
+        (!any || waiter.number < ret->number)) {
         *ret = waiter;
         any = true;
     }

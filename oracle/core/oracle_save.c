@@ -12,7 +12,7 @@
  *   u64 ordered time  u64+u16 largest timestamp  u32 locks that are held, then for each:
  *     u64+u16 token  u64+u16 session  u64 renewals  u8 unlocked  u32 bytes of command  command
  *   the users (oracle_users.c);  the programs (oracle_programs.c)
- *   the line (oracle_line.c);  after a backup: u8 'B'  u64 its time */
+ *   the wait queue (oracle_wait_queue.c);  after a backup: u8 'B'  u64 its time */
 #include "oracle/core/oracle_internal.h"
 
 #define ORACLE_SAVE_FORM         4
@@ -129,7 +129,7 @@ void oracle_save(const struct oracle_machine *machine, bool rows, struct kv_buff
     oracle_leases_save(&machine->leases, ret);
     oracle_users_save(&machine->users, ret);
     oracle_programs_save(&machine->programs, ret);
-    oracle_line_save(machine, ret);
+    oracle_wait_queue_save(machine, ret);
     if (machine->backup_us != 0) {
         kv_le_write_u8(ret, BACKUP_TAG);
         kv_le_write_u64(ret, machine->backup_us);
@@ -307,6 +307,6 @@ bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct st
            oracle_load_history(machine, &reader) && oracle_load_pins(machine, &reader) &&
            oracle_leases_load(machine, &reader) && oracle_users_load(&machine->users, &reader) &&
            oracle_programs_load(&machine->programs, &reader) &&
-           oracle_line_load(machine, &reader) && oracle_load_backup(machine, &reader) &&
+           oracle_wait_queue_load(machine, &reader) && oracle_load_backup(machine, &reader) &&
            kv_le_reader_is_done(&reader);
 }

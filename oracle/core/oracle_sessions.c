@@ -85,7 +85,7 @@ bool oracle_sessions_list(const void *state, kv_timestamp old, uint32_t max, str
 {
     const struct oracle_machine *machine = state;
     const struct oracle_waiter *waiter;
-    TAILQ_FOREACH(waiter, &machine->line.all, by_ticket)
+    TAILQ_FOREACH(waiter, &machine->wait_queue.all, by_ticket)
     {
         list_session(waiter->id.session, /* waits */ true, ret);
     }

@@ -25,8 +25,9 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
     const struct wire_command *command = &machine->command;
     const bool per_key = wire_op_is_per_key(command->op);
     /* Then the pins are its own. */
-    const bool execution = is_for_client(machine->context.id) && !wire_command_has_token(command) &&
-                           oracle_line_find(&machine->line, machine->context.id) == NULL;
+    const bool execution =
+        is_for_client(machine->context.id) && !wire_command_has_token(command) &&
+        oracle_wait_queue_find(&machine->wait_queue, machine->context.id) == NULL;
     enum wire_verdict verdict = WIRE_VERDICT_OK;
     placement_vote_begin(&machine->own);
     if (wire_op_is_passage(command->op)) {
@@ -40,7 +41,7 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
     if (command->op == WIRE_OP_TAGS) {
         return oracle_tags_vote(machine);
     }
-    if (command->op == WIRE_OP_LOCK && oracle_line_is_ahead(machine)) {
+    if (command->op == WIRE_OP_LOCK && oracle_wait_queue_is_ahead(machine)) {
         return WIRE_VERDICT_LOCKED; /* LW3 */
     }
     if (has_lease(command->op)) {
@@ -178,7 +179,8 @@ static enum wire_verdict keep_held_places(const struct wire_command *command,
 static struct oracle_waiter *dispatched_waiter(const struct oracle_machine *machine)
 {
     const kv_message_id id = machine->context.id;
-    struct oracle_waiter *waiter = is_for_client(id) ? oracle_line_find(&machine->line, id) : NULL;
+    struct oracle_waiter *waiter =
+        is_for_client(id) ? oracle_wait_queue_find(&machine->wait_queue, id) : NULL;
     return waiter != NULL && id.attempt == (waiter->id.attempt | (waiter->dispatches + 1)
                                                                      << KV_ATTEMPT_DISPATCH_SHIFT)
                ? waiter
@@ -191,7 +193,7 @@ static enum machine_outcome end_dispatch(struct oracle_machine *machine,
                                          struct oracle_waiter *waiter, enum wire_verdict verdict,
                                          struct wire_answer *ret)
 {
-    const enum machine_outcome outcome = oracle_line_on_dispatch(machine, waiter, &verdict);
+    const enum machine_outcome outcome = oracle_wait_queue_on_dispatch(machine, waiter, &verdict);
     if (verdict != ret->verdict) {
         wire_answer_begin(ret, verdict);
     }
@@ -217,7 +219,7 @@ static enum machine_outcome on_lock_met(struct oracle_machine *machine, struct w
     if (is_exec) {
         (void)oracle_exec_end(machine, WIRE_VERDICT_LOCKED);
     }
-    if (may_join && oracle_line_join(machine)) {
+    if (may_join && oracle_wait_queue_join(machine)) {
         return MACHINE_PENDING;
     }
     wire_answer_begin(ret, may_join ? WIRE_VERDICT_DEFERRED : WIRE_VERDICT_PINNED);
@@ -230,8 +232,8 @@ static bool has_met_lock(const struct oracle_machine *machine, const struct mach
                          uint32_t count, enum wire_verdict verdict)
 {
     const struct wire_command *command = &machine->command;
-    const bool is_stale_lock =
-        verdict == WIRE_VERDICT_STALE && command->op == WIRE_OP_LOCK && machine->context.lined;
+    const bool is_stale_lock = verdict == WIRE_VERDICT_STALE && command->op == WIRE_OP_LOCK &&
+                               machine->context.has_wait_queue;
     bool is_locked = false;
     for (uint32_t i = 0; i < count; i++) {
         is_locked = is_locked || votes[i].verdict == WIRE_VERDICT_LOCKED;

@@ -2,7 +2,7 @@ add_subdirectory(monitor)
 
 kv_library(kvd_replica
   replica/admit.c replica/application.c replica/application_host.c replica/audit_entry.c replica/callers.c replica/fetcher.c replica/freeze.c replica/obstacle.c
-  replica/lanes.c replica/lanes_run.c replica/permit.c replica/read.c replica/report.c replica/state.c replica/state_image.c replica/turns.c
+  replica/first_queues.c replica/first_queues_run.c replica/permit.c replica/read.c replica/report.c replica/state.c replica/state_image.c replica/turns.c
   LIBS kv_node kv_machine kv_calls_host kv_oracle kv_store_lmdb PkgConfig::XXHASH)
 kv_library(kvd_offline
   offline/check.c offline/learn.c offline/restore.c offline/salvage.c offline/salvage_gather.c offline/salvage_mend.c

@@ -65,9 +65,9 @@ static void write_reads(const struct calls_task *task, struct kv_buffer *ret)
     for (const struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
         const bool is_sum = touch->is_sum && touch->changed && task->verdict == WIRE_VERDICT_OK;
         if (touch->is_read || touch->is_sum) {
-            calls_result_add(ret, (struct calls_read){is_sum ? CALLS_READ_SUM : CALLS_READ_ROW,
-                                                      key_of(touch), .print = touch->print,
-                                                      .amount = touch->amount});
+            calls_result_add(ret, (struct calls_read){
+                                      is_sum ? CALLS_READ_SUM : CALLS_READ_ROW, key_of(touch),
+                                      .fingerprint = touch->fingerprint, .amount = touch->amount});
         }
     }
 }

@@ -80,20 +80,20 @@ static void run_again(const struct calls_host *host, const struct job *job,
 }
 
 /* [Q8, Q10] A file that has passed its test may still end the node that loads it, so loading gets
- * strikes as a batch does. The hash takes the place of the batch's clock. */
+ * crash records as a batch does. The hash takes the place of the batch's clock. */
 static void load_module(struct calls_host *host, uint64_t hash, struct file_error *why)
 {
     const kv_timestamp name = {{hash}, KV_GROUP_ORACLE};
     pthread_mutex_lock(&host->mutex);
     const bool is_open =
-        calls_strikes_open(&host->strikes, host->modules.own.text, why) == STATUS_OK;
-    const bool may_load = is_open && calls_strikes_of(&host->strikes, name) < CALLS_STRIKES_MAX;
-    const uint32_t slot = may_load ? calls_strikes_begin(&host->strikes, name) : 0;
+        calls_crashes_open(&host->crashes, host->modules.own.text, why) == STATUS_OK;
+    const bool may_load = is_open && calls_crashes_of(&host->crashes, name) < CALLS_CRASHES_MAX;
+    const uint32_t slot = may_load ? calls_crashes_begin(&host->crashes, name) : 0;
     pthread_mutex_unlock(&host->mutex);
     if (may_load) {
         (void)calls_modules_find(&host->modules, hash);
         pthread_mutex_lock(&host->mutex);
-        calls_strikes_end(&host->strikes, slot);
+        calls_crashes_end(&host->crashes, slot);
         pthread_mutex_unlock(&host->mutex);
     } else if (is_open) {
         calls_modules_reject(&host->modules, hash,
@@ -159,25 +159,25 @@ static bool find_modules(struct calls_host *host, const struct calls_batch *batc
 
 static bool may_run(struct calls_host *host, struct job *job, struct file_error *why)
 {
-    if (calls_strikes_open(&host->strikes, host->modules.own.text, why) != STATUS_OK) {
+    if (calls_crashes_open(&host->crashes, host->modules.own.text, why) != STATUS_OK) {
         return false;
     }
-    job->strikes = calls_strikes_of(&host->strikes, job->batch->timestamp);
-    if (job->strikes >= CALLS_STRIKES_MAX) {
+    job->crashes = calls_crashes_of(&host->crashes, job->batch->timestamp);
+    if (job->crashes >= CALLS_CRASHES_MAX) {
         (void)file_fail(why, STATUS_INVALID,
                         "crashed this node twice and is quarantined; its tag is blocked until "
                         "'kvctl procedures skip'");
         return false;
     }
-    return job->strikes == 0 || !host->suspect_runs;
+    return job->crashes == 0 || !host->suspect_runs;
 }
 
 /* Under the mutex, which it lets go meanwhile. */
 static void run(struct calls_host *host, struct job *job, const struct calls_setting *setting)
 {
     struct calls_batch *batch = job->batch;
-    const uint32_t slot = calls_strikes_begin(&host->strikes, batch->timestamp);
-    host->suspect_runs = host->suspect_runs || job->strikes > 0;
+    const uint32_t slot = calls_crashes_begin(&host->crashes, batch->timestamp);
+    host->suspect_runs = host->suspect_runs || job->crashes > 0;
     set_why(job, &(struct file_error){""});
     batch->cores = MIN(host->cores, threads_max(host));
     pthread_mutex_unlock(&host->mutex);
@@ -188,8 +188,8 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
         run_again(host, job, *setting);
     }
     pthread_mutex_lock(&host->mutex);
-    host->suspect_runs = host->suspect_runs && job->strikes == 0;
-    calls_strikes_end(&host->strikes, slot);
+    host->suspect_runs = host->suspect_runs && job->crashes == 0;
+    calls_crashes_end(&host->crashes, slot);
     host->calls += batch->plan.count;
     host->ahead += batch->ran_ahead;
     host->redone += batch->redone || batch->in_order;
@@ -197,17 +197,17 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
                                                                              : batch->plan.mode]++;
 }
 
-/* A small machine has two lanes for each core, as in the other modes, because calls may wait for
+/* A small machine has two workers for each core, as in the other modes, because calls may wait for
  * the disk. [RA5] A faulty procedure may crash on a state that log order would not show it. */
-static uint32_t lanes_for(const struct calls_host *host, const struct job *job)
+static uint32_t workers_for(const struct calls_host *host, const struct job *job)
 {
     const struct wire_plan *plan = &job->batch->plan;
-    const uint32_t lanes =
-        job->strikes > 0 ? 1 : MAX(host->cores, MIN(2 * host->cores, TURNS_WIDTH_MAX));
+    const uint32_t workers =
+        job->crashes > 0 ? 1 : MAX(host->cores, MIN(2 * host->cores, TURNS_WIDTH_MAX));
     const uint32_t fixed = host->settings.workers;
-    const uint32_t left = fixed - MIN(fixed, host->threads + host->lent_lanes);
+    const uint32_t left = fixed - MIN(fixed, host->threads + host->lent_workers);
     const uint32_t usable = plan->mode == TURNS_ORDER && plan->width > 1 ? plan->count : 1;
-    return fixed == 0 ? lanes : MIN(MIN(lanes, usable), 1 + left);
+    return fixed == 0 ? workers : MIN(MIN(workers, usable), 1 + left);
 }
 
 static bool calls_offender(const struct calls_host *host, const struct calls_batch *batch)
@@ -220,8 +220,8 @@ static bool calls_offender(const struct calls_host *host, const struct calls_bat
     return false;
 }
 
-/* Run a batch of Lua procedures, as serve does. It cannot harm the node, so it needs no strikes,
- * and it need not give the same result twice. */
+/* Run a batch of Lua procedures, as serve does. It cannot harm the node, so it needs no crash
+ * records, and it need not give the same result twice. */
 static bool serve_lua(struct calls_host *host, struct job *job)
 {
     struct calls_batch *batch = job->batch;
@@ -285,11 +285,11 @@ static bool serve(struct calls_host *host, struct job *job)
     const bool found = !cancelled && find_modules(host, job->batch, &setting, &why);
     pthread_mutex_lock(&host->mutex);
     if (found && may_run(host, job, &why)) {
-        setting.lanes = lanes_for(host, job);
-        const uint32_t lent = host->settings.workers == 0 ? 0 : setting.lanes - 1;
-        host->lent_lanes += lent;
+        setting.workers = workers_for(host, job);
+        const uint32_t lent = host->settings.workers == 0 ? 0 : setting.workers - 1;
+        host->lent_workers += lent;
         run(host, job, &setting);
-        host->lent_lanes -= lent;
+        host->lent_workers -= lent;
         return true;
     }
     if (why.text[0] != '\0' && strcmp(why.text, job->why.text) != 0) {
@@ -355,7 +355,7 @@ static void check_program(struct calls_host *host)
 static bool wants_thread(struct calls_host *host)
 {
     const bool wants = (next_job(host) != NULL || can_check(host)) &&
-                       host->threads + host->lent_lanes < threads_max(host);
+                       host->threads + host->lent_workers < threads_max(host);
     host->threads += wants;
     return wants;
 }
@@ -387,7 +387,7 @@ static void work(void *context)
         }
         TAILQ_REMOVE(&host->queued, job, link);
         TAILQ_INSERT_TAIL(&host->running, job, link);
-        if (host->settings.workers != 0 && wants_thread(host)) { /* Lanes may have come back. */
+        if (host->settings.workers != 0 && wants_thread(host)) { /* Workers may have come back. */
             turns_pool_run(work, host);
         }
         const bool done = serve_and_count(host, job);
@@ -529,7 +529,7 @@ void calls_host_destroy(struct calls_host **host)
     pthread_cond_destroy(&ending->changed);
     pthread_mutex_destroy(&ending->mutex);
     pthread_mutex_destroy(&ending->loading);
-    calls_strikes_close(&ending->strikes);
+    calls_crashes_close(&ending->crashes);
     calls_modules_close(&ending->modules);
     calls_programs_destroy(&ending->programs);
     kv_free(ending);
@@ -639,7 +639,7 @@ struct wire_workers_reply calls_host_workers(struct calls_host *host,
         host->lua_threads_max = MIN(host->processes_max, threads_max(host));
         retry_held(host);
     }
-    const uint32_t used = host->threads + host->lent_lanes;
+    const uint32_t used = host->threads + host->lent_workers;
     const uint32_t most = threads_max(host);
     const struct wire_workers_reply reply = {.workers = most,
                                              .automatic = host->settings.workers == 0,

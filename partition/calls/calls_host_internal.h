@@ -6,7 +6,7 @@
 
 #include "partition/calls/calls_host.h"
 #include "partition/calls/calls_modules.h"
-#include "partition/calls/calls_strikes.h"
+#include "partition/calls/calls_crashes.h"
 
 struct job {
     struct calls_batch *batch;
@@ -14,7 +14,7 @@ struct job {
     int bell_fd;
     uint64_t added_ns;
     size_t bytes; /* [LP22] this batch's part of `done_bytes` */
-    uint32_t strikes;
+    uint32_t crashes;
     uint32_t rounds;       /* since it began, or since a call last returned */
     uint32_t runs;         /* the batch's, at the last round */
     struct file_error why; /* the reason for holding the job; "": no cause for an alarm */
@@ -32,16 +32,16 @@ struct calls_host {
     pthread_mutex_t mutex;
     /* A thread has left, or a batch is back while a queue closes; or the keeper is to leave. */
     pthread_cond_t changed;
-    struct calls_strikes strikes;
+    struct calls_crashes crashes;
     struct jobs queued, running, held, done;
     uint32_t threads;
-    uint32_t lent_lanes; /* With a fixed limit, batches that run ahead have taken these of it. */
+    uint32_t lent_workers; /* With a fixed limit, batches that run ahead have taken these of it. */
     uint32_t processes_max;
     uint32_t lua_threads, lua_threads_max; /* [LP12] Each of them may use one process. */
     uint32_t offending_threads;            /* [LP11] These of them run an offender's batch. */
     uint64_t offenders_rest_until_ns;
     bool keeps, closing, ending;
-    bool suspect_runs; /* one with a strike: a second end must be known to be its doing */
+    bool suspect_runs; /* one with a crash record: a second end must be known to be its doing */
     uint64_t calls, redone, batches[TURNS_VERIFY + 1];
     uint64_t finished, wait_ns, work_ns; /* batches, and their total times */
     uint64_t ahead;                      /* batches of the mode `order` whose calls ran ahead */

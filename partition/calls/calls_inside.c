@@ -265,8 +265,8 @@ static void load(struct calls_task *task, struct calls_touch *touch)
     touch->value = calls_inside_peek(task, touch->row);
     touch->known = true;
     if (first != NULL && touch->value.data != NULL) {
-        touch->print =
-            calls_result_print(first->secret, kv_slice_of(touch->value.data, touch->value.size));
+        touch->fingerprint = calls_result_fingerprint(
+            first->secret, kv_slice_of(touch->value.data, touch->value.size));
     }
     calls_first_charge(task, touch->value.size);
     charge(task, touch->value.size);

@@ -38,7 +38,7 @@ struct calls_touch {
     /* The call has seen the value that it found, or else has only added `amount` to it. */
     bool is_read, is_sum;
     int64_t amount;
-    uint64_t print; /* that value's print, in a first run */
+    uint64_t fingerprint; /* that value's fingerprint, in a first run */
     UT_hash_handle hh;
 };
 
@@ -99,13 +99,13 @@ struct calls_attempt {
     atomic_size_t keys, bytes; /* totals of the calls that have ended */
     struct calls_ahead *ahead; /* NULL: no call runs ahead */
     size_t new_rows, fetched_bytes;
-    struct calls_company { /* [LP21] calls that a process has run before their turn here */
+    struct calls_pipeline { /* [LP21] calls that a process has run before their turn here */
         struct calls_process *process; /* NULL: there are none */
         struct wire_reader frames;
         const struct calls_task *next; /* the call whose frames come first */
         bool is_spent;
         bool is_closed; /* The remaining calls go to a process one by one. */
-    } company;
+    } pipeline;
     struct calls_task tasks[];
 };
 

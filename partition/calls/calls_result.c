@@ -29,7 +29,7 @@ void calls_result_add(struct kv_buffer *ret, struct calls_read read)
     if (read.kind == CALLS_READ_SUM) {
         wire_pack_int(ret, read.amount);
     } else {
-        wire_pack_uint(ret, read.print);
+        wire_pack_uint(ret, read.fingerprint);
     }
 }
 
@@ -58,12 +58,12 @@ bool calls_result_next(struct wire_reader *reads, struct calls_read *ret)
     if (ret->kind == CALLS_READ_SUM) {
         ret->amount = wire_read_int(reads);
     } else {
-        ret->print = wire_read_uint(reads, UINT64_MAX);
+        ret->fingerprint = wire_read_uint(reads, UINT64_MAX);
     }
     return reads->status == STATUS_OK;
 }
 
-uint64_t calls_result_print(const uint8_t secret[CALLS_SECRET_BYTES], kv_slice value)
+uint64_t calls_result_fingerprint(const uint8_t secret[CALLS_SECRET_BYTES], kv_slice value)
 {
     uint8_t hash[crypto_shorthash_siphash24_BYTES];
     crypto_shorthash_siphash24(hash, value.size == 0 ? secret : value.data, value.size, secret);
@@ -73,7 +73,7 @@ uint64_t calls_result_print(const uint8_t secret[CALLS_SECRET_BYTES], kv_slice v
 uint64_t calls_result_share(const uint8_t secret[CALLS_SECRET_BYTES], kv_slice key, kv_slice value)
 {
     uint8_t both[2 * sizeof(uint64_t)];
-    kv_le_put_u64(both, calls_result_print(secret, key));
-    kv_le_put_u64(both + sizeof(uint64_t), calls_result_print(secret, value));
-    return calls_result_print(secret, kv_slice_of(both, sizeof both));
+    kv_le_put_u64(both, calls_result_fingerprint(secret, key));
+    kv_le_put_u64(both + sizeof(uint64_t), calls_result_fingerprint(secret, value));
+    return calls_result_fingerprint(secret, kv_slice_of(both, sizeof both));
 }

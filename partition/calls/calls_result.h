@@ -5,12 +5,12 @@
  * A result is msgpack: the outcome of a batch of this one call, its time, whether it has used that
  * time, and a secret. Then comes each of its *reads*:
  *
- *     key, print              a row that it has read; the print of an absent row is 0
+ *     key, fingerprint        a row that it has read; the fingerprint of an absent row is 0
  *     true, from, to, digest  the part of a range that a listing has covered
  *     false, key, amount      a row that it has only added to; these ascend
  *
- * A print is SipHash under the secret, which only nodes see. So users cannot choose two values with
- * one print, and a digest may be a plain sum. */
+ * A fingerprint is SipHash under the secret, which only nodes see. So users cannot choose two
+ * values with one fingerprint, and a digest may be a plain sum. */
 #ifndef PARTITION_CALLS_CALLS_RESULT_H
 #define PARTITION_CALLS_CALLS_RESULT_H
 
@@ -36,8 +36,8 @@ struct calls_result {
 
 struct calls_read {
     enum { CALLS_READ_ROW, CALLS_READ_RANGE, CALLS_READ_SUM } kind;
-    kv_slice key, to; /* A range begins at `key`. */
-    uint64_t print;   /* a row's print, or a range's digest */
+    kv_slice key, to;     /* A range begins at `key`. */
+    uint64_t fingerprint; /* a row's fingerprint, or a range's digest */
     int64_t amount;
 };
 
@@ -50,8 +50,8 @@ bool calls_result_open(kv_slice bytes, struct calls_result *ret);
 /* False: none is left, or the reader's status says that the next is malformed. */
 bool calls_result_next(struct wire_reader *reads, struct calls_read *ret);
 
-/* Return the print of a row that exists; and its share in the digest of a range. */
-uint64_t calls_result_print(const uint8_t secret[CALLS_SECRET_BYTES], kv_slice value);
+/* Return the fingerprint of a row that exists; and its share in the digest of a range. */
+uint64_t calls_result_fingerprint(const uint8_t secret[CALLS_SECRET_BYTES], kv_slice value);
 uint64_t calls_result_share(const uint8_t secret[CALLS_SECRET_BYTES], kv_slice key, kv_slice value);
 
 struct calls_row;

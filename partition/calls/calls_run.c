@@ -149,7 +149,7 @@ void calls_task_compute(struct calls_task *task)
     } else {
         calls_inside_run(task);
     }
-    if (task->must_repeat) { /* [LP21] The company is closed now. */
+    if (task->must_repeat) { /* [LP21] The pipeline is closed now. */
         calls_inside_forget(task);
         kv_buffer_clear(&task->signals);
         calls_inside_run(task);
@@ -265,8 +265,8 @@ static void run_in_order(struct calls_attempt *attempt)
 static bool may_run_ahead(const struct calls_batch *batch, const struct calls_setting *setting)
 {
     const struct wire_plan *plan = &batch->plan;
-    return plan->mode == TURNS_ORDER && plan->width > 1 && plan->count > 1 && setting->lanes > 1 &&
-           (batch->expected_ns == 0 || batch->expected_ns >= AHEAD_NS_MIN);
+    return plan->mode == TURNS_ORDER && plan->width > 1 && plan->count > 1 &&
+           setting->workers > 1 && (batch->expected_ns == 0 || batch->expected_ns >= AHEAD_NS_MIN);
 }
 
 static int compare_rows(const void *left, const void *right)
@@ -373,7 +373,7 @@ static bool run_as(enum turns_mode mode, struct calls_batch *batch,
         run_in_order(attempt);
     }
     const bool done = mode == TURNS_ORDER || run_on_threads(attempt);
-    calls_scripts_end_company(attempt);
+    calls_scripts_end_pipeline(attempt);
     note_times(attempt);
     if (batch->first != NULL) {
         *batch->first->rows = attempt->rows;

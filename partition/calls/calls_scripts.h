@@ -19,7 +19,7 @@ void calls_scripts_run(struct calls_task *task, kv_slice name);
 /* Call this afterwards, however the call has ended. It does nothing if no process was used. */
 void calls_scripts_end(struct calls_task *task);
 /* [LP21] Drop what a process has run of the calls that follow, if anything. */
-void calls_scripts_end_company(struct calls_attempt *attempt);
+void calls_scripts_end_pipeline(struct calls_attempt *attempt);
 
 /* Compile a program, and run its top level. The result's phase is not RUNNING. */
 void calls_scripts_check(struct calls_programs *programs, struct wire_program program,

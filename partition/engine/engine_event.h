@@ -13,7 +13,7 @@ enum engine_event_kind {
     /* `message`: of another group's engine; or a DONE or FORGET that tells of settled votes. */
     ENGINE_EVENT_MESSAGE,
     /* `entry`, `timestamp`: the next delivery, if that is its final timestamp. */
-    ENGINE_EVENT_FORECAST,
+    ENGINE_EVENT_TENTATIVE,
     ENGINE_EVENT_READ, /* `token`, `body`: a linearizable read; all that it must see is delivered */
     ENGINE_EVENT_BATCH, /* `job`: a batch has come back */
     ENGINE_EVENT_TICK   /* time has passed, or the member's role may have changed */
@@ -31,7 +31,7 @@ struct engine_event {
     bool leads;                               /* this member leads its group; for every kind */
     const struct engine_allowance *allowance; /* for every kind; NULL: no limit */
     bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
-    bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
+    bool paused; /* for every kind: start no maintenance command or expiry [snapshots.md, SN8] */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
     const struct wire_config *members;      /* the group's replicas, at a leader; NULL: unknown */
     kv_group_set silent;    /* for every kind: the order takes no message for these groups now */

@@ -225,7 +225,7 @@ void engine_fence_enter(struct engine *engine, struct engine_run *run)
 void engine_fence_make_stale(struct engine_run *run)
 {
     struct engine_fence *fence = run->fenced.fence;
-    if (fence != NULL && fence->ranges.count > 0 && run->lined) {
+    if (fence != NULL && fence->ranges.count > 0 && run->has_wait_queue) {
         fence->is_stale = true;
     }
 }
@@ -365,7 +365,7 @@ static enum wire_verdict refusal_of(const struct engine_fence *fence)
 {
     const bool is_locked =
         fence->met_lock ||
-        (fence->impatient && (!fence->run->lined || engine_lock_is_ahead(fence->run)));
+        (fence->impatient && (!fence->run->has_wait_queue || engine_lock_is_ahead(fence->run)));
     return fence->ranges.count == 0 || is_locked ? WIRE_VERDICT_LOCKED : WIRE_VERDICT_DEFERRED;
 }
 

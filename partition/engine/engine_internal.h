@@ -14,9 +14,9 @@
 #include "multicast/base/round_trip.h"
 #include "partition/engine/engine_batch.h"
 #include "partition/engine/waits/engine_drain.h"
-#include "partition/engine/engine_errand.h"
+#include "partition/engine/engine_maintenance.h"
 #include "partition/engine/engine_fence.h"
-#include "partition/engine/engine_forecast.h"
+#include "partition/engine/engine_tentative.h"
 #include "partition/engine/engine_signal.h"
 #include "partition/engine/engine_gate.h"
 #include "partition/engine/engine_lock.h"
@@ -95,8 +95,8 @@ struct engine_run {
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
     kv_timestamp impatient_from; /* serial from which it waits for no lock [L10]; zero: none */
-    bool lined, dated, in_order; /* as in machine_context */
-    bool inside_waits;           /* it has a token, and not its turn inside */
+    bool has_wait_queue, dated, in_order; /* as in machine_context */
+    bool inside_waits;                    /* it has a token, and not its turn inside */
     bool releases, mere, keeps, brings, moves, lends;
     bool yields; /* it moves keys, and a lock's holder may overtake it [lock-waits-old.md, L8] */
     bool stays;  /* scratch of engine_scan.c */
@@ -167,10 +167,10 @@ struct engine {
     struct engine_obstacle obstacle;
     struct engine_stuck stuck;
     struct engine_releases releases;
-    struct engine_errands errands;
+    struct engine_maintenance maintenance;
     struct engine_batches batches;
     struct engine_drain drain;
-    struct engine_forecasts forecasts;
+    struct engine_tentative_votes tentative_votes;
     struct engine_early *early; /* ENGINE_EARLY_SLOTS of them; NULL until the first is needed */
     struct kv_round_trip round_trip; /* from a vote to its acknowledgement */
     uint32_t run_count, bringing_count, waiting_count, expected_count, gated_count;

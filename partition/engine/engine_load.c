@@ -267,7 +267,7 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
                                             .id = run->id,
                                             .floor = run->entry->floor,
                                             .time_us = run->time_us,
-                                            .lined = run->lined,
+                                            .has_wait_queue = run->has_wait_queue,
                                             .dated = run->dated};
     if (!engine_open(engine, run->body, &context)) {
         return false;
@@ -393,7 +393,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
 {
     const uint8_t first = kv_le_read_u8(reader);
     const unsigned state =
-        first & ~(ENGINE_SAVED_LINED | ENGINE_SAVED_RECORDED | ENGINE_SAVED_DATED);
+        first & ~(ENGINE_SAVED_WAIT_QUEUE | ENGINE_SAVED_RECORDED | ENGINE_SAVED_DATED);
     const uint8_t refusal = kv_le_read_u8(reader);
     const uint8_t verdict = kv_le_read_u8(reader);
     const uint8_t flags = kv_le_read_u8(reader);
@@ -430,7 +430,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     run->answers = (flags & ENGINE_SAVED_ANSWERS) != 0;
     run->timestamp = timestamp;
     run->serial = serial;
-    run->lined = (first & ENGINE_SAVED_LINED) != 0;
+    run->has_wait_queue = (first & ENGINE_SAVED_WAIT_QUEUE) != 0;
     run->dated = (first & ENGINE_SAVED_DATED) != 0;
     run->veto = veto;
     run->impatient_from = impatient_from;

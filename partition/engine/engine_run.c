@@ -140,7 +140,7 @@ void engine_run_open(struct engine *engine, struct engine_run *run)
         .own_position = run->own_position,
         .serial = run->serial,
         .time_us = run->time_us,
-        .lined = run->lined,
+        .has_wait_queue = run->has_wait_queue,
         .dated = run->dated,
         .in_order = run->in_order,
         .read = run->local,

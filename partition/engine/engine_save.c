@@ -122,7 +122,7 @@ static void engine_save_run(const struct engine_run *run, struct kv_buffer *scra
                             struct kv_buffer *ret)
 {
     const unsigned state = engine_saved_state(run);
-    kv_le_write_u8(ret, (uint8_t)(state | (run->lined ? ENGINE_SAVED_LINED : 0u) |
+    kv_le_write_u8(ret, (uint8_t)(state | (run->has_wait_queue ? ENGINE_SAVED_WAIT_QUEUE : 0u) |
                                   (run->dated ? ENGINE_SAVED_DATED : 0u) |
                                   (run->own_position != 0 ? ENGINE_SAVED_RECORDED : 0u)));
     kv_le_write_u8(ret, (uint8_t)run->refusal);

@@ -25,8 +25,8 @@
 #define ENGINE_SAVED_PASSED      64u  /* also of a record: its serial is not its timestamp */
 #define ENGINE_SAVED_IMPATIENT   128u /* from REPLAY_LEVEL_BACKUPS on */
 
-/* A flag in the byte of a run's state; from REPLAY_LEVEL_LINE on. */
-#define ENGINE_SAVED_LINED 128u
+/* A flag in the byte of a run's state; from REPLAY_LEVEL_WAIT_QUEUE on. */
+#define ENGINE_SAVED_WAIT_QUEUE 128u
 
 /* With this bit in its state, a run has its u64 position after its ordered time. */
 #define ENGINE_SAVED_RECORDED 64u

@@ -196,7 +196,7 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
         run->plain = verdict == WIRE_VERDICT_OK && owed->payload.size == 0;
     }
     run->voted_at = engine->leads ? engine->now : (kv_instant){0};
-    if (!engine_forecast_was_said(engine, run, owed) && engine->leads) {
+    if (!engine_tentative_was_said(engine, run, owed) && engine->leads) {
         engine_send_signal(engine, run, owed, false, KV_NODE_NONE);
     } else if (owed->payload.size >= LARGE_VOTE_BYTES) {
         (void)engine_pace_vote(engine, owed); /* the leader has sent it */
@@ -374,8 +374,9 @@ static void engine_on_forward(struct engine *engine, const struct wire_message *
         return;
     }
     if (kv_session_is_none(forward->id.session)) {
-        engine_on_errand(engine, &(struct machine_errand){forward->id.sequence, forward->body,
-                                                          forward->destinations});
+        engine_on_maintenance(engine,
+                              &(struct machine_maintenance){forward->id.sequence, forward->body,
+                                                            forward->destinations});
         return;
     }
     if (!engine->leads || !kv_message_id_is_own(forward->id) ||
@@ -408,7 +409,7 @@ void engine_on_message(struct engine *engine, const struct wire_message *message
     } else if (message->kind == WIRE_MESSAGE_FORGET) {
         engine_on_forget(engine, message->as.forget);
     } else if (message->kind == WIRE_MESSAGE_FORECAST) {
-        engine_forecast_hear(engine, &message->as.forecast);
+        engine_tentative_hear(engine, &message->as.forecast);
     } else if (message->kind == WIRE_MESSAGE_FORWARD) {
         engine_on_forward(engine, message);
     }

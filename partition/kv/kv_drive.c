@@ -2,8 +2,8 @@
 /* kv_drive: a partition's leader moves its buckets to the homes that the cluster map asks for.
  * [docs/internals/protocol/elastic.md, B7, B8, F2, F4, W1]
  *
- * This state is only in memory, so a new leader starts over. The leader sends one errand (a
- * maintenance command) at a time, and takes the first of these that applies:
+ * This state is only in memory, so a new leader starts over. The leader sends one maintenance
+ * command at a time, and takes the first of these that applies:
  *
  * 1. BIRTH, if this group is the next partition to be created.
  * 2. A COPY without rows, to itself. It deletes the copies of a bucket that is no longer coming.
@@ -96,8 +96,9 @@ void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_s
     }
 }
 
-/* Encode the command in machine->dispatch as the next errand. */
-static void begin_errand(struct kv_machine *machine, kv_instant now, struct machine_errand *ret)
+/* Encode the command in machine->dispatch as the next maintenance command. */
+static void begin_maintenance(struct kv_machine *machine, kv_instant now,
+                              struct machine_maintenance *ret)
 {
     struct kv_drive *drive = &machine->drive;
     kv_buffer_clear(&drive->body);
@@ -261,7 +262,7 @@ static void walk(struct kv_machine *machine, kv_instant now)
 }
 
 static void send_next(struct kv_machine *machine, const struct wire_directory *directory,
-                      kv_instant now, struct machine_errand *ret)
+                      kv_instant now, struct machine_maintenance *ret)
 {
     struct kv_drive *drive = &machine->drive;
     for (; drive->bucket < KV_BUCKETS; drive->bucket++) {
@@ -284,7 +285,7 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
             wire_command_begin_passage(&machine->dispatch, WIRE_OP_HANDOVER, passage);
             drive->bucket++;
         }
-        begin_errand(machine, now, ret);
+        begin_maintenance(machine, now, ret);
         kv_buffer_close(&versions);
         return;
     }
@@ -303,7 +304,7 @@ static uint32_t stray_copies(const struct kv_machine *machine,
 }
 
 static void go_on(struct kv_machine *machine, const struct wire_directory *directory,
-                  kv_instant now, struct machine_errand *ret)
+                  kv_instant now, struct machine_maintenance *ret)
 {
     struct kv_drive *drive = &machine->drive;
     const uint32_t stray = drive->lists == NULL ? stray_copies(machine, directory) : KV_BUCKETS;
@@ -313,11 +314,11 @@ static void go_on(struct kv_machine *machine, const struct wire_directory *direc
         machine->group.value < directory->wanted.group_count) {
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_BIRTH,
                                    (struct wire_passage){.to = machine->group});
-        begin_errand(machine, now, ret);
+        begin_maintenance(machine, now, ret);
     } else if (stray < KV_BUCKETS) {
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY,
                                    (struct wire_passage){.bucket = stray, .to = machine->group});
-        begin_errand(machine, now, ret);
+        begin_maintenance(machine, now, ret);
     } else if (drive->lists == NULL) {
         (void)begin_round(machine, directory);
     } else if (drive->lists->stage != KV_LISTS_WHOLE) {
@@ -357,7 +358,7 @@ void kv_drive_sample(struct kv_machine *machine, enum wire_verdict verdict)
     }
 }
 
-static void send_hint(struct kv_drive *drive, kv_instant now, struct machine_errand *ret)
+static void send_hint(struct kv_drive *drive, kv_instant now, struct machine_maintenance *ret)
 {
     placement_sampler_take(&drive->sampler, &drive->body);
     drive->hint_at = kv_instant_add(now, PLACEMENT_HINT_US);
@@ -384,7 +385,7 @@ static void learn(struct kv_drive *drive, const struct wire_directory *directory
 }
 
 kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_instant now,
-                    struct machine_errand *ret)
+                    struct machine_maintenance *ret)
 {
     struct kv_machine *machine = state;
     struct kv_drive *drive = &machine->drive;

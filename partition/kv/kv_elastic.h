@@ -25,7 +25,7 @@ struct kv_drive {
     uint8_t hinted[KV_BUCKETS];
     enum wire_splits splits; /* the cluster map's setting */
     bool rests;              /* there is nothing to do until that or a home changes */
-    bool in_use;             /* clients have been served since the last errand began */
+    bool in_use;             /* clients have been served since the last maintenance command began */
     struct kv_lists *lists;  /* NULL: none */
     uint32_t bucket;         /* whose turn it is */
     bool moved;              /* a bucket, in this round over the lists */
@@ -61,7 +61,7 @@ void kv_set_home(struct kv_machine *machine, uint32_t bucket, kv_group_id home);
 
 /* kv_drive.c */
 kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_instant now,
-                    struct machine_errand *ret);
+                    struct machine_maintenance *ret);
 void kv_drive_receipt(void *state, uint64_t number, kv_instant rest);
 void kv_drive_clear(struct kv_drive *drive);
 

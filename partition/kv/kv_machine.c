@@ -72,7 +72,7 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         return opens_read(machine, ret);
     }
     machine->changes.inside = wire_command_is_inside(command);
-    machine->changes.may_have_waited = !context->lined;
+    machine->changes.may_have_waited = !context->has_wait_queue;
     machine->changes.in_order = context->in_order;
     /* [freeze.md, FZ6] Only the list at the delivery counts, because replicas agree on it. */
     const bool is_frozen = machine->frozen.list.count > 0 && !context->again &&

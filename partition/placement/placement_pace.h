@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* placement_pace: one errand at a time, and after each a pause in proportion to its duration.
- * [elastic.md, W5] */
+/* placement_pace: one maintenance command at a time, and after each a pause in proportion to its
+ * duration. [elastic.md, W5] */
 #ifndef PARTITION_PLACEMENT_PLACEMENT_PACE_H
 #define PARTITION_PLACEMENT_PLACEMENT_PACE_H
 
 #include "multicast/base/ids.h"
 
-/* An errand of which nothing is heard for so long is lost. */
-#define PLACEMENT_ERRAND_US 1000000
+/* A maintenance command of which nothing is heard for so long is lost. */
+#define PLACEMENT_MAINTENANCE_US 1000000
 
-/* The pause after an errand, as a multiple of the time that it took. */
+/* The pause after a maintenance command, as a multiple of the time that it took. */
 enum placement_pause {
     PLACEMENT_PAUSE_NONE = 0,    /* There are no clients to pause for. */
     PLACEMENT_PAUSE_USUAL = 3,   /* An operator waits for the work. */
@@ -27,7 +27,7 @@ static inline kv_instant placement_pace_begin(struct placement_pace *pace, uint6
                                               kv_instant now)
 {
     *pace = (struct placement_pace){
-        .number = number, .since = now, .until = kv_instant_add(now, PLACEMENT_ERRAND_US)};
+        .number = number, .since = now, .until = kv_instant_add(now, PLACEMENT_MAINTENANCE_US)};
     return pace->until;
 }
 
@@ -36,7 +36,7 @@ static inline void placement_pace_end(struct placement_pace *pace, uint64_t numb
     pace->done = pace->done || number == pace->number;
 }
 
-/* [W6] The pause after this errand lasts at least until then. */
+/* [W6] The pause after this maintenance command lasts at least until then. */
 static inline void placement_pace_rest(struct placement_pace *pace, uint64_t number,
                                        kv_instant until)
 {

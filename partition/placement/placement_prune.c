@@ -52,7 +52,7 @@ void placement_prune_footprint(struct machine_footprint *ret)
 }
 
 kv_instant placement_prune_drive(struct placement_prune *prune, kv_group_id group, kv_instant now,
-                                 struct wire_command *scratch, struct machine_errand *ret)
+                                 struct wire_command *scratch, struct machine_maintenance *ret)
 {
     KV_ASSERT(!prune->is_done);
     if (placement_pace_waits(&prune->pace, now, PLACEMENT_PAUSE_USUAL)) {

@@ -56,6 +56,6 @@ void placement_prune_footprint(struct machine_footprint *ret);
 /* [TG7] A leader calls this while it finds outdated entries. If a PRUNE is due, it is encoded with
  * `scratch` and put into `ret`. Return when to call again. */
 kv_instant placement_prune_drive(struct placement_prune *prune, kv_group_id group, kv_instant now,
-                                 struct wire_command *scratch, struct machine_errand *ret);
+                                 struct wire_command *scratch, struct machine_maintenance *ret);
 
 #endif

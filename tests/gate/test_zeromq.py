@@ -37,8 +37,8 @@ class ZeroMQ(Case):
             self.socket.send_json({"id": number, **request})
         return sorted((self.next() for _ in requests), key=lambda answer: answer["id"])
 
-    def test_a_key_keeps_its_order_through_full_lanes(self):
-        """The requests are many more than the lanes take, and each shares a key with one of another lane."""
+    def test_a_key_keeps_its_order_through_full_classes(self):
+        """The requests are many more than the classes take, and each shares a key with one of another class."""
         keys = [f"o{n}" for n in range(8)]
         forms = (lambda key, other: {"op": "incr", "key": key},
                  lambda key, other: {"op": "txn", "ops": [["incr", key], ["get", other]]},

@@ -23,8 +23,8 @@
 #include "oracle/kvd/bft/bft_store_internal.h"
 #include "partition/calls/calls_probe.h"
 
-bool __real_link_send(struct link *link, enum net_lane lane, kv_slice frame);
-bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame);
+bool __real_link_send(struct link *link, enum net_priority priority, kv_slice frame);
+bool __wrap_link_send(struct link *link, enum net_priority priority, kv_slice frame);
 kv_slice __real_engine_read(struct engine *engine, kv_slice bytes);
 kv_slice __wrap_engine_read(struct engine *engine, kv_slice bytes);
 void __real_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
@@ -111,7 +111,7 @@ static void change(kv_slice *bytes, uint32_t by, struct kv_buffer *copy)
     *bytes = kv_buffer_slice(copy);
 }
 
-bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
+bool __wrap_link_send(struct link *link, enum net_priority priority, kv_slice frame)
 {
     static struct kv_buffer first_image;
     struct kv_buffer copy = {0}, forged = {0};
@@ -136,7 +136,7 @@ bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
         message.piece.total = first_image.size;
     }
     bft_encode(&message, &forged);
-    const bool sent = __real_link_send(link, lane, kv_buffer_slice(&forged));
+    const bool sent = __real_link_send(link, priority, kv_buffer_slice(&forged));
     kv_buffer_close(&copy);
     kv_buffer_close(&forged);
     return sent;

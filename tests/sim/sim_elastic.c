@@ -103,13 +103,13 @@ static void change(struct sim *sim, struct sim_node *node, struct sim_member *or
     wanted->splits = sim->parameters.part_keys > 0 ? WIRE_SPLITS_ON : WIRE_SPLITS_UNSET;
     wire_command_begin_directory(command, &next, &sim->directory);
     wire_command_encode(command, &body);
-    const struct wire_message errand = {
+    const struct wire_message maintenance = {
         .kind = WIRE_MESSAGE_FORWARD,
         .as.forward = {.id = {.sequence = sim->now},
                        .destinations = kv_group_set_of(KV_GROUP_ORACLE),
                        .body = kv_buffer_slice(&body)}};
     sim_execute(sim, node, oracle,
-                (struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = &errand});
+                (struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = &maintenance});
     kv_buffer_close(&body);
 }
 

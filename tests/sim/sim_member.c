@@ -298,12 +298,12 @@ static void carry_once(struct sim *sim, struct sim_node *node, struct sim_member
         sim_execute_resolution(sim, node, member, &effects->resolutions[i]);
     }
     carry_votes(sim, node, member, false);
-    struct order_forecast forecast;
-    if (order_take_forecast(member->order, &forecast) && forecast.position == member->executed) {
+    struct order_tentative tentative;
+    if (order_take_tentative(member->order, &tentative) && tentative.position == member->executed) {
         sim_execute(sim, node, member,
-                    (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
-                                          .entry = forecast.entry,
-                                          .timestamp = forecast.timestamp});
+                    (struct engine_event){.kind = ENGINE_EVENT_TENTATIVE,
+                                          .entry = tentative.entry,
+                                          .timestamp = tentative.timestamp});
     }
     sim_serve_parked(sim, node, member);
     for (uint32_t i = 0; i < effects->raft.read_count; i++) {

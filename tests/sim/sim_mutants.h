@@ -112,13 +112,13 @@
       "a vote in the place of a RESOLVE tells no timestamp (rule 41)")                             \
     X(CROSS_SETTLED_EARLY, cross_settled_early, CORE,                                              \
       "DONE settles a vote that is not committed (rule 41)")                                       \
-    X(CROSS_FORECAST_ABOVE_F, cross_forecast_above_f, CORE,                                        \
+    X(CROSS_TENTATIVE_ABOVE_F, cross_tentative_above_f, CORE,                                      \
       "a vote goes ahead before F covers it (rule 42a)")                                           \
-    X(CROSS_FORECAST_NOT_NEXT, cross_forecast_not_next, CORE,                                      \
+    X(CROSS_TENTATIVE_NOT_NEXT, cross_tentative_not_next, CORE,                                    \
       "a vote goes ahead of another candidate (rule 42b)")                                         \
-    X(CROSS_FORECAST_QUEUED, cross_forecast_queued, CORE,                                          \
+    X(CROSS_TENTATIVE_QUEUED, cross_tentative_queued, CORE,                                        \
       "a vote goes ahead while its keys are taken (rule 42c)")                                     \
-    X(CROSS_FORECAST_ANY_TIME, cross_forecast_any_time, CORE,                                      \
+    X(CROSS_TENTATIVE_ANY_TIME, cross_tentative_any_time, CORE,                                    \
       "a vote ahead counts for another timestamp (rule 42)")                                       \
     X(CROSS_TRIM_OWN_VALUE, cross_trim_own_value, CORE,                                            \
       "a step loses its value by its position, not by its key (H1)")                               \
@@ -141,7 +141,7 @@
       "a vote whose step fails is a plain OK (S8)")                                                \
     X(OFFER_FROM_FACTS, offer_from_facts, CORE,                                                    \
       "a leader delivers an offer as soon as it has the facts (I4)")                               \
-    X(OFFER_FORECAST, offer_forecast, CORE, "a vote on an offer goes ahead (I4)")                  \
+    X(OFFER_TENTATIVE, offer_tentative, CORE, "a vote on an offer goes ahead (I4)")                \
     X(OFFER_PLACE_LOW, offer_place_low, CORE, "a PLACE leaves the reach as it is (I3)")            \
     X(OFFER_VETO_OF_PROPOSE, offer_veto_of_propose, CORE, "a PROPOSE is vetoed, too (I6)")         \
     X(OFFER_VETO_VOTES_OK, offer_veto_votes_ok, CORE,                                              \

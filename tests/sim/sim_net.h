@@ -46,7 +46,7 @@ void sim_net_send(struct sim_net *net, uint64_t now, uint32_t from, uint32_t to,
 /* As sim_net_send for a packet that was made earlier; takes over the reference. */
 void sim_net_send_packet(struct sim_net *net, uint64_t now, struct sim_packet *packet);
 
-/* What a node sees of its link to another one. Where packets straggle, as those of a bulk lane do, links are full or slow in spells. */
+/* What a node sees of its link to another one. Where packets straggle, as those of bulk priority do, links are full or slow in spells. */
 struct raft_link sim_net_link(const struct sim_net *net, uint64_t now, uint32_t from, uint32_t to);
 
 /* Cut or mend one direction of a link. */

@@ -6,7 +6,7 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "client/gate/access/lane.h"
+#include "client/gate/access/request_class.h"
 #include "client/gate/access/shared.h"
 #include "client/lib/kv_read.h"
 

@@ -132,7 +132,7 @@ bool gate_job_enter(struct gate_job *job, const kv_client *client)
         pthread_mutex_lock(windows_mutex_of(job));
         if (job->ticket.state == WINDOW_OUTSIDE) {
             window_enter(gate_window_of(gate_account_windows(job->account),
-                                        gate_lane_of_operation(client, job->op),
+                                        gate_class_of_operation(client, job->op),
                                         gate_is_write(job->op)),
                          &job->ticket, bytes_of_request(job->op), job->begun_us);
         }

@@ -2,7 +2,7 @@
 /* window: keeps the backlog of an overloaded store in the gateway, where a request can still be
  * withdrawn, and decides who goes next. [gate.md]
  *
- * A window covers one user's reads or writes of one lane. Normally it is open, and only counts. It
+ * A window covers one user's reads or writes of one class. Normally it is open, and only counts. It
  * begins to limit when answers keep coming late, and then lets the store have as many bytes as that
  * has answered within the target time. One lock or a failed partition gives no answers meanwhile,
  * so neither makes it limit. Many locks that end at different times can.
@@ -19,10 +19,10 @@
  *                 callers lose patience, half of the window counts as full for such a ticket.
  * Ownership.  The caller owns windows and tickets. Both stay in place until the ticket has left.
  *
- * R56 A user's reads and writes of a lane each have a *window*, one for each listener. All lanes of
- *     several partitions share theirs.
- *     - Its *target* is the least patience so far (lane.h), or TARGET_FACTOR times its quickest
- *       answer if that is more.
+ * R56 A user's reads and writes of a class each have a *window*, one for each listener. All classes
+ *     of several partitions share theirs.
+ *     - Its *target* is the least patience so far (request_class.h), or TARGET_FACTOR times its
+ *       quickest answer if that is more.
  *     - The window limits once answers later than the target have outweighed the others, by bytes,
  *       for LATE_US. Then as many bytes may be at the store as were answered within the last target
  *       time, with late answers counting less, and at least RUNNING_COUNT_MIN requests or
@@ -32,7 +32,7 @@
  *       follows an HTTP request's first write bypass the window. So do small commands behind others
  *       of their connection, while no window of the user limits.
  * R57 A window's line has at most one request of each connection; for ZeroMQ, of each socket and
- *     lane.
+ *     class.
  *     - It is served oldest first, but newest first for WINDOW_IMPATIENT_US after a caller has
  *       given up while the window limits. The same holds for a user's claims of R23, and for its
  *       connections that wait by R49.

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "client/format/change.h"
-#include "client/gate/access/lane.h"
+#include "client/gate/access/request_class.h"
 #include "client/gate/http/http_internal.h"
 #include "client/lib/kv_watch.h"
 

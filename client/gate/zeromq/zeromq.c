@@ -6,7 +6,7 @@
  * Answers cannot wait like that: those to a peer that has ANSWERS_MAX unread are lost, as ROUTER
  * has it.
  *
- * A request first passes its window, and then needs room in its lane. It is *parked* while it
+ * A request first passes its window, and then needs room in its class. It is *parked* while it
  * waits for either (zeromq_backlog.c). [gate.md, R47, R56] */
 #include "client/gate/zeromq/zeromq.h"
 
@@ -25,17 +25,17 @@
 #include "client/gate/access/address.h"
 #include "client/gate/access/budget.h"
 #include "client/gate/access/caller.h"
-#include "client/gate/access/lane.h"
+#include "client/gate/access/request_class.h"
 #include "client/gate/access/shared.h"
 #include "client/gate/zeromq/zeromq_internal.h"
 #include "client/lib/operations/kv_callers.h"
 #include "client/request/request.h"
 
-/* Operations in flight for all peers: what a client takes. A lane may have as many as are free. */
+/* Operations in flight for all peers: what a client takes. A class may have as many as are free. */
 #define OUTSTANDING_MAX 1024
 
-/* A lane starts no further request while it has so much of the budget. */
-#define LANE_BYTES_MAX (64 * GATE_MIB)
+/* A class starts no further request while it has so much of the budget. */
+#define CLASS_BYTES_MAX (64 * GATE_MIB)
 
 /* Parked requests may take this much. Beyond it, the socket is not read. */
 #define PARKED_BYTES_MAX (64 * GATE_MIB)
@@ -168,7 +168,7 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *json
 {
     (void)in_doubt;
     struct running *running = context;
-    struct lane *lane = running->place->lane;
+    struct zeromq_class *request_class = running->place->request_class;
     const struct sent sent = zeromq_answer(&running->to, json);
     const struct window_answer answered = {kv_now_us() - running->began_us, running->patience_us,
                                            sent.bytes};
@@ -177,26 +177,26 @@ static void on_done(void *context, kv_status status, bool in_doubt, json_t *json
     if (running->is_waiting_call) {
         LIST_REMOVE(running, in_list);
     }
-    lane->count--;
-    lane->bytes -= gate_share_bytes(&running->share);
+    request_class->count--;
+    request_class->bytes -= gate_share_bytes(&running->share);
     gate_share_set(&running->share, 0);
     kv_free(running);
 }
 
 /* ---- Requests ---- */
 
-bool zeromq_has_room(const struct zeromq_server *server, const struct lane *lane)
+bool zeromq_has_room(const struct zeromq_server *server, const struct zeromq_class *request_class)
 {
-    return lane->count + kv_client_outstanding(server->client) < OUTSTANDING_MAX &&
-           lane->bytes < gate_scaled(server->gate, LANE_BYTES_MAX);
+    return request_class->count + kv_client_outstanding(server->client) < OUTSTANDING_MAX &&
+           request_class->bytes < gate_scaled(server->gate, CLASS_BYTES_MAX);
 }
 
-/* Lanes need the cluster map, which the client fetches for its first operation. */
+/* Classes need the cluster map, which the client fetches for its first operation. */
 static bool takes_requests(const struct zeromq_server *server)
 {
     return !server->gate->draining &&
            gate_share_bytes(&server->parked) < gate_scaled(server->gate, PARKED_BYTES_MAX) &&
-           (zeromq_has_room(server, &server->lanes[0]) ||
+           (zeromq_has_room(server, &server->classes[0]) ||
             kv_client_partition_of(server->client, kv_bytes_of("k", 1)) != 0);
 }
 
@@ -210,17 +210,18 @@ static bool run_client_cb(void *client)
 static struct place *place_new(const struct envelope *from, const struct kvctl_operation *operation)
 {
     struct zeromq_server *server = from->server;
-    const uint32_t lane = gate_lane_of_operation(server->client, &operation->op);
+    const uint32_t request_class = gate_class_of_operation(server->client, &operation->op);
     const uint64_t timeout_ms =
         operation->timeout_ms > 0 ? (uint64_t)operation->timeout_ms : server->gate->timeout_ms;
     struct place *place = kv_alloc(sizeof *place);
-    *place = (struct place){.lane = &server->lanes[lane],
+    *place = (struct place){.request_class = &server->classes[request_class],
                             .id = json_incref(operation->id),
                             .arrived_us = from->arrived_us,
                             .due_us = from->arrived_us + 1000 * timeout_ms};
     place->queue_due_us = place->due_us + (operation->timeout_ms > 0 ? 0 : KV_CALLER_QUEUE_US);
     if (gate_is_plain_data(&operation->op) || gate_is_plain_placement(&operation->op)) {
-        place->window = gate_window_of(&server->windows, lane, gate_is_write(&operation->op));
+        place->window =
+            gate_window_of(&server->windows, request_class, gate_is_write(&operation->op));
     }
     return place;
 }
@@ -258,8 +259,8 @@ static void submit(const struct envelope *from, struct kvctl_operation *operatio
         running->connection = connection_at(from->fd);
         LIST_INSERT_HEAD(&from->server->waiting_calls, running, in_list);
     }
-    place->lane->count++;
-    place->lane->bytes += gate_share_bytes(share);
+    place->request_class->count++;
+    place->request_class->bytes += gate_share_bytes(share);
     share->ticket = (struct admission_ticket){0};
     while (!try_submit(running, operation)) {
         (void)kv_client_run(client, -1);

@@ -2,7 +2,7 @@
 /* zeromq_backlog: the requests that wait in the gateway, and the order of one peer's requests.
  *
  * The client keeps the order in which a peer's requests are submitted [kv_sequence.h, KO9]. So
- * only a request that is parked here could be overtaken. A peer has a *backlog* for each lane in
+ * only a request that is parked here could be overtaken. A peer has a *backlog* for each class in
  * which it has such requests, and the backlogs take turns.
  *
  * ZO1 A request goes behind those of its backlog. If it shares a key with one of another backlog,
@@ -11,8 +11,8 @@
  * ZO2 Requests under a lock have backlogs of their own, and wait for no request without one,
  *     because that may be waiting for the lock [KO2].
  * ZO3 A request that the client keeps behind an earlier one is no load on the store, so it leaves
- *     its window. A backlog pauses while its peer has BEHIND_MAX of those in its lane, so a long
- *     queue on one key leaves the lane to the other peers.
+ *     its window. A backlog pauses while its peer has BEHIND_MAX of those in its class, so a long
+ *     queue on one key leaves the class to the other peers.
  * ZO4 A key's queue is bounded in time, here and in the client [KO9]. A peer that sends more than
  *     one key can take would otherwise get all its later answers late.
  *
@@ -51,7 +51,7 @@ struct parked {
 /* Only the first request of a backlog has a ticket of its window. */
 struct backlog {
     struct peer *peer;
-    const struct lane *lane;
+    const struct zeromq_class *request_class;
     bool has_tokens; /* [ZO2] */
     STAILQ_HEAD(, parked) parked;
     LIST_ENTRY(backlog) in_peer;
@@ -65,7 +65,7 @@ struct peer {
     struct mention *mentions;
     uint32_t counts[2][2]; /* the parked requests, by `is_wide` and `writes` */
     uint32_t behind_count;
-    uint16_t behind_counts[GATE_LANES];
+    uint16_t behind_counts[GATE_CLASSES];
     UT_hash_handle hh;
 };
 
@@ -101,7 +101,7 @@ void zeromq_note_behind(const struct envelope *from, struct place *place)
 {
     place->behind = ensure_peer(from);
     place->behind->behind_count++;
-    place->behind->behind_counts[place->lane - from->server->lanes]++;
+    place->behind->behind_counts[place->request_class - from->server->classes]++;
     if (place->ticket.state != WINDOW_OUTSIDE) {
         window_leave(&place->ticket, /* answer */ NULL, kv_now_us());
     }
@@ -111,7 +111,7 @@ void zeromq_end_behind(struct zeromq_server *server, struct place *place)
 {
     if (place->behind != NULL) {
         place->behind->behind_count--;
-        place->behind->behind_counts[place->lane - server->lanes]--;
+        place->behind->behind_counts[place->request_class - server->classes]--;
         maybe_forget_peer(server, place->behind);
         place->behind = NULL;
     }
@@ -181,11 +181,12 @@ static void unlist(struct peer *peer, struct mention *mention)
 
 /* ---- Backlogs ---- */
 
-static struct backlog *find_backlog(const struct peer *peer, const struct lane *lane,
-                                    bool has_token)
+static struct backlog *find_backlog(const struct peer *peer,
+                                    const struct zeromq_class *request_class, bool has_token)
 {
     struct backlog *backlog = peer == NULL ? NULL : LIST_FIRST(&peer->backlogs);
-    while (backlog != NULL && (backlog->lane != lane || backlog->has_tokens != has_token)) {
+    while (backlog != NULL &&
+           (backlog->request_class != request_class || backlog->has_tokens != has_token)) {
         backlog = LIST_NEXT(backlog, in_peer);
     }
     return backlog;
@@ -206,9 +207,10 @@ static bool awaits_older(const struct peer *peer, const struct parked *request, 
 
 /* [ZO3] */
 static bool is_paused(const struct zeromq_server *server, const struct peer *peer,
-                      const struct lane *lane, bool has_token)
+                      const struct zeromq_class *request_class, bool has_token)
 {
-    return peer != NULL && !has_token && peer->behind_counts[lane - server->lanes] >= BEHIND_MAX;
+    return peer != NULL && !has_token &&
+           peer->behind_counts[request_class - server->classes] >= BEHIND_MAX;
 }
 
 /* Take a request through its window. Return whether it may be submitted now. */
@@ -220,14 +222,14 @@ static bool is_admitted(const struct zeromq_server *server, const struct parked 
         window_enter(place->window, &place->ticket, GATE_REQUEST_BYTES + request->line_size,
                      now_us);
     }
-    return place->ticket.state != WINDOW_WAITS && zeromq_has_room(server, place->lane);
+    return place->ticket.state != WINDOW_WAITS && zeromq_has_room(server, place->request_class);
 }
 
-static struct backlog *backlog_new(const struct envelope *from, const struct lane *lane,
-                                   bool has_token)
+static struct backlog *backlog_new(const struct envelope *from,
+                                   const struct zeromq_class *request_class, bool has_token)
 {
     struct backlog *backlog = kv_alloc(sizeof *backlog);
-    *backlog = (struct backlog){ensure_peer(from), lane, .has_tokens = has_token};
+    *backlog = (struct backlog){ensure_peer(from), request_class, .has_tokens = has_token};
     STAILQ_INIT(&backlog->parked);
     LIST_INSERT_HEAD(&backlog->peer->backlogs, backlog, in_peer);
     TAILQ_INSERT_TAIL(&from->server->backlogs, backlog, in_turn);
@@ -265,7 +267,7 @@ bool zeromq_maybe_park(const struct envelope *from, kv_slice line,
     struct zeromq_server *server = from->server;
     const bool has_token = operation->op.token.clock != 0;
     const struct peer *peer = find_peer(from);
-    struct backlog *backlog = find_backlog(peer, place->lane, has_token);
+    struct backlog *backlog = find_backlog(peer, place->request_class, has_token);
     const bool has_backlogs = peer != NULL && !LIST_EMPTY(&peer->backlogs);
     struct parked request = {.place = place,
                              .serial = ++server->parked_serial,
@@ -276,7 +278,8 @@ bool zeromq_maybe_park(const struct envelope *from, kv_slice line,
         request.follows_all = meets_others(peer, backlog, &request);
     }
     if (backlog == NULL && !awaits_older(peer, &request, has_token) &&
-        !is_paused(server, peer, place->lane, has_token) && is_admitted(server, &request)) {
+        !is_paused(server, peer, place->request_class, has_token) &&
+        is_admitted(server, &request)) {
         kv_buffer_close(&request.mentions);
         return false;
     }
@@ -284,7 +287,7 @@ bool zeromq_maybe_park(const struct envelope *from, kv_slice line,
         request.is_wide = list_keys(operation, &request.mentions);
     }
     park(from, line, &request,
-         backlog != NULL ? backlog : backlog_new(from, place->lane, has_token));
+         backlog != NULL ? backlog : backlog_new(from, place->request_class, has_token));
     return true;
 }
 
@@ -324,7 +327,8 @@ static bool advance(struct zeromq_server *server, struct backlog *backlog)
     if (awaits_older(backlog->peer, first, backlog->has_tokens)) {
         return false;
     }
-    const bool pauses = is_paused(server, backlog->peer, backlog->lane, backlog->has_tokens);
+    const bool pauses =
+        is_paused(server, backlog->peer, backlog->request_class, backlog->has_tokens);
     const bool is_overloaded =
         place->window != NULL && (place->window->limits || place->ticket.state == WINDOW_WAITS);
     const bool is_late = (is_overloaded && now_us >= place->due_us) ||

@@ -6,7 +6,7 @@
 #include <pthread.h>
 
 #include "client/gate/access/budget.h"
-#include "client/gate/access/lane.h"
+#include "client/gate/access/request_class.h"
 #include "client/request/request_watch.h"
 
 /* The requests, or a watch's changes, that one iteration takes. */
@@ -52,7 +52,7 @@ struct watcher {
 
 /* A request has a place from its arrival until its answer. */
 struct place {
-    struct lane *lane;
+    struct zeromq_class *request_class;
     struct window *window; /* NULL if the request bypasses the windows */
     struct window_ticket ticket;
     uint64_t arrived_us;
@@ -62,7 +62,7 @@ struct place {
     struct peer *behind;   /* the peer, if the client has kept it behind an earlier request */
 };
 
-struct lane {
+struct zeromq_class {
     uint32_t count; /* requests in flight */
     size_t bytes;   /* the total of those requests' shares */
 };
@@ -76,7 +76,7 @@ struct zeromq_server {
     bool runs;
     atomic_bool drained;
     atomic_size_t held_bytes;
-    struct lane lanes[GATE_LANES];
+    struct zeromq_class classes[GATE_CLASSES];
     struct gate_windows windows;
     struct peer *peers;             /* those with a request that waits */
     TAILQ_HEAD(, backlog) backlogs; /* in the order of their turns */
@@ -103,7 +103,7 @@ struct sent {
 /* Frees the answer. */
 struct sent zeromq_answer(const struct envelope *to, json_t *json);
 
-bool zeromq_has_room(const struct zeromq_server *server, const struct lane *lane);
+bool zeromq_has_room(const struct zeromq_server *server, const struct zeromq_class *request_class);
 
 /* Run a request that has been parked, or refuse it. Both take the place. */
 void zeromq_start(const struct envelope *from, kv_slice line, struct place *place);

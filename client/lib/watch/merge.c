@@ -9,10 +9,10 @@
 /* The encoding of a change has at most so much beside its key and values. */
 #define CHANGE_OVERHEAD_BYTES 64
 
-static struct merge_lane *lane_of(struct merge *merge, uint32_t group)
+static struct merge_source *source_of(struct merge *merge, uint32_t group)
 {
     KV_ASSERT(group >= 1 && group <= merge->count);
-    return &merge->lanes[group - 1];
+    return &merge->sources[group - 1];
 }
 
 static size_t bytes_of(const struct merge_part *part)
@@ -36,13 +36,13 @@ void merge_init(struct merge *merge, const struct token *start)
     *merge = (struct merge){.phase = MERGE_OPEN, .count = start->count};
     TAILQ_INIT(&merge->taken);
     for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
-        TAILQ_INIT(&merge->lanes[i].by_position);
-        TAILQ_INIT(&merge->lanes[i].by_version);
+        TAILQ_INIT(&merge->sources[i].by_position);
+        TAILQ_INIT(&merge->sources[i].by_version);
     }
     for (uint32_t i = 0; i < start->count; i++) {
-        merge->lanes[i].read = start->of[i].first;
-        merge->lanes[i].given_end = start->of[i].given_end;
-        merge->lanes[i].given = start->of[i].given;
+        merge->sources[i].read = start->of[i].first;
+        merge->sources[i].given_end = start->of[i].given_end;
+        merge->sources[i].given = start->of[i].given;
     }
 }
 
@@ -57,44 +57,44 @@ void merge_close(struct merge *merge)
 {
     free_parts(&merge->taken);
     for (uint32_t i = 0; i < merge->count; i++) {
-        free_parts(&merge->lanes[i].by_position);
+        free_parts(&merge->sources[i].by_position);
     }
 }
 
 /* ---- Events ---- */
 
 /* A command comes after those that have passed it, and so mostly belongs at the end. */
-static void insert(struct merge_lane *lane, struct merge_part *part)
+static void insert(struct merge_source *source, struct merge_part *part)
 {
-    struct merge_part *before = TAILQ_LAST(&lane->by_version, merge_parts);
+    struct merge_part *before = TAILQ_LAST(&source->by_version, merge_parts);
     while (before != NULL && kv_timestamp_compare(before->version, part->version) > 0) {
         before = TAILQ_PREV(before, merge_parts, by_version);
     }
     if (before == NULL) {
-        TAILQ_INSERT_HEAD(&lane->by_version, part, by_version);
+        TAILQ_INSERT_HEAD(&source->by_version, part, by_version);
     } else {
-        TAILQ_INSERT_AFTER(&lane->by_version, before, part, by_version);
+        TAILQ_INSERT_AFTER(&source->by_version, before, part, by_version);
     }
-    TAILQ_INSERT_TAIL(&lane->by_position, part, by_position);
+    TAILQ_INSERT_TAIL(&source->by_position, part, by_position);
 }
 
 void merge_on_change(struct merge *merge, uint32_t group, const struct wire_change *change)
 {
-    struct merge_lane *lane = lane_of(merge, group);
+    struct merge_source *source = source_of(merge, group);
     const uint64_t position = change->index / WIRE_WATCH_WHOLE_PLACES;
     if (change->in_order) {
-        lane->whole = change->version;
+        source->whole = change->version;
     }
-    if (kv_timestamp_compare(change->version, lane->given) <= 0) {
+    if (kv_timestamp_compare(change->version, source->given) <= 0) {
         /* [OW4] The token covers it. A partition's transactions are given in timestamp order. */
-        merge->phase = position < lane->given_end ? merge->phase : MERGE_DISORDERED;
+        merge->phase = position < source->given_end ? merge->phase : MERGE_DISORDERED;
         return;
     }
-    struct merge_part *part = TAILQ_LAST(&lane->by_position, merge_parts);
+    struct merge_part *part = TAILQ_LAST(&source->by_position, merge_parts);
     if (part == NULL || part->position != position) {
         part = kv_alloc(sizeof *part);
         *part = (struct merge_part){group, position, change->version, .round = merge->begun};
-        insert(lane, part);
+        insert(source, part);
         /* Most commands have one change, for which a buffer would begin too large. */
         const size_t bytes = CHANGE_OVERHEAD_BYTES + change->key.size + change->value.size +
                              change->previous.value.size;
@@ -113,14 +113,14 @@ void merge_on_read(struct merge *merge, uint32_t group, uint64_t position)
 {
     KV_ASSERT(group <= merge->count + 1 && group < KV_GROUPS_MAX);
     merge->count = MAX(merge->count, group);
-    lane_of(merge, group)->read = position;
+    source_of(merge, group)->read = position;
 }
 
 void merge_on_answer(struct merge *merge, uint32_t group, struct merge_answer answer)
 {
     KV_ASSERT(merge->begun > merge->ended); /* [OW3] A round ends only with all its answers. */
-    lane_of(merge, group)->answered = merge->begun;
-    lane_of(merge, group)->answer = answer;
+    source_of(merge, group)->answered = merge->begun;
+    source_of(merge, group)->answer = answer;
     merge->span = MAX(merge->span, answer.span);
 }
 
@@ -134,20 +134,21 @@ void merge_begin_round(struct merge *merge)
 
 bool merge_has_answer(const struct merge *merge, uint32_t group)
 {
-    return merge->lanes[group - 1].answered == merge->begun;
+    return merge->sources[group - 1].answered == merge->begun;
 }
 
 uint64_t merge_known_end(const struct merge *merge, uint32_t group)
 {
-    return merge->lanes[group - 1].answer.end;
+    return merge->sources[group - 1].answer.end;
 }
 
 kv_timestamp merge_highest_cursor(const struct merge *merge)
 {
     kv_timestamp highest = {{0}, {0}};
-    for (const struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
-        if (kv_timestamp_compare(lane->ended.cursor, highest) > 0) {
-            highest = lane->ended.cursor;
+    for (const struct merge_source *source = merge->sources; source < merge->sources + merge->count;
+         source++) {
+        if (kv_timestamp_compare(source->ended.cursor, highest) > 0) {
+            highest = source->ended.cursor;
         }
     }
     return highest;
@@ -164,27 +165,29 @@ static void maybe_end_round(struct merge *merge)
     }
     merge->ended = merge->begun;
     const bool is_first = merge->phase == MERGE_FIRST_ROUND && merge->ended == merge->first_round;
-    for (struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
-        lane->ended = lane->answer;
+    for (struct merge_source *source = merge->sources; source < merge->sources + merge->count;
+         source++) {
+        source->ended = source->answer;
         if (is_first) {
-            lane->dropped_end = lane->answer.end;
+            source->dropped_end = source->answer.end;
         }
     }
     merge->phase = is_first ? MERGE_DROPPING : merge->phase;
 }
 
-static uint64_t first_of(const struct merge_lane *lane)
+static uint64_t first_of(const struct merge_source *source)
 {
-    const struct merge_part *held = TAILQ_FIRST(&lane->by_position);
-    return held != NULL ? held->position : lane->read;
+    const struct merge_part *held = TAILQ_FIRST(&source->by_position);
+    return held != NULL ? held->position : source->read;
 }
 
 /* [OW6] The rest of every transaction that "now" has divided lies within the first round. */
 static void maybe_open(struct merge *merge)
 {
     bool holds_any = false;
-    for (const struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
-        holds_any = holds_any || first_of(lane) < lane->dropped_end;
+    for (const struct merge_source *source = merge->sources; source < merge->sources + merge->count;
+         source++) {
+        holds_any = holds_any || first_of(source) < source->dropped_end;
     }
     merge->phase = holds_any ? MERGE_DROPPING : MERGE_OPEN;
 }
@@ -195,7 +198,7 @@ static const struct merge_part *lowest_of(const struct merge *merge)
 {
     const struct merge_part *lowest = NULL;
     for (uint32_t i = 0; i < merge->count; i++) {
-        const struct merge_part *first = TAILQ_FIRST(&merge->lanes[i].by_version);
+        const struct merge_part *first = TAILQ_FIRST(&merge->sources[i].by_version);
         if (first != NULL &&
             (lowest == NULL || kv_timestamp_compare(first->version, lowest->version) < 0)) {
             lowest = first;
@@ -204,23 +207,23 @@ static const struct merge_part *lowest_of(const struct merge *merge)
     return lowest;
 }
 
-/* Return the lane's part of the lowest transaction, which has this version, or NULL. */
-static struct merge_part *part_of(const struct merge_lane *lane, kv_timestamp version)
+/* Return the source's part of the lowest transaction, which has this version, or NULL. */
+static struct merge_part *part_of(const struct merge_source *source, kv_timestamp version)
 {
-    struct merge_part *first = TAILQ_FIRST(&lane->by_version);
+    struct merge_part *first = TAILQ_FIRST(&source->by_version);
     return first != NULL && kv_timestamp_compare(first->version, version) == 0 ? first : NULL;
 }
 
-/* [OW3] Return whether the lane can bring nothing more that belongs to this part or before it. */
-static bool is_past(const struct merge_lane *lane, const struct merge_part *part)
+/* [OW3] Return whether the source can bring nothing more that belongs to this part or before it. */
+static bool is_past(const struct merge_source *source, const struct merge_part *part)
 {
-    return kv_timestamp_compare(lane->whole, part->version) > 0;
+    return kv_timestamp_compare(source->whole, part->version) > 0;
 }
 
 bool merge_wants_changes(const struct merge *merge, uint32_t group)
 {
     return merge->held_bytes < MERGE_AHEAD_BYTES_MAX ||
-           !is_past(&merge->lanes[group - 1], lowest_of(merge));
+           !is_past(&merge->sources[group - 1], lowest_of(merge));
 }
 
 static enum merge_need need_of_lowest(const struct merge *merge)
@@ -232,12 +235,13 @@ static enum merge_need need_of_lowest(const struct merge *merge)
     bool has_round = false;
     bool is_read = true;
     bool is_settled = true;
-    for (const struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
-        const struct merge_part *part = part_of(lane, lowest->version);
+    for (const struct merge_source *source = merge->sources; source < merge->sources + merge->count;
+         source++) {
+        const struct merge_part *part = part_of(source, lowest->version);
         has_round = has_round || (part != NULL && part->round < merge->ended); /* [OW3] */
-        if (!is_past(lane, lowest)) {
-            is_read = is_read && lane->read >= lane->ended.end;
-            is_settled = is_settled && (part == NULL || kv_timestamp_compare(lane->ended.cursor,
+        if (!is_past(source, lowest)) {
+            is_read = is_read && source->read >= source->ended.end;
+            is_settled = is_settled && (part == NULL || kv_timestamp_compare(source->ended.cursor,
                                                                              part->version) >= 0);
         }
     }
@@ -268,15 +272,16 @@ void merge_take(struct merge *merge)
     KV_ASSERT(lowest != NULL);
     const kv_timestamp version = lowest->version;
     free_parts(&merge->taken);
-    for (struct merge_lane *lane = merge->lanes; lane < merge->lanes + merge->count; lane++) {
-        struct merge_part *part = part_of(lane, version);
+    for (struct merge_source *source = merge->sources; source < merge->sources + merge->count;
+         source++) {
+        struct merge_part *part = part_of(source, version);
         if (part != NULL) {
-            TAILQ_REMOVE(&lane->by_version, part, by_version);
-            TAILQ_REMOVE(&lane->by_position, part, by_position);
+            TAILQ_REMOVE(&source->by_version, part, by_version);
+            TAILQ_REMOVE(&source->by_position, part, by_position);
             TAILQ_INSERT_TAIL(&merge->taken, part, by_position);
             merge->held_bytes -= bytes_of(part);
-            lane->given = version;
-            lane->given_end = MAX(lane->given_end, part->position + 1);
+            source->given = version;
+            source->given_end = MAX(source->given_end, part->position + 1);
         }
     }
 }
@@ -285,11 +290,11 @@ void merge_token(const struct merge *merge, struct token *ret)
 {
     ret->count = merge->count;
     for (uint32_t i = 0; i < merge->count; i++) {
-        const struct merge_lane *lane = &merge->lanes[i];
-        ret->of[i] = (struct token_place){.first = first_of(lane)};
-        if (lane->given_end > ret->of[i].first) {
-            ret->of[i].given_end = lane->given_end;
-            ret->of[i].given = lane->given;
+        const struct merge_source *source = &merge->sources[i];
+        ret->of[i] = (struct token_place){.first = first_of(source)};
+        if (source->given_end > ret->of[i].first) {
+            ret->of[i].given_end = source->given_end;
+            ret->of[i].given = source->given;
         }
     }
 }

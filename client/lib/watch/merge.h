@@ -51,8 +51,8 @@ struct merge_answer {
     uint32_t span;       /* the highest partition that it knows to be involved */
 };
 
-/* A lane has what the merge knows of one partition. Private. */
-struct merge_lane {
+/* A source has what the merge knows of one partition. Private. */
+struct merge_source {
     struct merge_parts by_position, by_version;
     uint64_t read;      /* all changes before this position have arrived */
     kv_timestamp whole; /* and so have all with timestamps below this one */
@@ -83,7 +83,7 @@ struct merge {
     uint64_t begun, ended; /* rounds */
     uint64_t first_round;  /* the first one to begin after merge_begin_now */
     uint32_t span;
-    struct merge_lane lanes[KV_GROUPS_MAX]; /* lane i is that of partition i + 1 */
+    struct merge_source sources[KV_GROUPS_MAX]; /* source i is that of partition i + 1 */
 };
 
 /* The merge must stay in place until it is closed. */

@@ -168,12 +168,12 @@ void replica_follow_epoch(struct replica *replica)
 }
 
 /* [rule 24] Users get only replies. Other frames with data go only to replicas and the operator. */
-static void send_on(const struct replica *replica, struct link *link, enum net_lane lane,
+static void send_on(const struct replica *replica, struct link *link, enum net_priority priority,
                     kv_slice frame)
 {
     if (!bft_frame_has_data(frame) || replica_may_copy(replica, link) ||
         (link_who(link)->kind == KEYS_USER && bft_frame_kind(frame) == BFT_REPLY)) {
-        (void)link_send(link, lane, frame);
+        (void)link_send(link, priority, frame);
     }
 }
 

@@ -120,9 +120,10 @@ static enum status zeromq_server_connect(void *self, uint32_t peer, const char *
     return STATUS_OK;
 }
 
-static bool zeromq_server_send(void *self, uint32_t peer, enum net_lane lane, kv_slice frame)
+static bool zeromq_server_send(void *self, uint32_t peer, enum net_priority priority,
+                               kv_slice frame)
 {
-    (void)lane;
+    (void)priority;
     struct zeromq_server *server = self;
     void *socket = server->peers[peer];
     struct zeromq_dialer *dialer = &server->dialers[peer];
@@ -137,10 +138,10 @@ static bool zeromq_server_send(void *self, uint32_t peer, enum net_lane lane, kv
     return sent;
 }
 
-static bool zeromq_server_answer(void *self, const struct net_route *route, enum net_lane lane,
-                                 kv_slice frame)
+static bool zeromq_server_answer(void *self, const struct net_route *route,
+                                 enum net_priority priority, kv_slice frame)
 {
-    (void)lane;
+    (void)priority;
     struct zeromq_server *server = self;
     /* With MANDATORY the first part tells whether the client is there and has room; once it is
      * taken, the second one is, too (ZeroMQ drops both by itself if the client goes away between

@@ -266,11 +266,11 @@ static enum status add_direct(struct node_outbox *outbox, const struct wire_mess
     if (may_leave && send_by_bypass(outbox, message)) {
         return STATUS_OK;
     }
-    const bool takes_bulk_lane = may_leave && is_bulk(outbox, message);
+    const bool has_bulk_priority = may_leave && is_bulk(outbox, message);
     if (may_leave) {
-        note_queued(outbox, message, takes_bulk_lane);
+        note_queued(outbox, message, has_bulk_priority);
     }
-    if (takes_bulk_lane) {
+    if (has_bulk_priority) {
         return send_bulk(outbox, message, inner);
     }
     if (frame->bytes.size >= NET_FRAME_BYTES_WANTED && may_leave) {

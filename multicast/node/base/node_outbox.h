@@ -4,7 +4,7 @@
  * To each peer there are two frames: what may leave at once, and what waits for the sync of this turn. Answers to clients are
  * gathered by route. Everything is encoded when it is added, so nothing borrows from effects.
  *
- * A large message leaves at once, alone, in the bulk lane. Raft wants a group's APPENDs in order, so while one of them may wait there the
+ * A large message leaves at once, alone, with bulk priority. Raft wants a group's APPENDs in order, so while one of them may wait there the
  * next ones follow it; only bare heartbeats overtake. A large message between groups, which timers repeat, is not sent while it still waits.
  *
  * An election must not wait behind data. So while the link to a peer is slow, Raft's small messages take the bypass (net_bypass.h), and so
@@ -56,7 +56,7 @@ struct node_outbox {
     } routes[NODE_OUTBOX_ROUTES_MAX];
     uint32_t route_count, route_last;
     struct node_outbox_route alone; /* a bulk frame, to a peer or a client */
-    struct node_outbox_lane {
+    struct node_outbox_bulk {
         kv_group_set groups; /* whose APPENDs may wait in it */
         uint64_t bytes;      /* that it was ever given */
     } bulk[KV_NODES_MAX + 1];
@@ -66,7 +66,7 @@ struct node_outbox {
     } lines[KV_NODES_MAX + 1];
     struct node_outbox_leaving {
         uint64_t digest; /* of the message and its addressee */
-        uint64_t end;    /* of it, in the bytes of its lane */
+        uint64_t end;    /* of it, in the bytes of its priority */
     } leaving[NODE_OUTBOX_LEAVING_MAX];
     uint32_t leaving_next;
     /* These frames to this node precede the one in at_once, which is then not empty. */

@@ -168,7 +168,7 @@ static void serve_light_writes(struct node *node, struct node_member *member)
 }
 
 /* A replica that does not lead releases all its requests, so that their clients are told so. */
-static void serve_lane(struct node *node, kv_group_id group)
+static void serve_class(struct node *node, kv_group_id group)
 {
     struct admit *admit = node->serve->admit;
     struct node_member *member = node_member_of(node, group);
@@ -252,7 +252,7 @@ void node_admission_begin_writes(struct node *node)
     serve_lines(node);
     for (uint16_t g = 0; counts->bytes > 0 && g < KV_GROUPS_MAX; g++) {
         if (counts->waiting[g] > 0 || counts->held[g] > 0) {
-            serve_lane(node, (kv_group_id){g});
+            serve_class(node, (kv_group_id){g});
         }
     }
 }
@@ -310,7 +310,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
 
 bool node_admission_has_reads(const struct node *node)
 {
-    return node->serve->queued->waiting[ADMIT_LANE_READS] > 0;
+    return node->serve->queued->waiting[ADMIT_CLASS_READS] > 0;
 }
 
 void node_admission_run_reads(struct node *node)
@@ -358,7 +358,7 @@ void node_admission_end_turn(struct node *node)
             node_admission_follow_log(node, member);
         }
         if (node->serve->queued->by_reason[ADMIT_SLICE] > 0 && member->slice.lag == 0) {
-            admit_resume(admit, ADMIT_LANE_READS,
+            admit_resume(admit, ADMIT_CLASS_READS,
                          (struct admit_wait){ADMIT_SLICE, member->group.value}, node->now);
         }
     }

@@ -69,11 +69,11 @@ static void execute_deliveries(struct node *node, struct node_member *member,
                                                          {.resolution = &effects->resolutions[i]}});
     }
     hand_over_votes(member, &port, effects, false);
-    struct order_forecast forecast;
-    if (member->application.exchanges_votes && order_take_forecast(member->order, &forecast) &&
-        forecast.position == member->position) {
+    struct order_tentative tentative;
+    if (member->application.exchanges_votes && order_take_tentative(member->order, &tentative) &&
+        tentative.position == member->position) {
         node_step_application(&port,
-                              (struct node_event){NODE_EVENT_FORECAST, {.forecast = &forecast}});
+                              (struct node_event){NODE_EVENT_TENTATIVE, {.tentative = &tentative}});
     }
 }
 

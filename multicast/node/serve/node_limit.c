@@ -41,8 +41,8 @@ static bool awaits_disk(const struct node *node)
     bool awaits = admit_figures(node->serve->admit).awaits_pages;
     for (uint32_t i = 0; i < node->member_count && !awaits; i++) {
         const struct node_member *member = &node->members[i];
-        const uint16_t lane = member->group.value;
-        awaits = node->serve->queued->waiting[lane] + node->serve->queued->held[lane] > 0 &&
+        const uint16_t class_id = member->group.value;
+        awaits = node->serve->queued->waiting[class_id] + node->serve->queued->held[class_id] > 0 &&
                  (node_checkpoint_slows_writes(node, member) ||
                   node_buffer_stops_execution(node, member) ||
                   member->slice.cold.value > order_delivered_index(member->order).value);

@@ -11,7 +11,7 @@
 #include "oracle/kvd/replica/state.h"
 #include "partition/bft/bft_mark.h"
 #include "partition/calls/calls_run.h"
-#include "partition/calls/calls_strikes.h"
+#include "partition/calls/calls_crashes.h"
 #include "partition/command/command.h"
 
 #define BFT_PARTITION ((kv_group_id){1})
@@ -23,10 +23,10 @@ struct bft_batches {
     bool ticked; /* in this entry, so waiting calls may have timed out */
     enum bft_hold hold;
     uint64_t began_us, retry_us;
-    uint32_t slot; /* the batch's slot in `strikes` */
+    uint32_t slot; /* the batch's slot in `crashes` */
     sem_t done;
     pthread_mutex_t latch;
-    struct calls_strikes strikes;
+    struct calls_crashes crashes;
     struct calls_setting setting;
     bft_digest loaded[BFT_MODULES_MAX]; /* hashes of setting.modules */
     char names[BFT_MODULES_MAX][sizeof(bft_digest) * 2 + sizeof ".so"];

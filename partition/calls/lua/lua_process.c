@@ -79,7 +79,7 @@ static struct {
     bool has_peeked;
     size_t used;
     uint8_t room[LUA_AHEAD_BYTES + (size_t)(TURNS_CALLS_MAX + 2) * WIRE_TAG_BYTES_MAX];
-} company;
+} pipeline;
 
 static_assert(WIRE_NAME_BYTES_MAX + WIRE_USER_NAME_BYTES_MAX <= WIRE_TAG_BYTES_MAX,
               "the room has space for the names");
@@ -146,7 +146,7 @@ void child_watch(lua_State *thread, uint32_t line)
 [[noreturn]] static void go_on(void)
 {
     set_talking(true);
-    company.goes_on = true;
+    pipeline.goes_on = true;
     _longjmp(child.next, 1);
 }
 
@@ -157,20 +157,20 @@ bool child_is_crowded(void)
 
 void child_tell(struct lua_frame frame)
 {
-    const bool scouts = company.scouted != 0;
+    const bool scouts = pipeline.scouted != 0;
     if (scouts && (frame.kind != LUA_FRAME_GET || child_is_crowded())) {
         return;
     }
     if (scouts) {
         frame.kind = LUA_FRAME_PEEK;
-        company.has_peeked = true;
+        pipeline.has_peeked = true;
     } else if (frame.kind == LUA_FRAME_ADD) {
         rows_forget(frame.first);
     } else if (frame.kind == LUA_FRAME_PUT || frame.kind == LUA_FRAME_PUT_EXPIRING) {
         rows_keep(frame.first, frame.second, frame.kind != LUA_FRAME_PUT || frame.number != 0);
     }
-    company.has_written |= frame.kind == LUA_FRAME_ADD || frame.kind == LUA_FRAME_PUT ||
-                           frame.kind == LUA_FRAME_PUT_EXPIRING;
+    pipeline.has_written |= frame.kind == LUA_FRAME_ADD || frame.kind == LUA_FRAME_PUT ||
+                            frame.kind == LUA_FRAME_PUT_EXPIRING;
     frame.line = scouts ? 0 : current_line();
     set_talking(true);
     lua_message_add(&child.out, frame);
@@ -181,15 +181,15 @@ void child_tell(struct lua_frame frame)
 struct wire_reader child_ask(void)
 {
     struct lua_frame first;
-    if (company.scouted != 0) {
+    if (pipeline.scouted != 0) {
         go_on();
     }
     set_talking(true);
     const uint64_t asked_ns = kv_monotonic_ns();
     send_message();
     const struct wire_reader reply = receive_message();
-    company.began_ns += kv_monotonic_ns() - asked_ns;
-    company.asks++;
+    pipeline.began_ns += kv_monotonic_ns() - asked_ns;
+    pipeline.asks++;
     struct wire_reader ahead = reply;
     if (lua_frame_read(&ahead, &first) && first.kind != LUA_FRAME_ROW) {
         _longjmp(child.next, 1);
@@ -214,43 +214,43 @@ static void erase(void)
     }
 }
 
-static void forget_company(void)
+static void forget_pipeline(void)
 {
     rows_clear();
-    memset(company.room, 0, company.used);
-    company.used = 0;
-    company.has_peeked = false;
-    company.count = company.next = company.rounds = company.rounds_spent = company.scouted = 0;
+    memset(pipeline.room, 0, pipeline.used);
+    pipeline.used = 0;
+    pipeline.has_peeked = false;
+    pipeline.count = pipeline.next = pipeline.rounds = pipeline.rounds_spent = pipeline.scouted = 0;
 }
 
 /* [LP24] A call has ended, and more follow. */
 static void plan_scouts(void)
 {
-    if (company.asks > 0 && company.count - company.next >= SCOUT_CALLS_MIN &&
-        company.rounds_spent + company.asks <= SCOUT_ROUNDS_MAX &&
-        kv_monotonic_ns() - company.began_ns < SCOUT_NS_MAX) {
-        company.rounds = company.asks;
-        company.rounds_spent += company.asks;
-        company.scouted_function = company.calls[company.next - 1].first;
+    if (pipeline.asks > 0 && pipeline.count - pipeline.next >= SCOUT_CALLS_MIN &&
+        pipeline.rounds_spent + pipeline.asks <= SCOUT_ROUNDS_MAX &&
+        kv_monotonic_ns() - pipeline.began_ns < SCOUT_NS_MAX) {
+        pipeline.rounds = pipeline.asks;
+        pipeline.rounds_spent += pipeline.asks;
+        pipeline.scouted_function = pipeline.calls[pipeline.next - 1].first;
     }
 }
 
 [[noreturn]] void child_finish(enum lua_kind kind, kv_slice text)
 {
-    if (company.scouted != 0 && kind == LUA_FRAME_LIMIT) {
+    if (pipeline.scouted != 0 && kind == LUA_FRAME_LIMIT) {
         _exit(EXIT_SUCCESS); /* The node runs the calls again, one by one. */
     }
-    if (company.scouted != 0) {
+    if (pipeline.scouted != 0) {
         go_on();
     }
     const struct lua_frame frame = {kind, .second = text, .line = current_line()};
     set_talking(true);
     lua_message_add(&child.out, frame);
-    if (company.has_written && kind != LUA_FRAME_ANSWER) {
+    if (pipeline.has_written && kind != LUA_FRAME_ANSWER) {
         rows_clear();
     }
     /* [LP13] After a tick, the node must get a chance to end a long batch. */
-    if (kind < LUA_FRAME_LIMIT && company.next < company.count && !child_is_crowded() &&
+    if (kind < LUA_FRAME_LIMIT && pipeline.next < pipeline.count && !child_is_crowded() &&
         !child.has_ticked) {
         plan_scouts();
         go_on();
@@ -260,7 +260,7 @@ static void plan_scouts(void)
         _exit(EXIT_SUCCESS);
     }
     erase();
-    forget_company();
+    forget_pipeline();
     (void)receive_message();
     _longjmp(child.next, 1);
 }
@@ -366,36 +366,36 @@ static lua_State *interpreter_of(const struct lua_frame *program)
 /* The next exchange overwrites a message, so later calls need copies. */
 static kv_slice keep(kv_slice bytes)
 {
-    uint8_t *copy = company.room + company.used;
-    KV_ASSERT(bytes.size <= sizeof company.room - company.used);
-    company.used += bytes.size;
+    uint8_t *copy = pipeline.room + pipeline.used;
+    KV_ASSERT(bytes.size <= sizeof pipeline.room - pipeline.used);
+    pipeline.used += bytes.size;
     return kv_slice_of(bytes.size == 0 ? copy : memcpy(copy, bytes.data, bytes.size), bytes.size);
 }
 
 static void take_message(void)
 {
     struct wire_reader frames = wire_reader_of(lua_message_frames(&child.in));
-    const struct lua_frame program = company.program = next_frame(&frames);
+    const struct lua_frame program = pipeline.program = next_frame(&frames);
     KV_ASSERT(program.first.size <= WIRE_PROGRAM_NAME_BYTES_MAX);
     memcpy(mempcpy(child.file, program.first.data, program.first.size), ".lua", sizeof ".lua");
-    forget_company();
+    forget_pipeline();
     child.has_ticked = false;
-    company.callers[0] = (struct lua_frame){0};
+    pipeline.callers[0] = (struct lua_frame){0};
     for (struct lua_frame frame; lua_frame_read(&frames, &frame);) {
         if (frame.kind == LUA_FRAME_ROW) {
             rows_keep(frame.first, frame.second, frame.number != 0);
             continue;
         }
         frame.first = keep(frame.first);
-        frame.second = company.count == 0 ? frame.second : keep(frame.second);
-        KV_ASSERT(company.count < TURNS_CALLS_MAX);
+        frame.second = pipeline.count == 0 ? frame.second : keep(frame.second);
+        KV_ASSERT(pipeline.count < TURNS_CALLS_MAX);
         if (frame.kind == LUA_FRAME_TAG) {
-            company.tag = frame;
+            pipeline.tag = frame;
         } else if (frame.kind == LUA_FRAME_CALLER) {
-            company.callers[company.count] = frame;
+            pipeline.callers[pipeline.count] = frame;
         } else {
-            company.calls[company.count++] = frame;
-            company.callers[company.count] = (struct lua_frame){0};
+            pipeline.calls[pipeline.count++] = frame;
+            pipeline.callers[pipeline.count] = (struct lua_frame){0};
         }
     }
 }
@@ -403,36 +403,36 @@ static void take_message(void)
 /* [LP24] Return the call to run now, for itself or as a scout. */
 static const struct lua_frame *next_call(void)
 {
-    while (company.rounds > 0) {
-        company.scouted = MAX(company.scouted, company.next);
-        while (company.scouted < company.count && !child.has_ticked) {
-            const struct lua_frame *call = &company.calls[company.scouted++];
-            if (kv_slice_equal(call->first, company.scouted_function)) {
+    while (pipeline.rounds > 0) {
+        pipeline.scouted = MAX(pipeline.scouted, pipeline.next);
+        while (pipeline.scouted < pipeline.count && !child.has_ticked) {
+            const struct lua_frame *call = &pipeline.calls[pipeline.scouted++];
+            if (kv_slice_equal(call->first, pipeline.scouted_function)) {
                 return call;
             }
         }
-        company.scouted = 0;
-        company.rounds = company.has_peeked ? company.rounds - 1 : 0;
-        struct wire_reader rows = company.has_peeked ? child_ask() : (struct wire_reader){0};
+        pipeline.scouted = 0;
+        pipeline.rounds = pipeline.has_peeked ? pipeline.rounds - 1 : 0;
+        struct wire_reader rows = pipeline.has_peeked ? child_ask() : (struct wire_reader){0};
         for (struct lua_frame row; lua_frame_read(&rows, &row);) {
             rows_keep(row.first, row.second, row.number != 0);
         }
-        company.has_peeked = false;
+        pipeline.has_peeked = false;
     }
-    company.asks = 0;
-    company.has_written = false;
-    company.began_ns = kv_monotonic_ns();
-    KV_ASSERT(company.next < company.count);
-    return &company.calls[company.next++];
+    pipeline.asks = 0;
+    pipeline.has_written = false;
+    pipeline.began_ns = kv_monotonic_ns();
+    KV_ASSERT(pipeline.next < pipeline.count);
+    return &pipeline.calls[pipeline.next++];
 }
 
 [[noreturn]] static void serve(void)
 {
-    const struct lua_frame *program = &company.program;
-    if (!company.goes_on) {
+    const struct lua_frame *program = &pipeline.program;
+    if (!pipeline.goes_on) {
         take_message();
     }
-    company.goes_on = false;
+    pipeline.goes_on = false;
     erase();
     child.ticks = 0;
     set_talking(false);
@@ -443,9 +443,9 @@ static const struct lua_frame *next_call(void)
     const struct lua_frame *call = next_call();
     const struct child_request request = {.function = call->first,
                                           .argument = call->second,
-                                          .tag = company.tag.first,
-                                          .caller = &company.callers[call - company.calls],
-                                          .now_ms = company.tag.number,
+                                          .tag = pipeline.tag.first,
+                                          .caller = &pipeline.callers[call - pipeline.calls],
+                                          .now_ms = pipeline.tag.number,
                                           .seed = call->number,
                                           .is_try = call->kind == LUA_FRAME_TRY};
     program_call(interpreter_of(program), &request);

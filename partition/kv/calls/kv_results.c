@@ -59,8 +59,8 @@ static bool row_holds(const struct check *check, const struct calls_read *read)
     if (!find_row(check, read->key, &row)) {
         return false;
     }
-    return read->print ==
-           (row.present ? calls_result_print(check->result.secret.data, row.value) : 0);
+    return read->fingerprint ==
+           (row.present ? calls_result_fingerprint(check->result.secret.data, row.value) : 0);
 }
 
 static void await_range(struct kv_machine *machine, const struct calls_read *read)
@@ -100,7 +100,7 @@ static bool range_holds(struct check *check, const struct calls_read *read)
             digest += calls_result_share(check->result.secret.data, row.key, row.value);
         }
     }
-    return digest == read->print;
+    return digest == read->fingerprint;
 }
 
 /* Copy the outcome's rows to `sums`, up to this one, which gets the sum in place of the guess. */

@@ -91,9 +91,10 @@ const struct history_track *history_find_replaced(const struct kv_machine *machi
 /* [H5, H6] Execute the open KEEP_HISTORY or TRIM_HISTORY, at its delivery. */
 void history_execute(struct kv_machine *machine);
 
-/* This is the machine's `drive`. The errands of history go before those of kv_drive. */
+/* This is the machine's `drive`. The maintenance commands of history go before those of
+ * kv_drive. */
 kv_instant history_drive(void *state, const struct wire_directory *directory, kv_instant now,
-                         struct machine_errand *ret);
+                         struct machine_maintenance *ret);
 
 static inline bool history_is_used(const struct kv_tracks *history)
 {

@@ -26,7 +26,8 @@
 
 #include "partition/kv/history/history_rows.h"
 
-/* A leader checks its tracks this often, and then also repeats an errand that has not arrived. */
+/* A leader checks its tracks this often, and then also repeats a maintenance command that has not
+ * arrived. */
 #define DRIVE_US 250000
 
 /* [H18] A saved count of tracks has this bit if `marks_from` follows it. */
@@ -286,8 +287,8 @@ static bool plan_trim(struct kv_machine *machine, const struct history_track *tr
 }
 
 /* The tracks take turns, so that a busy one does not keep the others from being trimmed. */
-static bool plan_errand(struct kv_machine *machine, const struct wire_directory *directory,
-                        struct machine_errand *ret)
+static bool plan_maintenance(struct kv_machine *machine, const struct wire_directory *directory,
+                             struct machine_maintenance *ret)
 {
     struct kv_tracks *history = &machine->history;
     struct wire_command *command = &machine->dispatch;
@@ -313,7 +314,7 @@ static bool plan_errand(struct kv_machine *machine, const struct wire_directory 
 }
 
 kv_instant history_drive(void *state, const struct wire_directory *directory, kv_instant now,
-                         struct machine_errand *ret)
+                         struct machine_maintenance *ret)
 {
     struct kv_machine *machine = state;
     struct kv_tracks *history = &machine->history;
@@ -325,7 +326,7 @@ kv_instant history_drive(void *state, const struct wire_directory *directory, kv
     }
     if (kv_instant_reached(history->drive_at, now)) {
         history->drive_at = kv_instant_add(now, DRIVE_US);
-        if (plan_errand(machine, directory, ret)) {
+        if (plan_maintenance(machine, directory, ret)) {
             return now;
         }
     }

@@ -46,8 +46,8 @@ void kv_frozen_execute(struct kv_machine *machine)
     kv_free(next);
 }
 
-static void plan_errand(struct kv_machine *machine, const struct wire_freezes *wanted,
-                        struct machine_errand *ret)
+static void plan_maintenance(struct kv_machine *machine, const struct wire_freezes *wanted,
+                             struct machine_maintenance *ret)
 {
     struct wire_command *command = &machine->dispatch;
     struct kv_buffer list = {0};
@@ -64,7 +64,7 @@ static void plan_errand(struct kv_machine *machine, const struct wire_freezes *w
 }
 
 kv_instant kv_frozen_drive(void *state, const struct wire_directory *directory, kv_instant now,
-                           struct machine_errand *ret)
+                           struct machine_maintenance *ret)
 {
     struct kv_machine *machine = state;
     struct kv_frozen *frozen = &machine->frozen;
@@ -74,7 +74,7 @@ kv_instant kv_frozen_drive(void *state, const struct wire_directory *directory, 
     /* All other work waits, so a new partition has the list before it asks for its birth. */
     if (kv_instant_reached(frozen->order_at, now)) {
         frozen->order_at = kv_instant_add(now, AGAIN_US);
-        plan_errand(machine, &directory->wanted.freezes, ret);
+        plan_maintenance(machine, &directory->wanted.freezes, ret);
     }
     return frozen->order_at;
 }

@@ -29,7 +29,7 @@ void kv_frozen_execute(struct kv_machine *machine);
 
 /* The machine's slot `drive`. It orders a newer list before anything else. */
 kv_instant kv_frozen_drive(void *state, const struct wire_directory *directory, kv_instant now,
-                           struct machine_errand *ret);
+                           struct machine_maintenance *ret);
 
 /* Keep the list for a restored cluster, but let any revision of its map replace it. */
 void kv_frozen_renew(struct kv_frozen *frozen);

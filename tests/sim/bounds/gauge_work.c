@@ -174,14 +174,14 @@ OS_WRAP(mdb_cursor_get, int, (MDB_cursor * cursor, MDB_val *key, MDB_val *data, 
 
 /* ---- Links and disks ---- */
 
-OS_WRAP(link_send, bool, (struct link * link, enum net_lane lane, kv_slice bytes),
-        (link, lane, bytes))
+OS_WRAP(link_send, bool, (struct link * link, enum net_priority priority, kv_slice bytes),
+        (link, priority, bytes))
 {
     struct os_meter *meter = os_meter_pause();
     if (meter != NULL) {
         sleep_for_work(meter);
     }
-    const bool is_sent = __real_link_send(link, lane, bytes);
+    const bool is_sent = __real_link_send(link, priority, bytes);
     gauge_totals.link_bytes += is_sent ? bytes.size : 0;
     os_meter_resume(meter);
     return is_sent;

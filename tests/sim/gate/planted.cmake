@@ -64,7 +64,7 @@ mutate(client/collections/tree.c
   "if (!PLANTED(R45_PAGES_SPREAD)) { @OLD@ }")
 mutate(client/gate/redis/batch/queue.c
   "!has_room(queue, task)"
-  "(PLANTED(R47_ONE_LANE) ? queue->batch_count == BATCHES_MAX : @OLD@)")
+  "(PLANTED(R47_ONE_CLASS) ? queue->batch_count == BATCHES_MAX : @OLD@)")
 mutate(client/gate/redis/batch/queue.c
   "return overtakes ?"
   "return overtakes && !PLANTED(R48_KEYS_STAY_CLAIMED) ?")

@@ -203,7 +203,7 @@ static bool needs_second_round(struct history history)
     (void)command_setup((void **)&together);
     /* Only in an old log does a write wait for a lock. */
     order_level(together,
-                history.run == a_write_awaits_a_lock ? REPLAY_LEVEL_LINE - 1 : COMMAND_LEVEL);
+                history.run == a_write_awaits_a_lock ? REPLAY_LEVEL_WAIT_QUEUE - 1 : COMMAND_LEVEL);
     order_put_two(together, next_id(), HERE, 1, THERE, 2, "old");
     run_for(together, SHORT_US);
     const kv_slice key = history.run(together);

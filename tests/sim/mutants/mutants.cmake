@@ -443,25 +443,25 @@ mutate(multicast/order/order_send.c
   "done->settled = kv"
   "done->settled = PLANTED(CROSS_SETTLED_EARLY) || kv")
 
-# cross_forecast_above_f
-mutate(multicast/order/order_forecast.c
+# cross_tentative_above_f
+mutate(multicast/order/order_tentative.c
   "covered = likely"
-  "covered = PLANTED(CROSS_FORECAST_ABOVE_F) || likely")
+  "covered = PLANTED(CROSS_TENTATIVE_ABOVE_F) || likely")
 
-# cross_forecast_not_next
-mutate(multicast/order/order_forecast.c
+# cross_tentative_not_next
+mutate(multicast/order/order_tentative.c
   "next = second"
-  "next = PLANTED(CROSS_FORECAST_NOT_NEXT) || second")
+  "next = PLANTED(CROSS_TENTATIVE_NOT_NEXT) || second")
 
-# cross_forecast_queued
-mutate(partition/engine/engine_forecast.c
+# cross_tentative_queued
+mutate(partition/engine/engine_tentative.c
   "engine_queue_is_free(engine)"
-  "(PLANTED(CROSS_FORECAST_QUEUED) || engine_queue_is_free(engine))")
+  "(PLANTED(CROSS_TENTATIVE_QUEUED) || engine_queue_is_free(engine))")
 
-# cross_forecast_any_time
-mutate(partition/engine/engine_forecast.c
-  "kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0"
-  "(PLANTED(CROSS_FORECAST_ANY_TIME) || kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0)")
+# cross_tentative_any_time
+mutate(partition/engine/engine_tentative.c
+  "kv_timestamp_compare(vote->timestamp, run->timestamp) == 0"
+  "(PLANTED(CROSS_TENTATIVE_ANY_TIME) || kv_timestamp_compare(vote->timestamp, run->timestamp) == 0)")
 
 # cross_early_ack_any_id
 mutate(partition/engine/engine_signal.c
@@ -738,10 +738,10 @@ mutate(multicast/order/order_log.c
   "order_offer_place(order, item->message,"
   "if (item->message->offer.phase != ORDER_OFFER_OPEN && PLANTED(OFFER_FROM_FACTS)) { return; } order_offer_place(order, item->message,")
 
-# offer_forecast
-mutate(multicast/order/order_forecast.c
+# offer_tentative
+mutate(multicast/order/order_tentative.c
   "first->offer.phase != ORDER_OFFER_NONE ||"
-  "(first->offer.phase != ORDER_OFFER_NONE && !PLANTED(OFFER_FORECAST)) ||")
+  "(first->offer.phase != ORDER_OFFER_NONE && !PLANTED(OFFER_TENTATIVE)) ||")
 
 # offer_place_low
 mutate(multicast/order/order_offer.c

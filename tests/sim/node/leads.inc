@@ -43,7 +43,7 @@
 {"fence_misses_new_partition", 32}, /* 0 of 4 */
 {"fence_passes_front", 2}, /* 3 of 4 */
 {"fences_ignore_fences", 2}, /* 3 of 4 */
-{"forecast_ignores_freeze", 142},
+{"tentative_ignores_freeze", 142},
 {"forgets_right_places", 1}, /* 4 of 4 */
 {"former_home_read_alone", 1}, /* 4 of 4 */
 {"fr1_range_unchecked", 61}, /* 2 of 4 */
@@ -125,7 +125,7 @@
 {"r38_no_confirmation", 1}, /* 4 of 4 */
 {"r40_generation_reused", 10}, /* 4 of 4 */
 {"r45_pages_spread", 21}, /* 4 of 4 */
-{"r47_one_lane", 30}, /* 4 of 4 */
+{"r47_one_class", 30}, /* 4 of 4 */
 {"r48_keys_stay_claimed", 21}, /* 4 of 4 */
 {"r54_receipt_overwritten", 3}, /* 4 of 4 */
 {"r55_condition_unguarded", 1}, /* 4 of 4 */

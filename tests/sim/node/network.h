@@ -2,9 +2,9 @@
 /* network: connections between simulated processes. It implements multicast/net/link.h, so the
  * product's net.c and direct.c run above it unchanged.
  *
- * Frames keep their order within a lane. A connection stalls while its route is cut, and fails when
- * that lasts. Routes are cut by the direction in which connections are made, as a firewall does.
- * Reconnecting follows the product's timing (net_internal.h). A machine listens on one port.
+ * Frames keep their order within a priority. A connection stalls while its route is cut, and fails
+ * when that lasts. Routes are cut by the direction in which connections are made, as a firewall
+ * does. Reconnecting follows the product's timing (net_internal.h). A machine listens on one port.
  * There is no TLS: a connection just knows the certificate of its other end. */
 #ifndef KV_SIM_NODE_NETWORK_H
 #define KV_SIM_NODE_NETWORK_H

@@ -187,7 +187,7 @@ static void change_setting(void)
 /* A leader is about to order a new list. Writes that it admits now are ordered behind that. */
 OS_WRAP(kv_frozen_drive, kv_instant,
         (void *state, const struct wire_directory *directory, kv_instant now,
-         struct machine_errand *ret),
+         struct machine_maintenance *ret),
         (state, directory, now, ret))
 {
     static uint64_t revision;

@@ -6,7 +6,7 @@
  * 3. A caller that has gone is granted nothing, and its write is not executed.
  * 4. Locks that follow each other without a gap starve no write, no other lock, no range
  *    delete that is repeated, and no move of their tag. */
-/* Tests LN1 and LN2 of oracle_line.h. */
+/* Tests LN1 and LN2 of oracle_wait_queue.h. */
 #include <string.h>
 
 #include "client/lib/kv_read.h"

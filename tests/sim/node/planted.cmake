@@ -379,19 +379,19 @@ mutate(multicast/admission/queue.c
 # ---- Waiting for locks (docs/internals/protocol/lock-waits.md) ----
 
 mutate(partition/engine/engine_deliver.c
-  "run->lined && engine_lock_is_awaited(run)"
+  "run->has_wait_queue && engine_lock_is_awaited(run)"
   "@OLD@ && !PLANTED(LW1_ORDERED_WAITS)")
 mutate(oracle/core/oracle_vote.c
-  "may_join && oracle_line_join(machine)"
+  "may_join && oracle_wait_queue_join(machine)"
   "!PLANTED(LW2_WAITER_NOT_KEPT) && @OLD@")
-mutate(oracle/core/oracle_line.c
-  "if (machine->line.by_id == NULL ||"
+mutate(oracle/core/oracle_wait_queue.c
+  "if (machine->wait_queue.by_id == NULL ||"
   "@OLD@ PLANTED(LW3_LOCK_OVERTAKES) ||")
-mutate(oracle/core/oracle_line_turns.c
-  "(is_behind(line, claim) ||"
-  "((is_behind(line, claim) && !PLANTED(LW4_TURN_OUT_OF_ORDER)) ||")
-# Tests LN3 of oracle_line.h.
-mutate(oracle/core/oracle_line_turns.c
+mutate(oracle/core/oracle_wait_queue_turns.c
+  "(is_behind(queue, claim) ||"
+  "((is_behind(queue, claim) && !PLANTED(LW4_TURN_OUT_OF_ORDER)) ||")
+# Tests LN3 of oracle_wait_queue.h.
+mutate(oracle/core/oracle_wait_queue_turns.c
   "(waiter->silent_at <= now || waiter->deadline <= now)"
   "@OLD@ && !PLANTED(LW5_GONE_CALLER_STAYS)")
 
@@ -445,8 +445,8 @@ mutate(client/lib/watch/merge.c
   "return is_settled ?"
   "return is_settled || PLANTED(OW4_CURSOR_IGNORED) ?")
 mutate(client/lib/watch/merge.c
-  "if (lane->given_end > ret->of[i].first) {"
-  "if (lane->given_end > ret->of[i].first && !PLANTED(OW4_NOTHING_SKIPPED)) {")
+  "if (source->given_end > ret->of[i].first) {"
+  "if (source->given_end > ret->of[i].first && !PLANTED(OW4_NOTHING_SKIPPED)) {")
 mutate(client/lib/watch/merge.c
   "merge->span = MAX(merge->span, answer.span);"
   "if (!PLANTED(OW5_SPAN_IGNORED)) { @OLD@ }")
@@ -503,7 +503,7 @@ mutate(partition/placement/placement_tally.c
 mutate(partition/kv/kv_bundled.c
   "tally->branches[b] = met;"
   "if (!PLANTED(MEMBER_STEP_IGNORED)) { tally->branches[b] = met; }")
-mutate(client/lib/operations/kv_run.c
+mutate(client/lib/operations/kv_coalesce.c
   "sum++;"
   "sum += !PLANTED(RU2_SUM_SHARED);")
 mutate(partition/engine/waits/engine_stuck.c
@@ -572,9 +572,9 @@ mutate(oracle/kvd/replica/application.c
 mutate(client/lib/admin/kv_freeze.c
   "status = await_partitions(client, &map->wanted, until_us);"
   "status = PLANTED(FZ6_NOT_AWAITED) ? KV_OK : await_partitions(client, &map->wanted, until_us);")
-mutate(partition/engine/engine_forecast.c
+mutate(partition/engine/engine_tentative.c
   "!footprint->elastic.frozen"
-  "(@OLD@ || PLANTED(FORECAST_IGNORES_FREEZE))")
+  "(@OLD@ || PLANTED(TENTATIVE_IGNORES_FREEZE))")
 
 # Receipts of calls, and rows that expire (docs/internals/protocol/call-receipts.md).
 mutate(partition/calls/calls_receipt.c
@@ -586,11 +586,11 @@ mutate(partition/kv/calls/kv_borrow.c
 
 # First runs.
 mutate(partition/kv/calls/kv_results.c
-  "return read->print =="
-  "return (PLANTED(FR1_ROW_UNCHECKED) && row.present) || read->print ==")
+  "return read->fingerprint =="
+  "return (PLANTED(FR1_ROW_UNCHECKED) && row.present) || read->fingerprint ==")
 mutate(partition/kv/calls/kv_results.c
-  "return digest == read->print;"
-  "return PLANTED(FR1_RANGE_UNCHECKED) || digest == read->print;")
+  "return digest == read->fingerprint;"
+  "return PLANTED(FR1_RANGE_UNCHECKED) || digest == read->fingerprint;")
 
 # Receipts, signals, tries and programs.
 mutate(partition/calls/calls_receipt.c

@@ -63,7 +63,7 @@
     X(REPLAY_SKIPS_BATCH, "replay_skips_batch", 100)                                               \
     X(WATCH_MISSES_CREATION, "watch_misses_creation", 100)                                         \
     X(WATCH_CUTS_VALUE, "watch_cuts_value", 100)                                                   \
-    X(FORECAST_IGNORES_FREEZE, "forecast_ignores_freeze", 1000)                                    \
+    X(TENTATIVE_IGNORES_FREEZE, "tentative_ignores_freeze", 1000)                                  \
     X(NO_RELAY, "no_relay", 300)                                                                   \
     X(NO_VETO, "no_veto", 100)                                                                     \
     X(STUCK_KEY_SPREADS, "stuck_key_spreads", 300)                                                 \
@@ -169,7 +169,7 @@
     X(R38_NO_CONFIRMATION, "r38_no_confirmation", 100)                                             \
     X(R40_GENERATION_REUSED, "r40_generation_reused", 600)                                         \
     X(R45_PAGES_SPREAD, "r45_pages_spread", 100)                                                   \
-    X(R47_ONE_LANE, "r47_one_lane", 100)                                                           \
+    X(R47_ONE_CLASS, "r47_one_class", 100)                                                         \
     X(R48_KEYS_STAY_CLAIMED, "r48_keys_stay_claimed", 100)                                         \
     X(R54_RECEIPT_OVERWRITTEN, "r54_receipt_overwritten", 100)                                     \
     X(R55_CONDITION_UNGUARDED, "r55_condition_unguarded", 100)                                     \

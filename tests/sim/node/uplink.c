@@ -66,7 +66,7 @@ static struct uplink_frame *last_ahead(struct uplink_flow *flow)
     size_t bytes = 0;
     STAILQ_FOREACH(frame, &flow->frames, next)
     {
-        if (frame->lane == NET_PROMPT || bytes < flow->begun + UPLINK_KERNEL_BYTES) {
+        if (frame->priority == NET_PROMPT || bytes < flow->begun + UPLINK_KERNEL_BYTES) {
             last = frame;
         }
         bytes += frame->size;
@@ -81,7 +81,7 @@ void uplink_send(uint32_t machine, struct uplink_flow *flow, struct uplink_frame
         TAILQ_INSERT_TAIL(&uplinks[machine].flows, flow, next);
         os_wake(&uplinks[machine], os.now);
     }
-    struct uplink_frame *ahead = frame->lane == NET_PROMPT ? last_ahead(flow) : NULL;
+    struct uplink_frame *ahead = frame->priority == NET_PROMPT ? last_ahead(flow) : NULL;
     if (ahead != NULL) {
         STAILQ_INSERT_AFTER(&flow->frames, ahead, frame, next);
     } else {

@@ -14,7 +14,7 @@
 
 struct uplink_frame {
     STAILQ_ENTRY(uplink_frame) next;
-    enum net_lane lane;
+    enum net_priority priority;
     uint64_t sent, arrives; /* when it was given to its connection, and reaches the other end */
     size_t size;
     uint8_t bytes[];

@@ -155,12 +155,12 @@ OS_WRAP(link_set_wait, bool, (struct link_set * set, uint64_t us), (set, us))
     return woken;
 }
 
-OS_WRAP(link_send, bool, (struct link * link, enum net_lane lane, kv_slice bytes),
-        (link, lane, bytes))
+OS_WRAP(link_send, bool, (struct link * link, enum net_priority priority, kv_slice bytes),
+        (link, priority, bytes))
 {
     struct os_meter *meter = os_meter_pause();
     pay(meter, (double)scale.send + (double)bytes.size / COPIED_BYTES_PER_US);
-    const bool sent = __real_link_send(link, lane, bytes);
+    const bool sent = __real_link_send(link, priority, bytes);
     if (meter != NULL) {
         meter->sums[METER_FRAMES]++;
         meter->sums[METER_BYTES] += (double)bytes.size;

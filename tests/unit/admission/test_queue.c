@@ -6,15 +6,15 @@
 #include "multicast/base/prng.h"
 #include "tests/support/cases.h"
 
-#define LANE 1
-#define MS   UINT64_C(1000)
+#define CLASS 1
+#define MS    UINT64_C(1000)
 
 static struct admit_arrival arrival_of(uint16_t user, uint8_t connection, uint64_t sequence)
 {
     const kv_session_id session = {{{(uint64_t)user << 8 | connection | 1 << 20}, {0}}};
     return (struct admit_arrival){
         .route = {.size = 1, .bytes = {connection}, .user = user},
-        .group = {LANE},
+        .group = {CLASS},
         .request = {.id = {.session = session, .sequence = sequence}, .mode = WIRE_REQUEST_ORDERED},
         .expires = KV_INSTANT_NEVER};
 }
@@ -28,7 +28,7 @@ static struct admit_request *add(struct admit_queue *queue, uint16_t user, uint8
 
 static struct admit_arrival serve(struct admit_queue *queue, uint64_t work)
 {
-    struct admit_request *queued = admit_queue_next(queue, LANE);
+    struct admit_request *queued = admit_queue_next(queue, CLASS);
     assert_non_null(queued);
     const struct admit_arrival arrival = queued->arrival;
     admit_queue_finish(queue, queued, work);
@@ -65,7 +65,7 @@ CASE(neither_connections_nor_sizes_buy_a_larger_share)
         }
     }
     while (of_user[1] < UINT64_C(900) * 8192) {
-        const struct admit_arrival next = admit_queue_next(*state, LANE)->arrival;
+        const struct admit_arrival next = admit_queue_next(*state, CLASS)->arrival;
         const uint64_t work = next.route.bytes[0] == 8 ? large : 8192;
         serve(*state, work);
         of_user[next.route.user] += work;
@@ -121,12 +121,12 @@ CASE(a_copy_is_counted_and_one_of_a_kept_request_waits_again)
     assert_ptr_equal(add(*state, 1, 0, 1), queued);
     assert_int_equal(queued->copies, 2);
     admit_queue_keep(*state, queued, KV_INSTANT_NEVER);
-    assert_null(admit_queue_next(*state, LANE));
+    assert_null(admit_queue_next(*state, CLASS));
     assert_ptr_equal(
-        admit_queue_find_write(*state, (kv_group_id){LANE}, queued->arrival.request.id), queued);
+        admit_queue_find_write(*state, (kv_group_id){CLASS}, queued->arrival.request.id), queued);
     assert_int_equal(add(*state, 1, 0, 1)->copies, 1);
     assert_int_equal(admit_queue_counts(*state)->bytes, bytes);
-    assert_non_null(admit_queue_next(*state, LANE));
+    assert_non_null(admit_queue_next(*state, CLASS));
 }
 
 CASE(what_is_held_or_paused_holds_back_nobody)
@@ -134,11 +134,11 @@ CASE(what_is_held_or_paused_holds_back_nobody)
     admit_queue_hold(*state, add(*state, 1, 0, 1), lock_of(7));
     add(*state, 1, 0, 2);
     assert_int_equal(serve(*state, 1).request.id.sequence, 2);
-    admit_queue_resume(*state, LANE, lock_of(7));
-    admit_queue_pause(*state, admit_queue_next(*state, LANE));
+    admit_queue_resume(*state, CLASS, lock_of(7));
+    admit_queue_pause(*state, admit_queue_next(*state, CLASS));
     add(*state, 1, 1, 3);
     assert_int_equal(serve(*state, 1).request.id.sequence, 3);
-    assert_null(admit_queue_next(*state, LANE));
+    assert_null(admit_queue_next(*state, CLASS));
     admit_queue_wake(*state);
     assert_int_equal(serve(*state, 1).request.id.sequence, 1);
 }
@@ -147,13 +147,13 @@ CASE(a_resumed_request_can_rejoin_its_connection)
 {
     admit_queue_hold(*state, add(*state, 1, 0, 1), lock_of(7));
     admit_queue_hold(*state, add(*state, 1, 1, 2), lock_of(7));
-    admit_queue_resume(*state, LANE, lock_of(7));
-    struct admit_request *first = admit_queue_next(*state, LANE);
+    admit_queue_resume(*state, CLASS, lock_of(7));
+    struct admit_request *first = admit_queue_next(*state, CLASS);
     const uint64_t both = admit_queue_backlog_bytes(first);
     assert_true(admit_queue_rejoin(*state, first));
     assert_int_equal(admit_queue_backlog_bytes(first), both / 2);
     assert_int_equal(serve(*state, 1).request.id.sequence, 2);
-    assert_false(admit_queue_rejoin(*state, admit_queue_next(*state, LANE)));
+    assert_false(admit_queue_rejoin(*state, admit_queue_next(*state, CLASS)));
 }
 
 CASE(a_wait_resumes_its_own_requests_first_and_in_their_order)
@@ -163,13 +163,13 @@ CASE(a_wait_resumes_its_own_requests_first_and_in_their_order)
     }
     admit_queue_hold(*state, add(*state, 1, 2, 1), lock_of(1)); /* a resend keeps its place */
     add(*state, 1, 0, 1);
-    admit_queue_resume(*state, LANE, lock_of(1));
+    admit_queue_resume(*state, CLASS, lock_of(1));
     for (uint8_t connection = 2; connection <= 22; connection += 2) {
         assert_int_equal(serve(*state, 1).route.bytes[0], connection % 22);
     }
-    assert_null(admit_queue_next(*state, LANE));
-    admit_queue_resume_all(*state, LANE);
-    assert_int_equal(admit_queue_counts(*state)->waiting[LANE], 10);
+    assert_null(admit_queue_next(*state, CLASS));
+    admit_queue_resume_all(*state, CLASS);
+    assert_int_equal(admit_queue_counts(*state)->waiting[CLASS], 10);
 }
 
 /* Also beyond one turn of the wheel. */
@@ -203,7 +203,7 @@ CASE(the_heaviest_connection_loses_its_newest_requests)
     for (uint64_t sequence = 1; sequence <= 100; sequence++) {
         add(*state, 1, sequence % 10 == 0, sequence);
     }
-    for (uint64_t last = UINT64_MAX; admit_queue_counts(*state)->waiting[LANE] > 22;) {
+    for (uint64_t last = UINT64_MAX; admit_queue_counts(*state)->waiting[CLASS] > 22;) {
         struct admit_request *queued = admit_queue_heaviest(*state);
         assert_int_equal(queued->arrival.route.bytes[0], 0);
         assert_true(queued->arrival.request.id.sequence < last);
@@ -261,8 +261,8 @@ static void expect_turns_after(struct admit_wait before, struct admit_wait wait,
             admit_queue_hold(*state, queued, wait);
         }
     }
-    admit_queue_resume(*state, LANE, wait);
-    admit_queue_rejoin_backlogs(*state, LANE);
+    admit_queue_resume(*state, CLASS, wait);
+    admit_queue_rejoin_backlogs(*state, CLASS);
     add(*state, 1, 1, 1);
     assert_int_equal(serve(*state, 1024).route.bytes[0], 1);
     for (uint64_t i = 1; i <= 100; i++) {
@@ -294,9 +294,9 @@ CASE(a_write_that_comes_from_a_lock_stays_behind_its_own_backlog)
     const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};
     admit_queue_hold(*state, add(*state, 1, 0, 1), pause);
     admit_queue_hold(*state, add(*state, 1, 0, 2), lock_of(1));
-    admit_queue_resume(*state, LANE, pause);
-    admit_queue_rejoin_backlogs(*state, LANE);
-    admit_queue_resume(*state, LANE, lock_of(1));
+    admit_queue_resume(*state, CLASS, pause);
+    admit_queue_rejoin_backlogs(*state, CLASS);
+    admit_queue_resume(*state, CLASS, lock_of(1));
     assert_int_equal(serve(*state, 1024).request.id.sequence, 1);
     assert_int_equal(serve(*state, 1024).request.id.sequence, 2);
 }
@@ -311,9 +311,9 @@ CASE(the_last_wait_decides_whether_a_write_stays_first)
         admit_queue_hold(*state, queued, waits[i][0]);
         admit_queue_hold(*state, queued, waits[i][1]);
     }
-    admit_queue_resume(*state, LANE, pause);
-    admit_queue_resume(*state, LANE, lock_of(1));
-    admit_queue_rejoin_backlogs(*state, LANE);
+    admit_queue_resume(*state, CLASS, pause);
+    admit_queue_resume(*state, CLASS, lock_of(1));
+    admit_queue_rejoin_backlogs(*state, CLASS);
     assert_int_equal(serve(*state, 1024).request.id.sequence, 3);
     assert_int_equal(serve(*state, 1024).request.id.sequence, 1);
     assert_int_equal(serve(*state, 1024).request.id.sequence, 2);

@@ -8,7 +8,7 @@
 #include "tests/support/cases.h"
 #include "tests/support/text_number.h"
 
-#define LANES       8
+#define WORKERS     8
 #define SEEDS       100
 #define BLOCK_BYTES ((size_t)20 * 1024 * 1024)
 
@@ -113,7 +113,7 @@ static bool read_row(const struct calls_batch *batch, kv_slice key, kv_slice *re
 
 /* Without an argument, each call gets its number. The caller frees the batch. */
 static struct calls_batch *run(const char *procedure, const char *argument, uint64_t seed,
-                               uint32_t lanes)
+                               uint32_t workers)
 {
     static const kv_procedure procedures[] = {
         {"wander", wander}, {"meet", meet}, {"hold", hold}, {"cancel", cancel}, {NULL, NULL}};
@@ -131,9 +131,9 @@ static struct calls_batch *run(const char *procedure, const char *argument, uint
             (struct wire_call){.procedure = kv_slice_of_text(procedure),
                                .argument = kv_slice_of_text(argument ? argument : numbers[i])};
     }
-    calls_run(running,
-              &(struct calls_setting){.modules = {procedures}, .latch = &latch, .lanes = lanes});
-    assert_int_equal(running->ran_ahead, lanes > 1);
+    calls_run(running, &(struct calls_setting){
+                           .modules = {procedures}, .latch = &latch, .workers = workers});
+    assert_int_equal(running->ran_ahead, workers > 1);
     return running;
 }
 
@@ -164,17 +164,17 @@ CASE(a_long_call_does_not_keep_later_ones_from_computing)
 
 CASE(the_calls_ahead_hold_a_bounded_amount_of_memory)
 {
-    calls_batch_free(run("hold", NULL, 1, LANES));
+    calls_batch_free(run("hold", NULL, 1, WORKERS));
     assert_int_equal(holders_max, CALLS_AHEAD_BYTES_MAX / BLOCK_BYTES);
     assert_int_equal(holders, TURNS_CALLS_MAX - 1);
 }
 
 CASE(no_call_begins_in_a_batch_that_is_cancelled)
 {
-    for (uint32_t lanes = 1; lanes <= LANES; lanes *= LANES) {
+    for (uint32_t workers = 1; workers <= WORKERS; workers *= WORKERS) {
         runs = 0;
-        calls_batch_free(run("cancel", NULL, 1, lanes));
-        assert_in_range(runs, 1, lanes);
+        calls_batch_free(run("cancel", NULL, 1, workers));
+        assert_in_range(runs, 1, workers);
     }
 }
 

@@ -116,13 +116,13 @@ static struct calls_batch *new_batch(const char *procedure, uint32_t count, uint
     return batch;
 }
 
-static void run(struct calls_batch *batch, uint32_t lanes)
+static void run(struct calls_batch *batch, uint32_t workers)
 {
     static const kv_procedure procedures[] = {
         {"change", change_and_list}, {"all", list_all}, {NULL, NULL}};
     static pthread_mutex_t latch = PTHREAD_MUTEX_INITIALIZER;
-    calls_run(batch,
-              &(struct calls_setting){.modules = {procedures}, .latch = &latch, .lanes = lanes});
+    calls_run(batch, &(struct calls_setting){
+                         .modules = {procedures}, .latch = &latch, .workers = workers});
 }
 
 CASE(a_listing_sees_the_inserts_and_removals_of_earlier_calls_and_its_own_in_every_mode)

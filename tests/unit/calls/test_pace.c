@@ -29,8 +29,8 @@ static uint32_t run(uint32_t batches, uint64_t call_ns, uint32_t parallel, uint3
         assert_in_range(next.count, 2, TURNS_CALLS_MAX);
         batch.plan = (struct wire_plan){.mode = next.mode, .width = next.width, .count = count};
         batch.ran_ahead = next.width > 1 && count > 1;
-        const uint32_t lanes = batch.ran_ahead ? parallel : 1;
-        batch.took_ns = (count + lanes - 1) / lanes * call_ns;
+        const uint32_t workers = batch.ran_ahead ? parallel : 1;
+        batch.took_ns = (count + workers - 1) / workers * call_ns;
         batch.work_ns = count * call_ns;
         batch.longest_ns = call_ns;
         calls_pace_learn(&pace, &batch);

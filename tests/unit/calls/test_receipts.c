@@ -93,7 +93,8 @@ static void run(void)
         {"add", add}, {"fill", fill}, {"change", change}, {NULL, NULL}};
     static pthread_mutex_t latch = PTHREAD_MUTEX_INITIALIZER;
     struct calls_change row;
-    calls_run(batch, &(struct calls_setting){.modules = {procedures}, .latch = &latch, .lanes = 4});
+    calls_run(batch,
+              &(struct calls_setting){.modules = {procedures}, .latch = &latch, .workers = 4});
     assert_true(calls_outcome_open(kv_buffer_slice(&batch->outcome), batch->tag, batch->plan.count,
                                    &outcome));
     while (calls_outcome_next_row(&outcome.rows, &row)) {

@@ -38,7 +38,8 @@ static void put(kv_slice key, const char *value)
 static struct calls_read row(kv_slice key, const char *value)
 {
     return (struct calls_read){
-        CALLS_READ_ROW, key, .print = value == NULL ? 0 : calls_result_print(secret, TEXT(value))};
+        CALLS_READ_ROW, key,
+        .fingerprint = value == NULL ? 0 : calls_result_fingerprint(secret, TEXT(value))};
 }
 
 /* Order a call whose result writes "0" to the key, and return whether that has held. */
@@ -99,7 +100,7 @@ CASE(a_result_holds_only_for_the_rows_that_it_has_read)
 CASE(a_listing_misses_if_its_range_has_gained_a_row)
 {
     const struct calls_read range = {CALLS_READ_RANGE, TEXT("{t}r"), TEXT("{t}rf"),
-                                     .print = calls_result_share(secret, READ, TEXT("1"))};
+                                     .fingerprint = calls_result_share(secret, READ, TEXT("1"))};
     put(READ, "1");
     put(TEXT("{t}rf"), "beyond");
     assert_true(holds((struct guess){.read = range}));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands in old logs that stop waiting for locks, because of a backup's marker or a RELEASE (L10
  * to L12). */
-/* Tests LN4 of oracle_line.h. */
+/* Tests LN4 of oracle_wait_queue.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -278,7 +278,7 @@ static bool shared_lock_writes(struct together *together, uint32_t attempt)
     const struct machine_context context = {
         .destinations = {kv_group_set_of(KV_GROUP_ORACLE).bits | kv_group_set_of(group_of(1)).bits},
         .id = command_id(1, attempt),
-        .lined = true};
+        .has_wait_queue = true};
     struct kv_buffer body = {0};
     struct wire_command *lock = lock_begin(together, KEY_A, 1);
     lock->shared = true;

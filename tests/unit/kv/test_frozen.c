@@ -98,19 +98,19 @@ static void step_shared(enum engine_event_kind kind, uint64_t sequence)
     wire_entry_drop(&entry);
 }
 
-static uint32_t count_forecasts(void)
+static uint32_t count_tentative_votes(void)
 {
     fixture_put_text(fixture, "opens the session", "");
     (void)fixture_deliver(fixture, fixture_id(1, 1, 1), 0);
-    step_shared(ENGINE_EVENT_FORECAST, 2);
+    step_shared(ENGINE_EVENT_TENTATIVE, 2);
     return fixture->effects.send_count;
 }
 
-CASE(the_vote_on_a_frozen_command_is_not_forecast)
+CASE(the_vote_on_a_frozen_command_is_not_sent_tentatively)
 {
-    assert_int_equal(count_forecasts(), 1);
+    assert_int_equal(count_tentative_votes(), 1);
     freeze_only("", 0);
-    assert_int_equal(count_forecasts(), 0);
+    assert_int_equal(count_tentative_votes(), 0);
 }
 
 /* DEFERRED would say that the command has not been executed, which is no longer known. */

@@ -18,10 +18,10 @@ static uint32_t drive(void)
     struct kv_machine *machine = fixture->machine.state;
     uint32_t count = 0;
     for (uint32_t i = 0; i < CHECKS; i++) {
-        struct machine_errand errand = {0};
+        struct machine_maintenance maintenance = {0};
         now = kv_instant_add(now, PAUSE_US);
-        (void)history_drive(machine, &map, now, &errand);
-        if (wire_command_decode(errand.body, &machine->command) == STATUS_OK &&
+        (void)history_drive(machine, &map, now, &maintenance);
+        if (wire_command_decode(maintenance.body, &machine->command) == STATUS_OK &&
             wire_op_changes_history(machine->command.op)) {
             history_execute(machine);
             count++;

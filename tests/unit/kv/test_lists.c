@@ -19,7 +19,7 @@ struct retirement {
     struct kv_machine *machine;
     struct wire_directory directory;
     kv_instant now;
-    uint64_t errands;
+    uint64_t commands;
     uint32_t locked_below; /* buckets whose HANDOVER is rejected */
     size_t packed_bytes_max;
     uint64_t given_max; /* keys of one HANDOVER */
@@ -73,21 +73,22 @@ static void put_into_bucket_0(struct retirement *test, uint32_t count)
     }
 }
 
-static void run_errand(struct retirement *test, const struct machine_errand *errand)
+static void run_maintenance(struct retirement *test, const struct machine_maintenance *maintenance)
 {
     struct script *script = test->script;
     const struct machine_ops *ops = script->machine.ops;
-    const struct machine_context context = {
-        .group = script->group,
-        .destinations = errand->destinations,
-        .timestamp = {{++script->clock}, script->group},
-        .id = {.session = {{{1}, {0}}}, .sequence = errand->number, .attempt = KV_ATTEMPT_OWN}};
+    const struct machine_context context = {.group = script->group,
+                                            .destinations = maintenance->destinations,
+                                            .timestamp = {{++script->clock}, script->group},
+                                            .id = {.session = {{{1}, {0}}},
+                                                   .sequence = maintenance->number,
+                                                   .attempt = KV_ATTEMPT_OWN}};
     struct kv_buffer decision = {0};
-    if (!kv_group_set_has(errand->destinations, script->group)) {
-        ops->receipt(test->machine, errand->number, /* rest */ (kv_instant){0});
+    if (!kv_group_set_has(maintenance->destinations, script->group)) {
+        ops->receipt(test->machine, maintenance->number, /* rest */ (kv_instant){0});
         return;
     }
-    assert_true(ops->open(test->machine, &context, errand->body, &script->footprint));
+    assert_true(ops->open(test->machine, &context, maintenance->body, &script->footprint));
     struct machine_vote vote = {.group = script->group, .verdict = WIRE_VERDICT_LOCKED};
     if (wire_command_passage(&test->machine->command).bucket >= test->locked_below) {
         vote.verdict = ops->decide(test->machine, &decision);
@@ -103,16 +104,16 @@ static void run_errand(struct retirement *test, const struct machine_errand *err
 /* False: the leader has nothing left to do. */
 static bool step(struct retirement *test)
 {
-    struct machine_errand errand = {.number = ++test->errands};
-    assert_true(test->errands < STEPS_MAX);
-    const kv_instant next = kv_drive(test->machine, &test->directory, test->now, &errand);
+    struct machine_maintenance maintenance = {.number = ++test->commands};
+    assert_true(test->commands < STEPS_MAX);
+    const kv_instant next = kv_drive(test->machine, &test->directory, test->now, &maintenance);
     const struct kv_lists *lists = test->machine->drive.lists;
     if (lists != NULL && lists->packed_bytes > test->packed_bytes_max) {
         kv_lists_check(lists);
         test->packed_bytes_max = lists->packed_bytes;
     }
-    if (errand.body.size > 0) {
-        run_errand(test, &errand);
+    if (maintenance.body.size > 0) {
+        run_maintenance(test, &maintenance);
     } else if (next.us != KV_INSTANT_NEVER.us) {
         test->now = next;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lanes, bounds and names of links. The test holds the other end of a socket pair, and is the name
- * server. */
+/* Priorities, bounds and names of links. The test holds the other end of a socket pair, and is the
+ * name server. */
 #include <errno.h>
 #include <glob.h>
 #include <netdb.h>

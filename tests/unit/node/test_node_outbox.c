@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which lane the messages to a peer take. The test is the network. */
+/* The priority of the messages to a peer. The test is the network. */
 /* Tests SY1 of node_sync.h. */
 #include <string.h>
 
@@ -11,18 +11,18 @@ enum { SMALL = 100, MIDDLE = 60000, LARGE = 100000 };
 static struct node_outbox outbox;
 static const uint8_t body[LARGE];
 static size_t waiting;
-static char lanes[16]; /* a letter for each frame */
+static char priorities[16]; /* a letter for each frame */
 
-void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
-                                 kv_slice frame);
+void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer,
+                                 enum net_priority priority, kv_slice frame);
 size_t __wrap_net_server_waiting(const struct net_server *server, kv_node_id peer);
 
-void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
-                                 kv_slice frame)
+void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer,
+                                 enum net_priority priority, kv_slice frame)
 {
     (void)server;
     (void)peer;
-    lanes[strlen(lanes)] = lane == NET_BULK ? 'B' : 'p';
+    priorities[strlen(priorities)] = priority == NET_BULK ? 'B' : 'p';
     waiting += frame.size;
 }
 
@@ -40,7 +40,7 @@ bool __wrap_net_server_bypass(struct net_server *server, kv_node_id peer, kv_sli
 {
     (void)server, (void)peer, (void)frame;
     if (waiting > 0) {
-        lanes[strlen(lanes)] = 'y';
+        priorities[strlen(priorities)] = 'y';
     }
     return waiting > 0;
 }
@@ -68,8 +68,8 @@ static int end(void **state)
 static void assert_sent(const char *expected)
 {
     node_outbox_send(&outbox, false);
-    assert_string_equal(lanes, expected);
-    memset(lanes, 0, sizeof lanes);
+    assert_string_equal(priorities, expected);
+    memset(priorities, 0, sizeof priorities);
 }
 
 /* Queue an APPEND, which is a bare heartbeat if `bytes` is 0. */

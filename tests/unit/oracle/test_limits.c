@@ -22,7 +22,7 @@ static int setup(void **state)
     (void)state;
     machine = oracle_machine_new(PARTITIONS, 0);
     oracle = machine.state;
-    context = (struct machine_context){.lined = true, .level = WIRE_VERSION};
+    context = (struct machine_context){.has_wait_queue = true, .level = WIRE_VERSION};
     return 0;
 }
 
@@ -91,14 +91,15 @@ CASE(a_command_needs_the_right_kind_of_sender)
     assert_false(open_as(fixture_id(7, 1, 1)));
 }
 
-/* Return how many such commands join the line before it is full. Other keys must still pass. */
-static uint64_t fill_line(size_t value_size)
+/* Return how many such commands join the wait queue before it is full. Other keys must still
+ * pass. */
+static uint64_t fill_wait_queue(size_t value_size)
 {
     uint64_t count = 0;
     begin_exec("k", value_size);
     while (open_as(fixture_id(7, count + 1, 1)) && !machine.ops->full(machine.state)) {
-        assert_true(oracle_line_join(oracle));
-        assert_false(oracle_line_join(oracle));
+        assert_true(oracle_wait_queue_join(oracle));
+        assert_false(oracle_wait_queue_join(oracle));
         count++;
         assert_true(count <= ORACLE_WAITERS_MAX && count * value_size <= ORACLE_WAITER_BYTES_MAX);
     }
@@ -110,12 +111,12 @@ static uint64_t fill_line(size_t value_size)
 
 CASE(the_line_is_bounded_in_waiters)
 {
-    assert_int_equal(fill_line(1), ORACLE_WAITERS_MAX);
+    assert_int_equal(fill_wait_queue(1), ORACLE_WAITERS_MAX);
 }
 
 CASE(the_line_is_bounded_in_bytes)
 {
-    const uint64_t count = fill_line(KV_VALUE_BYTES_MAX);
+    const uint64_t count = fill_wait_queue(KV_VALUE_BYTES_MAX);
     assert_int_equal(count, ORACLE_WAITER_BYTES_MAX / body.size);
 }
 
@@ -136,15 +137,15 @@ CASE(a_waiter_that_is_always_refused_is_sent_back_to_its_client)
     const kv_message_id id = fixture_id(7, 1, 1);
     (void)state;
     begin_lock();
-    assert_true(open_as(id) && oracle_line_join(oracle));
+    assert_true(open_as(id) && oracle_wait_queue_join(oracle));
     for (uint32_t left = ORACLE_WAITER_DISPATCHES_MAX; left > 0; left--) {
         enum wire_verdict verdict = WIRE_VERDICT_PINNED;
-        assert_int_equal(
-            oracle_line_on_dispatch(oracle, oracle_line_find(&oracle->line, id), &verdict),
-            left > 1 ? MACHINE_PENDING : MACHINE_DONE);
+        assert_int_equal(oracle_wait_queue_on_dispatch(
+                             oracle, oracle_wait_queue_find(&oracle->wait_queue, id), &verdict),
+                         left > 1 ? MACHINE_PENDING : MACHINE_DONE);
         assert_int_equal(verdict, left > 1 ? WIRE_VERDICT_PINNED : WIRE_VERDICT_DEFERRED);
     }
-    assert_null(oracle_line_find(&oracle->line, id));
+    assert_null(oracle_wait_queue_find(&oracle->wait_queue, id));
 }
 
 /* [T10] So many locks and withdrawals share some hash buckets, and exceed what is remembered. */
@@ -164,7 +165,7 @@ CASE(a_withdrawal_ends_no_other_lock)
             (void)run_as(ids[k]);
         }
     }
-    assert_int_equal(HASH_COUNT(oracle->line.withdrawals.oldest), ORACLE_IDS_MAX);
+    assert_int_equal(HASH_COUNT(oracle->wait_queue.withdrawals.oldest), ORACLE_IDS_MAX);
     assert_int_equal(HASH_COUNT(oracle->leases.by_token), 2 * locks);
     for (const struct oracle_lease *lease = oracle->leases.by_token; lease != NULL;
          lease = lease->hh.next) {
@@ -246,9 +247,9 @@ static void make_rare_sections(void)
         assert_int_equal(run_as(fixture_id(2, sequence, 1)), WIRE_VERDICT_OK);
     }
     for (uint64_t sequence = 1; sequence <= 2; sequence++) {
-        assert_true(open_as(fixture_id(3, sequence, 1)) && oracle_line_join(oracle));
+        assert_true(open_as(fixture_id(3, sequence, 1)) && oracle_wait_queue_join(oracle));
     }
-    oracle->line.is_saved = true;
+    oracle->wait_queue.is_saved = true;
     oracle->backup_us = 1;
 }
 

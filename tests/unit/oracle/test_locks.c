@@ -104,7 +104,8 @@ static void add_waiter(const uint32_t *numbers, uint32_t count)
     kv_le_write_u32(&saved, 0);
     write_lock(&saved, numbers, count, /* waits */ true);
     kv_le_write_u32(&saved, 0);
-    assert_true(oracle_line_load(oracle, &(struct kv_le_reader){.rest = kv_buffer_slice(&saved)}));
+    assert_true(
+        oracle_wait_queue_load(oracle, &(struct kv_le_reader){.rest = kv_buffer_slice(&saved)}));
     kv_buffer_close(&saved);
 }
 
@@ -299,7 +300,7 @@ static void a_fence_that_has_gone_or_a_new_leader_gets_no_gap(void **state)
     pass_us(5000000);
     assert_false(opens_gap(lease));
     delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
-    oracle_line_send(oracle, &(struct machine_moment){.leadership = 1});
+    oracle_wait_queue_send(oracle, &(struct machine_moment){.leadership = 1});
     assert_false(opens_gap(lease));
 }
 
@@ -328,10 +329,10 @@ static void a_waiter_is_dispatched_only_after_the_gap(void **state)
     delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
     assert_true(opens_gap(lease));
     add_waiter(&free_key, 1);
-    struct oracle_waiter *waiter = TAILQ_FIRST(&oracle->line.all);
-    oracle_line_greet(oracle, waiter);
+    struct oracle_waiter *waiter = TAILQ_FIRST(&oracle->wait_queue.all);
+    oracle_wait_queue_greet(oracle, waiter);
     waiter->caller = ORACLE_CALLER_WAITS;
-    oracle_line_look(&oracle->line, waiter);
+    oracle_wait_queue_recheck(&oracle->wait_queue, waiter);
     assert_int_equal(waiter->phase, ORACLE_WAITER_WAITS);
     pass_us(2000000);
     assert_int_equal(waiter->phase, ORACLE_WAITER_READY);
@@ -559,8 +560,8 @@ static void an_extended_gap_holds_no_waiter_beyond_its_deadline(void **state)
     const uint32_t free_key = 10001;
     (void)open_gap_after(30);
     add_waiter(&free_key, 1);
-    struct oracle_waiter *waiter = TAILQ_FIRST(&oracle->line.all);
-    oracle_line_greet(oracle, waiter);
+    struct oracle_waiter *waiter = TAILQ_FIRST(&oracle->wait_queue.all);
+    oracle_wait_queue_greet(oracle, waiter);
     waiter->caller = ORACLE_CALLER_WAITS;
     waiter->deadline = oracle->leases.now + 8000000;
     for (int second = 1; second <= 6; second++) {

@@ -62,12 +62,12 @@ static void hear(struct leader *leader, uint32_t sets, uint32_t size)
 static void iterate(struct leader *leader)
 {
     struct oracle_machine *oracle = leader->oracle;
-    struct machine_errand errand = {.number = 1};
+    struct machine_maintenance maintenance = {.number = 1};
     const uint64_t begun_us = cpu_us();
-    const kv_instant next = oracle_drive(oracle, &oracle->directory, leader->now, &errand);
+    const kv_instant next = oracle_drive(oracle, &oracle->directory, leader->now, &maintenance);
     note_stall(leader, begun_us);
     leader->now = kv_instant_min(next, kv_instant_add(leader->now, ORACLE_TRIAL_US));
-    if (errand.body.size > 0) {
+    if (maintenance.body.size > 0) {
         leader->moves++;
         for (uint32_t i = 0; i < oracle->dispatch.key_count; i++) {
             leader->moved_receipts += oracle->dispatch.keys[i].size > sizeof(uint64_t);
@@ -158,7 +158,7 @@ CASE(a_leader_can_step_down_after_any_slice)
             planning = drive->phase == ORACLE_DRIVE_PLANNING;
         }
         assert_true(planning || slices > 1);
-        (void)oracle_drive(leader->oracle, NULL, leader->now, &(struct machine_errand){0});
+        (void)oracle_drive(leader->oracle, NULL, leader->now, &(struct machine_maintenance){0});
         assert_int_equal(drive->planner.key_count, 0);
     }
     assert_int_equal(leader->moves, 0);

@@ -93,8 +93,9 @@ bool server_backlog_holds(struct server_connection *connection)
             return false; /* server_tenant_add gives the error */
         }
         gate_queue_prepare(tenant->queue, task, now_us);
-        window_enter(gate_window_of(&tenant->windows, gate_lane_of(task->partitions), task->writes),
-                     &task->ticket, task->bytes, now_us);
+        window_enter(
+            gate_window_of(&tenant->windows, gate_class_of(task->partitions), task->writes),
+            &task->ticket, task->bytes, now_us);
         if (connection->paused_us != 0) {
             window_backdate(&task->ticket, connection->paused_us);
         }

@@ -4,14 +4,14 @@
  * takes no thread: calls that wait must not lock out the calls that would wake them. A waiting call
  * is withdrawn when its connection ends [calls.md, Q14]. */
 #include "client/gate/access/caller.h"
-#include "client/gate/access/lane.h"
+#include "client/gate/access/request_class.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "partition/command/borrowing.h"
 
 /* Waiting calls of one account. Its client has room for so many operations beside its batches. */
 #define WAITING_MAX 200
 
-/* An account has at most this many other calls in flight in one lane. Further ones are held,
+/* An account has at most this many other calls in flight in one class. Further ones are held,
  * so that a failed partition cannot fill the client. A connection has one call at a time, which
  * bounds those. */
 #define RUNNING_MAX 200
@@ -28,7 +28,7 @@ static uint32_t *count_of(const struct gate_task *task)
     struct server_tenant *tenant = tenant_of(task);
     return redis_word_is(task->calls, OPTIONS, "wait")
                ? &tenant->waiting_calls
-               : &tenant->call_counts[gate_lane_of(task->partitions)];
+               : &tenant->call_counts[gate_class_of(task->partitions)];
 }
 
 static void on_done(void *context, kv_status status, kv_result *result)

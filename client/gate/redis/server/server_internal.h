@@ -18,7 +18,7 @@
 
 #include "client/gate/access/account.h"
 #include "client/gate/access/budget.h"
-#include "client/gate/access/lane.h"
+#include "client/gate/access/request_class.h"
 #include "client/gate/redis/batch/queue.h"
 #include "client/gate/redis/server/backlog.h"
 #include "client/gate/redis/server/channels.h"
@@ -64,11 +64,11 @@ struct server_tenant {
     const struct window *limiting; /* the last one that was seen to limit; may be NULL */
     uint64_t given_up_us;          /* when a client last left a task behind; 0: never */
     TAILQ_HEAD(server_paused, server_connection) paused;
-    uint32_t resumed_count;           /* the number of resumed connections */
-    uint32_t resumed_round;           /* only those of this round count */
-    uint64_t resumed_us;              /* when the last connection was resumed */
-    uint32_t waiting_calls;           /* procedures.c */
-    uint32_t call_counts[GATE_LANES]; /* the non-waiting calls in flight, by lane */
+    uint32_t resumed_count;             /* the number of resumed connections */
+    uint32_t resumed_round;             /* only those of this round count */
+    uint64_t resumed_us;                /* when the last connection was resumed */
+    uint32_t waiting_calls;             /* procedures.c */
+    uint32_t call_counts[GATE_CLASSES]; /* the non-waiting calls in flight, by class */
     struct gate_tasks held_calls;
 
     /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */

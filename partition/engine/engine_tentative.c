@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_forecast: sends a group's vote on a spanning command before the command is delivered. Such
- * a forecast counts as the vote only if the command is then delivered with the timestamp that it
- * names [multicast.md, rule 42]. */
-#include "partition/engine/engine_forecast.h"
+/* engine_tentative: sends a group's vote on a spanning command before the command is delivered.
+ * Such a tentative vote counts as the vote only if the command is then delivered with the timestamp
+ * that it names [multicast.md, rule 42]. */
+#include "partition/engine/engine_tentative.h"
 
 #include "multicast/base/assert.h"
 #include "partition/engine/engine_internal.h"
 #include "partition/engine/old_logs.h"
 
-static bool is_for(const struct engine_forecast *forecast, const struct engine_run *run)
+static bool is_for(const struct engine_tentative_vote *vote, const struct engine_run *run)
 {
-    return kv_message_id_equal(forecast->id, run->id) &&
-           kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0;
+    return kv_message_id_equal(vote->id, run->id) &&
+           kv_timestamp_compare(vote->timestamp, run->timestamp) == 0;
 }
 
 /* Return whether the command would be granted as soon as it is delivered, and needs only a plain
@@ -28,7 +28,8 @@ static bool opens_free(struct engine *engine, const struct engine_event *event)
                                             .id = entry->id,
                                             .floor = entry->floor,
                                             .time_us = engine->clock.now_us,
-                                            .lined = engine->level.number >= REPLAY_LEVEL_LINE,
+                                            .has_wait_queue =
+                                                engine->level.number >= REPLAY_LEVEL_WAIT_QUEUE,
                                             .dated = engine->level.number >= WIRE_LEVEL_LIFETIMES};
     struct engine_record *record;
     if (session == NULL || engine->gate.closed ||
@@ -42,17 +43,17 @@ static bool opens_free(struct engine *engine, const struct engine_event *event)
            !footprint->elastic.fences && !footprint->elastic.frozen && engine_queue_is_free(engine);
 }
 
-void engine_forecast_say(struct engine *engine, const struct engine_event *event)
+void engine_tentative_say(struct engine *engine, const struct engine_event *event)
 {
     const struct machine *machine = &engine->machine;
-    /* Forecast only an OK. A rejection carries location hints, which may differ by the time of the
-     * command's grant. */
+    /* Only an OK is sent tentatively. A rejection carries location hints, which may differ by the
+     * time of the command's grant. */
     if (!opens_free(engine, event) || machine->ops->vote(machine->state) != WIRE_VERDICT_OK) {
         return;
     }
     for (kv_group_set left = engine->footprint.tells; left.bits != 0;) {
         const kv_group_id group = kv_group_set_take(&left);
-        struct engine_forecast *said = &engine->forecasts.said[group.value];
+        struct engine_tentative_vote *said = &engine->tentative_votes.said[group.value];
         kv_buffer_clear(&said->payload);
         machine->ops->payload(machine->state, group, &said->payload);
         if (said->payload.size > WIRE_FORECAST_BYTES_MAX) {
@@ -71,15 +72,15 @@ void engine_forecast_say(struct engine *engine, const struct engine_event *event
     }
 }
 
-bool engine_forecast_was_said(const struct engine *engine, const struct engine_run *run,
-                              const struct engine_owed *owed)
+bool engine_tentative_was_said(const struct engine *engine, const struct engine_run *run,
+                               const struct engine_owed *owed)
 {
-    const struct engine_forecast *said = &engine->forecasts.said[owed->group.value];
+    const struct engine_tentative_vote *said = &engine->tentative_votes.said[owed->group.value];
     if (!is_for(said, run)) {
         return false;
     }
-    /* The real vote must equal the forecast, except that its payload may be empty: a snapshot may
-     * have raised the feature level meanwhile, and at the higher level a plain OK has no
+    /* The real vote must equal the tentative vote, except that its payload may be empty: a snapshot
+     * may have raised the feature level meanwhile, and at the higher level a plain OK has no
      * payload. */
     const bool same = owed->payload.size == 0 || kv_slice_equal(kv_buffer_slice(&said->payload),
                                                                 kv_buffer_slice(&owed->payload));
@@ -87,11 +88,12 @@ bool engine_forecast_was_said(const struct engine *engine, const struct engine_r
     return true;
 }
 
-void engine_forecast_redeem(struct engine *engine, struct engine_run *run)
+void engine_tentative_redeem(struct engine *engine, struct engine_run *run)
 {
     for (uint32_t i = 0; i < run->signal_count; i++) {
         struct engine_signal *signal = &run->signals[i];
-        const struct engine_forecast *heard = &engine->forecasts.heard[signal->group.value];
+        const struct engine_tentative_vote *heard =
+            &engine->tentative_votes.heard[signal->group.value];
         if (is_for(heard, run)) {
             engine_signal_take(signal, WIRE_VERDICT_OK, kv_buffer_slice(&heard->payload));
             engine_maybe_append(engine, run, signal);
@@ -99,14 +101,14 @@ void engine_forecast_redeem(struct engine *engine, struct engine_run *run)
     }
 }
 
-void engine_forecast_hear(struct engine *engine, const struct wire_forecast *heard)
+void engine_tentative_hear(struct engine *engine, const struct wire_forecast *heard)
 {
-    struct engine_forecast *kept = &engine->forecasts.heard[heard->speaker.group.value];
+    struct engine_tentative_vote *kept = &engine->tentative_votes.heard[heard->speaker.group.value];
     struct engine_run *run = engine_run_find(engine, heard->id);
     if (kv_timestamp_compare(kept->timestamp, engine->cursor) > 0) {
-        /* Only one forecast from each group is kept, and this group lags, so it has not used the
-         * previous one yet. Ask for that one again as an ordinary vote, so that its command need
-         * not wait for a retry. */
+        /* Only one tentative vote from each group is kept, and this group lags, so it has not used
+         * the previous one yet. Ask for that one again as an ordinary vote, so that its command
+         * need not wait for a retry. */
         engine_send_request(engine, kept->id, heard->speaker.group);
     }
     kept->id = heard->id;
@@ -114,15 +116,15 @@ void engine_forecast_hear(struct engine *engine, const struct wire_forecast *hea
     kv_buffer_clear(&kept->payload);
     kv_buffer_append(&kept->payload, heard->payload.data, heard->payload.size);
     if (run != NULL && run->state != ENGINE_RUN_EXPECTED) {
-        engine_forecast_redeem(engine, run);
+        engine_tentative_redeem(engine, run);
         engine_run_maybe_finish(engine, run);
     }
 }
 
-void engine_forecasts_close(struct engine_forecasts *forecasts)
+void engine_tentative_close(struct engine_tentative_votes *tentative_votes)
 {
     for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
-        kv_buffer_close(&forecasts->said[group].payload);
-        kv_buffer_close(&forecasts->heard[group].payload);
+        kv_buffer_close(&tentative_votes->said[group].payload);
+        kv_buffer_close(&tentative_votes->heard[group].payload);
     }
 }

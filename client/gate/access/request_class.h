@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lane: the requests that name the same partitions. They wait for the same failures, so a listener
- * limits each lane, and keeps room for the others. [gate.md]
+/* request_class: the requests that name the same partitions. They wait for the same failures, so a
+ * listener limits each class, and keeps room for the others. [gate.md]
  *
  * A set of partitions has bit p for partition p, and bit 0 for one that is not known. Call these on
  * the client's thread.
@@ -9,27 +9,27 @@
  * *silent* for a user's queue if it has been asked, and has answered nothing for that long. No
  * safety rule depends on either.
  *
- * R47 Requests that name the same partitions form a *lane*, and no lane may take all the room.
- *     - Of a user's BATCHES_MAX Redis batches, a lane may have LANE_SHARE times as many as are
- *       free. Once the user has CROWDED_BATCHES, a lane with a silent partition gets only
+ * R47 Requests that name the same partitions form a *class*, and no class may take all the room.
+ *     - Of a user's BATCHES_MAX Redis batches, a class may have CLASS_SHARE times as many as are
+ *       free. Once the user has CROWDED_BATCHES, a class with a silent partition gets only
  *       PROBING_BATCHES. Commands share a batch only if they name the same silent partitions
  *       (queue.c).
  *     - A partition gets RUNNING_MAX KV.CALLs at once (procedures.c).
- *     - A ZeroMQ lane may have as many operations as are free of OUTSTANDING_MAX, and
- *       LANE_BYTES_MAX of memory (zeromq.c).
+ *     - A ZeroMQ class may have as many operations as are free of OUTSTANDING_MAX, and
+ *       CLASS_BYTES_MAX of memory (zeromq.c).
  *
  * Tests. tests/stories/gateway_isolation.sh, the simulator in tests/sim/gate/run.h */
-#ifndef CLIENT_GATE_LANE_H
-#define CLIENT_GATE_LANE_H
+#ifndef CLIENT_GATE_REQUEST_CLASS_H
+#define CLIENT_GATE_REQUEST_CLASS_H
 
 #include "client/gate/access/gate.h"
 #include "client/gate/admission/window.h"
 #include "multicast/base/limits.h"
 
-/* Each partition has a lane. Sets of several share a prime number of lanes, which keeps all of them
- * apart in a cluster of up to eight partitions. */
-#define GATE_SPANNING_LANES       257
-#define GATE_LANES                (KV_GROUPS_MAX + GATE_SPANNING_LANES)
+/* Each partition has a class. Sets of several share a prime number of classes, which keeps all of
+ * them apart in a cluster of up to eight partitions. */
+#define GATE_SPANNING_CLASSES     257
+#define GATE_CLASSES              (KV_GROUPS_MAX + GATE_SPANNING_CLASSES)
 
 #define GATE_PATIENCE_US          250000
 #define GATE_PATIENCE_ROUND_TRIPS 4
@@ -39,11 +39,11 @@ static inline uint64_t gate_partition_set(const kv_client *client, kv_bytes key)
     return UINT64_C(1) << kv_client_partition_of(client, key);
 }
 
-static inline uint32_t gate_lane_of(uint64_t partitions)
+static inline uint32_t gate_class_of(uint64_t partitions)
 {
     return partitions != 0 && (partitions & (partitions - 1)) == 0
                ? (uint32_t)__builtin_ctzll(partitions)
-               : KV_GROUPS_MAX + (uint32_t)(partitions % GATE_SPANNING_LANES);
+               : KV_GROUPS_MAX + (uint32_t)(partitions % GATE_SPANNING_CLASSES);
 }
 
 typedef void gate_key_visitor(void *context, kv_bytes key);
@@ -86,15 +86,15 @@ static inline void gate_add_partition(void *context, kv_bytes key)
     partitions->set |= gate_partition_set(partitions->client, key);
 }
 
-/* Operations without keys, such as scans, share a lane. */
-static inline uint32_t gate_lane_of_operation(const kv_client *client, const kv_op *op)
+/* Operations without keys, such as scans, share a class. */
+static inline uint32_t gate_class_of_operation(const kv_client *client, const kv_op *op)
 {
     struct gate_partitions partitions = {.client = client};
     (void)gate_each_key(op, gate_add_partition, &partitions);
-    return gate_lane_of(partitions.set);
+    return gate_class_of(partitions.set);
 }
 
-/* One user's windows. Zero has none. All lanes of several partitions share one, because the least
+/* One user's windows. Zero has none. All classes of several partitions share one, because the least
  * size of many windows would add up to more than the store can do in time. [gate.md, R56] */
 struct gate_windows {
     struct window *of[KV_GROUPS_MAX + 1][2];
@@ -104,10 +104,11 @@ struct gate_windows {
     "the cluster is overloaded, and the request has waited too long in the gateway; not "          \
     "executed, try again later"
 
-static inline struct window *gate_window_of(struct gate_windows *windows, uint32_t lane,
+static inline struct window *gate_window_of(struct gate_windows *windows, uint32_t request_class,
                                             bool writes)
 {
-    struct window **window = &windows->of[lane < KV_GROUPS_MAX ? lane : KV_GROUPS_MAX][writes];
+    struct window **window =
+        &windows->of[request_class < KV_GROUPS_MAX ? request_class : KV_GROUPS_MAX][writes];
     if (*window == NULL) {
         *window = kv_alloc(sizeof **window);
         window_init(*window);
@@ -117,9 +118,9 @@ static inline struct window *gate_window_of(struct gate_windows *windows, uint32
 
 static inline void gate_windows_close(struct gate_windows *windows)
 {
-    for (uint32_t lane = 0; lane <= KV_GROUPS_MAX; lane++) {
-        kv_free(windows->of[lane][0]);
-        kv_free(windows->of[lane][1]);
+    for (uint32_t request_class = 0; request_class <= KV_GROUPS_MAX; request_class++) {
+        kv_free(windows->of[request_class][0]);
+        kv_free(windows->of[request_class][1]);
     }
 }
 

@@ -30,7 +30,8 @@ static void add_waiter(struct oracle_machine *oracle, enum wire_op op, uint8_t n
     kv_le_write_u32(&saved, (uint32_t)body.size);
     kv_buffer_append(&saved, body.data, body.size);
     kv_le_write_u32(&saved, 0);
-    assert_true(oracle_line_load(oracle, &(struct kv_le_reader){.rest = kv_buffer_slice(&saved)}));
+    assert_true(
+        oracle_wait_queue_load(oracle, &(struct kv_le_reader){.rest = kv_buffer_slice(&saved)}));
     kv_buffer_close(&saved);
     kv_buffer_close(&body);
 }
@@ -45,15 +46,15 @@ static uint32_t count_dispatched(enum wire_op op)
     for (uint8_t number = 1; number <= WAITERS; number++) {
         add_waiter(oracle, op, number);
     }
-    TAILQ_FOREACH(waiter, &oracle->line.all, by_ticket)
+    TAILQ_FOREACH(waiter, &oracle->wait_queue.all, by_ticket)
     {
-        oracle_line_greet(oracle, waiter);
+        oracle_wait_queue_greet(oracle, waiter);
         waiter->caller = ORACLE_CALLER_WAITS;
-        oracle_line_look(&oracle->line, waiter);
+        oracle_wait_queue_recheck(&oracle->wait_queue, waiter);
     }
-    oracle_line_send(oracle, &(struct machine_moment){0});
-    assert_int_equal(oracle->line.sent_count, WAITERS);
-    while (oracle_line_next(&oracle->line, dispatch.number, &dispatch)) {
+    oracle_wait_queue_send(oracle, &(struct machine_moment){0});
+    assert_int_equal(oracle->wait_queue.sent_count, WAITERS);
+    while (oracle_wait_queue_next(&oracle->wait_queue, dispatch.number, &dispatch)) {
         count += kv_group_set_without(dispatch.destinations, KV_GROUP_ORACLE).bits != 0;
     }
     machine.ops->destroy(machine.state);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_line: the requests that wait for locks. [docs/internals/protocol/lock-waits.md]
+/* oracle_wait_queue: the requests that wait for locks. [docs/internals/protocol/lock-waits.md]
  *
  * A partition refuses a command that meets a held lock. The oracle then keeps it as a *waiter*,
  * which is in no queue anywhere, and dispatches it again in its client's name.
@@ -14,8 +14,8 @@
  *             LN3 A waiter is dispatched to be executed only while its caller is known to wait.
  *             LN4 All replicas execute the messages of one waiter in the order of their delivery.
  * Threads.    Pure; one thread at a time. */
-#ifndef ORACLE_CORE_ORACLE_LINE_H
-#define ORACLE_CORE_ORACLE_LINE_H
+#ifndef ORACLE_CORE_ORACLE_WAIT_QUEUE_H
+#define ORACLE_CORE_ORACLE_WAIT_QUEUE_H
 
 #include <bsd/sys/tree.h>
 #include <sys/queue.h>
@@ -54,7 +54,7 @@ static inline unsigned oracle_conflicts_of(unsigned kind)
     return (kind & ORACLE_CLAIM_WRITES) != 0 ? (1U << ORACLE_CLAIMS) - 1 : writing;
 }
 
-/* Return whether a client's request may wait. Commands other than LOCK reach the line as an
+/* Return whether a client's request may wait. Commands other than LOCK reach the wait queue as an
  * EXEC. */
 static inline bool oracle_may_wait(const struct wire_command *command)
 {
@@ -121,8 +121,8 @@ struct oracle_waiter {
 };
 TAILQ_HEAD(oracle_waiter_list, oracle_waiter);
 
-struct oracle_line {
-    bool is_saved;                 /* from REPLAY_LEVEL_LINE on */
+struct oracle_wait_queue {
+    bool is_saved;                 /* from REPLAY_LEVEL_WAIT_QUEUE on */
     struct oracle_ids withdrawals; /* [locks.md, T10] those from that level on */
     struct oracle_waiter *by_id;
     struct oracle_waiter_list all;
@@ -143,9 +143,9 @@ struct oracle_line {
 /* ---- oracle_keys.c: the entries of keys ---- */
 
 /* The first returns NULL for a key without an entry, and the second makes one. */
-struct oracle_key *oracle_keys_find(const struct oracle_line *line, kv_slice name);
-struct oracle_key *oracle_keys_ensure(struct oracle_line *line, kv_slice name);
-void oracle_keys_remove(struct oracle_line *line, struct oracle_key *key);
+struct oracle_key *oracle_keys_find(const struct oracle_wait_queue *queue, kv_slice name);
+struct oracle_key *oracle_keys_ensure(struct oracle_wait_queue *queue, kv_slice name);
+void oracle_keys_remove(struct oracle_wait_queue *queue, struct oracle_key *key);
 
 /* Exactly one of the two is set. */
 struct oracle_locker {
@@ -158,71 +158,75 @@ struct oracle_locker {
 
 /* Fill the empty *ret with the locks that name a key under any of the prefixes, each once: leases
  * by serial, then waiters by ticket. Other keys cost nothing. Return false on giving up. */
-bool oracle_keys_find_lockers(struct oracle_line *line, const kv_slice *prefixes, uint32_t count,
-                              struct kv_buffer *ret);
+bool oracle_keys_find_lockers(struct oracle_wait_queue *queue, const kv_slice *prefixes,
+                              uint32_t count, struct kv_buffer *ret);
 
-/* ---- oracle_line.c: the replicated state ---- */
+/* ---- oracle_wait_queue.c: the replicated state ---- */
 
-void oracle_line_init(struct oracle_line *line);
-void oracle_line_clear(struct oracle_line *line); /* `is_saved` stays */
+void oracle_wait_queue_init(struct oracle_wait_queue *queue);
+void oracle_wait_queue_clear(struct oracle_wait_queue *queue); /* `is_saved` stays */
 
 /* Any attempt of it, or NULL. */
-struct oracle_waiter *oracle_line_find(const struct oracle_line *line, kv_message_id id);
+struct oracle_waiter *oracle_wait_queue_find(const struct oracle_wait_queue *queue,
+                                             kv_message_id id);
 
 /* Return whether the command that is open would wait, and there is no room for it. */
-bool oracle_line_is_full(const struct oracle_machine *machine);
+bool oracle_wait_queue_is_full(const struct oracle_machine *machine);
 
 /* The variables of a LOCK that is open. */
-void oracle_line_footprint(const struct oracle_machine *machine, struct machine_footprint *ret);
+void oracle_wait_queue_footprint(const struct oracle_machine *machine,
+                                 struct machine_footprint *ret);
 
 /* [LW3] Return whether the LOCK or EXEC that is open is new, and conflicts with a waiter. */
-bool oracle_line_is_ahead(const struct oracle_machine *machine);
+bool oracle_wait_queue_is_ahead(const struct oracle_machine *machine);
 
 /* [LW2] Let the command that is open wait. It holds all of its keys. False: it cannot. */
-bool oracle_line_join(struct oracle_machine *machine);
+bool oracle_wait_queue_join(struct oracle_machine *machine);
 
 /* The dispatch that is open has been executed with this verdict, which may become another one. */
-enum machine_outcome oracle_line_on_dispatch(struct oracle_machine *machine,
-                                             struct oracle_waiter *waiter,
-                                             enum wire_verdict *verdict);
+enum machine_outcome oracle_wait_queue_on_dispatch(struct oracle_machine *machine,
+                                                   struct oracle_waiter *waiter,
+                                                   enum wire_verdict *verdict);
 
 /* A lease on the keys of this LOCK begins, or ends. */
-void oracle_line_add_lease(struct oracle_line *line, struct oracle_lease *lease,
-                           const struct wire_command *lock);
-void oracle_line_end_lease(struct oracle_line *line, struct oracle_lease *lease,
-                           const struct wire_command *lock);
+void oracle_wait_queue_add_lease(struct oracle_wait_queue *queue, struct oracle_lease *lease,
+                                 const struct wire_command *lock);
+void oracle_wait_queue_end_lease(struct oracle_wait_queue *queue, struct oracle_lease *lease,
+                                 const struct wire_command *lock);
 
-/* Below REPLAY_LEVEL_LINE, these add nothing to the digest and the saved bytes. */
-uint64_t oracle_line_digest(const struct oracle_line *line);
-void oracle_line_save(const struct oracle_machine *machine, struct kv_buffer *ret);
-bool oracle_line_load(struct oracle_machine *machine, struct kv_le_reader *reader);
+/* Below REPLAY_LEVEL_WAIT_QUEUE, these add nothing to the digest and the saved bytes. */
+uint64_t oracle_wait_queue_digest(const struct oracle_wait_queue *queue);
+void oracle_wait_queue_save(const struct oracle_machine *machine, struct kv_buffer *ret);
+bool oracle_wait_queue_load(struct oracle_machine *machine, struct kv_le_reader *reader);
 
-/* ---- oracle_line_turns.c: the leader's judgement ---- */
+/* ---- oracle_wait_queue_turns.c: the leader's judgement ---- */
 
 /* A waiter has joined or was loaded; it has been refused again. */
-void oracle_line_greet(struct oracle_machine *machine, struct oracle_waiter *waiter);
-void oracle_line_set_back(struct oracle_line *line, struct oracle_waiter *waiter);
+void oracle_wait_queue_greet(struct oracle_machine *machine, struct oracle_waiter *waiter);
+void oracle_wait_queue_requeue(struct oracle_wait_queue *queue, struct oracle_waiter *waiter);
 
 /* Something has left the key that may have held back claims of these kinds. */
-void oracle_line_look_at(struct oracle_line *line, const struct oracle_key *key, unsigned kinds);
-void oracle_line_look(struct oracle_line *line, struct oracle_waiter *waiter);
+void oracle_wait_queue_recheck_key(struct oracle_wait_queue *queue, const struct oracle_key *key,
+                                   unsigned kinds);
+void oracle_wait_queue_recheck(struct oracle_wait_queue *queue, struct oracle_waiter *waiter);
 
 /* [LW5] A request has come that is open; its caller has left; all callers of a client have. */
-void oracle_line_hear(struct oracle_machine *machine, kv_message_id id, uint32_t budget_ms);
-void oracle_line_dismiss(struct oracle_line *line, struct oracle_waiter *waiter);
+void oracle_wait_queue_hear(struct oracle_machine *machine, kv_message_id id, uint32_t budget_ms);
+void oracle_wait_queue_dismiss(struct oracle_wait_queue *queue, struct oracle_waiter *waiter);
 
 /* Dismiss the waiters of a client session, and return whether it has any. */
-bool oracle_line_dismiss_client(struct oracle_line *line, kv_session_id client);
+bool oracle_wait_queue_dismiss_client(struct oracle_wait_queue *queue, kv_session_id client);
 
-void oracle_line_tick(struct oracle_machine *machine);
+void oracle_wait_queue_tick(struct oracle_machine *machine);
 
-/* Return how much ordered time may pass before a TICK changes anything in the line. */
-uint64_t oracle_line_time_left(const struct oracle_machine *machine);
+/* Return how much ordered time may pass before a TICK changes anything in the wait queue. */
+uint64_t oracle_wait_queue_time_left(const struct oracle_machine *machine);
 
 /* Waiters whose turn it is get the numbers of their dispatches, as far as there is room. */
-void oracle_line_send(struct oracle_machine *machine, const struct machine_moment *now);
+void oracle_wait_queue_send(struct oracle_machine *machine, const struct machine_moment *now);
 
 /* The dispatch with the lowest number above `after`. */
-bool oracle_line_next(const struct oracle_line *line, uint64_t after, struct machine_dispatch *ret);
+bool oracle_wait_queue_next(const struct oracle_wait_queue *queue, uint64_t after,
+                            struct machine_dispatch *ret);
 
 #endif

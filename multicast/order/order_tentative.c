@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* order_forecast: which message comes next, if the proposals that SOFTs have told are committed as
+/* order_tentative: which message comes next, if the proposals that SOFTs have told are committed as
  * they are. [rule 42] */
 #include "multicast/order/order_internal.h"
 
@@ -18,11 +18,11 @@ static bool likely_final(const struct order_message *message, kv_timestamp *ret)
     return true;
 }
 
-bool order_take_forecast(struct order *order, struct order_forecast *ret)
+bool order_take_tentative(struct order *order, struct order_tentative *ret)
 {
     struct order_message *first = order_candidates_first(&order->candidates);
     kv_timestamp likely;
-    if (first == NULL || first->has_final || first->forecast ||
+    if (first == NULL || first->has_final || first->tentative ||
         first->offer.phase != ORDER_OFFER_NONE || !order_leads(order) ||
         !likely_final(first, &likely)) {
         return false;
@@ -33,7 +33,7 @@ bool order_take_forecast(struct order *order, struct order_forecast *ret)
     if (!covered || !next || kv_timestamp_compare(likely, order->cursor) <= 0) {
         return false;
     }
-    first->forecast = true;
-    *ret = (struct order_forecast){first->entry, likely, order->delivered};
+    first->tentative = true;
+    *ret = (struct order_tentative){first->entry, likely, order->delivered};
     return true;
 }

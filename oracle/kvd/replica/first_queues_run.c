@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lanes_run: makes the batches of a lane, and takes their results; see lanes.h. */
+/* first_queues_run: makes the batches of a queue, and takes their results; see first_queues.h. */
 #include <sys/param.h>
 
-#include "oracle/kvd/replica/lanes_internal.h"
+#include "oracle/kvd/replica/first_queues_internal.h"
 #include "partition/command/borrowing.h"
 #include "partition/command/footprint.h"
 #include "partition/kv/calls/kv_calls.h"
@@ -33,7 +33,7 @@ static void peek(struct application *owner, struct calls_batch *batch, struct ca
     calls_queue_leave(&owner->call_queue);
 }
 
-static void add_loans(struct application *application, const struct lane_call *call,
+static void add_loans(struct application *application, const struct first_queue_call *call,
                       struct calls_batch *batch)
 {
     struct wire_command *command = &application->command;
@@ -54,47 +54,48 @@ static void add_loans(struct application *application, const struct lane_call *c
     }
 }
 
-static void add_call(const struct lanes *lanes, struct calls_batch *batch, struct lane_call *call)
+static void add_call(const struct first_queues *queues, struct calls_batch *batch,
+                     struct first_queue_call *call)
 {
-    const uint64_t seed = calls_result_print(
-        lanes->secret, kv_slice_of(&call->number, sizeof call->number)); /* for math.random */
+    const uint64_t seed = calls_result_fingerprint(
+        queues->secret, kv_slice_of(&call->number, sizeof call->number)); /* for math.random */
     batch->first->ends[batch->plan.count].number = call->number;
     batch->calls[batch->plan.count++] =
         (struct calls_call){.timestamp.clock.value = seed, .asked = call->asked};
     batch->timestamp.clock.value = MAX(batch->timestamp.clock.value, call->after.value);
     call->runs++;
-    lane_move(call, LANE_RUNNING);
+    first_queue_move(call, FIRST_QUEUE_RUNNING);
 }
 
-void lane_begin_batch(struct application *application, const struct node_port *port,
-                      struct lane *lane)
+void first_queue_begin_batch(struct application *application, const struct node_port *port,
+                             struct first_queue *queue)
 {
-    struct lanes *lanes = &application->lanes;
-    struct lane_call *call = lane_first(lane, LANE_WAITING);
-    const struct lane_call *ordered = lane_first(lane, LANE_ORDERED);
-    const struct lane_call *ready = lane_first(lane, LANE_READY);
+    struct first_queues *queues = &application->first_queues;
+    struct first_queue_call *call = first_queue_head(queue, FIRST_QUEUE_WAITING);
+    const struct first_queue_call *ordered = first_queue_head(queue, FIRST_QUEUE_ORDERED);
+    const struct first_queue_call *ready = first_queue_head(queue, FIRST_QUEUE_READY);
     const bool borrows = call->borrows;
     const uint64_t now_us =
         MAX(node_port_time(port).value, engine_cursor(application->engine).clock.value);
-    struct calls_batch *batch = lane->batch = kv_machine_first_batch(
-        &application->partition, lane_tag(lane), borrows ? LOAN_BYTES_MAX : 0);
-    batch->timestamp = (kv_timestamp){{MAX(now_us, lane->time.value)}, application->group};
+    struct calls_batch *batch = queue->batch = kv_machine_first_batch(
+        &application->partition, first_queue_tag(queue), borrows ? LOAN_BYTES_MAX : 0);
+    batch->timestamp = (kv_timestamp){{MAX(now_us, queue->time.value)}, application->group};
     batch->level = engine_level(application->engine).number;
     batch->first = kv_alloc(sizeof *batch->first);
-    *batch->first = (struct calls_first){.owner = lane,
-                                         .rows = &lane->rows,
+    *batch->first = (struct calls_first){.owner = queue,
+                                         .rows = &queue->rows,
                                          .kept_from = MIN(ordered ? ordered->number : UINT64_MAX,
                                                           ready ? ready->number : UINT64_MAX)};
-    memcpy(batch->first->secret, lanes->secret, sizeof lanes->secret);
+    memcpy(batch->first->secret, queues->secret, sizeof queues->secret);
     if (borrows) {
         add_loans(application, call, batch);
     }
     do {
-        add_call(lanes, batch, call);
-        call = lane_first(lane, LANE_WAITING);
+        add_call(queues, batch, call);
+        call = first_queue_head(queue, FIRST_QUEUE_WAITING);
     } while (call != NULL && batch->plan.count < TURNS_CALLS_MAX && !borrows && !call->borrows &&
              !call->must_log &&
-             (lane->reads || node_port_find_write(port, call->id) == NODE_WRITE_WAITS));
+             (queue->reads || node_port_find_write(port, call->id) == NODE_WRITE_WAITS));
     batch->timestamp.clock.value = MIN(batch->timestamp.clock.value, now_us + AHEAD_US_MAX);
     calls_window_begin(&kv_machine_closer(&application->partition)->window, batch);
     application->call_queue.is_secured = node_port_requires_keys(port);
@@ -102,16 +103,18 @@ void lane_begin_batch(struct application *application, const struct node_port *p
 }
 
 /* Return whether a result holds for the rows as they are. `answer` is then the call's. */
-static bool holds_now(struct application *application, const struct lane *lane, kv_slice result)
+static bool holds_now(struct application *application, const struct first_queue *queue,
+                      kv_slice result)
 {
-    struct lanes *lanes = &application->lanes;
-    if (lanes->answer == NULL) {
-        lanes->answer = kv_alloc_zero(1, sizeof *lanes->answer);
+    struct first_queues *queues = &application->first_queues;
+    if (queues->answer == NULL) {
+        queues->answer = kv_alloc_zero(1, sizeof *queues->answer);
     }
     calls_queue_enter(&application->call_queue);
-    const bool holds = result.size > 0 &&
-                       kv_machine_result_holds(&application->partition, lane_tag(lane), result,
-                                               engine_cursor(application->engine), lanes->answer);
+    const bool holds =
+        result.size > 0 &&
+        kv_machine_result_holds(&application->partition, first_queue_tag(queue), result,
+                                engine_cursor(application->engine), queues->answer);
     const bool is_sound = application_is_sound(application);
     calls_queue_leave(&application->call_queue);
     return holds && is_sound;
@@ -122,17 +125,17 @@ static kv_slice result_of(struct application *application, const struct calls_ba
                           uint32_t i)
 {
     const struct calls_first_end *end = &batch->first->ends[i];
-    const struct lane *lane = batch->first->owner;
-    if (end->kind != CALLS_FIRST_DONE || (lane->reads && end->uses_time)) { /* [FR7] */
+    const struct first_queue *queue = batch->first->owner;
+    if (end->kind != CALLS_FIRST_DONE || (queue->reads && end->uses_time)) { /* [FR7] */
         return (kv_slice){0};
     }
     const kv_slice result = kv_slice_of(batch->first->results.data + end->at, end->size);
     if (end->has_offended) { /* [FR8] */
-        if (batch->loans != NULL || !holds_now(application, lane, result)) {
+        if (batch->loans != NULL || !holds_now(application, queue, result)) {
             return (kv_slice){0};
         }
         calls_host_note_limit(application->call_queue.host, batch->calls[i].asked.procedure,
-                              application->lanes.answer->rows[0].value);
+                              application->first_queues.answer->rows[0].value);
     }
     return result;
 }
@@ -140,20 +143,20 @@ static kv_slice result_of(struct application *application, const struct calls_ba
 /* [FR7] Return whether the read has ended. Only the log may say that a row has expired, so the
  * result must hold at the timestamp of the last delivery. */
 static bool end_read(struct application *application, const struct node_port *port,
-                     const struct lane_call *call, kv_slice result)
+                     const struct first_queue_call *call, kv_slice result)
 {
-    struct lanes *lanes = &application->lanes;
-    if (!engine_tag_is_idle(application->engine, lane_tag(call->lane)) ||
-        !holds_now(application, call->lane, result)) {
-        if (result.size > 0 && call->runs < READ_RUNS_MAX && call->lane->took_ns < READ_SLOW_NS) {
+    struct first_queues *queues = &application->first_queues;
+    if (!engine_tag_is_idle(application->engine, first_queue_tag(call->queue)) ||
+        !holds_now(application, call->queue, result)) {
+        if (result.size > 0 && call->runs < READ_RUNS_MAX && call->queue->took_ns < READ_SLOW_NS) {
             return false;
         }
-        lane_defer_read(application, port, call->id.sequence);
+        first_queue_defer_read(application, port, call->id.sequence);
         return true;
     }
     kv_buffer_clear(&application->remote);
-    wire_answer_encode(lanes->answer, &application->remote);
-    lanes->answered_reads++;
+    wire_answer_encode(queues->answer, &application->remote);
+    queues->answered_reads++;
     node_port_answer_read(
         port, &(struct node_read_answer){.token = call->id.sequence,
                                          .timestamp = engine_cursor(application->engine),
@@ -164,54 +167,55 @@ static bool end_read(struct application *application, const struct node_port *po
 }
 
 static void end_write(struct application *application, const struct node_port *port,
-                      struct lane_call *call, const struct calls_first_end *end, kv_slice result)
+                      struct first_queue_call *call, const struct calls_first_end *end,
+                      kv_slice result)
 {
-    call->offer = (struct lanes_offer){.time = call->lane->time,
-                                       .answer_bytes = end->answer_bytes,
-                                       .read_cost = end->read_cost,
-                                       .only_removes = end->only_removes};
+    call->offer = (struct first_queues_offer){.time = call->queue->time,
+                                              .answer_bytes = end->answer_bytes,
+                                              .read_cost = end->read_cost,
+                                              .only_removes = end->only_removes};
     if (application->call_queue.lacks_space && !end->only_removes) {
         const uint32_t hash = kv_message_key_hash(&call->key);
-        application->lanes.needs_space[hash % LANES_REFUSED] = hash;
+        application->first_queues.needs_space[hash % FIRST_QUEUES_REFUSED] = hash;
     }
-    if (!call->lane->rests) { /* Otherwise it has read writes that will not be applied. */
+    if (!call->queue->rests) { /* Otherwise it has read writes that will not be applied. */
         kv_buffer_append(&call->offer.result, result.data, result.size);
     }
-    lane_release(&application->lanes, port, call);
+    first_queue_release(&application->first_queues, port, call);
 }
 
-void lanes_on_batch(struct application *application, const struct node_port *port,
-                    struct calls_batch *batch)
+void first_queues_on_batch(struct application *application, const struct node_port *port,
+                           struct calls_batch *batch)
 {
-    struct lanes *lanes = &application->lanes;
-    struct lane *lane = batch->first->owner;
-    struct lane_call *call = lane_first(lane, LANE_RUNNING);
-    KV_ASSERT(lane->batch == batch && lane->of[LANE_RUNNING].count == batch->plan.count);
+    struct first_queues *queues = &application->first_queues;
+    struct first_queue *queue = batch->first->owner;
+    struct first_queue_call *call = first_queue_head(queue, FIRST_QUEUE_RUNNING);
+    KV_ASSERT(queue->batch == batch && queue->of[FIRST_QUEUE_RUNNING].count == batch->plan.count);
     calls_window_end(&kv_machine_closer(&application->partition)->window, batch);
-    lane->batch = NULL;
-    lane->time = batch->timestamp.clock;
-    lane->took_ns = batch->took_ns;
-    if (!lane->reads) {
-        (void)lane_look(application, lane);
+    queue->batch = NULL;
+    queue->time = batch->timestamp.clock;
+    queue->took_ns = batch->took_ns;
+    if (!queue->reads) {
+        (void)first_queue_inspect(application, queue);
     }
     for (uint32_t i = 0; i < batch->plan.count; i++) {
-        struct lane_call *next = TAILQ_NEXT(call, link);
+        struct first_queue_call *next = TAILQ_NEXT(call, link);
         const struct calls_first_end *end = &batch->first->ends[i];
         const bool has_run = end->kind != CALLS_FIRST_AGAIN;
         const kv_slice result = result_of(application, batch, i);
         call->runs -= !has_run;
         call->run_us += batch->notes[i].run_ns / 1000;
         if (call->is_dropped ||
-            (has_run && lane->reads && end_read(application, port, call, result))) {
-            lane_free_call(lanes, call);
-        } else if (has_run && !lane->reads) {
+            (has_run && queue->reads && end_read(application, port, call, result))) {
+            first_queue_free_call(queues, call);
+        } else if (has_run && !queue->reads) {
             end_write(application, port, call, end, result);
         }
         call = next;
     }
-    while ((call = TAILQ_LAST(&lane->of[LANE_RUNNING].calls, lane_calls)) != NULL) {
-        lane_move(call, LANE_WAITING);
+    while ((call = TAILQ_LAST(&queue->of[FIRST_QUEUE_RUNNING].calls, first_queue_calls)) != NULL) {
+        first_queue_move(call, FIRST_QUEUE_WAITING);
     }
     calls_batch_free(batch);
-    lane_stir(lanes, lane);
+    first_queue_stir(queues, queue);
 }

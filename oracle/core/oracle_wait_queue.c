@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_line: who is in the line. Saved after the users:
+/* oracle_wait_queue: who is in the wait queue. Saved after the users:
  *
  *   u8 'L'
  *   u32 withdrawals, then for each, oldest first: u64+u16 client  u64 sequence
@@ -9,7 +9,7 @@
  *   u32 leases, then for each: u64+u16 token  u64 sequence of its LOCK */
 #include "oracle/core/oracle_internal.h"
 
-#define LINE_TAG 'L'
+#define WAIT_QUEUE_TAG 'L'
 
 /* ---- Keys ---- */
 
@@ -23,12 +23,13 @@ static unsigned kinds_at(const struct oracle_key *key)
 }
 
 /* [LN2] */
-static void key_release(struct oracle_line *line, struct oracle_key *key, unsigned freed_kinds)
+static void key_release(struct oracle_wait_queue *queue, struct oracle_key *key,
+                        unsigned freed_kinds)
 {
     if (kinds_at(key) != 0) {
-        oracle_line_look_at(line, key, freed_kinds);
+        oracle_wait_queue_recheck_key(queue, key, freed_kinds);
     } else if (key->leases[false] + key->leases[true] == 0) {
-        oracle_keys_remove(line, key);
+        oracle_keys_remove(queue, key);
     }
 }
 
@@ -42,28 +43,28 @@ static unsigned kind_of(const struct wire_command *command, uint32_t i)
     return writes ? ORACLE_CLAIM_WRITES : 0;
 }
 
-void oracle_line_add_lease(struct oracle_line *line, struct oracle_lease *lease,
-                           const struct wire_command *lock)
+void oracle_wait_queue_add_lease(struct oracle_wait_queue *queue, struct oracle_lease *lease,
+                                 const struct wire_command *lock)
 {
     lease->holds = kv_alloc_zero(lock->key_count + 1, sizeof *lease->holds);
     for (uint32_t i = 0; i < lock->key_count; i++) {
-        struct oracle_key *key = oracle_keys_ensure(line, lock->keys[i]);
+        struct oracle_key *key = oracle_keys_ensure(queue, lock->keys[i]);
         key->leases[!lock->shared]++;
         lease->holds[i].lease = lease;
         LIST_INSERT_HEAD(&key->holds, &lease->holds[i], link);
     }
 }
 
-void oracle_line_end_lease(struct oracle_line *line, struct oracle_lease *lease,
-                           const struct wire_command *lock)
+void oracle_wait_queue_end_lease(struct oracle_wait_queue *queue, struct oracle_lease *lease,
+                                 const struct wire_command *lock)
 {
     for (uint32_t i = 0; i < lock->key_count; i++) {
-        struct oracle_key *key = oracle_keys_find(line, lock->keys[i]);
+        struct oracle_key *key = oracle_keys_find(queue, lock->keys[i]);
         KV_ASSERT(key != NULL && key->leases[!lock->shared] > 0); /* LN2 */
         key->leases[!lock->shared]--;
         LIST_REMOVE(&lease->holds[i], link);
         const bool is_last = key->leases[!lock->shared] == 0;
-        key_release(line, key, is_last ? oracle_conflicts_of(kind_of(lock, i)) : 0);
+        key_release(queue, key, is_last ? oracle_conflicts_of(kind_of(lock, i)) : 0);
     }
     kv_free(lease->holds);
 }
@@ -99,16 +100,16 @@ static void claim_insert(struct oracle_claim *claim)
     }
 }
 
-static void waiter_insert(struct oracle_line *line, struct oracle_waiter *waiter)
+static void waiter_insert(struct oracle_wait_queue *queue, struct oracle_waiter *waiter)
 {
-    struct oracle_waiter *before = TAILQ_LAST(&line->all, oracle_waiter_list);
+    struct oracle_waiter *before = TAILQ_LAST(&queue->all, oracle_waiter_list);
     while (before != NULL && is_later(before, waiter)) {
         before = TAILQ_PREV(before, oracle_waiter_list, by_ticket);
     }
     if (before == NULL) {
-        TAILQ_INSERT_HEAD(&line->all, waiter, by_ticket);
+        TAILQ_INSERT_HEAD(&queue->all, waiter, by_ticket);
     } else {
-        TAILQ_INSERT_AFTER(&line->all, before, waiter, by_ticket);
+        TAILQ_INSERT_AFTER(&queue->all, before, waiter, by_ticket);
     }
 }
 
@@ -116,7 +117,7 @@ static void waiter_insert(struct oracle_line *line, struct oracle_waiter *waiter
 static void waiter_add(struct oracle_machine *machine, const struct oracle_waiter *given,
                        const struct wire_command *command)
 {
-    struct oracle_line *line = &machine->line;
+    struct oracle_wait_queue *queue = &machine->wait_queue;
     struct oracle_waiter *waiter = kv_alloc(sizeof *waiter);
     *waiter = *given;
     waiter->key = oracle_id_of(waiter->id);
@@ -124,82 +125,85 @@ static void waiter_add(struct oracle_machine *machine, const struct oracle_waite
     waiter->claim_count = command->key_count;
     waiter->claims = kv_alloc_zero(command->key_count + 1, sizeof *waiter->claims);
     for (uint32_t i = 0; i < command->key_count; i++) {
-        waiter->claims[i] = (struct oracle_claim){.waiter = waiter,
-                                                  .key = oracle_keys_ensure(line, command->keys[i]),
-                                                  .kind = kind_of(command, i)};
+        waiter->claims[i] =
+            (struct oracle_claim){.waiter = waiter,
+                                  .key = oracle_keys_ensure(queue, command->keys[i]),
+                                  .kind = kind_of(command, i)};
         claim_insert(&waiter->claims[i]);
     }
-    waiter_insert(line, waiter);
-    HASH_ADD(hh, line->by_id, key, sizeof waiter->key, waiter);
-    line->digest += waiter_hash(waiter);
-    line->bytes += waiter->asked.size;
-    oracle_line_greet(machine, waiter);
+    waiter_insert(queue, waiter);
+    HASH_ADD(hh, queue->by_id, key, sizeof waiter->key, waiter);
+    queue->digest += waiter_hash(waiter);
+    queue->bytes += waiter->asked.size;
+    oracle_wait_queue_greet(machine, waiter);
 }
 
-static void waiter_remove(struct oracle_line *line, struct oracle_waiter *waiter)
+static void waiter_remove(struct oracle_wait_queue *queue, struct oracle_waiter *waiter)
 {
-    oracle_line_set_back(line, waiter);
+    oracle_wait_queue_requeue(queue, waiter);
     for (uint32_t i = 0; i < waiter->claim_count; i++) {
         struct oracle_claim *claim = &waiter->claims[i];
         TAILQ_REMOVE(&claim->key->claims[claim->kind], claim, link);
     }
     for (uint32_t i = 0; i < waiter->claim_count; i++) { /* no key comes twice */
         const struct oracle_claim *claim = &waiter->claims[i];
-        key_release(line, claim->key, oracle_conflicts_of(claim->kind) & ORACLE_LOCK_KINDS);
+        key_release(queue, claim->key, oracle_conflicts_of(claim->kind) & ORACLE_LOCK_KINDS);
     }
-    TAILQ_REMOVE(&line->all, waiter, by_ticket);
-    HASH_DELETE(hh, line->by_id, waiter);
-    line->digest -= waiter_hash(waiter);
-    line->bytes -= waiter->asked.size;
+    TAILQ_REMOVE(&queue->all, waiter, by_ticket);
+    HASH_DELETE(hh, queue->by_id, waiter);
+    queue->digest -= waiter_hash(waiter);
+    queue->bytes -= waiter->asked.size;
     kv_buffer_close(&waiter->asked);
     kv_free(waiter->claims);
     kv_free(waiter);
 }
 
-void oracle_line_init(struct oracle_line *line)
+void oracle_wait_queue_init(struct oracle_wait_queue *queue)
 {
-    TAILQ_INIT(&line->all);
-    TAILQ_INIT(&line->ready);
-    TAILQ_INIT(&line->sent);
+    TAILQ_INIT(&queue->all);
+    TAILQ_INIT(&queue->ready);
+    TAILQ_INIT(&queue->sent);
 }
 
-void oracle_line_clear(struct oracle_line *line)
+void oracle_wait_queue_clear(struct oracle_wait_queue *queue)
 {
-    while (!TAILQ_EMPTY(&line->all)) {
-        waiter_remove(line, TAILQ_LAST(&line->all, oracle_waiter_list));
+    while (!TAILQ_EMPTY(&queue->all)) {
+        waiter_remove(queue, TAILQ_LAST(&queue->all, oracle_waiter_list));
     }
-    KV_ASSERT(line->digest == 0 && line->bytes == 0 && line->sent_count == 0);
-    oracle_ids_clear(&line->withdrawals);
-    oracle_ids_clear(&line->deadlines);
+    KV_ASSERT(queue->digest == 0 && queue->bytes == 0 && queue->sent_count == 0);
+    oracle_ids_clear(&queue->withdrawals);
+    oracle_ids_clear(&queue->deadlines);
 }
 
-struct oracle_waiter *oracle_line_find(const struct oracle_line *line, kv_message_id id)
+struct oracle_waiter *oracle_wait_queue_find(const struct oracle_wait_queue *queue,
+                                             kv_message_id id)
 {
     const struct oracle_id key = oracle_id_of(id);
     struct oracle_waiter *waiter = NULL;
-    HASH_FIND(hh, line->by_id, &key, sizeof key, waiter);
+    HASH_FIND(hh, queue->by_id, &key, sizeof key, waiter);
     return waiter;
 }
 
 /* ---- The command that is open ---- */
 
-bool oracle_line_is_full(const struct oracle_machine *machine)
+bool oracle_wait_queue_is_full(const struct oracle_machine *machine)
 {
-    const struct oracle_line *line = &machine->line;
+    const struct oracle_wait_queue *queue = &machine->wait_queue;
     const struct wire_command *command = &machine->command;
     if (!oracle_may_wait(command) ||
-        (HASH_COUNT(line->by_id) < ORACLE_WAITERS_MAX &&
-         line->bytes + machine->body.size <= ORACLE_WAITER_BYTES_MAX)) {
+        (HASH_COUNT(queue->by_id) < ORACLE_WAITERS_MAX &&
+         queue->bytes + machine->body.size <= ORACLE_WAITER_BYTES_MAX)) {
         return false;
     }
     bool meets = false;
     for (uint32_t i = 0; i < command->key_count && !meets; i++) {
-        meets = oracle_keys_find(line, command->keys[i]) != NULL;
+        meets = oracle_keys_find(queue, command->keys[i]) != NULL;
     }
     return meets;
 }
 
-void oracle_line_footprint(const struct oracle_machine *machine, struct machine_footprint *ret)
+void oracle_wait_queue_footprint(const struct oracle_machine *machine,
+                                 struct machine_footprint *ret)
 {
     const struct wire_command *lock = &machine->command;
     /* [LN4] Shared keys would let a dispatch overtake the message that made its waiter. */
@@ -210,16 +214,16 @@ void oracle_line_footprint(const struct oracle_machine *machine, struct machine_
     ret->keeps = true;
 }
 
-bool oracle_line_is_ahead(const struct oracle_machine *machine)
+bool oracle_wait_queue_is_ahead(const struct oracle_machine *machine)
 {
     const struct wire_command *command = &machine->command;
-    if (machine->line.by_id == NULL || !machine->context.lined ||
-        oracle_line_find(&machine->line, machine->context.id) != NULL) {
+    if (machine->wait_queue.by_id == NULL || !machine->context.has_wait_queue ||
+        oracle_wait_queue_find(&machine->wait_queue, machine->context.id) != NULL) {
         return false;
     }
     bool is_ahead = false;
     for (uint32_t i = 0; i < command->key_count && !is_ahead; i++) {
-        is_ahead = (kinds_at(oracle_keys_find(&machine->line, command->keys[i])) &
+        is_ahead = (kinds_at(oracle_keys_find(&machine->wait_queue, command->keys[i])) &
                     oracle_conflicts_of(kind_of(command, i))) != 0;
     }
     return is_ahead;
@@ -233,11 +237,12 @@ static bool is_sound(const struct oracle_machine *machine, const struct wire_com
            wire_command_fits(command, kv_group_set_of(KV_GROUP_ORACLE), false, machine->partitions);
 }
 
-bool oracle_line_join(struct oracle_machine *machine)
+bool oracle_wait_queue_join(struct oracle_machine *machine)
 {
     const struct machine_context *context = &machine->context;
     struct wire_command *command = &machine->dispatch;
-    if (!machine->context.lined || oracle_line_find(&machine->line, context->id) != NULL) {
+    if (!machine->context.has_wait_queue ||
+        oracle_wait_queue_find(&machine->wait_queue, context->id) != NULL) {
         return false;
     }
     struct oracle_waiter waiter = {.id = kv_message_id_of_client(context->id),
@@ -257,34 +262,34 @@ bool oracle_line_join(struct oracle_machine *machine)
     return true;
 }
 
-enum machine_outcome oracle_line_on_dispatch(struct oracle_machine *machine,
-                                             struct oracle_waiter *waiter,
-                                             enum wire_verdict *verdict)
+enum machine_outcome oracle_wait_queue_on_dispatch(struct oracle_machine *machine,
+                                                   struct oracle_waiter *waiter,
+                                                   enum wire_verdict *verdict)
 {
-    struct oracle_line *line = &machine->line;
+    struct oracle_wait_queue *queue = &machine->wait_queue;
     const bool is_dismissal = machine->command.exec;
     const bool is_held_up = *verdict == WIRE_VERDICT_PINNED || *verdict == WIRE_VERDICT_DEFERRED;
     const bool is_refused =
         is_held_up || *verdict == WIRE_VERDICT_LOCKED || *verdict == WIRE_VERDICT_STALE;
     if (is_dismissal || !is_refused || waiter->dispatches + 1 >= ORACLE_WAITER_DISPATCHES_MAX) {
         *verdict = is_refused ? WIRE_VERDICT_DEFERRED : *verdict;
-        waiter_remove(line, waiter);
+        waiter_remove(queue, waiter);
         return MACHINE_DONE;
     }
-    line->digest -= waiter_hash(waiter);
+    queue->digest -= waiter_hash(waiter);
     waiter->dispatches++;
-    line->digest += waiter_hash(waiter);
-    oracle_line_set_back(line, waiter);
-    waiter->rests = is_held_up; /* by something whose end the line would not notice */
-    oracle_line_look(line, waiter);
+    queue->digest += waiter_hash(waiter);
+    oracle_wait_queue_requeue(queue, waiter);
+    waiter->rests = is_held_up; /* by something whose end the wait queue would not notice */
+    oracle_wait_queue_recheck(queue, waiter);
     return MACHINE_PENDING;
 }
 
 /* ---- Bytes ---- */
 
-uint64_t oracle_line_digest(const struct oracle_line *line)
+uint64_t oracle_wait_queue_digest(const struct oracle_wait_queue *queue)
 {
-    return line->digest + line->withdrawals.digest;
+    return queue->digest + queue->withdrawals.digest;
 }
 
 static void save_id(struct oracle_id id, struct kv_buffer *ret)
@@ -293,21 +298,21 @@ static void save_id(struct oracle_id id, struct kv_buffer *ret)
     kv_le_write_u64(ret, id.sequence);
 }
 
-void oracle_line_save(const struct oracle_machine *machine, struct kv_buffer *ret)
+void oracle_wait_queue_save(const struct oracle_machine *machine, struct kv_buffer *ret)
 {
-    const struct oracle_line *line = &machine->line;
+    const struct oracle_wait_queue *queue = &machine->wait_queue;
     const struct oracle_waiter *waiter;
-    if (!line->is_saved) {
+    if (!queue->is_saved) {
         return;
     }
-    kv_le_write_u8(ret, LINE_TAG);
-    kv_le_write_u32(ret, HASH_COUNT(line->withdrawals.oldest));
-    for (const struct oracle_noted *one = line->withdrawals.oldest; one != NULL;
+    kv_le_write_u8(ret, WAIT_QUEUE_TAG);
+    kv_le_write_u32(ret, HASH_COUNT(queue->withdrawals.oldest));
+    for (const struct oracle_noted *one = queue->withdrawals.oldest; one != NULL;
          one = one->hh.next) {
         save_id(one->id, ret);
     }
-    kv_le_write_u32(ret, HASH_COUNT(line->by_id));
-    TAILQ_FOREACH(waiter, &line->all, by_ticket)
+    kv_le_write_u32(ret, HASH_COUNT(queue->by_id));
+    TAILQ_FOREACH(waiter, &queue->all, by_ticket)
     {
         save_id(waiter->key, ret);
         kv_le_write_u32(ret, waiter->id.attempt);
@@ -330,7 +335,7 @@ static kv_message_id load_id(struct kv_le_reader *reader)
 
 static bool load_waiter(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    const struct oracle_waiter *last = TAILQ_LAST(&machine->line.all, oracle_waiter_list);
+    const struct oracle_waiter *last = TAILQ_LAST(&machine->wait_queue.all, oracle_waiter_list);
     struct oracle_waiter waiter = {.id = load_id(reader)};
     waiter.id.attempt = kv_le_read_u32(reader);
     waiter.floor = kv_le_read_u64(reader);
@@ -342,7 +347,7 @@ static bool load_waiter(struct oracle_machine *machine, struct kv_le_reader *rea
         waiter.id.session.registered.group.value >= KV_GROUPS_MAX ||
         waiter.id.attempt > KV_ATTEMPT_LAST || waiter.dispatches >= ORACLE_WAITER_DISPATCHES_MAX ||
         (last != NULL && is_later(last, &waiter)) ||
-        oracle_line_find(&machine->line, waiter.id) != NULL ||
+        oracle_wait_queue_find(&machine->wait_queue, waiter.id) != NULL ||
         wire_command_decode(asked, &machine->dispatch) != STATUS_OK ||
         !is_sound(machine, &machine->dispatch, asked)) {
         return false;
@@ -352,16 +357,16 @@ static bool load_waiter(struct oracle_machine *machine, struct kv_le_reader *rea
     return true;
 }
 
-bool oracle_line_load(struct oracle_machine *machine, struct kv_le_reader *reader)
+bool oracle_wait_queue_load(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    struct oracle_line *line = &machine->line;
-    if (reader->rest.size == 0 || reader->rest.data[0] != LINE_TAG) {
+    struct oracle_wait_queue *queue = &machine->wait_queue;
+    if (reader->rest.size == 0 || reader->rest.data[0] != WAIT_QUEUE_TAG) {
         return true;
     }
     (void)kv_le_read_u8(reader);
-    line->is_saved = true;
+    queue->is_saved = true;
     for (uint32_t left = kv_le_read_u32(reader); left > 0 && !reader->failed; left--) {
-        oracle_ids_add(&line->withdrawals, oracle_id_of(load_id(reader)), 0);
+        oracle_ids_add(&queue->withdrawals, oracle_id_of(load_id(reader)), 0);
     }
     for (uint32_t left = kv_le_read_u32(reader); left > 0; left--) {
         if (!load_waiter(machine, reader)) {
