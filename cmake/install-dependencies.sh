@@ -8,6 +8,7 @@
 # With --quick, --checks, --ci and --all, a package that only some tests use may be missing; they then say so.
 # With --programs and --demo, the gateway's packages may be missing; CMake then leaves it out.
 # Where the compiler or CMake is too old, newer ones go into build/tools/bin, which make puts on the PATH.
+# The modes that check or pack JavaScript also fetch TypeScript and ESLint from npm into build/tools.
 set -euo pipefail
 
 core="gcc g++ libc6-dev make ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
@@ -19,16 +20,15 @@ quick="python3-redis python3-jsonschema redis-tools curl iproute2"
 tests="$runner git
 redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl
 etcd-server etcd-client python3-jsonschema"
-clients="tzdata python3-pip python3-setuptools python3-wheel nodejs node-typescript"
-checks="ccache clang-22 clang-format clang-tidy-22 shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
-$clients eslint golang-go go-staticcheck lua-check ruby php-cli"
-packages="debhelper"
-redis_apps="python3-django-redis python3-channels-redis python3-celery python3-limits ruby-sidekiq php-cli php-redis
-php-symfony-messenger php-symfony-redis-messenger haproxy"
 # Other builds of Node.js include npm, and conflict with Debian's package of it.
 npm=""
 command -v npm >/dev/null || npm=npm
-redis_apps="$redis_apps $npm"
+clients="tzdata python3-pip python3-setuptools python3-wheel nodejs $npm"
+checks="ccache clang-22 clang-format clang-tidy-22 shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
+$clients golang-go go-staticcheck lua-check ruby php-cli"
+packages="debhelper"
+redis_apps="python3-django-redis python3-channels-redis python3-celery python3-limits ruby-sidekiq php-cli php-redis
+php-symfony-messenger php-symfony-redis-messenger haproxy $npm"
 operating="prometheus chromium adduser"
 
 case "${1:-}" in
@@ -36,7 +36,7 @@ case "${1:-}" in
 --demo) wanted="$programs libnghttp2-dev jq" ;;
 --quick) wanted="$programs $runner $quick" ;;
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
---ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-22-dev $npm" ;;
+--ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-22-dev" ;;
 --clients) wanted="$clients" ;;
 --redis-apps) wanted="$programs $tests $redis_apps" ;;
 --scaling-curves) wanted="$programs gnuplot-nox python3" ;;
@@ -95,6 +95,7 @@ missing_of() {
 }
 install() { $as_root apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
 
+mode="${1:-}"
 provide_tools() {
     if $lacks_compiler; then
         echo "cc is older than GCC 16, so kv is built with Clang 22" >&2
@@ -105,6 +106,12 @@ provide_tools() {
         echo "fetching CMake into $tools" >&2
         { "$here/fetch-cmake.sh" "$tools" && hash -r && has_cmake; } || refuse_cmake
     fi
+    case "$mode" in
+    --clients) "$here/javascript-tools.sh" >/dev/null ;;
+    --checks | --ci | --first-week | --all)
+        "$here/javascript-tools.sh" >/dev/null || echo "continuing, because only some tests use TypeScript and ESLint" >&2
+        ;;
+    esac
 }
 
 missing="$(missing_of "$wanted$for_tools")"

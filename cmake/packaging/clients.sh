@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# clients.sh FOLDER: builds the client packages there, without the network: a wheel, an npm tarball,
-# and in go/ the files of a module proxy. It works on copies, so the checkout stays clean.
+# clients.sh FOLDER: builds the client packages there: a wheel, an npm tarball, and in go/ the files
+# of a module proxy. It works on copies, so the checkout stays clean. It needs the network only if
+# TypeScript is not yet installed.
 set -euo pipefail
 root="$(realpath "$(dirname "$0")/../..")"
 mkdir -p "$1"
 out="$(realpath "$1")"
 version="$(sed -n 's/^project(kv VERSION \([0-9.]*\) .*/\1/p' "$root/CMakeLists.txt")"
+modules="$("$root/cmake/javascript-tools.sh")"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -27,7 +29,7 @@ copy python python
 /usr/bin/python3 -m pip wheel --quiet --no-index --no-build-isolation --no-cache-dir --wheel-dir "$out" ./python
 
 copy javascript package
-tsc --project package
+"$modules/.bin/tsc" --project package --typeRoots "$modules/@types" --skipLibCheck
 tar -czf "$out/kvclient-$version.tgz" --owner=0 --group=0 package/{package.json,README.md,LICENSE,src}
 
 module="$(sed -n 's/^module //p' "$root/client/go/go.mod")"

@@ -77,7 +77,8 @@ class Install(Case):
             const sum: Promise<bigint> = new Client('').incr('key');
             // @ts-expect-error
             new Client('').put('key', 5);""")
-        run("tsc", "--strict", "--noEmit", "--target", "es2022", "--module", "node16", "typed.ts", cwd=self.app)
+        modules = subprocess.check_output([ROOT / "cmake/javascript-tools.sh"], text=True).strip()
+        run(f"{modules}/.bin/tsc", "--strict", "--noEmit", "--target", "es2022", "--module", "node16", "typed.ts", cwd=self.app)
 
     def test_go_from_its_module_proxy(self):
         self.install_go("latest", GOPROXY=f"file://{self.built}/go", GONOSUMDB="kv.example")

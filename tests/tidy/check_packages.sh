@@ -10,14 +10,14 @@ GOCACHE="$(cmake/cache-directory.sh go || echo "$work/go")"
 export GOCACHE GOPROXY=off
 
 /usr/bin/python3 -m mypy --strict --python-version 3.10 --cache-dir=/dev/null client/python/kvclient
+modules="$(cmake/javascript-tools.sh)"
 for project in $(project_files tsconfig.json); do
-    tsc --project "$project" --outDir "$work" --skipDefaultLibCheck
+    "$modules/.bin/tsc" --project "$project" --outDir "$work" --typeRoots "$modules/@types" --skipLibCheck
 done
-# Only Debian's own build of Node.js looks for ESLint's modules there by itself.
-lint() { NODE_PATH=/usr/share/nodejs xargs eslint --no-eslintrc --config tests/tidy/eslint.json --format unix "$@"; }
-in_browser='/(console|page)/'
-later_files '*.js' '*.mjs' '*.cjs' | grep -vE "$in_browser" | lint
-later_files '*.js' '*.mjs' '*.cjs' | grep -E "$in_browser" | lint --env browser
+# A user of the package need not have the types of Node.js.
+"$modules/.bin/tsc" --strict --noEmit --module nodenext --skipDefaultLibCheck "$work/index.d.ts"
+later_files '*.js' '*.mjs' '*.cjs' |
+    NODE_PATH="$modules" xargs "$modules/.bin/eslint" --config tests/tidy/eslint.config.cjs --max-warnings 0
 for module in $(project_files go.mod | xargs dirname); do
     gofmt -d "$module" | diff /dev/null -
     (cd "$module" && go vet .)

@@ -27,7 +27,8 @@ export class Hold {
     /** @private */
     this.gateways = () => gateways; // A hold that is logged must not show the password.
     gateways.holds.add(this);
-    /** This is aborted when the hold is lost or released. */
+    /** This is aborted when the hold is lost or released.
+     * @type {AbortSignal} */
     this.signal = controller.signal;
     /** @private */
     this.sent = sent;

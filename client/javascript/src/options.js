@@ -110,7 +110,8 @@ export function checked(operation, options) {
     }
   }
   for (const [name, field] of Object.entries(HOLDS)) {
-    if (taken[name] && !taken[name][field]) {
+    const hold = /** @type {Record<string, unknown> | undefined} */ (taken[name]);
+    if (hold && !hold[field]) {
       throw new TypeError(`the option "${name}" takes what lock, lease or elect gave, after await`);
     }
   }

@@ -39,7 +39,7 @@ export function toBytes(data) {
   throw new TypeError('a key or value must be a string or bytes; join the parts of a key yourself');
 }
 
-/** @param {Iterable<Data>} keys */
+/** @param {Iterable<Data>} keys @returns {Uint8Array[]} */
 export function toKeys(keys) {
   if (typeof keys === 'string') throw new TypeError('this takes an array of keys, not one key');
   return [...keys].map(toBytes);

@@ -1,5 +1,4 @@
 // The gateway's public HTTP routes. The password is only ever in this module's memory.
-/* global TextDecoderStream */
 import {encode, toPercent} from './bytes.js';
 
 // The gateway answers within its own timeout, and a quiet watch sends a line every 5 s.
@@ -151,8 +150,10 @@ export async function replace(key, base, value, ttl) {
   const headers = base ? {'If-Match': `"${base.version}"`} : {'If-None-Match': '*'};
   try {
     const keeps = value && ttl === null ? 'true' : undefined;
+    // The console has no SharedArrayBuffer, which fetch would refuse.
+    const body = /** @type {Uint8Array<ArrayBuffer> | null} */ (value);
     await request('key', {key, keep_ttl: keeps, ttl: ttl || undefined},
-      {method: value ? 'PUT' : 'DELETE', headers, body: value}, json);
+      {method: value ? 'PUT' : 'DELETE', headers, body}, json);
     return true;
   } catch (error) {
     if (error instanceof Failure && error.status === 412) return false;

@@ -50,7 +50,7 @@ export function compare(a, b) {
 function decode(bytes) {
   try {
     return decoder.decode(bytes);
-  } catch (_) {
+  } catch {
     return null;
   }
 }
@@ -135,7 +135,7 @@ export function hexDump(bytes) {
 export function formatJson(text) {
   try {
     if (!(JSON.parse(text) instanceof Object)) return null;
-  } catch (_) {
+  } catch {
     return null;
   }
   let depth = 0;

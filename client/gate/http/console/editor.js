@@ -88,6 +88,7 @@ export class Editor {
    * @param {Uint8Array} key is empty for a new key, whose name then begins with `prefix`
    * @param {Entry | null} entry
    * @param {(saved: Uint8Array | null) => void} close gets the key, or null after Cancel
+   * @param {Uint8Array} [prefix]
    */
   constructor(key, entry, close, prefix = new Uint8Array()) {
     this.key = key;

@@ -185,7 +185,6 @@ function draw(view) {
 
 async function refresh() {
   try {
-    // @ts-ignore: TypeScript 4.8 does not know AbortSignal.timeout.
     const signal = AbortSignal.timeout(PATIENCE_MS);
     const response = await fetch('status.json', { signal });
     if (!response.ok) throw new Error((await response.text()).trim());
