@@ -20,15 +20,15 @@
  * Pure; one thread at a time. A collection lives in a pager, and any function may leave
  * (pager.h).
  *
- * R1  A Redis string is the store's value, byte for byte. A small collection is one value that
+ * GT1 A Redis string is the store's value, byte for byte. A small collection is one value that
  *     begins with the header above. The two must never be confused, so a string that starts with
  *     such a header is refused.
- * R2  A command on a value of the wrong type gives WRONGTYPE, and one on a corrupt collection gives
- *     ERR. An empty collection is deleted, unless it is a stream (stored.c).
- * R30 With paging, a write that leaves a collection above FLAT_BYTES_MAX converts it into
- *     pages. Its key then holds a *head*: a random *generation*, an *epoch* that counts its
- *     commits, and the roots of its trees. Deleting, overwriting or expiring the head abandons the
- *     generation, whose pages the sweeper then deletes (R36).
+ * GT2 A command on a value of the wrong type gives WRONGTYPE, and one on a corrupt collection
+ *     gives ERR. An empty collection is deleted, unless it is a stream (stored.c).
+ * GT30 With paging, a write that leaves a collection above FLAT_BYTES_MAX converts it into
+ *      pages. Its key then holds a *head*: a random *generation*, an *epoch* that counts its
+ *      commits, and the roots of its trees. Deleting, overwriting or expiring the head abandons the
+ *      generation, whose pages the sweeper then deletes (GT36).
  *
  * Tests. tests/gate/test_redis.py, tests/gate/test_same_as_redis.py, tests/gate/test_pages.py */
 #ifndef CLIENT_GATE_REDIS_COLLECTION_H

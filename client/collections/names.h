@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* names: the keys of the store under which the gateway keeps databases and pages. [gate.md, R4]
+/* names: the keys of the store under which the gateway keeps databases and pages. [gate.md, GT4]
  *
  *   ~D database key                         a key of databases 1 to 15
  *   ~G database generation key              the record of a paged collection
@@ -7,12 +7,12 @@
  *
  * ~ is REDIS_OWN_PREFIX. Pure.
  *
- * R24 A key of databases 1 to 15 is stored as `~D database key` (the gateway's bind.c). In all
- *     three forms the user's key comes last, and the nodes check a user's prefixes against that
- *     trailing key (partition/command/rights.c). So commands still run as the user. A scan by a
- *     user with prefixes shows ~D keys only within the database in which it starts.
- * R32 A page has the form ~P. Its id is the epoch of its commit, a random number and an index. Each
- *     generation has a *record*, of the form ~G.
+ * GT24 A key of databases 1 to 15 is stored as `~D database key` (the gateway's bind.c). In all
+ *      three forms the user's key comes last, and the nodes check a user's prefixes against that
+ *      trailing key (partition/command/rights.c). So commands still run as the user. A scan by a
+ *      user with prefixes shows ~D keys only within the database in which it starts.
+ * GT32 A page has the form ~P. Its id is the epoch of its commit, a random number and an index.
+ *      Each generation has a *record*, of the form ~G.
  *
  * Tests. tests/gate/test_queues.py, tests/gate/test_secure.py */
 #ifndef CLIENT_GATE_REDIS_NAMES_H

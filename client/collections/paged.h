@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* paged: what export, import and salvage know about the gateway's keys. [gate.md, R30 to R32, R44]
+/* paged: what export, import and salvage know about the gateway's keys. [gate.md, GT30 to GT32,
+ * GT44]
  *
  * A large Redis collection is a head under its own key, a record, and the pages that the head
  * reaches. These rows are one value, copied together or not at all. One thread at a time. */

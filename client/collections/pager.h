@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pager: the memory and the pages of one computation. [gate.md, R34]
+/* pager: the memory and the pages of one computation. [gate.md, GT34]
  *
  * Commands are written as if a whole collection were in memory. One that needs a page which is not
  * in the cache is left by longjmp. The caller fetches what is `wanted`, clears the pager and

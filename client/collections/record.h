@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* record: the value under redis_record_name, by which writers and sweepers agree on what may be
- * deleted. It is a state and a number. [gate.md, R35, R36] */
+ * deleted. It is a state and a number. [gate.md, GT35, GT36] */
 #ifndef CLIENT_GATE_REDIS_RECORD_H
 #define CLIENT_GATE_REDIS_RECORD_H
 

@@ -101,8 +101,8 @@ static void remove_slots(struct redis_node *node, size_t at, size_t count)
 /* Update the counts of a slot and its node after the child has changed. */
 static void recount(struct redis_node *node, struct slot *slot)
 {
-    KV_ASSERT(slot->item.value.size == 0); /* T1 */
-    KV_ASSERT(slot->child->used > 0);      /* T3 */
+    KV_ASSERT(slot->item.value.size == 0); /* PT1 */
+    KV_ASSERT(slot->child->used > 0);      /* PT3 */
     node->count += slot->child->count - slot->count;
     node->weight += slot->child->weight - slot->weight;
     slot->count = slot->child->count;
@@ -171,7 +171,7 @@ double redis_score_read(struct wire_reader *reader)
 static void encode(const struct redis_tree *tree, const struct redis_node *node,
                    struct kv_buffer *bytes)
 {
-    KV_ASSERT(node->used > 0); /* T3 */
+    KV_ASSERT(node->used > 0); /* PT3 */
     wire_pack_uint(bytes, node->height);
     wire_pack_uint(bytes, node->used);
     for (const struct slot *slot = node->slots; slot < node->slots + node->used; slot++) {
@@ -345,7 +345,7 @@ uint64_t redis_draw_generation(struct redis_placement placement, kv_slice key, u
     return random;
 }
 
-/* [R45] Change the nonce of an id until its page is in the key's partition. */
+/* [GT45] Change the nonce of an id until its page is in the key's partition. */
 static void draw_id(const struct redis_home *home, uint8_t id[REDIS_PAGE_ID_BYTES])
 {
     uint8_t *nonce = id + sizeof home->epoch;
@@ -369,7 +369,7 @@ static bool write_children(struct redis_tree *tree, struct redis_node *node, str
         if (slot->item.value.size > 0) {
             continue;
         }
-        KV_ASSERT(is_loaded(slot)); /* T1: only a changed node lacks an id */
+        KV_ASSERT(is_loaded(slot)); /* PT1: only a changed node lacks an id */
         if (!write_children(tree, slot->child, room)) {
             return false;
         }
@@ -656,7 +656,7 @@ static void cut(struct redis_tree *tree, struct redis_node *node, size_t at, siz
             drop_subtree(tree, slot, node->height - 1);
             remove_slots(node, i, 1);
         } else {
-            KV_ASSERT(is_loaded(slot)); /* T2: it must not leave now */
+            KV_ASSERT(is_loaded(slot)); /* PT2: it must not leave now */
             cut(tree, slot->child, at, part);
             drop_page(tree, slot);
             recount(node, slot);

@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tree: a counted B+tree whose root is in a collection's head and whose other nodes are pages.
- * [gate.md, R33]
+ * [gate.md, GT33]
  *
- * Invariants. T1 A page is never changed. A changed node is written under a new id, and its old
- *                page is dropped.
- *             T2 Nodes are loaded when they are needed. Any function may leave (pager.h), but only
- *                before it has changed the tree.
- *             T3 Nodes are split when they exceed a page, and removed when they are empty. They are
- *                not merged.
+ * Invariants. PT1 A page is never changed. A changed node is written under a new id, and its old
+ *                 page is dropped.
+ *             PT2 Nodes are loaded when they are needed. Any function may leave (pager.h), but only
+ *                 before it has changed the tree.
+ *             PT3 Nodes are split when they exceed a page, and removed when they are empty. They
+ *                 are not merged.
  *
  * Pure; one thread at a time. Items borrow their bytes until the pager is cleared.
  *
- * R31 A page has up to REDIS_PAGE_BYTES. Hashes and sets are ordered by the hashes of their names,
- *     which are also their scan cursors. A sorted set has a second tree, by score. Lists and
- *     streams keep their first and last items in the head.
- * R45 A commit is cheaper if it stays in one partition. So the random generation is drawn again
- *     until the record falls into the partition of the key. So is the random number of each new
- *     page, while the items take at most REDIS_TOGETHER_BYTES_MAX, counting 4 to 14 bytes of
- *     overhead for each. An import gives the pages of such a collection new ids for the same
- *     reason. Readers do not depend on any of this.
+ * GT31 A page has up to REDIS_PAGE_BYTES. Hashes and sets are ordered by the hashes of their names,
+ *      which are also their scan cursors. A sorted set has a second tree, by score. Lists and
+ *      streams keep their first and last items in the head.
+ * GT45 A commit is cheaper if it stays in one partition. So the random generation is drawn again
+ *      until the record falls into the partition of the key. So is the random number of each new
+ *      page, while the items take at most REDIS_TOGETHER_BYTES_MAX, counting 4 to 14 bytes of
+ *      overhead for each. An import gives the pages of such a collection new ids for the same
+ *      reason. Readers do not depend on any of this.
  *
  * Tests. tests/gate/test_pages.py, tests/fuzz/fuzz_pages.c, the simulator in
  * tests/sim/gate/run.h */

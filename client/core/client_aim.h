@@ -28,7 +28,7 @@ struct client_aim {
     bool is_notice;
 };
 
-/* The needs of a SCAN's caller. [placement.md, R13, R14] */
+/* The needs of a SCAN's caller. [placement.md, RD13, RD14] */
 struct client_paging {
     bool is_one_moment;
     bool may_extend; /* the timeout is the default, which long links may prolong */

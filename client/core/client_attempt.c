@@ -87,7 +87,7 @@ static bool client_is_deferred_read(const struct client *client,
            client->answer->verdict == WIRE_VERDICT_DEFERRED;
 }
 
-/* [placement R2] The partition had the keys, but the read had to wait for one. After the second
+/* [placement RD2] The partition had the keys, but the read had to wait for one. After the second
  * time it is ordered there, which does not need the oracle to run it. */
 static void client_note_waited(const struct client *client, struct client_operation *operation)
 {

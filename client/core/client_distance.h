@@ -6,12 +6,12 @@
  * 2. The choice of the nearest replica does follow HELLOs, because they also see proxies and work
  *    under every transport. A wrong choice only costs time.
  *
- * M8  A client's estimate of the longest round trip is the kernel's round trip to a node, plus that
- *     node's longest one from its WELCOME. The client resends no sooner than after ANSWER_WORK_US
- *     and ANSWER_ROUND_TRIPS of those round trips, or CONNECT_ROUND_TRIPS more if it has yet to
- *     connect. It also waits twice as long as the faster of the group's last two answers took, up
- *     to ANSWER_PATIENCE_US_MAX.
- * M9  A stale read goes to one of the nearest voters: those that are farther than the nearest one
+ * ME8 A client's estimate of the longest round trip is the kernel's round trip to a node, plus
+ *     that node's longest one from its WELCOME. The client resends no sooner than after
+ *     ANSWER_WORK_US and ANSWER_ROUND_TRIPS of those round trips, or CONNECT_ROUND_TRIPS more if it
+ *     has yet to connect. It also waits twice as long as the faster of the group's last two answers
+ *     took, up to ANSWER_PATIENCE_US_MAX.
+ * ME9 A stale read goes to one of the nearest voters: those that are farther than the nearest one
  *     by at most ALIKE_US plus a quarter of its distance (ALIKE_PARTS). The distance is the
  *     shortest of the last CLIENT_DISTANCE_SAMPLES times from HELLO to WELCOME, which includes
  *     proxies. A node that has timed out counts as distant, and is greeted once a second until it

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client_gather: an MGET of several partitions without the log [placement.md, R5 to R7]. For the
+/* client_gather: an MGET of several partitions without the log [placement.md, RD5 to RD7]. For the
  * client core's files.
  *
  * Each leg of the operation reads the keys of its partition, twice. The first round brings values

@@ -35,7 +35,7 @@ struct client_group {
     kv_node_id named; /* the leader that a replica has named last, even if it is silent */
     kv_instant named_at;
     uint64_t answers_us[2]; /* the latencies of the group's last two answers */
-    kv_timestamp finished;  /* [placement.md, R10] the highest that a replica has reported */
+    kv_timestamp finished;  /* [placement.md, RD10] the highest that a replica has reported */
     kv_instant overloaded_until, probe_at; /* client_overload.c */
     uint32_t credit;
     struct client_survey survey;

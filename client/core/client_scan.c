@@ -16,10 +16,10 @@
  * 6. A range within one tag is read from one partition, whose answer says whether that was enough
  *    [tags.md, TG3].
  * 7. The dates of the parts tell whether a page is of one moment. If it must be and is not, it is
- *    read again, and at last from views of its own [placement.md, R13]. A client that has no dates
+ *    read again, and at last from views of its own [placement.md, RD13]. A client that has no dates
  *    would read in vain, so it begins with a probe, which asks each partition for one key.
  * 8. A page that its caller will continue is read from views too, which the caller then keeps. So
- *    is a count that takes several answers [placement.md, R14]. */
+ *    is a count that takes several answers [placement.md, RD14]. */
 #include "client/core/client_internal.h"
 
 #include <string.h>
@@ -575,7 +575,7 @@ static bool client_scan_ask_again(struct client *client, struct client_operation
     return true;
 }
 
-/* [placement.md, R12] A node of release 0.12 tells no dates, nor does a BFT service. */
+/* [placement.md, RD12] A node of release 0.12 tells no dates, nor does a BFT service. */
 static void client_scan_take_dates(struct client *client, struct client_scan *scan, uint32_t part,
                                    kv_timestamp now)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* reserved: ranges that leave the gateway's reserved keys alone. [gate.md, R4]
+/* reserved: ranges that leave the gateway's reserved keys alone. [gate.md, GT4]
  *
  * The gateway keeps databases 1 to 15 and the pages of collections under one prefix. That prefix
  * sorts before all text, but after some binary keys. A range that begins below it therefore has

@@ -2,12 +2,12 @@
 /* kv_read: operations that kv.h has no form for. For the programs of this tree; no part of libkv's
  * interface. Threads: the client's. [gate.md]
  *
- * R52 kv_submit writes every TXN to the log, and programs rely on its exact view of expiry. Here a
- *     TXN that only reads is sent as a GET or MGET, and its result is still that of the TXN. The
- *     client judges its guards, except the range guards of scripts. The gateway uses this for the
- *     read of every round, and for a commit that only confirms versions. Such a TXN is ordered
- *     after all if it has several keys that the partitions cannot vouch for, or if
- *     a key has expired by the caller's clock (R18).
+ * GT52 kv_submit writes every TXN to the log, and programs rely on its exact view of expiry. Here a
+ *      TXN that only reads is sent as a GET or MGET, and its result is still that of the TXN. The
+ *      client judges its guards, except the range guards of scripts. The gateway uses this for the
+ *      read of every round, and for a commit that only confirms versions. Such a TXN is ordered
+ *      after all if it has several keys that the partitions cannot vouch for, or if
+ *      a key has expired by the caller's clock (GT18).
  *
  * Tests. tests/gate/test_rounds.py */
 #ifndef CLIENT_LIB_KV_READ_H

@@ -3,8 +3,8 @@
  *
  * The functions block, and borrow their arguments. Threads: that of the caller.
  *
- * R55 Not every condition can be a guard of a TXN. Any other is checked against the key's version,
- *     which then guards the write.
+ * GT55 Not every condition can be a guard of a TXN. Any other is checked against the key's version,
+ *      which then guards the write.
  *
  * Tests. tests/gate/test_http.py, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_REQUEST_REQUEST_KEY_H

@@ -13,7 +13,7 @@ enum request_front {
     REQUEST_KVCTL_PIPE,
     REQUEST_HTTP_KEY,  /* /v1/keys/KEY */
     REQUEST_GATE_JSON, /* the other HTTP routes, and ZeroMQ */
-    REQUEST_REDIS      /* Redis batches retry by themselves [gate.md, R19]. */
+    REQUEST_REDIS      /* Redis batches retry by themselves [gate.md, GT19]. */
 };
 
 /* A write treats a locked key in one of these ways. A read always waits for it. */

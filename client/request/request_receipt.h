@@ -6,30 +6,30 @@
  * of it. Only one request can create it, and it is created with or before the write.
  *
  * A slot is an idempotency key for many numbered requests, one at a time. The receipt of a higher
- * number replaces that of a lower one in the same bucket. [R63, R64]
+ * number replaces that of a lower one in the same bucket. [GT63, GT64]
  *
  * The functions block, and borrow their arguments. Threads: that of the caller.
  *
- * R54 A request with an idempotency key creates the receipt `~I user hash` in its own TXN, which
- *     fails if that exists. That TXN also records its rows in the receipt [placement.md, V5].
- *     - Where the TXN cannot hold the receipt, the receipt is first created as a *claim*. No claim
- *       follows a TXN that a node has forbidden. A write goes without a receipt only if even the
- *       read of the receipt was refused, which no frozen prefix causes.
- *     - A claim is withdrawn only if its write is known not to be executed. The gateway repeats a
- *       withdrawal or completion until the cluster answers (client/gate/access/claims.h).
- *     - A receipt may hold results that its user can no longer read. So a repeat is answered only
- *       if the user's prefixes now cover its keys, and the nodes let a user with prefixes reach its
- *       receipts only through a gateway.
- *     - A failed guard or step counts only once the request has the receipt, because an earlier
- *       copy of the request may have caused it.
- * R64 The step ADVANCE replaces a slot's receipt (R63) only if the stored number is lower, and
- *     otherwise fails the TXN. A success is therefore one command. The receipt is read only after a
- *     failure, which may hide an earlier success, and before a claim. Without that read, a claim
- *     that was sent during an outage could be stored after it, and leave the repeats in doubt. The
- *     receipt is never deleted before REQUEST_RECEIPT_MS have passed, because a late copy would
- *     execute again. So withdrawing the claim of number N stores N - 1.
- * R65 A receipt lasts for REQUEST_RECEIPT_MS, whatever TTL or lease its TXN has. A RECORD step
- *     would give it that TTL or lease, so such a TXN records with RECORD_KEPT.
+ * GT54 A request with an idempotency key creates the receipt `~I user hash` in its own TXN, which
+ *      fails if that exists. That TXN also records its rows in the receipt [placement.md, V5].
+ *      - Where the TXN cannot hold the receipt, the receipt is first created as a *claim*. No claim
+ *        follows a TXN that a node has forbidden. A write goes without a receipt only if even the
+ *        read of the receipt was refused, which no frozen prefix causes.
+ *      - A claim is withdrawn only if its write is known not to be executed. The gateway repeats a
+ *        withdrawal or completion until the cluster answers (client/gate/access/claims.h).
+ *      - A receipt may hold results that its user can no longer read. So a repeat is answered only
+ *        if the user's prefixes now cover its keys, and the nodes let a user with prefixes reach
+ *        its receipts only through a gateway.
+ *      - A failed guard or step counts only once the request has the receipt, because an earlier
+ *        copy of the request may have caused it.
+ * GT64 The step ADVANCE replaces a slot's receipt (GT63) only if the stored number is lower, and
+ *      otherwise fails the TXN. A success is therefore one command. The receipt is read only after
+ *      a failure, which may hide an earlier success, and before a claim. Without that read, a claim
+ *      that was sent during an outage could be stored after it, and leave the repeats in doubt. The
+ *      receipt is never deleted before REQUEST_RECEIPT_MS have passed, because a late copy would
+ *      execute again. So withdrawing the claim of number N stores N - 1.
+ * GT65 A receipt lasts for REQUEST_RECEIPT_MS, whatever TTL or lease its TXN has. A RECORD step
+ *      would give it that TTL or lease, so such a TXN records with RECORD_KEPT.
  *
  * Tests. tests/gate/test_once.py, tests/gate/test_slots.py, tests/unit/gate/test_receipt.c, the
  * simulator in tests/sim/gate/run.h */

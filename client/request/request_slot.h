@@ -7,9 +7,9 @@
  *
  * Threads: any.
  *
- * R63 With `once=SLOT.N`, the receipt is `~I user slot suffix`. The suffix makes that name hash to
- *     the bucket of the first step's key, or of its tag. It depends only on the request, so every
- *     copy finds the same row, wherever the bucket is.
+ * GT63 With `once=SLOT.N`, the receipt is `~I user slot suffix`. The suffix makes that name hash to
+ *      the bucket of the first step's key, or of its tag. It depends only on the request, so every
+ *      copy finds the same row, wherever the bucket is.
  *
  * Tests. tests/unit/gate/test_slot.c, tests/gate/test_slots.py */
 #ifndef CLIENT_REQUEST_REQUEST_SLOT_H

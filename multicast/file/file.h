@@ -6,13 +6,13 @@
  * a text for a person. Each passes a failpoint, "file.open" and so on, so that a test can fail any
  * call of any program. file_writer.h is for what is written front to back.
  *
- * Rules. F1 a call that was interrupted before it did anything is repeated; nothing else is. After
- *           a failed sync nobody knows what the disk has [Rebello et al., Can Applications Recover
- *           from fsync Failures?, ATC 2020].
- *        F2 a file that is replaced has its old content or the new one, whole, whatever the power
- *           does.
- *        F3 what a command has created is durable when it reports success: the bytes, and the name
- *           of each file and directory.
+ * Rules. FI1 a call that was interrupted before it did anything is repeated; nothing else is. After
+ *            a failed sync nobody knows what the disk has [Rebello et al., Can Applications Recover
+ *            from fsync Failures?, ATC 2020].
+ *        FI2 a file that is replaced has its old content or the new one, whole, whatever the power
+ *            does.
+ *        FI3 what a command has created is durable when it reports success: the bytes, and the name
+ *            of each file and directory.
  * Ownership. Paths and data are borrowed. `error` may be NULL everywhere; it is written when a call
  *            fails.
  * Threads.   Any; a handle: one at a time. */
@@ -132,7 +132,7 @@ void file_write_in_place(const char *directory);
 enum status file_sync_directory(struct file_io *io, const char *path, struct file_error *error);
 enum status file_sync_name(struct file_io *io, const char *path, struct file_error *error);
 
-/* ---- What a command leaves for its user (F3); of the operating system ---- */
+/* ---- What a command leaves for its user (FI3); of the operating system ---- */
 
 /* As file_sync_name. A user may choose a directory that cannot be listed or synced; then all file
  * systems are synced instead. */
@@ -146,7 +146,7 @@ enum status file_create_directory(const char *path, unsigned mode, struct file_e
 
 /* ---- Small files as a whole ---- */
 
-/* The file has these bytes from now on, durably, or what it had before (F2); PATH.new is used for
+/* The file has these bytes from now on, durably, or what it had before (FI2); PATH.new is used for
  * it. */
 enum status file_replace(struct file_io *io, const char *path, kv_slice bytes,
                          struct file_error *error);

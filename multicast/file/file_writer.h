@@ -17,7 +17,7 @@
 struct file_writer;
 
 enum file_writer_kind {
-    /* Written as PATH.partial, and has its name when it is whole and durable (F2). */
+    /* Written as PATH.partial, and has its name when it is whole and durable (FI2). */
     FILE_WRITER_REPLACE,
     FILE_WRITER_SECRET, /* like REPLACE, but only the owner can ever read the file */
     FILE_WRITER_SCRATCH /* written under its name: nobody looks at it before the commit */

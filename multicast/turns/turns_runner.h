@@ -49,7 +49,7 @@ bool turns_ask(struct turns_task *task, struct turns_event event);
 
 /* A *row* is a series of locks that a task takes without computing between them. Passing the token
  * within a row would cost more than it gains, so the longest row sets the steps of later batches
- * [turns_choice.h, A3]. Zero-initialise this struct. */
+ * [turns_choice.h, CS3]. Zero-initialise this struct. */
 struct turns_row {
     uint32_t count, longest;
     uint64_t last_ns;

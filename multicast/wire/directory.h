@@ -46,7 +46,7 @@ struct wire_homes {
 #define WIRE_NAME_BYTES_MAX 64
 #define WIRE_TAG_BYTES_MAX  128
 
-/* The settings that leaders put into their CLOSEs [calls.md, Q7, A3]. */
+/* The settings that leaders put into their CLOSEs [calls.md, Q7, CS3]. */
 struct wire_procedures {
     uint32_t module_count, mode_count;
     struct wire_module {

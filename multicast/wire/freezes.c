@@ -13,7 +13,7 @@ static void check(const struct wire_freezes *all)
         KV_ASSERT(freeze->kind != WIRE_FREEZE_NONE && freeze->kind <= WIRE_FREEZE_BUT_MIRROR);
         KV_ASSERT(freeze->size <= WIRE_FREEZE_PREFIX_BYTES_MAX);
         KV_ASSERT(freeze == all->of || kv_slice_compare(wire_freeze_prefix(freeze - 1),
-                                                        wire_freeze_prefix(freeze)) < 0); /* FR1 */
+                                                        wire_freeze_prefix(freeze)) < 0); /* FL1 */
     }
 }
 
@@ -48,7 +48,7 @@ const struct wire_freeze *wire_freezes_find(const struct wire_freezes *all, kv_s
         if (common == before->size) {
             return before;
         }
-        KV_ASSERT(common < key.size); /* FR1 */
+        KV_ASSERT(common < key.size); /* FL1 */
         key.size = common;
     }
     return NULL;

@@ -2,9 +2,9 @@
 /* freezes: the prefixes whose writes an admin has stopped. The cluster map has the wanted list, and
  * each partition the one that it obeys (docs/internals/protocol/freeze.md). Pure.
  *
- *   FR1  The prefixes ascend strictly. They may nest, and then each of them applies.
+ *   FL1  The prefixes ascend strictly. They may nest, and then each of them applies.
  *
- * Tests. tests/unit/command/test_frozen.c. freezes.c checks FR1 when it reads, changes and
+ * Tests. tests/unit/command/test_frozen.c. freezes.c checks FL1 when it reads, changes and
  * searches. */
 #ifndef MULTICAST_WIRE_FREEZES_H
 #define MULTICAST_WIRE_FREEZES_H

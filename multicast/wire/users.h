@@ -28,7 +28,7 @@
 /* The maximum length of libsodium's password hashes. */
 #define WIRE_USER_HASH_BYTES_MAX 127
 
-/* Gateways keep their data under this prefix and a letter. [gate.md, R24] */
+/* Gateways keep their data under this prefix and a letter. [gate.md, GT24] */
 #define WIRE_GATE_PREFIX "\0kvgate\0"
 
 /* Each may do all that those before it may. NONE: removed. NODE is never in a table: a node's

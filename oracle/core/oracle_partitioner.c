@@ -100,7 +100,7 @@ struct oracle_partitioner {
     struct load present[KV_GROUPS_MAX];
     struct load unmoved[KV_GROUPS_MAX]; /* the part of `present` that no plan has put there */
     struct load planned[KV_GROUPS_MAX]; /* entry 0 has the keys that are not placed yet */
-    bool rejected;                      /* the placement would break G2, so every key stays */
+    bool rejected;                      /* the placement would break PG2, so every key stays */
 };
 
 /* ---- Loads ---- */
@@ -602,13 +602,13 @@ static void check_result(const struct oracle_partitioner *partitioner)
         const struct oracle_vertex *vertex = &partitioner->keys[key].vertex;
         const uint8_t place = partitioner->rejected ? vertex->owner : partitioner->place_of[key];
         const bool serves = kv_group_set_has(partitioner->serving, (kv_group_id){place});
-        KV_ASSERT(place == vertex->owner || (vertex->movable && serves)); /* G1 */
+        KV_ASSERT(place == vertex->owner || (vertex->movable && serves)); /* PG1 */
         load_add(&loads[place], partitioner->keys[key].load);
     }
     for (uint32_t group = 1; group < KV_GROUPS_MAX; group++) {
         const struct load present = partitioner->present[group];
-        KV_ASSERT(loads[group].low <= bound.low || loads[group].low <= present.low);     /* G2 */
-        KV_ASSERT(loads[group].high <= bound.high || loads[group].high <= present.high); /* G2 */
+        KV_ASSERT(loads[group].low <= bound.low || loads[group].low <= present.low);     /* PG2 */
+        KV_ASSERT(loads[group].high <= bound.high || loads[group].high <= present.high); /* PG2 */
     }
 }
 

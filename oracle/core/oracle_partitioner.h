@@ -4,8 +4,8 @@
  * [docs/internals/protocol/elastic.md, W2 and W4]
  *
  * Invariants. The last slice asserts them of the result.
- *   G1 A key either stays with its owner, or is movable and goes to a serving partition.
- *   G2 No partition's load rises above ORACLE_LOAD_PERCENT_MAX percent of the mean. */
+ *   PG1 A key either stays with its owner, or is movable and goes to a serving partition.
+ *   PG2 No partition's load rises above ORACLE_LOAD_PERCENT_MAX percent of the mean. */
 #ifndef ORACLE_ORACLE_PARTITIONER_H
 #define ORACLE_ORACLE_PARTITIONER_H
 

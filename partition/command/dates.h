@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* dates: the first places of the answer to a SCAN. [placement.md, R12] They name no group, so a
+/* dates: the first places of the answer to a SCAN. [placement.md, RD12] They name no group, so a
  * client that does not know them skips them. */
 #ifndef PARTITION_COMMAND_DATES_H
 #define PARTITION_COMMAND_DATES_H

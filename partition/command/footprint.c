@@ -294,7 +294,7 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
         wanted.bits |= oracle.bits;
     }
     if (command->trimmed_for.value != 0 && kv_group_set_has(wanted, KV_GROUP_ORACLE)) {
-        return false; /* the oracle passes one body on to all [H1] */
+        return false; /* the oracle passes one body on to all [TR1] */
     }
     return wanted.bits == destinations.bits && kv_group_set_count(destinations) > 1;
 }

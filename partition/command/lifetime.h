@@ -4,8 +4,8 @@
  * A command may have one TTL or lease for all keys that it sets. In a TXN, the steps END, LAST and
  * BIND give one key its own.
  *
- * LT1 A command names at most KV_TXN_LEASES_MAX different leases, and none under a lock.
- * LT2 INCR, APPEND and REPLACE keep a key's lifetime, unless the command has one. A client does not
+ * LF1 A command names at most KV_TXN_LEASES_MAX different leases, and none under a lock.
+ * LF2 INCR, APPEND and REPLACE keep a key's lifetime, unless the command has one. A client does not
  *     send such a command if it also sets another key, because its caller may have meant only that
  *     one. Nodes accept it.
  *
@@ -33,13 +33,13 @@ struct wire_leases {
 };
 
 /* Collect the different leases of the command and of both branches. False: there are too many, or
- * a BIND names none. That cannot happen to a command that was decoded [LT1]. */
+ * a BIND names none. That cannot happen to a command that was decoded [LF1]. */
 bool wire_command_leases(const struct wire_command *command, struct wire_leases *ret);
 
 /* Return whether only a cluster of WIRE_LEVEL_LIFETIMES takes the command. */
 bool wire_command_needs_lifetimes(const struct wire_command *command);
 
-/* [LT2] Return the step of a TXN whose key would get a lifetime that may be meant for another key,
+/* [LF2] Return the step of a TXN whose key would get a lifetime that may be meant for another key,
  * or NULL. A key does not count if its branch goes on to delete it or to set its lifetime. */
 const struct wire_step *wire_command_unasked_lifetime(const struct wire_command *command);
 

@@ -46,7 +46,7 @@ bool wire_gate_names(struct wire_range range, struct wire_range *ret)
     return meets;
 }
 
-/* A receipt of an HTTP request: the letter I, the user's name, a NUL and more. [gate.md, R54] */
+/* A receipt of an HTTP request: the letter I, the user's name, a NUL and more. [gate.md, GT54] */
 static bool is_own_receipt(const struct wire_user *user, kv_slice key)
 {
     const size_t at = sizeof WIRE_GATE_PREFIX;
@@ -218,7 +218,7 @@ static const char *forbidden_by_grants(const struct wire_command *command,
     return NULL;
 }
 
-/* [gate.md, R54] Only a claim has this field, and only its gateway knows the field's value. The
+/* [gate.md, GT54] Only a claim has this field, and only its gateway knows the field's value. The
  * rest of a receipt can be guessed. Within an answer's text, the quotes are escaped. */
 static bool is_claim(kv_slice value)
 {
@@ -251,7 +251,7 @@ static bool settles_claims(const struct wire_command *command)
     return settles;
 }
 
-/* [GR4; gate.md, R36] */
+/* [GR4; gate.md, GT36] */
 static bool lists_garbage(const struct wire_command *command)
 {
     const kv_slice records = kv_slice_of(WIRE_GATE_PREFIX "G", sizeof WIRE_GATE_PREFIX);

@@ -91,7 +91,7 @@ struct engine_read_answer {
     uint64_t token;
     kv_timestamp timestamp; /* of the last message that it has seen */
     kv_slice answer;        /* encoded wire_answer */
-    bool wide;              /* it shows several variables [placement.md, R4] */
+    bool wide;              /* it shows several variables [placement.md, RD4] */
     bool again;             /* there is no answer: the driver has to bring the read again */
 };
 

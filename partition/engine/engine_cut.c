@@ -16,7 +16,7 @@
  *    begins anew, and commands of this group alone, which stand behind the gate from then on as if they had been delivered there.
  *    From feature level 16, the mark rejects the commands that wait for a held lock [lock-waits-old.md, L10].
  * 6. A running batch of calls is left out too, if it concerns no other group and this leader has
- *    ordered it [backups.md, C5]. It is saved as waiting for its turn (engine_save.c). For other
+ *    ordered it [backups.md, BK5]. It is saved as waiting for its turn (engine_save.c). For other
  *    slow batches, the leader makes way before the mark comes (engine_drain.h, DR5). */
 #include "partition/engine/engine_internal.h"
 
@@ -57,7 +57,7 @@ void engine_cut_begin(struct engine *engine, kv_timestamp timestamp, kv_term ter
         (struct engine_cut){.state = ENGINE_CUT_WAITING, .timestamp = timestamp, .term = term};
 }
 
-/* [backups.md, C5] */
+/* [backups.md, BK5] */
 static bool can_leave_out(const struct engine_batch *batch, kv_term term)
 {
     return kv_group_set_count(batch->run->destinations) == 1 &&

@@ -109,7 +109,7 @@ static unsigned engine_run_flags(const struct engine_run *run)
 }
 
 /* A running batch begins again after a load, so it may as well wait for its turn again. A restore
- * then drops it [backups.md, C5]. A batch of several groups has voted, and keeps its turn. */
+ * then drops it [backups.md, BK5]. A batch of several groups has voted, and keeps its turn. */
 static enum engine_run_state engine_saved_state(const struct engine_run *run)
 {
     if (run->batch != NULL && run->batch->active && kv_group_set_count(run->destinations) == 1) {

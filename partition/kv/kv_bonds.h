@@ -7,7 +7,7 @@
  *   'A' session                  -> nothing   the session has begun and not ended
  *   'S' session, version, key    -> key       a key that is bound to it
  *   'T' time, version, key       -> key       a key that lasts until then
- *   'U' end, version, key        -> key       a key that no command sees from then on [gate.md, R17]
+ *   'U' end, version, key        -> key       a key that no command sees from then on [gate.md, GT17]
  *   'R'                          -> u64       how many keys are receipts of calls, if any are
  *
  * All of it is replicated state. Whether a key is to go is derived from it, and so is the same whatever happened first: the end of

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_dates: collects the dates of a page in its answer. [placement.md, R12] */
+/* kv_dates: collects the dates of a page in its answer. [placement.md, RD12] */
 #ifndef PARTITION_KV_KV_DATES_H
 #define PARTITION_KV_KV_DATES_H
 
@@ -42,8 +42,8 @@ struct kv_dates {
 void kv_dates_add_row(struct kv_dates *dates, kv_timestamp version, const struct kv_bond *bond,
                       kv_timestamp now);
 
-/* [placement.md, R11] A key expires without a change of its version. So a read's stamp covers a row
- * with an expiry time only until then, and only if the client checks that time. */
+/* [placement.md, RD11] A key expires without a change of its version. So a read's stamp covers a
+ * row with an expiry time only until then, and only if the client checks that time. */
 bool kv_stamp_covers(enum wire_form question, const struct kv_bond *bond, kv_timestamp now);
 
 #endif

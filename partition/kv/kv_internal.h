@@ -90,12 +90,12 @@ struct kv_machine {
     struct placement_prune prune;
     uint32_t copy_rows;  /* that make a COPY full */
     uint64_t read_bytes; /* of values, after which a page or a count ends */
-    /* [R6] No row, stub or bucket has been removed by a command with a later timestamp. Not part of
+    /* [RD6] No row, stub or bucket has been removed by a command with a later timestamp. Not part of
      * the state, so after loading it is unknown until the next stamp. */
     kv_timestamp removed_at;
-    kv_timestamp moved_at; /* [R9] likewise, for commands that change where keys are */
+    kv_timestamp moved_at; /* [RD9] likewise, for commands that change where keys are */
     bool removed_unknown;
-    struct kv_removals removals; /* [R12] unknown together with those */
+    struct kv_removals removals; /* [RD12] unknown together with those */
     struct kv_dates dates;       /* of the page that is being read */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct kv_buffer report; /* of the HANDOVER that is open, for the oracle */
@@ -233,12 +233,12 @@ void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_tim
                 const struct kv_bond *bond);
 bool kv_remove_row(struct kv_machine *machine, kv_slice key);
 
-/* [R6] Every row leaves the partition through this function, so that its key's stamp changes. It
+/* [RD6] Every row leaves the partition through this function, so that its key's stamp changes. It
  * does not tell watches. False: the row was not there. kv_drop_recorded tells only the history. */
 bool kv_drop_row(struct kv_machine *machine, kv_slice key);
 void kv_drop_recorded(struct kv_machine *machine, kv_slice key);
 
-/* [R6] The command that is open has removed a row, a stub or a bucket. */
+/* [RD6] The command that is open has removed a row, a stub or a bucket. */
 void kv_note_removal(struct kv_machine *machine);
 /* Whether the key is here and has passed its end, for the command that is open. */
 bool kv_is_hidden(const struct kv_machine *machine, kv_slice key);

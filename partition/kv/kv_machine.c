@@ -179,7 +179,7 @@ static void note_use(struct kv_machine *machine)
     machine->drive.in_use = machine->drive.in_use || machine->context.id.attempt != KV_ATTEMPT_OWN;
 }
 
-/* [R9] Also if no row arrives: a key that is absent may just have been deleted elsewhere. The end
+/* [RD9] Also if no row arrives: a key that is absent may just have been deleted elsewhere. The end
  * of a lock counts too, because only then may others see what was written under it. */
 static void note_move(struct kv_machine *machine)
 {
@@ -189,7 +189,7 @@ static void note_move(struct kv_machine *machine)
     if (moves || op == WIRE_OP_REVOKE) {
         kv_dates_raise(&machine->moved_at, machine->context.timestamp);
     }
-    if (moves) { /* [R12] A scan waits for no lock. */
+    if (moves) { /* [RD12] A scan waits for no lock. */
         kv_dates_raise(&machine->removals.before, machine->context.timestamp);
     }
 }

@@ -142,7 +142,7 @@ static void step_lifetime(struct kv_machine *machine, const struct wire_step *st
     ret->after.bond = bond_of_step(machine, step);
 }
 
-/* [gate.md, R17] */
+/* [gate.md, GT17] */
 static const struct kv_state *seen(const struct kv_machine *machine, const struct kv_state *stored)
 {
     static const struct kv_state absent = {.present = false};

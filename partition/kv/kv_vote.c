@@ -131,7 +131,7 @@ static enum wire_verdict vote_access(struct kv_machine *machine)
         return verdict;
     }
     if (wire_command_is_hollow(&machine->command, machine->group)) {
-        return WIRE_VERDICT_STALE; /* H3: clients of every version then make another attempt */
+        return WIRE_VERDICT_STALE; /* TR3: clients of every version then make another attempt */
     }
     if (machine->command.policy != WIRE_POLICY_EXCHANGE && lent > KV_SIGNAL_BYTES_MAX) {
         return WIRE_VERDICT_TOO_LARGE;

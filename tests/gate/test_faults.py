@@ -1,5 +1,5 @@
 """Whatever dies or moves, a command is executed once or not at all, and its reply tells no lie."""
-# Tests R7 of gate.md.
+# Tests GT7 of gate.md.
 import http.client
 import json
 import pathlib

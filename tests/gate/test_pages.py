@@ -1,5 +1,5 @@
 """Large collections behave as in Redis, cost little per write, and leave no pages behind."""
-# Tests R33, R35 and R36 of gate.md.
+# Tests GT33, GT35 and GT36 of gate.md.
 import os
 import random
 import subprocess

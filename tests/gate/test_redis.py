@@ -1,5 +1,5 @@
 """The Redis listener with real clients, and with bad ones."""
-# Tests R4, R7, R17 and R18 of gate.md.
+# Tests GT4, GT7, GT17 and GT18 of gate.md.
 import os
 import pathlib
 import random

@@ -23,7 +23,7 @@ struct reference_message {
     /* By group, if groups deliver in orders of their own or see other floors; else NULL. */
     const enum reference_judgement *judgements;
     kv_group_set vetoed; /* the groups that have vetoed it (I8) */
-    kv_group_set hollow; /* the groups that did not get their values (H3) */
+    kv_group_set hollow; /* the groups that did not get their values (TR3) */
 };
 
 enum reference_outcome {

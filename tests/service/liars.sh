@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # With one kvd that lies, in a service of the kind ${1:-process}, clients see only right answers, and tend replaces it.
 # With "main" as the second argument, it only lies in its replies.
-# Tests C1 of bft.md.
+# Tests AT1 of bft.md.
 source "$(dirname "$0")/lib.sh"
 kind=${1:-process} count=3 spare=d rest="b c"
 [ "$kind" = machine ] && count=4 spare=e rest="b c d"

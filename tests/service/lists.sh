@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Clients of a service of kind machine refuse a list that has ended, until the operator signs it again; members keep that over a restart.
 # And members that have come by an image, or from their own checkpoint, answer scans and transactions like the others.
-# Tests C3 of bft.md.
+# Tests AT3 of bft.md.
 source "$(dirname "$0")/lib.sh"
 make_clock
 [ -n "$shim" ] || skip "a build with a sanitizer cannot preload a library"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # With the followers 60 ms from the leader and its client, every packet is copied, but ordered once.
-# Tests C2 of bft.md.
+# Tests AT2 of bft.md.
 source "$(dirname "$0")/lib.sh"
 monitored=1
 move_away 2 30

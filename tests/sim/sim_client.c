@@ -85,7 +85,7 @@ static void on_send(struct sim *sim, struct sim_client *client, uint32_t slot,
         message->as.request = send->as.request;
     }
     client->slot_of[node.value] = slot;
-    /* The request then races with the repeated SOFTs of its other groups [placement.md, H4]. */
+    /* The request then races with the repeated SOFTs of its other groups [placement.md, TR4]. */
     const bool late = sim->parameters.late_percent > 0 && !sim->healed &&
                       send->kind == WIRE_MESSAGE_REQUEST &&
                       kv_group_set_count(send->as.request.destinations) > 1 &&

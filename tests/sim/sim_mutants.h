@@ -121,13 +121,13 @@
     X(CROSS_TENTATIVE_ANY_TIME, cross_tentative_any_time, CORE,                                    \
       "a vote ahead counts for another timestamp (rule 42)")                                       \
     X(CROSS_TRIM_OWN_VALUE, cross_trim_own_value, CORE,                                            \
-      "a step loses its value by its position, not by its key (H1)")                               \
+      "a step loses its value by its position, not by its key (TR1)")                              \
     X(CROSS_HOLLOW_REFUSED, cross_hollow_refused, CORE,                                            \
-      "a group waits for the request of a trimmed command (H2)")                                   \
+      "a group waits for the request of a trimmed command (TR2)")                                  \
     X(CROSS_HOLLOW_VOTES_OK, cross_hollow_votes_ok, CORE,                                          \
-      "a group without its values votes as usual (H3)")                                            \
+      "a group without its values votes as usual (TR3)")                                           \
     X(CROSS_HOLLOW_FILLED, cross_hollow_filled, CORE,                                              \
-      "a late request fills the leader's hollow proposal (H4)")                                    \
+      "a late request fills the leader's hollow proposal (TR4)")                                   \
     X(CROSS_EARLY_ACK_ANY_ID, cross_early_ack_any_id, CORE,                                        \
       "an early acknowledgement counts for another attempt (S7)")                                  \
     X(CROSS_VOTES_SETTLE_ALL, cross_votes_settle_all, CORE,                                        \
@@ -161,10 +161,10 @@
     X(OFFER_PASS_MARK, offer_pass_mark, CORE, "messages pass a backup marker (I13)")               \
     X(OFFER_PASS_MOVES_CURSOR, offer_pass_moves_cursor, CORE,                                      \
       "a message that passes moves the cursor (I14)")                                              \
-    X(GATHER_ONE_ROUND, gather_one_round, CORE, "an MGET is answered after its first round (R5)")  \
-    X(GATHER_SAME_ID, gather_same_id, CORE, "both rounds of an MGET have one id (R5)")             \
-    X(GATHER_NO_VERSION, gather_no_version, CORE, "a stamp ignores versions (R6)")                 \
-    X(GATHER_NO_REMOVAL, gather_no_removal, CORE, "a stamp ignores removals (R6)")                 \
+    X(GATHER_ONE_ROUND, gather_one_round, CORE, "an MGET is answered after its first round (RD5)") \
+    X(GATHER_SAME_ID, gather_same_id, CORE, "both rounds of an MGET have one id (RD5)")            \
+    X(GATHER_NO_VERSION, gather_no_version, CORE, "a stamp ignores versions (RD6)")                \
+    X(GATHER_NO_REMOVAL, gather_no_removal, CORE, "a stamp ignores removals (RD6)")                \
     X(ELASTIC_HOME_UNJUDGED, elastic_home_unjudged, CORE,                                          \
       "whoever is named as home does not judge whether it is")                                     \
     X(ELASTIC_UNLISTED, elastic_unlisted, CORE, "a key that is put behind the walk is not listed") \

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A backup finishes beside calls that take longer than its cut may wait, with its first marker. Beside
 # a call that never ends and that it cannot leave out, it fails once and names the tag.
-# [backups.md, C5; calls.md, DR5]
+# [backups.md, BK5; calls.md, DR5]
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 trap 'jobs -p | xargs -r kill 2>/dev/null; kvctl cluster destroy -q --dir "$work/restored"; finish' EXIT

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Whatever a command has created is durable when it exits with 0: the bytes, and every name.
-# Tests F3 of file.h.
+# Tests FI3 of file.h.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 [ -f "$KV_BIN/libsync_shim.so" ] || skip "a build with a sanitizer cannot preload a library"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A gap comes after the older changes of a key that has moved, so that reading again repairs a copy.
-# Tests W3 and W4 of kv_stream.h.
+# Tests WS3 and WS4 of kv_stream.h.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 

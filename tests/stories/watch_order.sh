@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Each key's changes arrive in order while partitions are added and retired and keys move: live,
 # resumed, over HTTP, and as Redis messages.
-# Tests W1 and W2 of kv_stream.h.
+# Tests WS1 and WS2 of kv_stream.h.
 # shellcheck disable=SC2317 # await calls the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"

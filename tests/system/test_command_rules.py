@@ -2,7 +2,7 @@
 
 The rows come from kvctl's own table. A command that uses keys needs an example here.
 """
-# Tests F1 to F3 of fence.h.
+# Tests KF1 to KF3 of fence.h.
 import collections
 import itertools
 import json

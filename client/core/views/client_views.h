@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_views: opens and closes the snapshot of a scan whose page keeps changing. Its requests are
  * parts of that scan, so the scan keeps its deadline and its place in the client's order.
- * [placement.md, R13] For client_scan.c. */
+ * [placement.md, RD13] For client_scan.c. */
 #ifndef CLIENT_CORE_VIEWS_CLIENT_VIEWS_H
 #define CLIENT_CORE_VIEWS_CLIENT_VIEWS_H
 

@@ -9,17 +9,17 @@
  *
  * Threads: any, one at a time for each share.
  *
- * R23 An HTTP or ZeroMQ request claims its place, its client and its worst-case memory before it
- *     executes (GA1 to GA5 of admission.h). It stops waiting for them when its caller has gone or
- *     its `timeout_ms` has passed. HTTP answers are serialized only as fast as the client reads
- *     them.
- * R58 A cgroup charges the kernel's socket buffers to the process. So under a memory limit, each
- *     Redis and HTTP connection gets an equal share of an eighth of the limit (LIMIT_PARTS in
- *     socket_buffer.c), rounded down to a power of two, and at least SHARE_BYTES_MIN. That share
- *     bounds its receive buffer and its unsent bytes from its next use on. From SHARE_BYTES_MAX on,
- *     the kernel tunes them. Below that, a kernel without SO_BUF_LOCK grants at most twice
- *     net.core.rmem_max. A node does the same with its clients' receive buffers
- *     (multicast/net/link_accept.c).
+ * GT23 An HTTP or ZeroMQ request claims its place, its client and its worst-case memory before it
+ *      executes (GA1 to GA5 of admission.h). It stops waiting for them when its caller has gone or
+ *      its `timeout_ms` has passed. HTTP answers are serialized only as fast as the client reads
+ *      them.
+ * GT58 A cgroup charges the kernel's socket buffers to the process. So under a memory limit, each
+ *      Redis and HTTP connection gets an equal share of an eighth of the limit (LIMIT_PARTS in
+ *      socket_buffer.c), rounded down to a power of two, and at least SHARE_BYTES_MIN. That share
+ *      bounds its receive buffer and its unsent bytes from its next use on. From SHARE_BYTES_MAX
+ *      on, the kernel tunes them. Below that, a kernel without SO_BUF_LOCK grants at most twice
+ *      net.core.rmem_max. A node does the same with its clients' receive buffers
+ *      (multicast/net/link_accept.c).
  *
  * Tests. tests/gate/test_memory.py (HTTP only), tests/gate/test_memory_limit.py,
  * tests/unit/net/test_socket_buffer.c */
@@ -66,7 +66,7 @@ size_t gate_scaled(const struct gate *gate, size_t full);
  * otherwise be killed. */
 size_t gate_capped(const struct gate *gate, size_t full);
 
-/* [R58] Fit the kernel's buffers of a client's connection to the memory limit. *present begins as
+/* [GT58] Fit the kernel's buffers of a client's connection to the memory limit. *present begins as
  * 0. Buffers grow only while they are used, so it is enough to call this before each use. */
 void gate_fit_socket(const struct gate *gate, int socket, uint32_t *present);
 
@@ -142,7 +142,7 @@ enum gate_line {
 };
 
 /* The nodes let a user reach the receipts of its name, because the gateway acts as that user. But
- * they may hold results that the user can no longer read. [gate.md, R54] */
+ * they may hold results that the user can no longer read. [gate.md, GT54] */
 #define GATE_RECEIPT_TEXT "a receipt is outside the user's prefixes; not executed"
 
 struct gate_line_options {

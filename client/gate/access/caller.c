@@ -128,7 +128,7 @@ static int look_ms(const struct gate_caller *caller)
     return (int)MIN(GATE_LOOK_MS * (1 + stalled / STALLED_PER_LOOK), LOOK_MS_MAX);
 }
 
-/* [R50] After a moment without an answer. Returns whether the request should be abandoned. */
+/* [GT50] After a moment without an answer. Returns whether the request should be abandoned. */
 static bool note_wait(struct gate_caller *caller, uint64_t patience_us)
 {
     struct gate_share *share = &caller->share;
@@ -221,7 +221,7 @@ static bool yields(const struct gate_caller *caller, const kv_op *op)
     return gate_is_plain_data(op) && !caller->frees && !caller->has_written;
 }
 
-/* [R57] Returns why the held job is not begun, or NULL. */
+/* [GT57] Returns why the held job is not begun, or NULL. */
 static const char *await_window(struct gate_caller *caller, struct gate_job *job)
 {
     const uint64_t until_us = kv_now_us() + 1000 * caller->gate->timeout_ms;

@@ -7,13 +7,13 @@
  *
  * Threads: one at a time. It must stay in place from gate_caller_init on.
  *
- * R50 Requests that wait for a failed partition must not keep others out. So an HTTP request that
- *     has waited beyond the patience (request_class.h) does not count among the WORKING_MAX in
- *     progress, while the pool ADMISSION_STALLED has room for it (budget.c). A caller that has
- *     closed only its sending side looks like one that has gone. Its request is therefore
- *     abandoned, or not begun, only if more than KEPT_REQUESTS_MAX are in progress, a quarter of
- *     the budget is reserved, or a caller has left a window's line (R57) within
- *     QUIET_AFTER_US.
+ * GT50 Requests that wait for a failed partition must not keep others out. So an HTTP request that
+ *      has waited beyond the patience (request_class.h) does not count among the WORKING_MAX in
+ *      progress, while the pool ADMISSION_STALLED has room for it (budget.c). A caller that has
+ *      closed only its sending side looks like one that has gone. Its request is therefore
+ *      abandoned, or not begun, only if more than KEPT_REQUESTS_MAX are in progress, a quarter of
+ *      the budget is reserved, or a caller has left a window's line (GT57) within
+ *      QUIET_AFTER_US.
  *
  * Tests. tests/gate/test_overload.py, tests/stories/gateway_isolation.sh */
 #ifndef CLIENT_GATE_CALLER_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* claims: the claims of idempotency keys that their requests could not settle in time. The gateway
  * tries again until the cluster answers, because a repeat of the request can do nothing while its
- * claim stands. [gate.md, R54]
+ * claim stands. [gate.md, GT54]
  *
  * Threads: any may add; one calls the rest. */
 #ifndef CLIENT_GATE_ACCESS_CLAIMS_H

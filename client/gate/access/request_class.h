@@ -9,14 +9,14 @@
  * *silent* for a user's queue if it has been asked, and has answered nothing for that long. No
  * safety rule depends on either.
  *
- * R47 Requests that name the same partitions form a *class*, and no class may take all the room.
- *     - Of a user's BATCHES_MAX Redis batches, a class may have CLASS_SHARE times as many as are
- *       free. Once the user has CROWDED_BATCHES, a class with a silent partition gets only
- *       PROBING_BATCHES. Commands share a batch only if they name the same silent partitions
- *       (queue.c).
- *     - A partition gets RUNNING_MAX KV.CALLs at once (procedures.c).
- *     - A ZeroMQ class may have as many operations as are free of OUTSTANDING_MAX, and
- *       CLASS_BYTES_MAX of memory (zeromq.c).
+ * GT47 Requests that name the same partitions form a *class*, and no class may take all the room.
+ *      - Of a user's BATCHES_MAX Redis batches, a class may have CLASS_SHARE times as many as are
+ *        free. Once the user has CROWDED_BATCHES, a class with a silent partition gets only
+ *        PROBING_BATCHES. Commands share a batch only if they name the same silent partitions
+ *        (queue.c).
+ *      - A partition gets RUNNING_MAX KV.CALLs at once (procedures.c).
+ *      - A ZeroMQ class may have as many operations as are free of OUTSTANDING_MAX, and
+ *        CLASS_BYTES_MAX of memory (zeromq.c).
  *
  * Tests. tests/stories/gateway_isolation.sh, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_GATE_REQUEST_CLASS_H
@@ -95,7 +95,7 @@ static inline uint32_t gate_class_of_operation(const kv_client *client, const kv
 }
 
 /* One user's windows. Zero has none. All classes of several partitions share one, because the least
- * size of many windows would add up to more than the store can do in time. [gate.md, R56] */
+ * size of many windows would add up to more than the store can do in time. [gate.md, GT56] */
 struct gate_windows {
     struct window *of[KV_GROUPS_MAX + 1][2];
 };

@@ -4,11 +4,11 @@
  *
  * Threads: any; a job has one owner.
  *
- * R53 The plain HTTP requests of one user share one client, and so frames. So do transactions of up
- *     to SHARED_BODY_BYTES_MAX. When that client is full, at OUTSTANDING_MAX operations at the
- *     latest, another one opens. A user has up to USER_CLIENTS_MAX, within the budget of
- *     descriptors. Renewals and unlocks share a second client, so they queue behind no other
- *     request of their user. Short listings share a third (http_ranges.c).
+ * GT53 The plain HTTP requests of one user share one client, and so frames. So do transactions of
+ *      up to SHARED_BODY_BYTES_MAX. When that client is full, at OUTSTANDING_MAX operations at the
+ *      latest, another one opens. A user has up to USER_CLIENTS_MAX, within the budget of
+ *      descriptors. Renewals and unlocks share a second client, so they queue behind no other
+ *      request of their user. Short listings share a third (http_ranges.c).
  *
  * Tests. tests/gate/test_slots.py, tests/gate/test_listings.py */
 #ifndef CLIENT_GATE_SHARED_H
@@ -35,7 +35,7 @@ static inline bool gate_is_write(const kv_op *op)
     return format_is_write(op->code) && !kv_is_plain_read(op) && !op->read_only;
 }
 
-/* [gate.md, R56] Only plain data waits for a window. A lock's holder passes, since others wait for
+/* [gate.md, GT56] Only plain data waits for a window. A lock's holder passes, since others wait for
  * it. */
 static inline bool gate_is_plain_data(const kv_op *op)
 {
@@ -70,7 +70,7 @@ struct gate_job {
         *call_receipt;    /* NULL unless the operation is a call that takes one */
     bool frees;           /* the operation renews or ends a lock or lease */
     bool pays;            /* a large value or a page needs a reservation before it is copied */
-    bool yields;          /* in overload it waits for its window [gate.md, R56] */
+    bool yields;          /* in overload it waits for its window [gate.md, GT56] */
     uint32_t rows_wanted; /* by a listing, as in kv_submit_page */
 
     /* When it is done. */

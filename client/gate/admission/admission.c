@@ -134,7 +134,7 @@ static void serve_line(struct admission_stock *pool, uint64_t now_us,
                        struct admission_tickets *decided)
 {
     struct admission_ticket *ticket;
-    const bool newest = window_is_impatient(pool->given_up_us, now_us); /* [gate.md, R57] */
+    const bool newest = window_is_impatient(pool->given_up_us, now_us); /* [gate.md, GT57] */
     while ((ticket = next_in_line(pool, newest)) != NULL) {
         KV_ASSERT(ticket->verdict == ADMISSION_WAITS);
         TAILQ_REMOVE(&pool->line, ticket, in_list);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* admission: decides which request gets the gateway's memory, clients and places, and which one
- * waits or is refused. [gate.md, R23]
+ * waits or is refused. [gate.md, GT23]
  *
  * Each resource is a pool with a limit. A request has a ticket, and claims amounts of pools for it.
  * A claim names the part of the limit that it may fill, so large or long claims leave room for

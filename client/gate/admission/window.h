@@ -19,27 +19,27 @@
  *                 callers lose patience, half of the window counts as full for such a ticket.
  * Ownership.  The caller owns windows and tickets. Both stay in place until the ticket has left.
  *
- * R56 A user's reads and writes of a class each have a *window*, one for each listener. All classes
- *     of several partitions share theirs.
- *     - Its *target* is the least patience so far (request_class.h), or TARGET_FACTOR times its
- *       quickest answer if that is more.
- *     - The window limits once answers later than the target have outweighed the others, by bytes,
- *       for LATE_US. Then as many bytes may be at the store as were answered within the last target
- *       time, with late answers counting less, and at least RUNNING_COUNT_MIN requests or
- *       RUNNING_BYTES_MIN. A request counts its size and an average reply.
- *     - The window opens again after OPEN_AFTER_US without a wait, or without an answer.
- *     - Blocking pops, calls, operations on or under a lock, pipes, snapshot reads, and all that
- *       follows an HTTP request's first write bypass the window. So do small commands behind others
- *       of their connection, while no window of the user limits.
- * R57 A window's line has at most one request of each connection; for ZeroMQ, of each socket and
- *     class.
- *     - It is served oldest first, but newest first for WINDOW_IMPATIENT_US after a caller has
- *       given up while the window limits. The same holds for a user's claims of R23, and for its
- *       connections that wait by R49.
- *     - An HTTP request whose caller has gone leaves the line.
- *     - The commands of a closed Redis connection still run, but they go last, each until
- *       `--timeout`. That time includes the wait of R49. For SPARED_US after a caller has left who
- *       had waited for WAITED_US, they fill only half of a window (GONE_PART).
+ * GT56 A user's reads and writes of a class each have a *window*, one for each listener. All
+ *      classes of several partitions share theirs.
+ *      - Its *target* is the least patience so far (request_class.h), or TARGET_FACTOR times its
+ *        quickest answer if that is more.
+ *      - The window limits once answers later than the target have outweighed the others, by bytes,
+ *        for LATE_US. Then as many bytes may be at the store as were answered within the last
+ *        target time, with late answers counting less, and at least RUNNING_COUNT_MIN requests or
+ *        RUNNING_BYTES_MIN. A request counts its size and an average reply.
+ *      - The window opens again after OPEN_AFTER_US without a wait, or without an answer.
+ *      - Blocking pops, calls, operations on or under a lock, pipes, snapshot reads, and all that
+ *        follows an HTTP request's first write bypass the window. So do small commands behind
+ *        others of their connection, while no window of the user limits.
+ * GT57 A window's line has at most one request of each connection; for ZeroMQ, of each socket and
+ *      class.
+ *      - It is served oldest first, but newest first for WINDOW_IMPATIENT_US after a caller has
+ *        given up while the window limits. The same holds for a user's claims of GT23, and for its
+ *        connections that wait by GT49.
+ *      - An HTTP request whose caller has gone leaves the line.
+ *      - The commands of a closed Redis connection still run, but they go last, each until
+ *        `--timeout`. That time includes the wait of GT49. For SPARED_US after a caller has left
+ *        who had waited for WAITED_US, they fill only half of a window (GONE_PART).
  *
  * Tests. tests/unit/gate/test_window.c, tests/gate/impatient.py */
 #ifndef CLIENT_GATE_ADMISSION_WINDOW_H

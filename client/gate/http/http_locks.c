@@ -2,9 +2,9 @@
 /* http_locks: locks and leases. The oracle has all of their state, so any gateway can renew or end
  * one, and none does so by itself. [gate.md]
  *
- * R66 Nobody could release a grant whose token was never sent, so the gateway ends it. A caller
- *     that has closed its sending side may or may not have gone. It gets the response's head first,
- *     and the token only if its socket does not answer that with a reset.
+ * GT66 Nobody could release a grant whose token was never sent, so the gateway ends it. A caller
+ *      that has closed its sending side may or may not have gone. It gets the response's head
+ *      first, and the token only if its socket does not answer that with a reset.
  *
  * Tests. tests/gate/test_locks.py */
 #include <linux/sockios.h>
@@ -75,7 +75,7 @@ static bool is_reset(int socket)
     return false;
 }
 
-/* [gate.md, R66] libmicrohttpd asks for the body after it has written the head. */
+/* [gate.md, GT66] libmicrohttpd asks for the body after it has written the head. */
 static ssize_t grant_body_cb(void *context, uint64_t position, char *piece, size_t room)
 {
     struct http_request *request = context;

@@ -7,7 +7,7 @@
  * has it.
  *
  * A request first passes its window, and then needs room in its class. It is *parked* while it
- * waits for either (zeromq_backlog.c). [gate.md, R47, R56] */
+ * waits for either (zeromq_backlog.c). [gate.md, GT47, GT56] */
 #include "client/gate/zeromq/zeromq.h"
 
 #include <errno.h>
@@ -374,7 +374,7 @@ static zmq_pollitem_t item_of(kv_client *client, int *wait_ms)
     return (zmq_pollitem_t){.fd = kv_client_fd(client), .events = ZMQ_POLLIN};
 }
 
-/* [R72] The watchers of an ended login go by themselves. Closing its client answers the requests
+/* [GT72] The watchers of an ended login go by themselves. Closing its client answers the requests
  * that are in flight. */
 static void follow_login(struct zeromq_server *server)
 {

@@ -46,7 +46,7 @@ struct kvctl_command {
     const char *text;    /* paragraphs and examples */
     /* A row sets the rest by name, if at all. */
     enum kvctl_keys keys;
-    bool writes_by_line; /* F1 of fence.h stops only the lines that write */
+    bool writes_by_line; /* KF1 of fence.h stops only the lines that write */
     bool has_table;      /* -o table prints a table; otherwise it is refused */
     const struct kvctl_own_text *texts;
 };

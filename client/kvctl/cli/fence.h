@@ -2,12 +2,12 @@
 /* fence: the lock of the job that this command is a part of, from the environment.
  *
  * A command that has --token sends the token with every operation, unless --no-wait is given.
- * F1 Any other writing command first asks the oracle for the lock's keys. If the lock has ended,
- *    it exits with 4.
- * F2 An operation on those keys carries the token, or fails at once if it cannot.
- * F3 An operation on other keys, or in another cluster, goes without the token.
+ * KF1 Any other writing command first asks the oracle for the lock's keys. If the lock has ended,
+ *     it exits with 4.
+ * KF2 An operation on those keys carries the token, or fails at once if it cannot.
+ * KF3 An operation on other keys, or in another cluster, goes without the token.
  *
- * kvctl_connect applies F1, and kvctl_execute the rest. Threads: the main one. */
+ * kvctl_connect applies KF1, and kvctl_execute the rest. Threads: the main one. */
 #ifndef KVCTL_FENCE_H
 #define KVCTL_FENCE_H
 
@@ -27,13 +27,13 @@ enum kvctl_exit kvctl_fence_begin(const struct kvctl_command *command,
                                   const struct kvctl_options *options);
 void kvctl_fence_end(void);
 
-/* Apply F1. With any status but KV_OK, the command must write nothing. */
+/* Apply KF1. With any status but KV_OK, the command must write nothing. */
 kv_status kvctl_fence_check(struct request_caller *caller);
 
 /* A command that `writes_by_line` passes that check, and gets its result here. */
 kv_status kvctl_fence_status(void);
 
-/* Return the running command's fence. Its token is zero if F1 to F3 do not apply. */
+/* Return the running command's fence. Its token is zero if KF1 to KF3 do not apply. */
 const struct request_fence *kvctl_fence(void);
 
 #endif

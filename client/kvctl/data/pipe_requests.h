@@ -17,7 +17,7 @@ struct pipe_requests {
 
     json_t *failures; /* by error: count, the first line numbers, the first text */
     bool any_in_doubt;
-    bool any_fenced; /* a write was refused by F1 of fence.h */
+    bool any_fenced; /* a write was refused by KF1 of fence.h */
 };
 
 void pipe_requests_open(struct pipe_requests *requests);

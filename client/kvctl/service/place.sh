@@ -200,7 +200,7 @@ rotate() {
     done
 }
 
-# [rule 21, D4]
+# [rule 21, DP4]
 retire() {
     stop
     rm -rf counter data/key.pem

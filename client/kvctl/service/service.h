@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service: what `kvctl service` knows of a service: the plan in its file, and what it observes
- * (docs/operations/services.md, D1 to D6).
+ * (docs/operations/services.md, DP1 to DP6).
  *
  * The directory NAME.service beside the file holds keys and hints. The membership is always read
  * from the service itself, so a command may be killed at any point.
@@ -40,7 +40,7 @@
     "'renew' needs a quorum, so if too many disks are lost for good, run 'kvctl salvage' on the "  \
     "remaining ones (docs/operations/services.md)"
 
-/* [D6] Node ids are never reused, so scheduled renewals leave a third of them for failures. */
+/* [DP6] Node ids are never reused, so scheduled renewals leave a third of them for failures. */
 #define SERVICE_RENEWED_ID_MAX (KV_NODES_MAX * 2 / 3)
 
 /* Replicas have this long to start, unless --timeout says otherwise. */
@@ -137,7 +137,7 @@ extern const struct service_way service_crash_way, service_bft_way;
 
 /* service_file.c */
 bool service_read(struct service *service, const char *path);
-/* [D2] A zone with too many of the founders, or NULL. */
+/* [DP2] A zone with too many of the founders, or NULL. */
 const char *service_crowded_zone(const struct service *service);
 const struct service_place *service_place_named(const struct service *service, const char *name);
 
@@ -188,7 +188,7 @@ bool service_do(struct service *service, const struct service_place *place, cons
     __attribute__((format(printf, 3, 4)));
 bool service_install(struct service *service, const struct service_place *place);
 
-/* service_certificates.c [D7]. Without TLS these do nothing. */
+/* service_certificates.c [DP7]. Without TLS these do nothing. */
 /* Create the CA unless there is one, and the admin's certificate. */
 bool service_make_authority(struct service *service);
 /* Add a new certificate for this node to a script. `replica` is NULL for kind crash. */
@@ -236,7 +236,7 @@ void service_tidy(struct service *service);
 /* The first spare place that is suitable and reachable. NULL is a failure. */
 const struct service_place *service_find_spare(struct service *service,
                                                const struct service_replica *replica);
-/* [D3] A new replica at this place takes a slot of the view, which is confirmed. */
+/* [DP3] A new replica at this place takes a slot of the view, which is confirmed. */
 bool service_change(struct service *service, uint32_t slot, const struct service_place *place);
 
 /* Commands. */

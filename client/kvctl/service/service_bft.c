@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_bft: the operator's side of the Byzantine kinds [rules 17, 21, C3]. It trusts a
+/* service_bft: the operator's side of the Byzantine kinds [rules 17, 21, AT3]. It trusts a
  * membership list once an answer is confirmed under it, and takes a replica for Byzantine when f+1
  * others accuse it. */
 #include <sodium.h>
@@ -37,7 +37,7 @@ static bool save_list(struct service *service)
     return saved;
 }
 
-/* [C3] Load the newest membership list that this machine has seen. There is none if its file is
+/* [AT3] Load the newest membership list that this machine has seen. There is none if its file is
  * lost. */
 static void load_list(struct service *service, struct bft_verifier *verifier)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_change: brings a service to its plan: the bootstrap, and the replacement of a replica
- * [D1 to D4; rules 17, 21].
+ * [DP1 to DP4; rules 17, 21].
  *
  * While the file `founding` exists, no client knows the service, so an interrupted deployment
  * starts over. */
@@ -133,7 +133,7 @@ static bool write_cluster(struct service *service)
     return service_make_authority(service);
 }
 
-/* [D1] Write, read and delete a key, before any other client exists. */
+/* [DP1] Write, read and delete a key, before any other client exists. */
 static bool try_it(struct service *service)
 {
     const kv_bytes key = kv_bytes_of("kvctl service", strlen("kvctl service"));
@@ -410,8 +410,8 @@ bool service_deploy(struct service *service)
     return good;
 }
 
-/* [D2] Return true if the place's zone has room for the replica, or is the zone that the replica is
- * in now. */
+/* [DP2] Return true if the place's zone has room for the replica, or is the zone that the replica
+ * is in now. */
 static bool fits_zone(const struct service *service, const struct service_replica *replica,
                       const struct service_place *place)
 {
@@ -428,7 +428,7 @@ static bool fits_zone(const struct service *service, const struct service_replic
            kvctl_given(service->options, KVCTL_OPTION_ANYWAY);
 }
 
-/* [D3] A place whose replica was Byzantine is used again only when the operator says so. */
+/* [DP3] A place whose replica was Byzantine is used again only when the operator says so. */
 const struct service_place *service_find_spare(struct service *service,
                                                const struct service_replica *replica)
 {
@@ -459,7 +459,7 @@ const struct service_place *service_find_spare(struct service *service,
     return NULL;
 }
 
-/* [D3, rule 21] */
+/* [DP3, rule 21] */
 static bool may_change(struct service *service, const struct service_replica *replica)
 {
     const bool failed = !replica->serves || replica->lies;

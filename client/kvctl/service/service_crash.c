@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_crash: a service of kind crash is a cluster with all groups on all of its nodes. A
- * replica is replaced through the cluster map: one node is added, and then one is removed [D6;
+ * replica is replaced through the cluster map: one node is added, and then one is removed [DP6;
  * docs/internals/protocol/elastic.md]. */
 #include "client/lib/admin/kv_directory.h"
 #include "client/kvctl/service/service.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_place: runs scripts at a place. The only access is its `run` setting: a prefix to
- * `sh -s`, which gets the script on stdin [D1]. */
+ * `sh -s`, which gets the script on stdin [DP1]. */
 #include <dirent.h>
 #include <signal.h>
 #include <sodium.h>
@@ -294,7 +294,7 @@ static bool check_name(struct service *service, const struct service_place *plac
     return true;
 }
 
-/* [D4] Installed programs are compared each time, because a compromised replica may have changed
+/* [DP4] Installed programs are compared each time, because a compromised replica may have changed
  * them. */
 bool service_install(struct service *service, const struct service_place *place)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_tend: supervises a service, and repairs one thing at a time [D3 to D5]. It keeps only
+/* service_tend: supervises a service, and repairs one thing at a time [DP3 to DP5]. It keeps only
  * timers and retry counts in memory, so it may be restarted at any time. */
 #include <stdlib.h>
 #include <time.h>
@@ -58,7 +58,7 @@ static bool replace(struct service *service, uint32_t i, const char *why)
            service_change(service, i, spare != NULL ? spare : replica->place);
 }
 
-/* [D3] Byzantine replicas come first, then those that are down, then the oldest. After a failed
+/* [DP3] Byzantine replicas come first, then those that are down, then the oldest. After a failed
  * replacement the others get their turn. */
 static bool mend(struct service *service, struct memory *memory)
 {

@@ -3,9 +3,9 @@
  *
  * A prefix selects keys in every Redis database.
  *
- * R44 A paged collection's record, and the pages that its head reaches, come directly before that
- *     head, all from one snapshot. An export omits other pages, and also messages, subscriptions,
- *     cursors and the old setting for paging.
+ * GT44 A paged collection's record, and the pages that its head reaches, come directly before that
+ *      head, all from one snapshot. An export omits other pages, and also messages, subscriptions,
+ *      cursors and the old setting for paging.
  *
  * Tests. tests/gate/test_export.py */
 #ifndef CLIENT_KVCTL_TRANSFER_EXPORT_WALK_H

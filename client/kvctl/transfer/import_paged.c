@@ -318,7 +318,7 @@ static uint32_t partition_of(const void *client, kv_slice key)
     return kv_client_partition_of(client, format_bytes(key));
 }
 
-/* [R45] Give the pages of a small collection ids that put them into its key's partition. */
+/* [GT45] Give the pages of a small collection ids that put them into its key's partition. */
 static void rename_pages(void *context)
 {
     struct writing *writing = context;

@@ -4,11 +4,11 @@
  *
  * Memory grows by about 60 bytes per page, and by its key and 100 bytes per collection.
  *
- * R40 The rows of a collection may stand anywhere in the file, and a sweeper deletes pages whose
- *     head is not there. So records, pages and heads wait in a temporary file until the input has
- *     ended. The import checks that a head has all its pages. It then writes the collection as a
- *     gateway writes a new one (R35): under a new generation, staged, and with its head last. So no
- *     sweeper and no earlier state of the collection can interfere.
+ * GT40 The rows of a collection may stand anywhere in the file, and a sweeper deletes pages whose
+ *      head is not there. So records, pages and heads wait in a temporary file until the input has
+ *      ended. The import checks that a head has all its pages. It then writes the collection as a
+ *      gateway writes a new one (GT35): under a new generation, staged, and with its head last. So
+ *      no sweeper and no earlier state of the collection can interfere.
  *
  * Tests. tests/gate/test_export.py, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_KVCTL_TRANSFER_IMPORT_PAGED_H

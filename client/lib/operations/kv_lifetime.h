@@ -9,10 +9,10 @@
 /* Copy the lifetime of a lock, a lease or the keys into the command. False: it is invalid. */
 bool kv_read_life(kv_client *client, const kv_op *op);
 
-/* [LT1] For a TXN with a step that binds its key. Returns KV_OK or KV_INVALID. */
+/* [LF1] For a TXN with a step that binds its key. Returns KV_OK or KV_INVALID. */
 kv_status kv_check_leases(kv_client *client);
 
-/* [LT2] Return KV_INVALID if a key could get a lifetime that was meant for another. */
+/* [LF2] Return KV_INVALID if a key could get a lifetime that was meant for another. */
 kv_status kv_check_lifetime_is_meant(kv_client *client);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_moment: makes all reads of one listing show one moment. For the programs of this tree; no part
- * of libkv's interface. [placement.md, R14; snapshots.md, SN28]
+ * of libkv's interface. [placement.md, RD14; snapshots.md, SN28]
  *
  * The first read must name the listing's whole range. If its page leaves the listing short of rows,
  * that same operation opens a snapshot and reads the page from it. So the listing has one place in

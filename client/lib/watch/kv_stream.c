@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_stream: merges the partitions' answers to a watch. kv_stream.h explains barriers and gaps, and
- * states the rules W1 to W4. */
+ * states the rules WS1 to WS4. */
 #include "client/lib/watch/kv_stream.h"
 
 #include "multicast/base/assert.h"
@@ -125,7 +125,7 @@ void kv_streams_skip(struct kv_stream *streams, uint32_t count, uint32_t i, uint
     stream->position = first;
 }
 
-/* [kv_stream.h, W4] Return true if this stream reaches the barrier too late: a partner has already
+/* [kv_stream.h, WS4] Return true if this stream reaches the barrier too late: a partner has already
  * reported a gap that skipped the barrier, and the watcher has received a change since then. That
  * change may have overwritten a newer value that the watcher read after the gap. */
 static bool is_late_at(const struct kv_stream *streams, uint32_t count,
@@ -143,7 +143,7 @@ static bool is_late_at(const struct kv_stream *streams, uint32_t count,
     return is_hidden && has_given;
 }
 
-/* [kv_stream.h, W2] Move the stream past its next barrier, once it and all its partners have
+/* [kv_stream.h, WS2] Move the stream past its next barrier, once it and all its partners have
  * returned the changes of the barrier's command. Return true if it has moved. */
 static bool maybe_pass(struct kv_stream *streams, uint32_t count, struct kv_stream *stream)
 {
@@ -180,7 +180,7 @@ bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i, stru
     struct kv_stream *stream = &streams[i];
     struct wire_barrier barrier;
     const enum stage stage = stage_of(stream, &barrier);
-    const bool may_go = /* [kv_stream.h, W1] */
+    const bool may_go = /* [kv_stream.h, WS1] */
         stage == STAGE_FREE ||
         (stage == STAGE_WITHIN &&
          partners_have_reached(streams, count, &barrier, STAGE_WITHIN, /* past */ false));
@@ -193,7 +193,7 @@ bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i, stru
     return true;
 }
 
-/* [kv_stream.h, W3] Return true if the stream has returned all its changes up to the timestamp
+/* [kv_stream.h, WS3] Return true if the stream has returned all its changes up to the timestamp
  * `hidden`. An idle partition may never reach that timestamp, so an answer without new changes also
  * counts. */
 static bool has_given_all_before(const struct kv_stream *stream, kv_timestamp hidden)

@@ -5,8 +5,8 @@
  * A barrier (message_watch.h) is a command that may have passed keys between partitions. It stands
  * in the streams of all of them, and they meet at it twice:
  *
- * W1. A stream gives the changes of that command once the others have given all before it.
- * W2. A stream goes beyond it once the others have given its changes.
+ * WS1. A stream gives the changes of that command once the others have given all before it.
+ * WS2. A stream goes beyond it once the others have given its changes.
  *
  * All streams have their barriers in timestamp order, so they never wait in a circle. A stream
  * waits for no partition with which it has exchanged no keys.
@@ -14,9 +14,9 @@
  * After a gap the watcher reads its keys again. An older change of a key that has moved into the
  * gap would then overwrite what it has read, and the newer change never comes. So:
  *
- * W3. A gap is given once the other streams have given all changes before the barriers that it
+ * WS3. A gap is given once the other streams have given all changes before the barriers that it
  *     hides. A replica may have forgotten with whom it shared those, so all streams count.
- * W4. That wait is limited. A stream that reaches such a barrier only later gives another gap. */
+ * WS4. That wait is limited. A stream that reaches such a barrier only later gives another gap. */
 #ifndef CLIENT_LIB_WATCH_KV_STREAM_H
 #define CLIENT_LIB_WATCH_KV_STREAM_H
 
@@ -84,7 +84,7 @@ bool kv_streams_take_gap(struct kv_stream *streams, uint32_t count, uint32_t i, 
 /* Return true if a gap waits for the next answer to streams[i]. */
 bool kv_streams_await(const struct kv_stream *streams, uint32_t count, uint32_t i);
 
-/* Return true if no gap waits, and none is expected by W4. Only then do the positions tell
+/* Return true if no gap waits, and none is expected by WS4. Only then do the positions tell
  * everything. */
 bool kv_streams_are_settled(const struct kv_stream *streams, uint32_t count);
 

@@ -36,8 +36,8 @@ struct bft_list {
     struct bft_replica replicas[BFT_REPLICAS_MAX + 1];
     uint32_t client_count; /* 0: anybody is served */
     bft_public_key clients[BFT_CLIENTS_MAX];
-    /* [C3] When clients stop trusting the list; 0: never. It is signed, but not part of the digest,
-     * so that it can be extended. */
+    /* [AT3] When clients stop trusting the list; 0: never. It is signed, but not part of the
+     * digest, so that it can be extended. */
     uint64_t ends_s;
     bft_signature signature;
 };

@@ -143,7 +143,7 @@ struct bft_piece {
     kv_slice certificate, bytes;
 };
 
-/* [C1] */
+/* [AT1] */
 struct bft_reply {
     uint32_t leader; /* a hint */
     kv_slice list;   /* encoded */

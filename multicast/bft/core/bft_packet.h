@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_packet: what a client signs, and what it believes [rules 1, C1, C3 of
+/* bft_packet: what a client signs, and what it believes [rules 1, AT1, AT3 of
  * docs/internals/protocol/bft.md].
  *
  * A packet has all requests that a client sends in one iteration, under one signature; their

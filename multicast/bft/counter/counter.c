@@ -45,7 +45,7 @@ static bool counter_allows(const struct counter_view *view, const struct counter
     case ATTESTATION_CHECK:
     case ATTESTATION_ANSWERS:
     case ATTESTATION_REPORT:
-        return bft_epoch_of(term) == bft_epoch_of(view->promised); /* [C3] */
+        return bft_epoch_of(term) == bft_epoch_of(view->promised); /* [AT3] */
     }
     return false;
 }

@@ -57,7 +57,7 @@ bool replica_sign(struct replica *replica, struct counter_request request, struc
     if (replica->failure != STATUS_OK) {
         return false;
     }
-    KV_ASSERT(attestation_is_note(request.kind) || !log_has_unsynced(replica->log)); /* B1 */
+    KV_ASSERT(attestation_is_note(request.kind) || !log_has_unsynced(replica->log)); /* BR1 */
     if (!counter_socket_ask(replica->counter, request, &view, ret) || ret->kind != request.kind) {
         replica_note(replica, file_fail(replica->error, STATUS_NETWORK,
                                         "the trusted counter at %s refuses to sign; see its log",
@@ -117,9 +117,9 @@ bool replica_step(struct replica *replica, struct bft_event event)
 
 static void check_invariants(const struct replica *replica)
 {
-    KV_ASSERT(replica->retired <= replica->saved.at.index);           /* B4 */
-    KV_ASSERT(replica->saved.at.index <= replica->executed);          /* B4 */
-    KV_ASSERT(replica->executed <= bft_status(replica->core).commit); /* B4 */
+    KV_ASSERT(replica->retired <= replica->saved.at.index);           /* BR4 */
+    KV_ASSERT(replica->saved.at.index <= replica->executed);          /* BR4 */
+    KV_ASSERT(replica->executed <= bft_status(replica->core).commit); /* BR4 */
     KV_ASSERT(replica->frozen <= replica->executed);
     KV_ASSERT(TAILQ_EMPTY(&replica->requests) == (replica->request_count == 0));
     KV_ASSERT(TAILQ_EMPTY(&replica->parked) == (replica->parked_bytes == 0));

@@ -6,14 +6,14 @@
  * else is due; propose. A second thread writes checkpoints and snapshots. The operator puts the
  * file `list` into the replica's directory, and the replica creates the rest.
  *
- * Invariants. B1 The log is synced when the counter is asked to change its state [rule 4].
- *             B2 A checkpoint is written only for a certified state, and after the log is synced
- *                [rules 12, 19].
- *             B3 Entries are executed one at a time, in the order of their indexes [rule 6].
- *             B4 compacted index <= checkpoint's index <= executed index <= commit index.
- *             B5 The second thread has one job at a time, and meanwhile no state is frozen or
- *                thawed, and no entry is compacted.
- *             B6 While an entry's procedure calls run, no slot touches the state.
+ * Invariants. BR1 The log is synced when the counter is asked to change its state [rule 4].
+ *             BR2 A checkpoint is written only for a certified state, and after the log is synced
+ *                 [rules 12, 19].
+ *             BR3 Entries are executed one at a time, in the order of their indexes [rule 6].
+ *             BR4 compacted index <= checkpoint's index <= executed index <= commit index.
+ *             BR5 The second thread has one job at a time, and meanwhile no state is frozen or
+ *                 thawed, and no entry is compacted.
+ *             BR6 While an entry's procedure calls run, no slot touches the state.
  * Ownership.  Settings and application outlive the run. Slots keep no pointer to their inputs. */
 #ifndef KV_BFT_REPLICA_H
 #define KV_BFT_REPLICA_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_answers: executes an entry, attests its answers, and sends them with the attestations of
- * f other replicas [rules 1, C1, C2]. */
+ * f other replicas [rules 1, AT1, AT2]. */
 #include "multicast/base/clock.h"
 #include "multicast/bft/replica/replica_internal.h"
 
@@ -12,7 +12,7 @@
 /* Answers wait this long for attestations. By then their clients have resent the requests. */
 #define KEEP_US 2000000
 
-/* [C2] Meanwhile this many bytes of the newest answers are kept for copies of their packets. */
+/* [AT2] Meanwhile this many bytes of the newest answers are kept for copies of their packets. */
 #define KEPT_BYTES_MAX (16 * 1024 * 1024)
 
 /* A copy that cannot be answered at once is ordered again if its entry is older than this. So the
@@ -424,8 +424,8 @@ void replica_execute(struct replica *replica, const struct bft_entry *entry)
     const struct replica_application application = replica->application;
     struct coder coder;
     uint64_t clock;
-    KV_ASSERT(entry->block.index == replica->executed + 1); /* B3 */
-    KV_ASSERT(replica->open.hold == BFT_HOLD_NONE);         /* B3 */
+    KV_ASSERT(entry->block.index == replica->executed + 1); /* BR3 */
+    KV_ASSERT(replica->open.hold == BFT_HOLD_NONE);         /* BR3 */
     if (!replica_read_entry(replica, entry->block.body, &coder, &clock, &replica->open.plan)) {
         replica->executed++;
         if (entry->ends_epoch) {

@@ -210,8 +210,8 @@ void replica_join_writer(struct replica *replica)
 
 void replica_start_job(struct replica *replica, enum replica_job job)
 {
-    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* B5 */
-    if (job == REPLICA_JOB_WRITE) {              /* B2 */
+    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* BR5 */
+    if (job == REPLICA_JOB_WRITE) {              /* BR2 */
         KV_ASSERT(replica->saved.at.index == replica->frozen);
         KV_ASSERT(BFT_SAME(replica->saved.state, replica->frozen_state));
         KV_ASSERT(!log_has_unsynced(replica->log));
@@ -226,7 +226,7 @@ void replica_start_job(struct replica *replica, enum replica_job job)
 static bool thaw(struct replica *replica, bool written)
 {
     const struct replica_application *application = &replica->application;
-    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* B5 */
+    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* BR5 */
     if (replica->frozen == 0) {
         return true;
     }
@@ -237,7 +237,7 @@ static bool thaw(struct replica *replica, bool written)
 /* Compact the entries that a durable checkpoint covers, in memory and in the log. */
 static void retire(struct replica *replica, const struct bft_certificate *saved)
 {
-    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* B5 */
+    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* BR5 */
     KV_ASSERT(saved->at.index > replica->retired);
     struct segment *all = (void *)replica->segments.data;
     const size_t count = replica->segments.size / sizeof *all;

@@ -58,7 +58,7 @@ struct replica_slot {
     kv_slice packet; /* valid while the core has the entry */
 };
 
-/* [C2] The location of a recent packet's answers, by two bytes of its signature. After a
+/* [AT2] The location of a recent packet's answers, by two bytes of its signature. After a
  * collision, a copy is merely ordered again. */
 #define REPLICA_RECENT (UINT16_MAX + 1)
 struct replica_recent {
@@ -247,7 +247,7 @@ void replica_drop_open(struct replica *replica);
 /* A reader at the first packet of an entry; false: it is not an entry of packets. */
 bool replica_read_entry(const struct replica *replica, kv_slice body, struct coder *ret,
                         uint64_t *ret_clock, kv_slice *ret_plan);
-/* [C2] Handle a copy of a packet that was executed a moment ago. False: it has to be ordered. */
+/* [AT2] Handle a copy of a packet that was executed a moment ago. False: it has to be ordered. */
 bool replica_answer_again(struct replica *replica, kv_slice packet, uint64_t route);
 void replica_expire_answers(struct replica *replica, kv_instant now);
 

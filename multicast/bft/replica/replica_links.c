@@ -10,7 +10,7 @@
 /* Frames handled in one iteration. Verifying their signatures takes at most 20 ms. */
 #define ITERATION_FRAMES_MAX 256
 
-/* [C3] The epoch's membership list, with the latest expiry that the operator has signed. */
+/* [AT3] The epoch's membership list, with the latest expiry that the operator has signed. */
 #define RENEWED_FILE "list.renewed"
 
 static bool endpoint_of(const char *address, struct names_endpoint *ret)

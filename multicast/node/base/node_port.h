@@ -34,7 +34,7 @@ struct node_read_answer {
     bool is_early;   /* A stale read has no answer until no command waits for a slice. */
 };
 
-/* [mesh.md, M7] A replica that has lost its leader stays silent for NODE_DEFER_US. That is longer
+/* [mesh.md, ME7] A replica that has lost its leader stays silent for NODE_DEFER_US. That is longer
  * than any leader's execution barrier, which lasts four of these round trips at most. */
 #define NODE_PORT_ROUND_TRIP_US_MAX 400000
 #define NODE_DEFER_US               (UINT64_C(5) * NODE_PORT_ROUND_TRIP_US_MAX)

@@ -6,13 +6,13 @@
  *
  * Safety never depends on any of this. Pure; zero-initialise, and set `self` and `started`.
  *
- * M1  Every NODE_MESH_TICK_US, each node sends a PING to every peer. A PING echoes the last one in
+ * ME1 Every NODE_MESH_TICK_US, each node sends a PING to every peer. A PING echoes the last one in
  *     the other direction, and says how long its sender has held that. The *round trip* is the
  *     shortest of the last NODE_MESH_SAMPLES samples, so a busy node does not seem far away. A PING
  *     also carries a wall clock [clocks.md], which plays no part in that.
- * M2  A peer is *reached* while it echoes new PINGs, which shows that the link works in both
+ * ME2 A peer is *reached* while it echoes new PINGs, which shows that the link works in both
  *     directions. After NODE_MESH_UNANSWERED_MAX PINGs without a new echo, it is not reached.
- * M3  A link is *bad* for NODE_MESH_BAD_US after it has failed although the peer kept running. A
+ * ME3 A link is *bad* for NODE_MESH_BAD_US after it has failed although the peer kept running. A
  *     PING names its sender's start, so a restart is not held against the link. A link is also bad
  *     for that long after TCP has retransmitted LOSSY_PERCENT of its packets, and at least
  *     LOSSY_RETRANSMISSIONS, within about ten seconds (DECAY_PARTS). Retransmissions that the peer

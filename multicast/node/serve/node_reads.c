@@ -7,7 +7,7 @@
  * handed over before its reads are looked at; a read that must wait for more is parked. The application may park it again,
  * behind a delivered message that waits for other groups.
  *
- * [placement.md, R4] Votes of other groups arrive outside of the log. A leader that was deposed
+ * [placement.md, RD4] Votes of other groups arrive outside of the log. A leader that was deposed
  * after it confirmed a read can still execute a command on them, while it lacks an earlier write
  * that its successor has acknowledged. An answer that may show this waits for one more round.
  *

@@ -31,8 +31,8 @@ struct node_read {
     kv_term term;     /* if not 0, no round was run: the client's confirmers must report it */
     uint32_t budget_ms;
     uint64_t round; /* the number of the first round that can confirm this read */
-    /* An answer may need a second confirmation [placement.md, R4]. While it waits for that, `reply`
-     * has an outcome, and `body` holds the answer instead of the request. */
+    /* An answer may need a second confirmation [placement.md, RD4]. While it waits for that,
+     * `reply` has an outcome, and `body` holds the answer instead of the request. */
     struct wire_reply reply;
     /* Raft has confirmed the read at this index, and all entries up to it must be delivered before
      * the read runs. It is 0 before the confirmation. */

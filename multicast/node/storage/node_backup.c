@@ -97,7 +97,7 @@ static struct node_mark_obstacle tell_application(const struct node *node,
     return member->application.storage_ops->on_mark(member->application.state, event);
 }
 
-/* [backups.md, C2 and C3] Only a leader holds back the commands after the marker. So the cut is one
+/* [backups.md, BK2 and BK3] Only a leader holds back the commands after the marker. So the cut is one
  * moment only if no other replica has led since the marker was proposed. */
 static void on_reached(struct node *node, struct node_member *member, struct node_order_mark mark)
 {

@@ -68,7 +68,7 @@ struct bft_store {
 static inline struct bft_store *bft_store_at_rest(void *state)
 {
     struct bft_store *store = state;
-    KV_ASSERT(!store->batches.running); /* B6 of replica.h */
+    KV_ASSERT(!store->batches.running); /* BR6 of replica.h */
     return store;
 }
 

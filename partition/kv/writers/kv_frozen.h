@@ -2,9 +2,9 @@
 /* kv_frozen: the frozen prefixes that a partition obeys, and how its leader orders them.
  * [docs/internals/protocol/freeze.md, FZ6] Pure.
  *
- *   FR2  The list changes only at the delivery of a FREEZE, and only to a higher revision.
+ *   FL2  The list changes only at the delivery of a FREEZE, and only to a higher revision.
  *
- * Tests. tests/unit/kv/test_frozen.c, tests/sim/node/provoked_freeze.c. The digest checks FR2
+ * Tests. tests/unit/kv/test_frozen.c, tests/sim/node/provoked_freeze.c. The digest checks FL2
  * too. */
 #ifndef PARTITION_KV_WRITERS_KV_FROZEN_H
 #define PARTITION_KV_WRITERS_KV_FROZEN_H

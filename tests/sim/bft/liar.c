@@ -308,7 +308,7 @@ static void lie_of_answer(const struct liar *liar)
         collect(liar, ATTESTATION_ANSWERS,
                 bft_answers_mark(crypto, &list, 1, bft_leaf(crypto, reply.client, reply.answers)),
                 list.faults + 1);
-    /* [C3] With Byzantine counters, a client is safe once it has seen the new list, or the old one
+    /* [AT3] With Byzantine counters, a client is safe once it has seen the new list, or the old one
      * has expired. */
     const bool has_seen = world->machine && chance(world, 500);
     verifier.list = world->lists[has_seen ? world->epoch : 0];

@@ -1,6 +1,6 @@
 # The planted bugs of kvsim-bft (planted.h), for ../plant.cmake. Rules 4 and 21 bind the driver and
 # the operator, so they are removed from those of the simulator.
-# Tests rules 5, 8 to 12, 14 to 19, 22 to 24, 28 to 30, 35, C1 and C3 of bft.md.
+# Tests rules 5, 8 to 12, 14 to 19, 22 to 24, 28 to 30, 35, AT1 and AT3 of bft.md.
 
 mutate(multicast/bft/counter/counter.c
   "BFT_BYTES(head),"

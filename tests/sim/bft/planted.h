@@ -60,10 +60,10 @@
     X(OLD_READINGS, old_readings, PROCESS, "29: readings outlive their epoch")                     \
     X(F_CHECKS_BACKUP, f_checks_backup, PROCESS, "35: f CHECKs certify a backup")                  \
     X(OLD_BACKUP, old_backup, PROCESS, "35: an old checkpoint is a backup")                        \
-    X(F_ANSWERS, f_answers, PROCESS, "C1: f signatures for an answer")                             \
-    X(NOTES_OF_OLD_EPOCHS, notes_of_old_epochs, PROCESS, "C3: notes for epochs that were left")    \
-    X(OLDER_LISTS, older_lists, MACHINE, "C3: older lists are taken")                              \
-    X(LISTS_LAST, lists_last, MACHINE, "C3: lists do not expire")
+    X(F_ANSWERS, f_answers, PROCESS, "AT1: f signatures for an answer")                            \
+    X(NOTES_OF_OLD_EPOCHS, notes_of_old_epochs, PROCESS, "AT3: notes for epochs that were left")   \
+    X(OLDER_LISTS, older_lists, MACHINE, "AT3: older lists are taken")                             \
+    X(LISTS_LAST, lists_last, MACHINE, "AT3: lists do not expire")
 
 enum planted {
     PLANTED_NONE,

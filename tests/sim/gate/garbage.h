@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* garbage: the check that sweepers leave nothing behind. [gate.md, R33, R36] */
+/* garbage: the check that sweepers leave nothing behind. [gate.md, GT33, GT36] */
 #ifndef KV_SIM_GATE_GARBAGE_H
 #define KV_SIM_GATE_GARBAGE_H
 

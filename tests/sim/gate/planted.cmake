@@ -2,72 +2,72 @@
 
 mutate(client/gate/redis/batch/commit.c
   "*steps++ = kv_step_of(KV_GUARD_VERSION, gate_bytes(entry->key), gate_bytes(entry->version));"
-  "if (!(PLANTED(R7_READS_UNGUARDED) && !entry->changed && view->count > 1) &&
-       !(PLANTED(R7_ABSENT_UNGUARDED) && entry->changed && entry->version.size == 0)) { @OLD@ }")
+  "if (!(PLANTED(GT7_READS_UNGUARDED) && !entry->changed && view->count > 1) &&
+       !(PLANTED(GT7_ABSENT_UNGUARDED) && entry->changed && entry->version.size == 0)) { @OLD@ }")
 
 mutate(client/gate/redis/batch/round.c
   "gate_recent_add_entry(&batch->view, found); batch->scattered = true;"
-  "gate_recent_add_entry(&batch->view, found); batch->scattered = batch->scattered || !PLANTED(R26_GUESS_COUNTS);")
+  "gate_recent_add_entry(&batch->view, found); batch->scattered = batch->scattered || !PLANTED(GT26_GUESS_COUNTS);")
 
 mutate(client/gate/redis/server/waiters.c
   "!redis_reply_is_error(&task->instead, \"TRYAGAIN\")"
-  "(@OLD@ && !PLANTED(R28_DOUBT_WAITS))")
+  "(@OLD@ && !PLANTED(GT28_DOUBT_WAITS))")
 
 mutate(client/collections/tree.c
   "sizeof home->epoch, home->nonce);"
-  "sizeof home->epoch, PLANTED(R33_ID_WITHOUT_NONCE) ? 1 : home->nonce);")
+  "sizeof home->epoch, PLANTED(GT33_ID_WITHOUT_NONCE) ? 1 : home->nonce);")
 mutate(client/gate/redis/batch/commit.c
   "end = add_rows(&items->home.dropped, KV_STEP_DELETE, end);"
-  "if (!PLANTED(R33_OLD_PAGES_STAY)) { @OLD@ }")
+  "if (!PLANTED(GT33_OLD_PAGES_STAY)) { @OLD@ }")
 
 mutate(client/gate/redis/batch/round.c
   "versions == batch->missed_versions && batch->reads_in_order"
-  "(@OLD@) || PLANTED(R34_MISSING_IS_CORRUPT)")
+  "(@OLD@) || PLANTED(GT34_MISSING_IS_CORRUPT)")
 
 mutate(client/gate/redis/batch/commit.c
   "items->born && batch->commit.staged && !locked"
-  "@OLD@ && !PLANTED(R35_RECORD_UNGUARDED)")
+  "@OLD@ && !PLANTED(GT35_RECORD_UNGUARDED)")
 mutate(client/gate/redis/batch/commit.c
   "redis_collection_note_garbage(items);"
-  "if (!PLANTED(R35_LEFTOVERS_UNNOTED)) { @OLD@ }")
+  "if (!PLANTED(GT35_LEFTOVERS_UNNOTED)) { @OLD@ }")
 mutate(client/gate/redis/batch/commit.c
   "*end++ = record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);"
-  "if (!PLANTED(R35_RECORD_NOT_REWRITTEN)) { @OLD@ }")
+  "if (!PLANTED(GT35_RECORD_NOT_REWRITTEN)) { @OLD@ }")
 
 mutate(client/gate/redis/server/sweeper.c
   ".guard_count = revokes ? 3 : 2,"
-  ".guard_count = !revokes ? 2 : PLANTED(R36_REVOCATION_UNGUARDED) ? 0 : 3,")
+  ".guard_count = !revokes ? 2 : PLANTED(GT36_REVOCATION_UNGUARDED) ? 0 : 3,")
 mutate(client/gate/redis/server/sweeper.c
   "change_record(generation, is_staging ? KV_STEP_PUT : KV_STEP_STAT, is_staging ? dead : (kv_bytes){0}, /* revokes */ true)"
-  "(PLANTED(R36_NO_REVOCATION) || @OLD@)")
+  "(PLANTED(GT36_NO_REVOCATION) || @OLD@)")
 mutate(client/gate/redis/server/sweeper.c
   "redis_load_64(id) > generation->items->home.epoch"
-  "@OLD@ && !PLANTED(R36_LATER_EPOCHS)")
+  "@OLD@ && !PLANTED(GT36_LATER_EPOCHS)")
 
 mutate(client/gate/redis/batch/round.c
   "batch->scattered = true; batch->has_guessed = true;"
-  "@OLD@ batch->scattered = !PLANTED(R38_NO_CONFIRMATION);")
+  "@OLD@ batch->scattered = !PLANTED(GT38_NO_CONFIRMATION);")
 
 mutate(client/kvctl/transfer/import_paged.c
   "writing->generation |= 1;"
-  "@OLD@ if (PLANTED(R40_GENERATION_REUSED)) { writing->generation = collection->paged.generation; }")
+  "@OLD@ if (PLANTED(GT40_GENERATION_REUSED)) { writing->generation = collection->paged.generation; }")
 
 mutate(client/gate/redis/batch/round.c
   "!kv_slice_equal(entry->version, watched->version)"
-  "(PLANTED(R10_ONLY_EXISTENCE) ? entry->version.size != watched->version.size : @OLD@)")
+  "(PLANTED(GT10_ONLY_EXISTENCE) ? entry->version.size != watched->version.size : @OLD@)")
 mutate(client/gate/redis/batch/round.c
   "if (redis_entry_is_touched(entry) ||"
-  "if ((redis_entry_is_touched(entry) && !PLANTED(R10_SAME_ROUND_UNSEEN)) ||")
+  "if ((redis_entry_is_touched(entry) && !PLANTED(GT10_SAME_ROUND_UNSEEN)) ||")
 
 mutate(client/collections/tree.c
   "draw_id(home, id);"
-  "if (!PLANTED(R45_PAGES_SPREAD)) { @OLD@ }")
+  "if (!PLANTED(GT45_PAGES_SPREAD)) { @OLD@ }")
 mutate(client/gate/redis/batch/queue.c
   "!has_room(queue, task)"
-  "(PLANTED(R47_ONE_CLASS) ? queue->batch_count == BATCHES_MAX : @OLD@)")
+  "(PLANTED(GT47_ONE_CLASS) ? queue->batch_count == BATCHES_MAX : @OLD@)")
 mutate(client/gate/redis/batch/queue.c
   "return overtakes ?"
-  "return overtakes && !PLANTED(R48_KEYS_STAY_CLAIMED) ?")
+  "return overtakes && !PLANTED(GT48_KEYS_STAY_CLAIMED) ?")
 
 mutate(client/gate/admission/admission.c
   "serve_line(pool, event->now_us, ret_decided);"
@@ -88,7 +88,7 @@ mutate(client/gate/feeds/feeds.c
 
 mutate(client/request/request_key.c
   "status = write_guarded(caller, key, &guard, ret);"
-  "status = write_guarded(caller, key, PLANTED(R55_CONDITION_UNGUARDED) ? NULL : &guard, ret);")
+  "status = write_guarded(caller, key, PLANTED(GT55_CONDITION_UNGUARDED) ? NULL : &guard, ret);")
 mutate(client/request/request_receipt.c
   "fill_steps(receipt, KV_STEP_PUT_IF_ABSENT, value, all + count);"
-  "fill_steps(receipt, PLANTED(R54_RECEIPT_OVERWRITTEN) ? KV_STEP_PUT : KV_STEP_PUT_IF_ABSENT, value, all + count);")
+  "fill_steps(receipt, PLANTED(GT54_RECEIPT_OVERWRITTEN) ? KV_STEP_PUT : KV_STEP_PUT_IF_ABSENT, value, all + count);")

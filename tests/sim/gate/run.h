@@ -26,9 +26,9 @@
  * - waiters, liveness: Once all faults are repaired, every command is answered, an undisturbed
  *   WATCH holds, and a push at one gateway wakes a waiter at the other.
  *
- * planted.cmake breaks the rules R7, R10, R26, R28, R33 to R36, R38, R40, R45, R47, R48, R54 and
- * R55 of docs/internals/protocol/gate.md, and the invariants GA3, GA5, HW1 and HW2. `make soak`
- * finds at least one bug for each rule. */
+ * planted.cmake breaks these rules of docs/internals/protocol/gate.md: GT7, GT10, GT26, GT28, GT33
+ * to GT36, GT38, GT40, GT45, GT47, GT48, GT54 and GT55. It also breaks the invariants GA3, GA5, HW1
+ * and HW2. `make soak` finds at least one bug for each rule. */
 #ifndef KV_SIM_GATE_RUN_H
 #define KV_SIM_GATE_RUN_H
 

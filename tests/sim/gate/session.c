@@ -220,7 +220,7 @@ static bool await_reply(struct redis_session *session, uint64_t until, struct kv
     return true;
 }
 
-/* A blocking pop that times out may have failed to read its key (R28), so that tells nothing.
+/* A blocking pop that times out may have failed to read its key (GT28), so that tells nothing.
  * Neither does an EXEC that fails, since a write that changes nothing may also break a WATCH. */
 static bool was_not_executed(const struct redis_model_operation *operation, const char *reply)
 {

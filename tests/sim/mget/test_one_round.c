@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An MGET takes a second round if a key has changed since it began. [placement.md, R8 to R10]
+/* An MGET takes a second round if a key has changed since it began. [placement.md, RD8 to RD10]
  *
  * Random schedules hardly ever show a break of this rule. So each history here calls `begin` where
  * the MGET begins, lets a key change, and returns that key, which partition 1 then answers for. It

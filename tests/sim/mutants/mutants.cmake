@@ -295,7 +295,7 @@ mutate(partition/kv/kv_places.c
   "(PLANTED(STUB_IGNORED) || !kv_has_stub(machine, key))
                ? KV_ABSENT")
 
-# absent_move_is_stale [placement verdict, H1]
+# absent_move_is_stale [placement verdict, TR1]
 mutate(partition/kv/kv_vote.c
   "            if (kv_presence_of(machine, command->keys[i], &unused) == KV_ABSENT) {"
   "            if (kv_presence_of(machine, command->keys[i], &unused) == KV_ABSENT &&

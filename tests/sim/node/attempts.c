@@ -40,7 +40,7 @@ uint64_t attempts_counter(kv_client *client, const char *name)
     return strtoull(strstr(kv_client_stats_json(client), field.of) + strlen(field.of), NULL, 10);
 }
 
-/* A request that was sent again may find a hollow proposal (H2), or an answer without hints. */
+/* A request that was sent again may find a hollow proposal (TR2), or an answer without hints. */
 static uint64_t resends_of(kv_client *client)
 {
     return attempts_counter(client, "timeouts") + attempts_counter(client, "redirects") +
@@ -104,7 +104,7 @@ static uint32_t rejections_allowed(enum use use, uint32_t wrong)
     if (use == USE_PUTS || use == USE_GETS) {
         return wrong; /* Each key has its own command. */
     }
-    /* [R7] A read without the log learns only from the first partition that rejects it. */
+    /* [RD7] A read without the log learns only from the first partition that rejects it. */
     return MIN(wrong, use == USE_MGET || use == USE_GATEWAY_READ ? 2u : 1u);
 }
 
@@ -161,7 +161,8 @@ void attempts_check(void)
         for (uint32_t i = 0; i < moved; i++) {
             move_somewhere(mover, keys[(first + i) % KEYS]);
         }
-        os_sleep(500 * OS_MS); /* All groups finish the moves, or a read would have to wait (R2). */
+        /* All groups finish the moves, or a read would have to wait (RD2). */
+        os_sleep(500 * OS_MS);
         const enum use use = (enum use)os_between(USE_MPUT, USE_GETS);
         check_use(client, use, moved);
         if (use == USE_LOCK) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_hosts: the real `kvd member` and kvcounter on simulated machines, and the checks of bft.h. */
-/* Tests B1 to B6 of replica.h, because the real replica asserts them. */
+/* Tests BR1 to BR6 of replica.h, because the real replica asserts them. */
 #include <sodium.h>
 #include <sysexits.h>
 #include <time.h>

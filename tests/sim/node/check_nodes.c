@@ -5,7 +5,7 @@
  * 2. When a vote or an acknowledgement leaves, or a checkpoint is begun: the log holds its term,
  *    and its index unless an earlier checkpoint does. What the log holds is decoded from the bytes
  *    that have become durable. That includes messages to other groups on the same node.
- * 3. [placement.md, R4] A deposed leader does not answer a read of several keys from a state that
+ * 3. [placement.md, RD4] A deposed leader does not answer a read of several keys from a state that
  *    may include a vote which it heard after the read arrived and after its successor was elected.
  *    A client could prove such an answer wrong only by a rare sequence of writes under a lock. */
 #include <inttypes.h>

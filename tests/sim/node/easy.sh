@@ -12,7 +12,7 @@ commands split_hint_unversioned
 digest mixed_restores
 durable ack_before_sync
 exit bft_counter_sync
-garbage r33_old_pages_stay
+garbage gt33_old_pages_stay
 health lone_replica_unseen
 history h5_since_unset
 linear watch_cuts_value
@@ -24,8 +24,8 @@ overload expired_is_begun
 pipeline ko1_range_escapes
 raft bootstrap_again
 read read_not_confirmed_again
-redis r7_reads_unguarded
-requests r55_condition_unguarded
+redis gt7_reads_unguarded
+requests gt55_condition_unguarded
 scan part_leaves_unnoted
 serial no_own_writes
 transfer prune_ahead

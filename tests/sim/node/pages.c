@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pages: a page, a count and a listing are each of one moment [placement.md, R13, R14]. Each
+/* pages: a page, a count and a listing are each of one moment [placement.md, RD13, RD14]. Each
  * transaction writes one seat and deletes the others, so two seats, or none, show part of a
  * transaction. A listing has pages of one row, and also keys that stay between the seats. */
 #include "tests/sim/node/pages.h"

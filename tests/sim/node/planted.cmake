@@ -125,7 +125,7 @@ mutate(multicast/node/storage/node_writer.c
   "job == NODE_JOB_PREPARE) &&"
   "job == NODE_JOB_PREPARE) && !PLANTED(CHECKPOINT_AHEAD) &&")
 
-# Reads across partitions (placement.md, R4 and R6; elastic.md, B10)
+# Reads across partitions (placement.md, RD4 and RD6; elastic.md, B10)
 mutate(partition/kv/kv_read.c
   "const uint64_t facts[] = {hash,"
   "const uint64_t facts[] = {PLANTED(STAMP_OF_LAST_KEY) ? 0 : hash,")

@@ -151,28 +151,28 @@
 
 /* The planted bugs for the profile of ../gate/run.h. Names begin with the rule that they break. */
 #define PLANTED_GATEWAYS_MAP(X)                                                                    \
-    X(R7_READS_UNGUARDED, "r7_reads_unguarded", 100)                                               \
-    X(R7_ABSENT_UNGUARDED, "r7_absent_unguarded", 100)                                             \
-    X(R10_ONLY_EXISTENCE, "r10_only_existence", 100)                                               \
-    X(R10_SAME_ROUND_UNSEEN, "r10_same_round_unseen", 100)                                         \
-    X(R26_GUESS_COUNTS, "r26_guess_counts", 100)                                                   \
-    X(R28_DOUBT_WAITS, "r28_doubt_waits", 600)                                                     \
-    X(R33_ID_WITHOUT_NONCE, "r33_id_without_nonce", 100)                                           \
-    X(R33_OLD_PAGES_STAY, "r33_old_pages_stay", 100)                                               \
-    X(R34_MISSING_IS_CORRUPT, "r34_missing_is_corrupt", 100)                                       \
-    X(R35_RECORD_UNGUARDED, "r35_record_unguarded", 100)                                           \
-    X(R35_LEFTOVERS_UNNOTED, "r35_leftovers_unnoted", 600)                                         \
-    X(R35_RECORD_NOT_REWRITTEN, "r35_record_not_rewritten", 600)                                   \
-    X(R36_REVOCATION_UNGUARDED, "r36_revocation_unguarded", 600)                                   \
-    X(R36_NO_REVOCATION, "r36_no_revocation", 100)                                                 \
-    X(R36_LATER_EPOCHS, "r36_later_epochs", 100)                                                   \
-    X(R38_NO_CONFIRMATION, "r38_no_confirmation", 100)                                             \
-    X(R40_GENERATION_REUSED, "r40_generation_reused", 600)                                         \
-    X(R45_PAGES_SPREAD, "r45_pages_spread", 100)                                                   \
-    X(R47_ONE_CLASS, "r47_one_class", 100)                                                         \
-    X(R48_KEYS_STAY_CLAIMED, "r48_keys_stay_claimed", 100)                                         \
-    X(R54_RECEIPT_OVERWRITTEN, "r54_receipt_overwritten", 100)                                     \
-    X(R55_CONDITION_UNGUARDED, "r55_condition_unguarded", 100)                                     \
+    X(GT7_READS_UNGUARDED, "gt7_reads_unguarded", 100)                                             \
+    X(GT7_ABSENT_UNGUARDED, "gt7_absent_unguarded", 100)                                           \
+    X(GT10_ONLY_EXISTENCE, "gt10_only_existence", 100)                                             \
+    X(GT10_SAME_ROUND_UNSEEN, "gt10_same_round_unseen", 100)                                       \
+    X(GT26_GUESS_COUNTS, "gt26_guess_counts", 100)                                                 \
+    X(GT28_DOUBT_WAITS, "gt28_doubt_waits", 600)                                                   \
+    X(GT33_ID_WITHOUT_NONCE, "gt33_id_without_nonce", 100)                                         \
+    X(GT33_OLD_PAGES_STAY, "gt33_old_pages_stay", 100)                                             \
+    X(GT34_MISSING_IS_CORRUPT, "gt34_missing_is_corrupt", 100)                                     \
+    X(GT35_RECORD_UNGUARDED, "gt35_record_unguarded", 100)                                         \
+    X(GT35_LEFTOVERS_UNNOTED, "gt35_leftovers_unnoted", 600)                                       \
+    X(GT35_RECORD_NOT_REWRITTEN, "gt35_record_not_rewritten", 600)                                 \
+    X(GT36_REVOCATION_UNGUARDED, "gt36_revocation_unguarded", 600)                                 \
+    X(GT36_NO_REVOCATION, "gt36_no_revocation", 100)                                               \
+    X(GT36_LATER_EPOCHS, "gt36_later_epochs", 100)                                                 \
+    X(GT38_NO_CONFIRMATION, "gt38_no_confirmation", 100)                                           \
+    X(GT40_GENERATION_REUSED, "gt40_generation_reused", 600)                                       \
+    X(GT45_PAGES_SPREAD, "gt45_pages_spread", 100)                                                 \
+    X(GT47_ONE_CLASS, "gt47_one_class", 100)                                                       \
+    X(GT48_KEYS_STAY_CLAIMED, "gt48_keys_stay_claimed", 100)                                       \
+    X(GT54_RECEIPT_OVERWRITTEN, "gt54_receipt_overwritten", 100)                                   \
+    X(GT55_CONDITION_UNGUARDED, "gt55_condition_unguarded", 100)                                   \
     X(GA3_EXEMPTION_FORGOTTEN, "ga3_exemption_forgotten", 100)                                     \
     X(GA5_LINE_NOT_SERVED, "ga5_line_not_served", 100)                                             \
     X(HW1_FLOOR_STAYS, "hw1_floor_stays", 100)                                                     \

@@ -92,7 +92,7 @@ static void stop_writer(struct writer *writer)
     (void)os_join(writer->process);
 }
 
-/* ---- Keys that keep their expiry date [placement.md, R11] ---- */
+/* ---- Keys that keep their expiry date [placement.md, RD11] ---- */
 
 static void on_pair(void *client, kv_status status, kv_result *result)
 {

@@ -44,7 +44,7 @@ static bool has_lost(const struct watched *watched, kv_watch_position place)
     return gap.from <= place.index && place.index < gap.to;
 }
 
-/* [W3] A gap waits for other partitions, so their changes of a key can come before the gap that
+/* [WS3] A gap waits for other partitions, so their changes of a key can come before the gap that
  * names its earlier ones. A watch may lack exactly the changes that its gaps name. */
 static bool agrees_from(const struct watched *one, const struct watched *all, uint32_t key,
                         uint32_t at)

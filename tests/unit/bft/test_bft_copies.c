@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A flood of copies of an executed packet gains its sender nothing. The linker's --wrap replaces
- * the replica's core and links. [bft.md, C2 and rule 26] */
-/* Tests C2 of bft.md. */
+ * the replica's core and links. [bft.md, AT2 and rule 26] */
+/* Tests AT2 of bft.md. */
 #include "multicast/bft/replica/replica_internal.h"
 #include "tests/support/cases.h"
 

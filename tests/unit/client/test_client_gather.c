@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An MGET of several partitions is two rounds of reads, and is ordered if they disagree.
- * [placement.md, R5 to R10] */
+ * [placement.md, RD5 to RD10] */
 #include "tests/support/cases.h"
 #include "tests/unit/client/client_fixture.h"
 
@@ -198,7 +198,7 @@ static void begin_dated(struct bench *bench, uint64_t token, struct bench_send r
     expect_round(bench, WIRE_MGET_ENDS, ret);
 }
 
-/* [R10] Partition 1 says that it has finished up to 10, and partition 2 up to 20. */
+/* [RD10] Partition 1 says that it has finished up to 10, and partition 2 up to 20. */
 CASE(only_what_had_finished_before_an_mget_began_saves_its_second_round)
 {
     struct bench *bench = *state;
@@ -233,7 +233,7 @@ static void answer_expiring(struct bench *bench, const struct bench_send *send, 
     bench_answer_with(bench, send, &given);
 }
 
-/* [R11] A reply has the time at which it is given. */
+/* [RD11] A reply has the time at which it is given. */
 CASE(an_mget_is_ordered_once_any_partition_has_reached_an_expiry_time)
 {
     struct bench *bench = *state;

@@ -198,7 +198,7 @@ CASE(refills_wait_when_other_scans_have_taken_the_parts)
     bench_destroy(&bench);
 }
 
-/* ---- One moment [placement.md, R13] ---- */
+/* ---- One moment [placement.md, RD13] ---- */
 
 static struct bench *begin_at_distance(uint32_t round_trip_us)
 {

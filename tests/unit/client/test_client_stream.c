@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A watcher's streams against the changes and barriers of partitions between which keys move. */
-/* Tests W1 to W4 of kv_stream.h. */
+/* Tests WS1 to WS4 of kv_stream.h. */
 #include <string.h>
 
 #include "client/lib/watch/kv_stream.h"

@@ -502,7 +502,7 @@ CASE(a_free_tag_lends_nothing_while_a_command_on_it_waits_for_another)
     assert_true(stays_withheld(/* names_both */ true));
 }
 
-/* ---- Backups (protocol/backups.md, C5) ---- */
+/* ---- Backups (protocol/backups.md, BK5) ---- */
 
 static kv_slice find_obstacle(kv_term term, bool is_overdue)
 {

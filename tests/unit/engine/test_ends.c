@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Versions and ends of keys (docs/internals/protocol/gate.md, R17-R20), on the engines of a whole
+/* Versions and ends of keys (docs/internals/protocol/gate.md, GT17-GT20), on the engines of a whole
  * cluster. Time is what timestamps say. */
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads and watches while commands wait for a lock and later ones overtake them.
- * [docs/internals/protocol/placement.md, R2, R3; docs/internals/protocol/lock-waits-old.md, L8,
+ * [docs/internals/protocol/placement.md, RD2, RD3; docs/internals/protocol/lock-waits-old.md, L8,
  * L9] */
 #include <stdio.h>
 #include <string.h>
@@ -238,7 +238,7 @@ CASE_WITH(a_scan_waits_for_a_bucket_that_may_have_arrived, command_setup, comman
     expect_that_a_scan_waits(together, 0);
 }
 
-/* The scan waits for a vote that does not come. [mesh.md, M7] */
+/* The scan waits for a vote that does not come. [mesh.md, ME7] */
 CASE_WITH(a_scan_holds_back_later_writes_for_four_round_trips, command_setup, command_teardown)
 {
     struct together *together = *state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The optimisations for commands on several partitions change none of their results. [placement.md,
- * S7, S8, R6] */
+ * S7, S8, RD6] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -208,7 +208,7 @@ static void an_absent_key_has_no_stamp_if_a_removal_has_overtaken_the_read(void 
     assert_int_equal(read_verdict(together, read), WIRE_VERDICT_DEFERRED);
 }
 
-/* [R11] The first round gives no stamp to a client that does not ask for expiry times. If the key
+/* [RD11] The first round gives no stamp to a client that does not ask for expiry times. If the key
  * gets such a time between the rounds, the second round gives another stamp. */
 static void a_key_with_an_expiry_time_has_no_stamp(void **state)
 {

@@ -121,7 +121,7 @@ static void check_read(struct together *together, struct reference *replay,
     const enum status status =
         wire_answer_decode(kv_buffer_slice(&read->answer), &together->answer);
     KV_ASSERT(known && status == STATUS_OK);
-    const bool again = together->answer.place_count > 1 && /* it had to wait [placement.md, R2] */
+    const bool again = together->answer.place_count > 1 && /* it had to wait [placement.md, RD2] */
                        together->answer.places[0].verdict == WIRE_VERDICT_DEFERRED;
     KV_ASSERT(again || reference_same(&expected, &together->answer));
 }

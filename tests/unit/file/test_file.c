@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The file layer: a file that is replaced has the old bytes or the new ones, whole, whatever fails
- * and whenever the power goes (F2); a failure is told as what it means. */
-/* Tests F1 and F2 of file.h. */
+ * and whenever the power goes (FI2); a failure is told as what it means. */
+/* Tests FI1 and FI2 of file.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

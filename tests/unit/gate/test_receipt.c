@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The claim of an idempotency key is settled whatever the cluster answers. [gate.md, R54] */
+/* The claim of an idempotency key is settled whatever the cluster answers. [gate.md, GT54] */
 #include "client/lib/kv_read.h"
 #include "client/request/request_receipt.h"
 #include "tests/support/cases.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds in which a gateway watches another one for +switch-master. The clock, the client and
- * the node are fakes, so an outage takes no time. [gate.md, R78] */
+ * the node are fakes, so an outage takes no time. [gate.md, GT78] */
 #include <stdio.h>
 #include <string.h>
 

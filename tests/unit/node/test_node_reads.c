@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An answer that depends on a vote which came after the read is sent only if the member still led
- * then. [docs/internals/protocol/placement.md, R4] */
+ * then. [docs/internals/protocol/placement.md, RD4] */
 #include "tests/support/cases.h"
 #include "tests/support/node_layers.h"
 #include "tests/unit/node/node_rig.h"
@@ -98,7 +98,7 @@ static bool tells(struct node *node, struct node_member *member)
 }
 
 /* The leader's successor may be holding the write back for a scan.
- * [docs/internals/protocol/mesh.md, M7] */
+ * [docs/internals/protocol/mesh.md, ME7] */
 CASE(a_former_leader_tells_of_no_write_while_another_may_lead)
 {
     struct node_rig rig;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner on loads whose best placement is known. [W2-W4] */
-/* Tests G1 of oracle_partitioner.h. */
+/* Tests PG1 of oracle_partitioner.h. */
 #include "multicast/base/prng.h"
 #include "oracle/core/oracle_planner.h"
 #include "tests/support/cases.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner as the oracle's leader drives it: hints come in, and MOVEs go out. No MOVE is ever
  * executed, so every plan finds the keys at their homes. [W2-W4] */
-/* Tests G1 of oracle_partitioner.h. */
+/* Tests PG1 of oracle_partitioner.h. */
 #include <string.h>
 #include <time.h>
 

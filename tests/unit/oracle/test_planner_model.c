@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner's targets on chirper's graphs, in the model of planner_model.h. [W2-W4] */
-/* Tests G2 of oracle_partitioner.h. */
+/* Tests PG2 of oracle_partitioner.h. */
 #include "oracle/core/oracle_planner.h"
 #include "tests/support/cases.h"
 #include "tests/unit/oracle/planner_model.h"

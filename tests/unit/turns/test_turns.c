@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The runner gives one result whatever the timing [U1-U7], and the choice finds the cheapest
- * setting [A2]. */
+ * setting [CS2]. */
 #include "multicast/turns/turns_choice.h"
 #include "multicast/turns/turns_runner.h"
 #include "tests/support/cases.h"

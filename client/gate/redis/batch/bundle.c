@@ -5,16 +5,16 @@
  * step cannot be executed, none is. Its tasks then run in rounds, where each waits or fails on its
  * own.
  *
- * R14 Reads, SET, MSET, DEL and INCR need no round, because the store has steps for them
- *     (direct.h). Those that arrive for one partition in one event-loop iteration are sent as one
- *     operation, a *bundle*.
+ * GT14 Reads, SET, MSET, DEL and INCR need no round, because the store has steps for them
+ *      (direct.h). Those that arrive for one partition in one event-loop iteration are sent as one
+ *      operation, a *bundle*.
  *
  * Tests. tests/gate/test_same_as_redis.py */
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
 #include "client/lib/kv_read.h"
 
-/* [R56] While a window limits, answers take about the patience, and are not worth asking again. */
+/* [GT56] While a window limits, answers take about the patience, and are not worth asking again. */
 #define LIMITED_PATIENCES 4
 
 static bool is_mget(const struct gate_batch *batch)
@@ -48,14 +48,14 @@ static void on_missing_pages(struct gate_batch *batch)
     }
 }
 
-/* [R41] A round can wait for room. A buffer takes up to twice its size, and is copied once. */
+/* [GT41] A round can wait for room. A buffer takes up to twice its size, and is copied once. */
 static bool must_wait_for_room(const struct gate_batch *batch, size_t reply_bytes)
 {
     return reply_bytes > GATE_ROOM_SMALL_BYTES && !batch->writes && has_other_way(batch) &&
            !gate_room_bears(batch->queue->options.room, 4 * reply_bytes);
 }
 
-/* [R10] The call's steps have the rows from `row` on. Deleting an absent key changes nothing. */
+/* [GT10] The call's steps have the rows from `row` on. Deleting an absent key changes nothing. */
 static void note_writes(const struct gate_batch *batch, const struct redis_call *call,
                         const kv_result *result, uint32_t row)
 {
@@ -134,7 +134,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
     const int64_t end_ms = is_mget(batch) ? kv_result_number(result) : 0;
     const bool too_large = !batch->writes && is_too_large(result);
     batch->queue->view.now_ms = gate_unix_us() / 1000;
-    const bool overdue = end_ms != 0 && end_ms <= batch->queue->view.now_ms; /* R18 */
+    const bool overdue = end_ms != 0 && end_ms <= batch->queue->view.now_ms; /* GT18 */
     const bool unusual =
         overdue || status == KV_LOCKED || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW ||
         (status == KV_BUSY && batch->task_count > 1) ||

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cursors: the numbers by which SCAN in a script names its positions. [gate.md]
  *
- * R76 A script that runs again must get the same cursor. So a cursor is a hash, of 40 bits
- *     (CURSOR_MAX), of the key at which the next page begins. Before the round's commit, the
- *     gateway stores that key under its own identity, in the one of SLOTS slots that the cursor
- *     selects. If a disk refuses that, a round that deletes keys and adds none commits without it.
- *     Another cursor may take the slot later: a cursor whose slot lacks a key with its hash begins
- *     the scan again.
+ * GT76 A script that runs again must get the same cursor. So a cursor is a hash, of 40 bits
+ *      (CURSOR_MAX), of the key at which the next page begins. Before the round's commit, the
+ *      gateway stores that key under its own identity, in the one of SLOTS slots that the cursor
+ *      selects. If a disk refuses that, a round that deletes keys and adds none commits without it.
+ *      Another cursor may take the slot later: a cursor whose slot lacks a key with its hash begins
+ *      the scan again.
  *
  * Tests. tests/gate/test_script_scan.py */
 #include <inttypes.h>
@@ -263,7 +263,7 @@ bool gate_cursors_store(struct gate_batch *batch)
             copy++;
         }
     }
-    request->mark = format_removal_mark(request->steps[0].key); /* R59 */
+    request->mark = format_removal_mark(request->steps[0].key); /* GT59 */
     submit(batch, request,
            (kv_op){.code = KV_OP_TXN,
                    .guards = &request->mark,

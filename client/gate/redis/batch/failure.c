@@ -123,7 +123,7 @@ void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
     }
     if (client != NULL && !wrote && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) &&
         !kv_is_overload(status, kv_client_error(client))) {
-        finish_explained(batch); /* only reads and locks wait for a lock (R19) */
+        finish_explained(batch); /* only reads and locks wait for a lock (GT19) */
     } else {
         gate_batch_finish(batch);
     }

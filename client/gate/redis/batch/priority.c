@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* priority: keeps other writers away from a round that has failed too often. [gate.md, turns.md]
  *
- * R9 Other clients could make a round fail for ever. So after TRIES_UNLOCKED failed tries the
- *    gateway locks the keys, and a round whose keys stay the same then commits.
- *    - A lock does not serve a script that names other keys under it, or lists keys (R62). A token
- *      covers one lock, and rivals get in between two of them. Such a round takes a turn instead,
- *      which holds the writers of what it has read, and lets its commit name any key.
- *    - A commit ends its turn. So within one, the keys that a script has found are read together
- *      first, and the script runs again.
- *    - A round that gets no turn, or takes longer than one, goes on with locks.
- *    - A round that has still not committed after TRIES_MAX tries fails as not executed.
+ * GT9 Other clients could make a round fail for ever. So after TRIES_UNLOCKED failed tries the
+ *     gateway locks the keys, and a round whose keys stay the same then commits.
+ *     - A lock does not serve a script that names other keys under it, or lists keys (GT62). A
+ *       token covers one lock, and rivals get in between two of them. Such a round takes a turn
+ *       instead, which holds the writers of what it has read, and lets its commit name any key.
+ *     - A commit ends its turn. So within one, the keys that a script has found are read together
+ *       first, and the script runs again.
+ *     - A round that gets no turn, or takes longer than one, goes on with locks.
+ *     - A round that has still not committed after TRIES_MAX tries fails as not executed.
  *
  * Tests. tests/gate/test_scripts.py, tests/packages/promises/callers.py, the simulator in
  * tests/sim/gate/run.h */

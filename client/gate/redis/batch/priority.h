@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* priority: the lock or turn of a round that has failed too often (R9). The functions take a
+/* priority: the lock or turn of a round that has failed too often (GT9). The functions take a
  * running batch. */
 #ifndef CLIENT_GATE_BATCH_PRIORITY_H
 #define CLIENT_GATE_BATCH_PRIORITY_H

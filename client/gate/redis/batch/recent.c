@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* recent: what a queue's last commits have left in their keys. A round on such keys guesses that
  * they are unchanged, and saves the round trip of its read. The guards of the commit check the
- * guess. [gate.md, R26]
+ * guess. [gate.md, GT26]
  *
- * R38 A writing round skips its read if the same user's rounds at this gateway have committed all
- *     its keys within AGE_US_MAX, or have left them absent. Its outcome counts only if a commit
- *     confirms those versions, even if it changes nothing. If they differ, that TXN reads the keys
- *     instead, for the next try.
+ * GT38 A writing round skips its read if the same user's rounds at this gateway have committed all
+ *      its keys within AGE_US_MAX, or have left them absent. Its outcome counts only if a commit
+ *      confirms those versions, even if it changes nothing. If they differ, that TXN reads the keys
+ *      instead, for the next try.
  *
  * Tests. tests/gate/test_redis.py, the simulator in tests/sim/gate/run.h */
 #include <string.h>

@@ -6,12 +6,12 @@
  *
  * Pure: time is an argument. One thread; all queues of a gateway share one room.
  *
- * R41 Rounds share GATE_ROOM_BYTES with the connections (R15). A round reports what it needs as it
- *     grows. If it needs more than GATE_ROOM_SMALL_BYTES and does not fit, it frees its memory,
- *     waits in a line in which users take turns, and starts over. It does not wait if it holds a
- *     lock, because other rounds wait for that lock. Nor does it wait if it is the only large round
- *     and the connections have room for a reply. It waits at most `--timeout` for clients to read
- *     their replies.
+ * GT41 Rounds share GATE_ROOM_BYTES with the connections (GT15). A round reports what it needs as
+ *      it grows. If it needs more than GATE_ROOM_SMALL_BYTES and does not fit, it frees its memory,
+ *      waits in a line in which users take turns, and starts over. It does not wait if it holds a
+ *      lock, because other rounds wait for that lock. Nor does it wait if it is the only large
+ *      round and the connections have room for a reply. It waits at most `--timeout` for clients to
+ *      read their replies.
  *
  * Tests. tests/unit/gate/test_room.c, tests/gate/test_rounds.py */
 #ifndef CLIENT_GATE_BATCH_ROOM_H

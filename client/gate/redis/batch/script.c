@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* script: EVAL as a part of a round. [gate.md, R26]
+/* script: EVAL as a part of a round. [gate.md, GT26]
  *
- * R25 A script runs in a process of the user's pool, but each redis.call runs here, on the round's
- *     copy of the keys. So nothing is written before the script has ended, and it can be stopped
- *     and run again at any point. SCRIPT LOAD stores the source under `~S sha` (server/scripts.c).
- *     A gateway does not trust that name, and computes the SHA-1 of what it finds there.
+ * GT25 A script runs in a process of the user's pool, but each redis.call runs here, on the round's
+ *      copy of the keys. So nothing is written before the script has ended, and it can be stopped
+ *      and run again at any point. SCRIPT LOAD stores the source under `~S sha` (server/scripts.c).
+ *      A gateway does not trust that name, and computes the SHA-1 of what it finds there.
  *
  * Tests. tests/gate/test_scripts.py, the simulator in tests/sim/gate/run.h */
 #include <ctype.h>

@@ -2,9 +2,9 @@
 /* trail: the values that tasks of a round have left, and later ones have replaced. The commit
  * writes them too, so that watches and histories get them [watches.md, OW15].
  *
- * R79 The trail has the strings of up to VALUE_BYTES_MAX, and the deletions. A larger value or a
- *     collection would have to be written whole for each small change, so it counts once in a
- *     round. A round whose trail is full leaves its other tasks to the next one.
+ * GT79 The trail has the strings of up to VALUE_BYTES_MAX, and the deletions. A larger value or a
+ *      collection would have to be written whole for each small change, so it counts once in a
+ *      round. A round whose trail is full leaves its other tasks to the next one.
  *
  * Tests. tests/gate/test_each_value.py */
 #include "client/collections/names.h"

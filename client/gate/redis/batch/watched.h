@@ -3,9 +3,9 @@
  *
  * Use these on the loop's thread.
  *
- * R10 WATCH records the versions of its keys, and EXEC is a round that compares them (round.c). An
- *     absent key has no version, so the store cannot tell whether it has existed in between. For
- *     such a key, EXEC therefore also compares the number of this gateway's own writes.
+ * GT10 WATCH records the versions of its keys, and EXEC is a round that compares them (round.c). An
+ *      absent key has no version, so the store cannot tell whether it has existed in between. For
+ *      such a key, EXEC therefore also compares the number of this gateway's own writes.
  *
  * Tests. tests/gate/test_redis.py, the simulator in tests/sim/gate/run.h */
 #ifndef CLIENT_GATE_BATCH_WATCHED_H

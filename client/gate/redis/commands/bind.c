@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bind: which words of a call are keys, and their stored form in a database. [gate.md, R24] */
+/* bind: which words of a call are keys, and their stored form in a database. [gate.md, GT24] */
 #include <string.h>
 
 #include "client/gate/redis/commands/call.h"

@@ -2,7 +2,7 @@
 /* call: a command of Redis with its words, and what commands share.
  *
  * A command on keys is a function of its words and a view that has those keys. It gives one reply,
- * and changes nothing if that is an error. [gate.md, R7] Pure; one thread at a time. */
+ * and changes nothing if that is an error. [gate.md, GT7] Pure; one thread at a time. */
 #ifndef CLIENT_GATE_REDIS_CALL_H
 #define CLIENT_GATE_REDIS_CALL_H
 
@@ -88,7 +88,7 @@ struct redis_call {
     void *stored_keys;
 
     /* For a command that may block. It never does so itself: it replies with null, and whoever runs
-     * it may run it again. [gate.md, R28] */
+     * it may run it again. [gate.md, GT28] */
     bool unserved;         /* the call found nothing, and wants to wait */
     int64_t wait_ms;       /* 0: for ever */
     bool waited;           /* set by the caller: it has been unserved before */
@@ -124,7 +124,7 @@ bool redis_command_writes(const struct redis_command *command);
  * number or a status. */
 bool redis_command_is_brief(const struct redis_command *command);
 
-/* Return whether a call may add data, so that a full disk refuses it. [gate.md, R59] A script does
+/* Return whether a call may add data, so that a full disk refuses it. [gate.md, GT59] A script does
  * not count: its own calls decide. */
 bool redis_call_adds(const struct redis_call *call);
 

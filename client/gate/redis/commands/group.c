@@ -301,7 +301,7 @@ struct group_pending group_pending_at(const struct group *group, const kv_slice 
 {
     if (consumer != NULL &&
         !find(group, PENDING, NULL, item_at(group, OWNED, consumer, at).name, &at)) {
-        /* GR1 holds unless an earlier command of the round has been left for a page. */
+        /* CG1 holds unless an earlier command of the round has been left for a page. */
         redis_pager_leave(pager_of(group),
                           pager_of(group)->wanted.size > 0 ? NULL : REDIS_PAGES_BROKEN);
     }

@@ -10,13 +10,13 @@
  * [x] is two bytes of length and x. Each line is a *section*: a run of ranks in the tree, so it is
  * counted without reading it.
  *
- * Invariant. GR1 Each P item has one O item, for the consumer that it names, and that consumer has
+ * Invariant. CG1 Each P item has one O item, for the consumer that it names, and that consumer has
  *                a C item. A command that was left may break this, but its view is never written.
  *
  * Pure; one thread at a time. Any function may leave (pager.h). Changes mark the key's entry. Times
  * are Unix ms. Names that are returned last until the pager is cleared.
  *
- * R61 A stream with consumer groups has a fourth tree for them, also in its flat form.
+ * GT61 A stream with consumer groups has a fourth tree for them, also in its flat form.
  *
  * Tests. tests/gate/test_same_as_redis.py, tests/gate/test_groups.py */
 #ifndef CLIENT_GATE_REDIS_GROUP_H

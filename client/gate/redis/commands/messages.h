@@ -4,8 +4,8 @@
  *
  * The value has the channels and texts of one round, as strings of MessagePack. Pure. [gate.md]
  *
- * R71 A sharded message begins with a mark. The sharded messages of a value follow all its plain
- *     ones. Sharded subscriptions have a second list (R37), whose key sorts after all first ones.
+ * GT71 A sharded message begins with a mark. The sharded messages of a value follow all its plain
+ *      ones. Sharded subscriptions have a second list (GT37), whose key sorts after all first ones.
  *
  * Tests. tests/gate/test_redis.py */
 #ifndef CLIENT_GATE_REDIS_MESSAGES_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pattern: matches keys and channels against the patterns of Redis. [gate.md]
  *
- * R6  Patterns are matched without backtracking: after a mismatch, only the last star takes one
+ * GT6 Patterns are matched without backtracking: after a mismatch, only the last star takes one
  *     more byte.
  *
  * Tests. tests/unit/gate/test_redis.c */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pops: take items off an end of a list or sorted set, with and without blocking. [gate.md, R28] */
+/* pops: take items off an end of a list or sorted set, with and without blocking. [gate.md,
+ * GT28] */
 #include "client/gate/redis/commands/call.h"
 
 /* The variant is a kind, and this bit for the right or highest end. */

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* request: the requests of the Redis protocol, out of bytes that come in any pieces. [gate.md, R15]
+/* request: the requests of the Redis protocol, out of bytes that come in any pieces. [gate.md,
+ * GT15]
  *
  * Pure; one thread at a time.
  *
- * R16 The parser allocates memory only for bytes that have arrived, never for what was announced.
- *     An argument over KV_VALUE_BYTES_MAX is skipped, and its request is refused. One over
- *     BULK_BYTES_MAX is a protocol error.
+ * GT16 The parser allocates memory only for bytes that have arrived, never for what was announced.
+ *      An argument over KV_VALUE_BYTES_MAX is skipped, and its request is refused. One over
+ *      BULK_BYTES_MAX is a protocol error.
  *
  * Tests. tests/unit/gate/test_redis.c, tests/fuzz/fuzz_redis.c, tests/gate/test_redis.py */
 #ifndef CLIENT_GATE_REDIS_REQUEST_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* view: a copy of the few keys that some commands name, on which they run, and what has become of
- * them. [gate.md, R7]
+ * them. [gate.md, GT7]
  *
  * Pure: time and chance are fields. One thread at a time. It borrows keys, stored bytes and the
  * words of commands until it is cleared. */
@@ -48,7 +48,7 @@ struct redis_view {
     uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
     int64_t now_ms;               /* Unix time */
     bool has_groups;              /* false for a BFT service */
-    bool is_blind;   /* the keys could not be read, and only seem absent [gate.md, R28] */
+    bool is_blind;   /* the keys could not be read, and only seem absent [gate.md, GT28] */
     bool lacks_ttls; /* a command has needed an unknown TTL, so the replies do not count */
     struct kv_prng chance;
     uint64_t nonce;             /* for sealing: see redis_collection_seal */
@@ -100,7 +100,7 @@ void redis_entry_changed(struct redis_entry *entry);
 /* The entry becomes a collection that was made for its key, without an expiry time. */
 void redis_entry_store(struct redis_entry *entry, struct redis_collection *items);
 
-/* [R73] Return the Unix time in ms at which the entry expires by its date or its TTL, or 0. */
+/* [GT73] Return the Unix time in ms at which the entry expires by its date or its TTL, or 0. */
 int64_t redis_entry_end(struct redis_view *view, const struct redis_entry *entry);
 
 /* Set the entry's expiry time, and remove the entry if that has passed; clear its expiry time. */

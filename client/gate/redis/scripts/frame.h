@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* frame: what the gateway and a Lua process say to each other, over a socket pair.
- * [gate.md, R25-R27]
+ * [gate.md, GT25-GT27]
  *
  *   gateway  RUN               REPLY or ABORT          ...
  *   process        CALL                        CALL    ...   DONE

@@ -6,12 +6,13 @@
  *
  * The loop's thread. Events come only from the loop or from script_pool_destroy.
  *
- * R27 Lua runs in freshly executed processes, at most PROCESSES_MAX for each user, which seccomp
- *     confines to their socket. The gateway validates each of their requests, and kills a process
- *     that exceeds a limit or breaks the protocol. A script leaves no globals or library settings
- *     for the next one. Debian's libraries lack Redis' fixes for `bit.tohex`, `unpack` and the
- *     parser's chunk name, so the process guards those itself (process.c). The overflows that Redis
- *     has fixed in `cjson` and in long brackets need strings beyond the process's memory limit.
+ * GT27 Lua runs in freshly executed processes, at most PROCESSES_MAX for each user, which seccomp
+ *      confines to their socket. The gateway validates each of their requests, and kills a process
+ *      that exceeds a limit or breaks the protocol. A script leaves no globals or library settings
+ *      for the next one. Debian's libraries lack Redis' fixes for `bit.tohex`, `unpack` and the
+ *      parser's chunk name, so the process guards those itself (process.c). The overflows that
+ *      Redis has fixed in `cjson` and in long brackets need strings beyond the process's memory
+ *      limit.
  *
  * Tests. tests/gate/test_scripts.py, tests/gate/test_rounds.py */
 #ifndef CLIENT_GATE_REDIS_POOL_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* process: runs the scripts of one user, one at a time. Before it reads the first one, seccomp
  * leaves it only its socket and its memory. So a script that escapes from Lua can do no more than
- * any script of that user. [gate.md, R27] */
+ * any script of that user. [gate.md, GT27] */
 #include <errno.h>
 #include <gnutls/crypto.h>
 #include <lualib.h>

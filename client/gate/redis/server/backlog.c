@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* backlog: a connection's next task waits for its window before it begins. [gate.md, R56, R57]
+/* backlog: a connection's next task waits for its window before it begins. [gate.md, GT56, GT57]
  *
  * A connection holds one such task, and parses nothing more meanwhile. So it keeps its own order,
- * whichever connection goes first. A task that waits counts as work (R49), because it will be. */
+ * whichever connection goes first. A task that waits counts as work (GT49), because it will be. */
 #include "client/gate/redis/server/server_internal.h"
 
 /* Counting every smaller task of a pipeline would cost a twentieth of the throughput. */

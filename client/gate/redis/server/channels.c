@@ -3,15 +3,15 @@
  * (messages.h), and for keyspace notifications all keys. A subscriber that would miss something is
  * disconnected, because the protocol cannot report a gap. [gate.md]
  *
- * R21 PUBLISH is answered once its message has come back through the watches of this gateway's
- *     subscribers, and the reply counts those who received it. So whatever a subscriber does after
- *     that reply comes after the message.
- * R70 The key `~messages` has the messages of all channels, so the nodes deny it to a user with
- *     prefixes. The gateway therefore checks that user's channels itself. It watches the key under
- *     its own identity, and filters by prefix. It relays the user's messages in a write of its own,
- *     after their task and all earlier ones of the connection (relay.h). It does neither on
- *     permissions that are older than `--timeout`, except that it relays after a commit that the
- *     nodes have just accepted.
+ * GT21 PUBLISH is answered once its message has come back through the watches of this gateway's
+ *      subscribers, and the reply counts those who received it. So whatever a subscriber does after
+ *      that reply comes after the message.
+ * GT70 The key `~messages` has the messages of all channels, so the nodes deny it to a user with
+ *      prefixes. The gateway therefore checks that user's channels itself. It watches the key under
+ *      its own identity, and filters by prefix. It relays the user's messages in a write of its
+ *      own, after their task and all earlier ones of the connection (relay.h). It does neither on
+ *      permissions that are older than `--timeout`, except that it relays after a commit that the
+ *      nodes have just accepted.
  *
  * Tests. tests/gate/test_promises.py, tests/gate/test_secure.py */
 #include <stdio.h>

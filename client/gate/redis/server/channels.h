@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* channels: this gateway's subscriptions, and the delivery of messages to them. On the loop's
- * thread. [gate.md, R21, R70, R71] */
+ * thread. [gate.md, GT21, GT70, GT71] */
 #ifndef CLIENT_GATE_REDIS_SERVER_CHANNELS_H
 #define CLIENT_GATE_REDIS_SERVER_CHANNELS_H
 

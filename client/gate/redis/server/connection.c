@@ -4,24 +4,24 @@
  * Many clients write a whole pipeline before they read its first reply, so input is still taken, up
  * to a bound, while no command can begin. An idle connection has no buffers.
  *
- * R15 One connection must not take unbounded memory. So it starts no further command while it has
- *     TASKS_MAX unanswered commands (READING_TASKS_MAX if they may return values or search a
- *     collection), TASK_BYTES_MAX in unanswered commands, or OUTPUT_BYTES_MAX of unsent replies.
- *     session.c has the first three limits. A connection that reads nothing for too long is
- *     closed. So is the largest connection when all together hold GATE_ROOM_BYTES (server.c).
- * R49 A queued command counts against that budget until it ends, with WORK_COPIES times its size
- *     and WORK_KEY_BYTES for each key (room.c).
- *     - While commands take half of the budget, or the budget is full, connections whose requests
- *       need more than GATE_ROOM_SMALL_WORK_BYTES wait in line before they are parsed further. That
- *       spares users whose commands take at most a sixteenth of the budget.
- *     - While the budget is full, a connection that needs more than GATE_ROOM_TINY_WORK_BYTES waits
- *       too, and is read no further. RESUMED_MAX of a user's connections at a time may then finish
- *       a request. A sender may be slow, so those that take more than RESUMED_PAUSE_US no longer
- *       count among them.
- * R72 Libraries log in only when they connect. So a connection whose login has ended takes no
- *     further request, and closes once its earlier ones are answered. One that has never logged in
- *     stays open, and gets NOAUTH. The `--anonymous` user is logged in again as soon as it exists
- *     (account.c); the connections of its old login then close too.
+ * GT15 One connection must not take unbounded memory. So it starts no further command while it has
+ *      TASKS_MAX unanswered commands (READING_TASKS_MAX if they may return values or search a
+ *      collection), TASK_BYTES_MAX in unanswered commands, or OUTPUT_BYTES_MAX of unsent replies.
+ *      session.c has the first three limits. A connection that reads nothing for too long is
+ *      closed. So is the largest connection when all together hold GATE_ROOM_BYTES (server.c).
+ * GT49 A queued command counts against that budget until it ends, with WORK_COPIES times its size
+ *      and WORK_KEY_BYTES for each key (room.c).
+ *      - While commands take half of the budget, or the budget is full, connections whose requests
+ *        need more than GATE_ROOM_SMALL_WORK_BYTES wait in line before they are parsed further.
+ *        That spares users whose commands take at most a sixteenth of the budget.
+ *      - While the budget is full, a connection that needs more than GATE_ROOM_TINY_WORK_BYTES
+ *        waits too, and is read no further. RESUMED_MAX of a user's connections at a time may then
+ *        finish a request. A sender may be slow, so those that take more than RESUMED_PAUSE_US no
+ *        longer count among them.
+ * GT72 Libraries log in only when they connect. So a connection whose login has ended takes no
+ *      further request, and closes once its earlier ones are answered. One that has never logged in
+ *      stays open, and gets NOAUTH. The `--anonymous` user is logged in again as soon as it exists
+ *      (account.c); the connections of its old login then close too.
  *
  * Tests. tests/gate/test_redis.py, tests/unit/gate/test_room.c, tests/gate/test_memory_limit.py,
  * tests/gate/test_secure.py */
@@ -132,7 +132,7 @@ static bool is_full(const struct server_connection *connection)
     return !gate_room_fits(&connection->server->room, 0);
 }
 
-/* [R49] Return true if the connection may hold only tiny requests. */
+/* [GT49] Return true if the connection may hold only tiny requests. */
 static bool is_confined(const struct server_connection *connection)
 {
     return connection->resumed_in == NULL && is_full(connection);
@@ -291,7 +291,7 @@ static bool is_busy(const struct server_connection *connection)
     return gate_room_is_busy(&connection->server->room, &connection->tenant->room);
 }
 
-/* [R49] Return true if the connection's requests, with the one that is being read, must wait for
+/* [GT49] Return true if the connection's requests, with the one that is being read, must wait for
  * room. */
 static bool lacks_room(const struct server_connection *connection)
 {
@@ -305,7 +305,7 @@ static bool lacks_room(const struct server_connection *connection)
     return bytes > (is_full(connection) ? GATE_ROOM_TINY_WORK_BYTES : GATE_ROOM_SMALL_WORK_BYTES);
 }
 
-/* One in each iteration: together they would all read a part of a request. The order is R57's. */
+/* One in each iteration: together they would all read a part of a request. The order is GT57's. */
 void server_connection_resume_next(struct server_tenant *tenant)
 {
     if (TAILQ_EMPTY(&tenant->paused) || gate_room_is_busy(&tenant->server->room, &tenant->room)) {
@@ -403,7 +403,7 @@ static void await(struct server_connection *connection)
 
 void server_connection_iterate(struct server_connection *connection)
 {
-    /* [R72] Libraries log in only when they connect, so NOAUTH would be their answer for good. */
+    /* [GT72] Libraries log in only when they connect, so NOAUTH would be their answer for good. */
     const struct gate_account *account = connection->tenant->account;
     if ((connection->has_logged_in || account != connection->server->gate->anonymous) &&
         !gate_account_is_valid(account)) {

@@ -71,7 +71,7 @@ static uint32_t running_of(const struct pool *pool, const struct gate_account *a
     return count;
 }
 
-/* [R46] The oldest job of the user who has the fewest threads. NULL: none waits. */
+/* [GT46] The oldest job of the user who has the fewest threads. NULL: none waits. */
 static struct server_job *next_job(const struct pool *pool)
 {
     struct server_job *job, *best = NULL;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* jobs: threads for work that blocks. Unless noted, call these on the loop's thread. [gate.md]
  *
- * R46 Work that waits for a failed partition must not take all threads. So blocking work has three
- *     pools of THREADS threads each: for commands that need every partition, for logins, and for
- *     brief work such as finding a script or a plain INFO. The heartbeat for Sentinel clients has a
- *     thread of its own. A free thread takes the oldest job of the user who has the fewest threads.
- *     A job's timeout starts at its arrival. HELLO without AUTH needs no thread. A login that the
- *     gateway already knows waits for the oracle only for a tenth of `--timeout` (CHECK_PARTS in
- *     greeting.c).
+ * GT46 Work that waits for a failed partition must not take all threads. So blocking work has three
+ *      pools of THREADS threads each: for commands that need every partition, for logins, and for
+ *      brief work such as finding a script or a plain INFO. The heartbeat for Sentinel clients has
+ *      a thread of its own. A free thread takes the oldest job of the user who has the fewest
+ *      threads. A job's timeout starts at its arrival. HELLO without AUTH needs no thread. A login
+ *      that the gateway already knows waits for the oracle only for a tenth of `--timeout`
+ *      (CHECK_PARTS in greeting.c).
  *
  * Tests. tests/stories/gateway_isolation.sh */
 #ifndef CLIENT_GATE_REDIS_SERVER_JOBS_H
@@ -18,7 +18,7 @@
 struct server;
 struct server_job;
 
-/* Each pool has its own threads, so that a job waits only behind its like. [gate.md, R46] */
+/* Each pool has its own threads, so that a job waits only behind its like. [gate.md, GT46] */
 enum server_pool {
     SERVER_POOL_WIDE,   /* these need every partition */
     SERVER_POOL_BRIEF,  /* these give up early, or run one at a time */

@@ -2,12 +2,12 @@
 /* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHALL and INFO's counts, page by page, as jobs.
  * KEYS and DBSIZE show one moment (kv_moment.h). [gate.md]
  *
- * R5  Outside scripts (R76), a SCAN cursor is a random number, under which the store keeps the
+ * GT5 Outside scripts (GT76), a SCAN cursor is a random number, under which the store keeps the
  *     scan's position. So the scan can go on at another gateway.
- * R43 INFO counts the keys of all databases at a bounded cost (key_counts.h), and the gateway keeps
- *     the counts for each user. Clients send a plain INFO whenever they connect. So that waits at
- *     most PLAIN_INFO_WAIT_US for the cluster. It counts again only after RECOUNT_FACTOR times as
- *     long as the last count took, and at least RECOUNT_US_MIN.
+ * GT43 INFO counts the keys of all databases at a bounded cost (key_counts.h), and the gateway
+ *      keeps the counts for each user. Clients send a plain INFO whenever they connect. So that
+ *      waits at most PLAIN_INFO_WAIT_US for the cluster. It counts again only after RECOUNT_FACTOR
+ *      times as long as the last count took, and at least RECOUNT_US_MIN.
  *
  * Tests. tests/gate/test_redis.py, tests/gate/test_queues.py */
 #include <inttypes.h>
@@ -24,7 +24,7 @@
 #include "client/request/request_range.h"
 
 /* A cursor is a number that JavaScript can hold, under which the store keeps the scan's position.
- * Each cursor costs a write, so pages are not small. [gate.md, R5] */
+ * Each cursor costs a write, so pages are not small. [gate.md, GT5] */
 #define CURSOR_MAX       (UINT64_C(1) << 53)
 #define CURSOR_LAST_MS   3600000
 #define CURSOR_KEY_BYTES 48

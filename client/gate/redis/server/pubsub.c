@@ -5,10 +5,10 @@
  * boolean that says whether it is a pattern, or SERVER_BY_SHARD. Sharded channels have a second
  * list, whose key sorts after all first ones.
  *
- * R37 A gateway with subscribers lists their subscriptions, up to LISTED_BYTES_MAX, under `~U id`.
- *     That key expires after LIST_LAST_MS unless it is renewed, so it goes soon after the gateway
- *     has gone. PUBSUB reads the lists of the others, and adds this gateway's subscriptions as they
- *     are.
+ * GT37 A gateway with subscribers lists their subscriptions, up to LISTED_BYTES_MAX, under `~U id`.
+ *      That key expires after LIST_LAST_MS unless it is renewed, so it goes soon after the gateway
+ *      has gone. PUBSUB reads the lists of the others, and adds this gateway's subscriptions as
+ *      they are.
  *
  * Tests. tests/gate/test_queues.py */
 #include <sodium.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pubsub: keeps this gateway's subscriptions listed in the store, for PUBSUB at other gateways.
- * On the loop's thread. [gate.md, R37] */
+ * On the loop's thread. [gate.md, GT37] */
 #ifndef CLIENT_GATE_REDIS_SERVER_PUBSUB_H
 #define CLIENT_GATE_REDIS_SERVER_PUBSUB_H
 

@@ -6,10 +6,10 @@
  * Ownership.  The table copies keys, and borrows readers. Pure; one thread. A zeroed table or
  *             reader is empty, and a table whose readers have all left owns no memory.
  *
- * R77 Without BCAST, a key enters the table when its read is answered. If the watch has brought a
- *     change of a key with the same hash since the request arrived, the reply may be out of date,
- *     so the key is invalidated instead. A connection's own writes are invalidated directly after
- *     their replies (tracking_own.c), and again by the watch if they are still tracked then.
+ * GT77 Without BCAST, a key enters the table when its read is answered. If the watch has brought a
+ *      change of a key with the same hash since the request arrived, the reply may be out of date,
+ *      so the key is invalidated instead. A connection's own writes are invalidated directly after
+ *      their replies (tracking_own.c), and again by the watch if they are still tracked then.
  *
  * Tests. tests/unit/gate/test_tracking.c, tests/gate/test_tracking.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_READ_KEYS_H

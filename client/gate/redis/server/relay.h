@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* relay: publishes the messages of users with prefixes. [gate.md, R70]
+/* relay: publishes the messages of users with prefixes. [gate.md, GT70]
  *
  * The nodes deny such users the key of messages. So their PUBLISH has no key, and does nothing
  * while its task runs. Once the task has succeeded, the gateway publishes all its messages in one

@@ -3,11 +3,11 @@
  * between them. It names the master of switches.h, or itself if it does not agree on one. On the
  * loop's thread. [gate.md]
  *
- * R74 From its first SENTINEL command on, a gateway probes the cluster every PROBE_PAUSE_US. It is
- *     *cut off* if neither the oracle nor any partition answers, each within half of `--timeout`.
- *     It then stops naming itself. It also ends its connections, so that their clients ask again,
- *     if it has named itself since it last ended them. Any user may subscribe to the channels of
- *     Sentinel's events; R70 still filters the messages.
+ * GT74 From its first SENTINEL command on, a gateway probes the cluster every PROBE_PAUSE_US. It is
+ *      *cut off* if neither the oracle nor any partition answers, each within half of `--timeout`.
+ *      It then stops naming itself. It also ends its connections, so that their clients ask again,
+ *      if it has named itself since it last ended them. Any user may subscribe to the channels of
+ *      Sentinel's events; GT70 still filters the messages.
  *
  * Tests. tests/gate/test_sentinel.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_SENTINEL_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* server: serves the Redis protocol on a libev loop, in the thread that runs that. [gate.md]
  *
- * R12 One thread serves all Redis connections. To scale, run more gateways.
+ * GT12 One thread serves all Redis connections. To scale, run more gateways.
  *
  * Tests. tests/gate/test_redis.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_SERVER_H

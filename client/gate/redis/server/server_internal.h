@@ -71,7 +71,7 @@ struct server_tenant {
     uint32_t call_counts[GATE_CLASSES]; /* the non-waiting calls in flight, by class */
     struct gate_tasks held_calls;
 
-    /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */
+    /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, GT43] */
     struct key_counts key_counts;
     uint64_t recount_us; /* until then a plain INFO reuses them */
 

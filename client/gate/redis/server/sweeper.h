@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sweeper: a thread that deletes the pages which no head refers to. [gate.md, R36] */
+/* sweeper: a thread that deletes the pages which no head refers to. [gate.md, GT36] */
 #ifndef CLIENT_GATE_REDIS_SERVER_SWEEPER_H
 #define CLIENT_GATE_REDIS_SERVER_SWEEPER_H
 

@@ -6,25 +6,25 @@
  *             has stopped or fallen silent. On the loop's thread.
  * Ownership.  The server owns one.
  *
- * R78 A gateway with subscribers of +switch-master is *watched*. Every ROUND_US it does a *round*:
- *     it renews its entry in the nodes' lists of gateways, which are in memory, and reads them.
- *     - It announces itself once for each watched gateway whose entry says *stopped*, or of which
- *       no node has heard for SILENT_ROUNDS_MAX successful rounds. For the latter, a group must
- *       answer the announcing gateway, which might otherwise be the one that is cut off. A fresh
- *       entry with the same name or address that is not *stopped* prevents the announcement.
- *     - Applications subscribe to patterns for other reasons too. So a subscriber by pattern makes
- *       a gateway watched only after a SENTINEL command. Until a gateway has seen a watched one,
- *       its rounds are LOOK_US apart, except for LINGER_US after a subscription.
- *     - A gateway that *agrees* is always watched. Unless it is cut off (R74), it is a *candidate*,
- *       and its entry has the time of its start. The oldest candidate is the master, which such
- *       gateways name and announce instead of themselves. Those on loopback agree only with each
- *       other, and only on one host. All must have the same gate_access_hash.
- *     - Most deployments have no Sentinel clients. So such a gateway probes, and closes connections
- *       in an outage, only once it or another one has been asked.
- *     - A master with Sentinel clients *resigns* before it drains: it is no candidate, but serves
- *       on until the others have had a round. So a client whose connection ends learns the new
- *       master at its first attempt. Some libraries wait for seconds before their second.
- *     - For a master's name other than `kv`, only the entries with the hash of that name count.
+ * GT78 A gateway with subscribers of +switch-master is *watched*. Every ROUND_US it does a *round*:
+ *      it renews its entry in the nodes' lists of gateways, which are in memory, and reads them.
+ *      - It announces itself once for each watched gateway whose entry says *stopped*, or of which
+ *        no node has heard for SILENT_ROUNDS_MAX successful rounds. For the latter, a group must
+ *        answer the announcing gateway, which might otherwise be the one that is cut off. A fresh
+ *        entry with the same name or address that is not *stopped* prevents the announcement.
+ *      - Applications subscribe to patterns for other reasons too. So a subscriber by pattern makes
+ *        a gateway watched only after a SENTINEL command. Until a gateway has seen a watched one,
+ *        its rounds are LOOK_US apart, except for LINGER_US after a subscription.
+ *      - A gateway that *agrees* is always watched. Unless it is cut off (GT74), it is a
+ *        *candidate*, and its entry has the time of its start. The oldest candidate is the master,
+ *        which such gateways name and announce instead of themselves. Those on loopback agree only
+ *        with each other, and only on one host. All must have the same gate_access_hash.
+ *      - Most deployments have no Sentinel clients. So such a gateway probes, and closes
+ *        connections in an outage, only once it or another one has been asked.
+ *      - A master with Sentinel clients *resigns* before it drains: it is no candidate, but serves
+ *        on until the others have had a round. So a client whose connection ends learns the new
+ *        master at its first attempt. Some libraries wait for seconds before their second.
+ *      - For a master's name other than `kv`, only the entries with the hash of that name count.
  *
  * Tests. tests/unit/gate/test_switches.c, tests/gate/test_sentinel.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_SWITCHES_H

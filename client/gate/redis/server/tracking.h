@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tracking: CLIENT TRACKING, which tells clients what to drop from their caches. [gate.md, R77]
+/* tracking: CLIENT TRACKING, which tells clients what to drop from their caches. [gate.md, GT77]
  *
  * Model.      While a connection tracks, its user has a feed of all keys that it may read. Users
  *             share one feed if the gateway's own identity may read everything. A connection
@@ -11,11 +11,11 @@
  *             A connection's own write is also invalidated directly after its reply.
  * Ownership.  A connection owns its tracker.
  *
- * R75 A gateway filters a feed by each user's prefixes. If its permissions are older than
- *     `--timeout`, it invalidates all keys instead of naming one. An invalidation waits for the
- *     replies of the tasks that its connection has begun, except for a blocking one. A client would
- *     otherwise cache an older value for good. The watch opens without the partitions that have not
- *     answered within WATCH_PARTLY_US, and each of those begins with a gap.
+ * GT75 A gateway filters a feed by each user's prefixes. If its permissions are older than
+ *      `--timeout`, it invalidates all keys instead of naming one. An invalidation waits for the
+ *      replies of the tasks that its connection has begun, except for a blocking one. A client
+ *      would otherwise cache an older value for good. The watch opens without the partitions that
+ *      have not answered within WATCH_PARTLY_US, and each of those begins with a gap.
  *
  * Tests. tests/unit/gate/test_tracking.c, tests/gate/test_tracking.py */
 #ifndef CLIENT_GATE_REDIS_SERVER_TRACKING_H

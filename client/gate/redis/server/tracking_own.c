@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tracking_own: what a connection's own commands mean for its cache. Its reads enter the table of
- * read keys, and its writes are invalidated with their replies. [gate.md, R77] */
+ * read keys, and its writes are invalidated with their replies. [gate.md, GT77] */
 #include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/server/tracker.h"
 #include "multicast/base/assert.h"
