@@ -180,19 +180,20 @@ static uint32_t set_stays(const struct wire_weights *weights, enum balance_by by
     const bool moves_large = (is_asked || spread->fills) && next->splits == WIRE_SPLITS_ON;
     uint32_t large_tags = 0;
     for (uint32_t i = 0; i < next->placed.count; i++) {
-        spread->stays[next->placed.of[i].bucket] = true; /* [BA4] */
+        spread->stays[next->placed.of[i].bucket] = true; /* [BA4] a placed tag stays */
     }
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         const struct wire_weight *weight = &weights->of[bucket];
         const bool is_untagged = has_only_untagged(weight);
         const bool is_held = !moves_large && (double)weight->name_bytes > NAME_BYTES_MAX;
         large_tags += is_held && !is_untagged && !spread->stays[bucket];
-        spread->stays[bucket] |= is_held || (is_untagged && !moves_untagged); /* [BA6] */
+        /* [BA6] Untagged and held buckets stay. */
+        spread->stays[bucket] |= is_held || (is_untagged && !moves_untagged);
     }
     return large_tags;
 }
 
-/* [BA7] */
+/* [BA7] No plan overfills a partition. */
 static void set_room(const struct balance_facts *facts, const struct wire_directory *map,
                      const struct wire_wanted *next, struct spread *spread)
 {
@@ -280,9 +281,11 @@ static void check_free_move(const struct balance_facts *facts, enum balance_by b
                             uint32_t bucket)
 {
     const bool is_default_even = by == BALANCE_BY_DEFAULT && !spread->resizes;
-    KV_ASSERT(!spread->stays[bucket]);                                             /* [BA4, BA6] */
-    KV_ASSERT(!is_default_even || !has_only_untagged(&facts->weights.of[bucket])); /* [BA6] */
-    KV_ASSERT(verdict == BALANCE_PLANNED || !spread_has_weight(spread, bucket));   /* [BA5] */
+    KV_ASSERT(!spread->stays[bucket]); /* [BA4, BA6] placed tags and excluded buckets stay */
+    /* [BA6] Untagged and held buckets stay. */
+    KV_ASSERT(!is_default_even || !has_only_untagged(&facts->weights.of[bucket]));
+    /* [BA5] Data moves only for a clear gain. */
+    KV_ASSERT(verdict == BALANCE_PLANNED || !spread_has_weight(spread, bucket));
 }
 
 static void check_plan(const struct balance_facts *facts, enum balance_by by,
@@ -291,7 +294,7 @@ static void check_plan(const struct balance_facts *facts, enum balance_by by,
 {
     const bool may_move =
         verdict == BALANCE_PLANNED || verdict == BALANCE_EVEN || verdict == BALANCE_NO_GAIN;
-    for (uint32_t i = 0; i < next->placed.count; i++) { /* [BA4] */
+    for (uint32_t i = 0; i < next->placed.count; i++) { /* [BA4] a placed tag stays */
         const uint16_t bucket = next->placed.of[i].bucket;
         KV_ASSERT(next->homes.of[bucket] == first->of[bucket]);
     }

@@ -44,7 +44,7 @@ static void absorb_latest(struct balance_memory *memory)
     const double share = MIN(times, 1) / (double)MIN(memory->rounds + 1, PARTS);
     const double scale = MIN(WORK_TIMES_MAX / times, 1);
     const double fall = MAX(MIN(times, 1), FALL_TIMES_MIN);
-    KV_ASSERT(share > 0 && share <= 0.5); /* BA9 */
+    KV_ASSERT(share > 0 && share <= 0.5); /* [BA9] one round replaces only a part of the average */
     for (uint32_t slot = 0; slot < WIRE_WEIGHT_SLOTS; slot++) {
         double *work = &memory->earlier.work[slot];
         double *samples = &memory->earlier.samples[slot];

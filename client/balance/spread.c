@@ -243,8 +243,9 @@ static void move(struct plan *plan, const struct item *item, uint8_t to)
     uint8_t *home = &plan->now.homes.of[item->bucket];
     KV_ASSERT(serves(plan->spread, to) && to != *home);
     if (to != first && serves(plan->spread, first)) {
-        KV_ASSERT(kv_group_set_has(plan->spread->targets[first], (kv_group_id){to})); /* [BA6] */
-        KV_ASSERT(plan->now.room_bytes[to] >= bytes);                                 /* [BA7] */
+        /* [BA6] A bucket goes only to an allowed target. */
+        KV_ASSERT(kv_group_set_has(plan->spread->targets[first], (kv_group_id){to}));
+        KV_ASSERT(plan->now.room_bytes[to] >= bytes); /* [BA7] no plan overfills a partition */
     }
     for (uint32_t m = 0; m < MEASURES; m++) {
         plan->now.levels[m][*home] -= item->levels[m];

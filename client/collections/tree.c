@@ -101,8 +101,8 @@ static void remove_slots(struct redis_node *node, size_t at, size_t count)
 /* Update the counts of a slot and its node after the child has changed. */
 static void recount(struct redis_node *node, struct slot *slot)
 {
-    KV_ASSERT(slot->item.value.size == 0); /* PT1 */
-    KV_ASSERT(slot->child->used > 0);      /* PT3 */
+    KV_ASSERT(slot->item.value.size == 0); /* [PT1] a page never changes */
+    KV_ASSERT(slot->child->used > 0);      /* [PT3] no node is empty */
     node->count += slot->child->count - slot->count;
     node->weight += slot->child->weight - slot->weight;
     slot->count = slot->child->count;
@@ -171,7 +171,7 @@ double redis_score_read(struct wire_reader *reader)
 static void encode(const struct redis_tree *tree, const struct redis_node *node,
                    struct kv_buffer *bytes)
 {
-    KV_ASSERT(node->used > 0); /* PT3 */
+    KV_ASSERT(node->used > 0); /* [PT3] no node is empty */
     wire_pack_uint(bytes, node->height);
     wire_pack_uint(bytes, node->used);
     for (const struct slot *slot = node->slots; slot < node->slots + node->used; slot++) {

@@ -117,7 +117,8 @@ static void limit_hold(struct client *client, const struct client_operation *ope
 /* Send the WHERE in client->command as a stale read, which needs neither a leader nor a quorum. */
 static void send_question(struct client *client)
 {
-    KV_ASSERT(client->consult.question == NULL && client->consult.holds_until.us == 0); /* C7 */
+    /* [C7] At most one question. */
+    KV_ASSERT(client->consult.question == NULL && client->consult.holds_until.us == 0);
     struct client_operation *operation = client_acquire(client, CLIENT_ROLE_CONSULT);
     wire_command_encode(client->command, &operation->command);
     operation->op = WIRE_OP_WHERE;
@@ -227,7 +228,8 @@ static void route_again(struct client *client, bool has_news)
  * have brought some, which only the later commands would otherwise use. */
 static void end_wait(struct client *client, bool has_answer)
 {
-    KV_ASSERT(client->consult.question != NULL && !client->consult.is_routing); /* C7 */
+    /* [C7] Commands wait only for a question under way. */
+    KV_ASSERT(client->consult.question != NULL && !client->consult.is_routing);
     /* After the wait, commands may be on their way to the homes of these keys. */
     const bool is_usable = client->consult.holds_until.us != 0 && !has_misled_command(client);
     const bool has_news = has_answer && is_usable && learn_places(client);

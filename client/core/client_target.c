@@ -14,7 +14,7 @@ static bool is_punctuation(uint8_t byte)
     return byte < 0x80 && !is_digit && !is_letter;
 }
 
-/* [TI1] */
+/* [TI1] A command's family is the prefix that its keys share. */
 static kv_slice family_of(const struct wire_command *command)
 {
     kv_slice prefix = command->keys[0];
@@ -49,7 +49,7 @@ static bool count_tie(struct client_families *families, kv_slice name)
     return true;
 }
 
-/* [TI1] */
+/* [TI1] A hash of the family breaks a tie, alike in every client. */
 static kv_group_id first_for_family(kv_group_set tied, kv_slice family)
 {
     kv_group_id best = {0};
@@ -67,7 +67,7 @@ static kv_group_id first_for_family(kv_group_set tied, kv_slice family)
     return best;
 }
 
-/* [TI3] */
+/* [TI3] Any other tie goes to the owner of the least key. */
 static kv_group_id owner_of_least(kv_group_set tied, const struct wire_command *command,
                                   const uint8_t *owners)
 {

@@ -58,7 +58,7 @@ bool kv_fork_init(struct kv_fork *fork)
     return fork->uses != NULL && counts_forks;
 }
 
-/* [rule 3] False means that another process has used the client since this one did. */
+/* [kv_fork.h, rule 3] False means that another process has used the client since this one did. */
 static bool claim_session(struct kv_fork *fork)
 {
     uint64_t seen = fork->uses_seen;
@@ -83,8 +83,9 @@ static void reconnect(kv_client *client)
     fork->fd_is_stale = fork->fd_is_known;
 }
 
-/* [rule 4] True means that the child may try to claim the session. A pidfd also tells of a parent
- * that nobody has reaped. Without one, as before Linux 5.3, the parent counts as running. */
+/* [kv_fork.h, rule 4] True means that the child may try to claim the session. A pidfd also tells of
+ * a parent that nobody has reaped. Without one, as before Linux 5.3, the parent counts as
+ * running. */
 static bool await_parent(const kv_client *client)
 {
     const struct kv_fork *fork = &client->fork;

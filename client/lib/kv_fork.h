@@ -25,8 +25,8 @@
 struct kv_fork {
     uint64_t connected_in;  /* The connections were made in the process with this kv_forks. */
     pid_t process;          /* That process has this id. */
-    pid_t parent;           /* This process had the session, until rule 4 is decided; then 0. */
-    _Atomic uint64_t *uses; /* This is the counter of rule 3. */
+    pid_t parent;           /* This process had the session, until rule 4 above decides; then 0. */
+    _Atomic uint64_t *uses; /* This is the counter of rule 3 above. */
     uint64_t uses_seen;
     uint32_t depth;   /* This counts the calls of kv_try that are under way. */
     bool fd_is_known; /* The program has called kv_client_fd. */

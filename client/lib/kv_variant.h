@@ -10,9 +10,10 @@
 
 /* The options of a command that its kv_op does not carry. */
 struct kv_variant {
-    bool shared, unrelated;                /* as in kv_sharing */
-    const bool *firsts;                    /* as in kv_sharing */
-    bool keeps_place, takes_place;         /* [kv_sequence.h, KO6] */
+    bool shared, unrelated; /* as in kv_sharing */
+    const bool *firsts;     /* as in kv_sharing */
+    /* [kv_sequence.h, KO6] A read keeps its place for a second operation. */
+    bool keeps_place, takes_place;
     bool apart, skips_count, leaves_early; /* as in client_submit */
     bool means_lifetime;    /* The caller has given the TXN's TTL or lease with each write. */
     uint32_t budget_ms_max; /* as in client_submit */

@@ -58,7 +58,7 @@ int kv_ms_until(uint64_t until_us);
 /* kv_is_interrupted asks the program. */
 bool kv_is_interrupted(const kv_client *client);
 
-/* kv_take_interrupt also acts on the answer, by rule 2. */
+/* kv_take_interrupt also acts on the answer, by rule 2 above. */
 bool kv_take_interrupt(kv_client *client);
 
 /* kv_is_cut_short tells whether waiting is of no use, whatever time is left. */

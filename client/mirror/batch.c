@@ -85,7 +85,8 @@ void mirror_batch_put(struct mirror *mirror, struct mirror_write write)
 static kv_status try_if_frozen(struct mirror *mirror, const kv_op *op, kv_result **ret)
 {
     kv_client *target = mirror->options.target;
-    KV_ASSERT(op->code == KV_OP_TXN && op->guard_count == 1); /* MR2 */
+    /* [MR2] A batch is guarded by the position. */
+    KV_ASSERT(op->code == KV_OP_TXN && op->guard_count == 1);
     *ret = NULL;
     if (kv_now_us() - mirror->frozen_us >= MIRROR_TICK_US) {
         struct mirror_freeze freeze;
@@ -133,13 +134,16 @@ bool mirror_flush(struct mirror *mirror)
     const kv_bytes key = mirror_bytes(kv_buffer_slice(&mirror->key));
     const kv_step guard = kv_step_of(mirror->stored.size > 0 ? KV_GUARD_EQ : KV_GUARD_ABSENT, key,
                                      mirror_bytes(kv_buffer_slice(&mirror->stored)));
-    KV_ASSERT(!mirror_has_ended(mirror->position.facts.state));       /* MR3 */
-    KV_ASSERT(mirror->position.facts.source_id == mirror->source_id); /* MR1 */
+    /* [MR3] No write after a promotion or thaw. */
+    KV_ASSERT(!mirror_has_ended(mirror->position.facts.state));
+    /* [MR1] A batch continues the same source. */
+    KV_ASSERT(mirror->position.facts.source_id == mirror->source_id);
     KV_ASSERT(batch->count <= STEPS_MAX && batch->used <= batch->weight);
     allocate(batch);
     mirror->position.serial++;
     mirror_position_write(&mirror->position, &next);
-    KV_ASSERT(!kv_slice_equal(kv_buffer_slice(&next), kv_buffer_slice(&mirror->stored))); /* MR2 */
+    /* [MR2] Each batch changes the position. */
+    KV_ASSERT(!kv_slice_equal(kv_buffer_slice(&next), kv_buffer_slice(&mirror->stored)));
     batch->steps[batch->count] = kv_step_of(KV_STEP_PUT, key, mirror_bytes(kv_buffer_slice(&next)));
     kv_op op = {.code = KV_OP_TXN,
                 .guards = &guard,

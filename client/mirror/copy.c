@@ -109,7 +109,8 @@ static void put(struct comparison *comparison, struct mirror_write write)
 
 bool mirror_spares(const struct mirror *mirror, kv_slice key)
 {
-    KV_ASSERT(mirror->options.restores || mirror->spared.size == 0); /* MR1 */
+    /* [MR1] Only a restore leaves out keys. */
+    KV_ASSERT(mirror->options.restores || mirror->spared.size == 0);
     const uint64_t hash = mirror->spared.size == 0 ? 0 : XXH3_64bits(key.data, key.size);
     for (size_t at = 0; at < mirror->spared.size; at += sizeof hash) {
         if (memcmp(mirror->spared.data + at, &hash, sizeof hash) == 0) {

@@ -137,7 +137,7 @@ static void store(struct mirror *mirror, const struct mirror_settings *source, k
         (mirror->batch.count == 0 || mirror_flush(mirror))) {
         const bool fits = mirror_batch_add(
             &mirror->batch, (struct mirror_write){mirror_bytes(kv_buffer_slice(&key)), &value, 0});
-        KV_ASSERT(fits); /* MR5 */
+        KV_ASSERT(fits); /* [MR5] the settings fit into one value */
     }
     kv_buffer_close(&key);
     kv_buffer_close(&text);

@@ -248,7 +248,8 @@ static bool apply(struct follower *follower, const kv_commit *commit)
     const enum mirror_state state = position->facts.state;
     size_t bytes = 0;
     bool has_copied_key = false;
-    KV_ASSERT(state == MIRROR_PARTIAL || state == MIRROR_WHOLE); /* MR1 */
+    /* [MR1] Only a whole copy is a serial state. */
+    KV_ASSERT(state == MIRROR_PARTIAL || state == MIRROR_WHOLE);
     KV_ASSERT(commit->count > 0 && !commit->gap);
     for (uint32_t i = 0; i < commit->count; i++) {
         if (!is_applicable(mirror, &commit->changes[i])) {
@@ -309,7 +310,8 @@ static bool reach_present(struct follower *follower)
         !mirror_maybe_compare(mirror, follower->asked_unix_us)) {
         return false;
     }
-    KV_ASSERT(position->facts.state == MIRROR_PARTIAL || was_whole); /* MR1 */
+    /* [MR1] Only a whole copy is a serial state. */
+    KV_ASSERT(position->facts.state == MIRROR_PARTIAL || was_whole);
     position->facts.state = MIRROR_WHOLE;
     position->facts.complete_us = follower->asked_unix_us;
     position->clock_us = MAX(position->clock_us, kv_ordered_cluster_clock(follower->watch));

@@ -34,7 +34,7 @@
 enum mirror_state {
     MIRROR_COPYING,  /* The first copy has not read all keys yet. */
     MIRROR_PARTIAL,  /* The copy has a part of some transactions. */
-    MIRROR_WHOLE,    /* MR1 */
+    MIRROR_WHOLE,    /* [MR1] The copy is a state of the source. */
     MIRROR_PROMOTED, /* This state and the next are final. */
     MIRROR_THAWED    /* An operator has ended the freeze, and so accepted the copy as it was. */
 };

@@ -57,7 +57,7 @@ struct mirror {
     uint64_t secure_until_us; /* [MI16] when the target's mutual TLS is checked next */
     uint64_t history_id; /* [MI17] the source's, as read before the last question for its present */
 
-    /* [MI18] */
+    /* [MI18] The source's rights decide which receipts of writes are copied. */
     struct mirror_users source_users, target_users;
     struct kv_buffer receipts_to; /* The comparison goes on below this key; empty: at the top. */
     struct kv_buffer stripped_room;
@@ -209,7 +209,7 @@ kv_status mirror_copy_protections(struct mirror *mirror, const struct wire_wante
                                   const struct wire_wanted *target,
                                   const struct mirror_settings *earlier, bool *ret_has_changed);
 
-/* ---- write_receipts.c [MI18] ---- */
+/* ---- write_receipts.c: copies the receipts of writes [MI18] ---- */
 
 /* Return whether the key is a write's receipt, and this mirror of a prefix copies such keys. */
 bool mirror_is_write_receipt(const struct mirror *mirror, kv_bytes key);
@@ -223,7 +223,7 @@ bool mirror_adapt_write_receipt(struct mirror *mirror, struct mirror_write *writ
 bool mirror_copy_write_receipts(struct mirror *mirror);
 bool mirror_follow_write_receipts(struct mirror *mirror);
 
-/* ---- receipts.c [MI15] ---- */
+/* ---- receipts.c: copies the receipts of calls [MI15] ---- */
 
 /* Return whether this is no restore, and both clusters have the feature level. */
 bool mirror_copies_receipts(const struct mirror *mirror);

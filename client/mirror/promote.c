@@ -116,7 +116,8 @@ static bool pass_source_clock(struct mirror *mirror)
     char reason[MIRROR_TEXT_BYTES];
     kv_client *target = mirror->options.target;
     kv_token lease = {0};
-    KV_ASSERT(mirror->position.facts.state == MIRROR_PROMOTED); /* MR2 */
+    /* [MR2] No batch follows a promotion. */
+    KV_ASSERT(mirror->position.facts.state == MIRROR_PROMOTED);
     while (mirror_accepts(mirror, target, kv_session_open(target, LEASE_TTL_MS, &lease))) {
         (void)kv_session_close(target, lease);
         if (lease.clock > mirror->position.clock_us) {

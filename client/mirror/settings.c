@@ -451,7 +451,8 @@ bool mirror_settings_must_revoke(const struct mirror_settings *source,
 void mirror_settings_dismiss(struct mirror_settings *settings)
 {
     size_t kept = 0;
-    while (kept < count_of(settings) && row_at(settings, kept)->kind < OWN_USER) { /* MR4 */
+    /* [MR4] The rows ascend by kind and name. */
+    while (kept < count_of(settings) && row_at(settings, kept)->kind < OWN_USER) {
         kept++;
     }
     settings->rows.size = kept * sizeof(struct row);
@@ -511,7 +512,8 @@ void mirror_settings_write(const struct mirror_settings *settings, struct kv_buf
     for (size_t i = 0; i < count_of(settings); i++) {
         const struct row *row = row_at(settings, i);
         char line[LINE_BYTES];
-        KV_ASSERT(i == 0 || compare_rows(row - 1, row) < 0); /* MR4 */
+        /* [MR4] The rows ascend by kind and name. */
+        KV_ASSERT(i == 0 || compare_rows(row - 1, row) < 0);
         /* MR5: the other kinds fit even at all their limits, but not always with OWN_USER. */
         const bool has_room = ret->size + sizeof line < KV_VALUE_BYTES_MAX;
         if (row->kind == OUTSIDE || (row->kind == OWN_USER && !has_room)) {
@@ -522,7 +524,7 @@ void mirror_settings_write(const struct mirror_settings *settings, struct kv_buf
                        row->needed);
         append_text(ret, line);
     }
-    KV_ASSERT(ret->size - before < KV_VALUE_BYTES_MAX); /* MR5 */
+    KV_ASSERT(ret->size - before < KV_VALUE_BYTES_MAX); /* [MR5] the settings fit into one value */
 }
 
 static void read_line(struct mirror_settings *settings, char *line)

@@ -97,7 +97,7 @@ struct admit_request *admit_add(struct admit *admit, struct admit_arrival arriva
                                 const struct admit_facts *facts)
 {
     KV_ASSERT(kv_group_equal(arrival.group, facts->group.id));
-    KV_ASSERT(!facts->is_exempt); /* AD3 */
+    KV_ASSERT(!facts->is_exempt); /* [AD3] only new work waits */
     arrival.expires = admit_expiry_of(admit, &arrival, facts);
     struct admit_request *queued = admit_queue_add(admit->queue, &arrival);
     if (queued->copies == 1) {
@@ -193,7 +193,7 @@ bool admit_has_resumed(const struct admit *admit, uint32_t class_id)
 
 void admit_finish(struct admit *admit, struct admit_request *queued, uint64_t work, kv_instant now)
 {
-    KV_ASSERT(admit_held_for(queued) != ADMIT_PROPOSAL); /* AD1 */
+    KV_ASSERT(admit_held_for(queued) != ADMIT_PROPOSAL); /* [AD1] a refused copy is never ordered */
     note_wait(admit, queued, now);
     admit_queue_finish(admit->queue, queued, work);
 }
@@ -236,7 +236,8 @@ struct admit_refusal admit_give_up(struct admit *admit, const struct admit_facts
     const bool was_wanted = queued->copies > 0 && !admit_is_recalled(queued);
     if (was_wanted && admit_is_write(queued) && admit_shows_overload(queued) &&
         !facts->is_backed_up) {
-        admit_window_of(admit, queued->arrival.group)->sheds_until = in_a_second; /* A30 */
+        /* [A30] Refuse writes with too little time left, for a second. */
+        admit_window_of(admit, queued->arrival.group)->sheds_until = in_a_second;
     }
     if (!was_wanted || kv_group_set_count(queued->arrival.request.destinations) < 2) {
         return admit_refuse(admit, queued, WIRE_OUTCOME_BUSY, facts->now);

@@ -5,12 +5,13 @@
 static void check_window(const struct admit_window *window)
 {
     uint64_t open = window->unmarked;
-    KV_ASSERT(window->least <= window->size && window->size <= window->most); /* AW1 */
+    /* [AW1] The size stays in bounds. */
+    KV_ASSERT(window->least <= window->size && window->size <= window->most);
     KV_ASSERT(window->count <= ADMIT_WINDOW_MARKS);
     for (uint32_t i = 0; i < window->count; i++) {
         open += window->marks[(window->first + i) % ADMIT_WINDOW_MARKS].work;
     }
-    KV_ASSERT(open == window->open); /* AW2 */
+    KV_ASSERT(open == window->open); /* [AW2] `open` sums the marked and unmarked work */
 }
 
 /* A command counts once, although several of the node's leaders may have ordered it. */
@@ -41,9 +42,11 @@ void admit_check(const struct admit *admit)
 {
     const struct admit_counts *counts = admit->counts;
     admit_queue_check(admit->queue);
-    KV_ASSERT(counts->by_reason[ADMIT_PAGES] == 0 || admit->disk_pages > 0);        /* A19 */
-    KV_ASSERT(counts->by_reason[ADMIT_PROPOSAL] == counts->held[ADMIT_CLASS_KEPT]); /* AD1 */
-    KV_ASSERT(counts->waiting[ADMIT_CLASS_KEPT] == 0);                              /* AD1 */
+    /* [A19] A read is held only for pages on their way. */
+    KV_ASSERT(counts->by_reason[ADMIT_PAGES] == 0 || admit->disk_pages > 0);
+    /* [AD1] A refused request is only kept, never ordered. */
+    KV_ASSERT(counts->by_reason[ADMIT_PROPOSAL] == counts->held[ADMIT_CLASS_KEPT]);
+    KV_ASSERT(counts->waiting[ADMIT_CLASS_KEPT] == 0); /* [AD1] refused requests are only kept */
     KV_ASSERT(admit->lines.count <= ADMIT_LINES_MAX && admit->lines.offered == NULL);
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
         if (admit->windows[g] != NULL) {

@@ -79,7 +79,7 @@ kv_instant admit_expiry_of(const struct admit *admit, const struct admit_arrival
         MAX(budget_us / MARGIN_PART, MARGIN_US) + lag_of(admit, facts) + answer_us;
     const uint64_t needs_us = MIN(needs_of(admit, facts), budget_us);
     const uint64_t kept_us = MAX(MIN(margin_us, budget_us / 2), needs_us);
-    KV_ASSERT(kept_us <= budget_us); /* [admission.h, AD2] */
+    KV_ASSERT(kept_us <= budget_us); /* [admission.h, AD2] no request begins after its deadline */
     return kv_instant_add(arrival->arrived, budget_us - kept_us);
 }
 
@@ -147,7 +147,7 @@ static bool follows_cold_write(const struct admit *admit, const struct admit_req
 static enum admit_reason reason_of(const struct admit *admit, const struct admit_facts *facts)
 {
     if (facts->is_exempt) {
-        return ADMIT_NO_REASON; /* [admission.h, AD3] */
+        return ADMIT_NO_REASON; /* [admission.h, AD3] only new work waits */
     }
     if (facts->is_backed_up || facts->is_lost) {
         /* [admission.md, A9] An answer that cannot be sent would only use memory. */

@@ -53,7 +53,7 @@ uint64_t admit_large_bytes(const struct admit *admit, struct admit_sizes sizes, 
                            (sizes.groups - 1) * sizes.reply_bytes;
     const bool is_large =
         bytes >= sizes.logged_bytes + LARGE_BYTES || sizes.moved_bytes >= MOVED_BYTES;
-    const bool loads_uplink = /* A32 */
+    const bool loads_uplink = /* [A32] large replies are limited on a narrow uplink */
         sizes.reply_bytes >= ADMIT_LARGE_REPLY_BYTES &&
         admit_uplink_writes_max(&admit->uplink, now) != 0;
     return (is_large ? bytes + sizes.work / 2 * sizes.groups : 0) +
@@ -213,7 +213,7 @@ static bool has_room(const struct admit *admit, kv_instant now)
            !is_at_limit(large) && !fills_uplink;
 }
 
-/* [A22] */
+/* [A22] A large command waits for its groups' checkpoints. */
 static bool is_stalled(const struct wire_request *request, kv_group_set stalled)
 {
     return (request->destinations.bits & stalled.bits) != 0;
@@ -238,7 +238,7 @@ struct admit_request *admit_large_oldest(const struct admit *admit, kv_group_set
     return oldest;
 }
 
-/* [A33] */
+/* [A33] Narrow links limit the number of large commands. */
 struct admit_request *admit_large_front(const struct admit *admit, kv_group_set stalled,
                                         kv_instant now)
 {
@@ -254,14 +254,15 @@ struct admit_request *admit_next_large(const struct admit *admit, kv_group_set s
                                        kv_instant now)
 {
     struct admit_request *next = admit_large_front(admit, stalled, now);
-    KV_ASSERT(next == NULL || !is_stalled(&next->arrival.request, stalled)); /* A22 */
+    /* [A22] A large command waits for its groups' checkpoints. */
+    KV_ASSERT(next == NULL || !is_stalled(&next->arrival.request, stalled));
     return next != NULL && has_room(admit, now) ? next : NULL;
 }
 
 bool admit_large_holds(const struct admit *admit, const struct admit_facts *facts)
 {
     const struct admit_cost *cost = facts->cost;
-    KV_ASSERT(facts->is_write && !facts->is_exempt); /* AD3 */
+    KV_ASSERT(facts->is_write && !facts->is_exempt); /* [AD3] only new work waits */
     if (cost->large_bytes == 0 || cost->held_for == ADMIT_COPIES ||
         is_running(&admit->large, cost->request->id)) {
         return false;
@@ -296,7 +297,8 @@ bool admit_large_maybe_drop(struct admit *admit, const struct admit_request *que
         return false;
     }
     if (large->count_max != 0 || admit_uplink_limits(&admit->uplink, now)) {
-        large->newest_until = kv_instant_add(now, CALM_US); /* A33 */
+        /* [A33] Narrow links limit the number of large commands. */
+        large->newest_until = kv_instant_add(now, CALM_US);
     }
     return true;
 }

@@ -88,7 +88,8 @@ void admit_lines_hold(struct admit *admit, struct admit_request *queued, struct 
     const bool is_new = (queued->reasons & of_lines) == 0;
     admit_queue_hold(admit->queue, queued, wait);
     if (line == NULL) {
-        admit_queue_postpone(admit->queue, queued, now); /* AL1 */
+        /* [AL1] A write in a line is offered or expires. */
+        admit_queue_postpone(admit->queue, queued, now);
     } else if (is_new || offered != NULL) {
         line->arrivals++;
     }
@@ -133,7 +134,7 @@ static bool is_recent(const struct admit_line *line, uint64_t connection)
     return found;
 }
 
-/* [AL2] */
+/* [AL2] The oldest write goes first, unless the line is overloaded. */
 static struct admit_request *front_of(const struct admit *admit, const struct admit_line *line,
                                       kv_instant now)
 {

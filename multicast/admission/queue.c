@@ -250,7 +250,7 @@ static void attach(struct admit_queue *queue, struct admit_request *queued,
 static void detach(struct admit_queue *queue, struct admit_request *queued)
 {
     struct admit_share *share = queued->share;
-    KV_ASSERT(share->bytes >= bytes_of(queued)); /* AQ2 */
+    KV_ASSERT(share->bytes >= bytes_of(queued)); /* [AQ2] the bytes are the sum over the requests */
     TAILQ_REMOVE(&share->requests, queued, in_share);
     share->bytes -= bytes_of(queued);
     --*count_of(queue, share);
@@ -462,7 +462,7 @@ void admit_queue_put_first(struct admit_request *queued)
 
 static void resume(struct admit_queue *queue, const struct admit_share *share)
 {
-    KV_ASSERT(share->key.class_id != ADMIT_CLASS_KEPT); /* AD1 */
+    KV_ASSERT(share->key.class_id != ADMIT_CLASS_KEPT); /* [AD1] refused requests are only kept */
     struct admit_share *resumed = &queue->resumed[share->key.class_id];
     for (struct admit_request *next = TAILQ_FIRST(&share->requests); next != NULL;) {
         struct admit_request *queued = next;
@@ -622,7 +622,8 @@ void admit_queue_check(const struct admit_queue *queue)
         const struct admit_share *share = queued->share;
         const uint32_t class_id =
             queued->copies == 0 ? ADMIT_CLASS_KEPT : admit_class_of(&queued->arrival);
-        KV_ASSERT(queued->copies <= ADMIT_QUEUE_COPIES_MAX); /* AQ1 */
+        /* [AQ1] Copies are counted, not stored. */
+        KV_ASSERT(queued->copies <= ADMIT_QUEUE_COPIES_MAX);
         KV_ASSERT(share->key.class_id == class_id && share->bytes >= bytes_of(queued));
         KV_ASSERT(share->parent == NULL || share->place > SHARE_OUT);
         found.bytes += bytes_of(queued);
@@ -631,7 +632,7 @@ void admit_queue_check(const struct admit_queue *queue)
                                                  : &found.waiting[class_id]);
     }
     const struct admit_counts *counts = &queue->counts;
-    KV_ASSERT(found.bytes == counts->bytes); /* AQ2 */
+    KV_ASSERT(found.bytes == counts->bytes); /* [AQ2] the bytes are the sum over the requests */
     KV_ASSERT(memcmp(found.waiting, counts->waiting, sizeof found.waiting) == 0);
     KV_ASSERT(memcmp(found.held, counts->held, sizeof found.held) == 0);
     KV_ASSERT(memcmp(found.by_reason, counts->by_reason, sizeof found.by_reason) == 0);

@@ -164,7 +164,8 @@ struct admit_request *admit_next_excess(struct admit *admit)
 
 void admit_end_iteration(struct admit *admit)
 {
-    KV_ASSERT(admit->counts->bytes <= admit->bytes_max); /* [admission.md, A14] */
+    /* [admission.md, A14] The queue stays within its limit. */
+    KV_ASSERT(admit->counts->bytes <= admit->bytes_max);
     admit->reads_left = admit->read_work >= admit->read_work_max;
     admit->read_work = 0;
 }

@@ -80,7 +80,8 @@ static void adapt(struct admit_window *window, const struct admit_window_mark *m
         const uint64_t step = mark->work / 2;
         window->size = window->size > window->least + step ? window->size - step : window->least;
     }
-    KV_ASSERT(window->least <= window->size && window->size <= window->most); /* AW1 */
+    /* [AW1] The size stays in bounds. */
+    KV_ASSERT(window->least <= window->size && window->size <= window->most);
 }
 
 void admit_window_commit(struct admit_window *window, kv_index commit,
@@ -89,13 +90,14 @@ void admit_window_commit(struct admit_window *window, kv_index commit,
     const bool was_full = admit_window_is_full(window);
     while (admit_window_awaits(window, commit)) {
         const struct admit_window_mark *mark = &window->marks[window->first];
-        KV_ASSERT(window->open >= mark->work); /* AW2 */
+        KV_ASSERT(window->open >= mark->work); /* [AW2] `open` sums the marked and unmarked work */
         window->open -= mark->work;
         adapt(window, mark, was_full, time);
         window->first = (window->first + 1) % ADMIT_WINDOW_MARKS;
         window->count--;
     }
-    KV_ASSERT(window->count > 0 || window->open == window->unmarked); /* AW2 */
+    /* [AW2] `open` sums the marked and unmarked work. */
+    KV_ASSERT(window->count > 0 || window->open == window->unmarked);
 }
 
 void admit_window_deliver(struct admit_window *window, kv_instant now)

@@ -329,7 +329,7 @@ enum node_admission api_calls_admit(struct api_calls *calls, kv_message_id id)
     return NODE_ADMIT;
 }
 
-/* [G3] */
+/* [G3] A CLOSE needs open calls and few unfinished batches. */
 static bool wants_close(const struct api_calls *calls)
 {
     return calls->leads && calls->closing + api_calls_unfinished(calls) < BATCHES_AHEAD &&
@@ -419,7 +419,8 @@ const char *api_calls_seek_rest(struct api_calls *calls)
 
 void api_calls_save(const struct api_calls *calls, struct kv_buffer *ret)
 {
-    KV_ASSERT(!is_running(calls) && calls->all == calls->first_closed); /* SV2 */
+    /* [SV2] No call is half done in a copy. */
+    KV_ASSERT(!is_running(calls) && calls->all == calls->first_closed);
     kv_le_write_u32(ret, HASH_COUNT(calls->all));
     for (const multicast_call *call = calls->all; call != NULL; call = call->hh.next) {
         kv_le_write_timestamp(ret, timestamp_of(call));

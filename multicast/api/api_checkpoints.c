@@ -228,7 +228,7 @@ static enum status adopt(struct state *state, struct kv_buffer *ret_mark)
         (void)snprintf(refusal->text, sizeof refusal->text, "%s", failure.text);
         return status;
     }
-    return use_next(state); /* SV1 */
+    return use_next(state); /* [SV1] only a whole, durable file replaces the old one */
 }
 
 /* ---- Saving ---- */
@@ -261,7 +261,8 @@ void api_checkpoints_on_copy(struct state *state, kv_instant now, struct node_mo
         return;
     }
     if (kv_instant_reached(state->not_before, now)) {
-        copy->ret_obstacle = state->owner.seek_rest(state->owner.member); /* SV2 */
+        /* [SV2] A copy needs a service at rest. */
+        copy->ret_obstacle = state->owner.seek_rest(state->owner.member);
         if (copy->ret_obstacle != NULL) {
             return;
         }

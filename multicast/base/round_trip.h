@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* round_trip: how long an exchange takes, smoothed, and the first retry that follows from it
- * (multicast rule 43). Pure; zero is a new one. */
+ * [multicast.md, rule 43]. Pure; zero is a new one. */
 #ifndef MULTICAST_BASE_ROUND_TRIP_H
 #define MULTICAST_BASE_ROUND_TRIP_H
 

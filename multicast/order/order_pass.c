@@ -216,7 +216,7 @@ void order_pass(struct order *order)
     if (order->settings.classify == NULL || order->candidates.count < 2) {
         return;
     }
-    KV_ASSERT(order->unresolved == 0); /* O10 */
+    KV_ASSERT(order->unresolved == 0); /* [O10] passing needs a settled log */
     enter_new(order);
     while (pass->rbh_root != NULL) {
         const struct order_claims *next = RB_MIN(order_free_tree, tree_of(pass));

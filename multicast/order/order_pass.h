@@ -30,7 +30,8 @@ void order_pass_init(struct order_pass *pass);
 /* All candidates must have left. */
 void order_pass_close(struct order_pass *pass);
 
-/* Deliver every candidate that may pass. The log position must be settled, and rule 24 applied. */
+/* Deliver every candidate that may pass. The log position must be settled, and rule 24 of
+ * multicast.md applied. */
 void order_pass(struct order *order);
 
 /* Return whether a CMD that has just been committed, and is no candidate yet, would pass all

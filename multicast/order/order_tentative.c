@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* order_tentative: which message comes next, if the proposals that SOFTs have told are committed as
- * they are. [rule 42] */
+ * they are. [multicast.md, rule 42] */
 #include "multicast/order/order_internal.h"
 
 /* The largest proposal that was heard of. False: a group has said nothing yet. */

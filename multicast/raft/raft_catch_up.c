@@ -154,13 +154,16 @@ static void raft_check_replay(const struct raft *raft, const struct raft_replay 
 {
     kv_term term = replay->previous_term;
     KV_ASSERT(replay->count <= KV_APPEND_ENTRIES_MAX);
-    KV_ASSERT(replay->previous.value + replay->count <= raft->log.base.value); /* R14 */
+    /* [R14] Only entries up to the snapshot. */
+    KV_ASSERT(replay->previous.value + replay->count <= raft->log.base.value);
     for (uint32_t i = 0; i < replay->count; i++) {
-        KV_ASSERT(replay->entries[i]->index.value == replay->previous.value + 1 + i); /* R14 */
-        KV_ASSERT(replay->entries[i]->term.value >= term.value);                      /* R14 */
+        /* [R14] The entries are contiguous. */
+        KV_ASSERT(replay->entries[i]->index.value == replay->previous.value + 1 + i);
+        /* [R14] Terms rise to the snapshot's. */
+        KV_ASSERT(replay->entries[i]->term.value >= term.value);
         term = replay->entries[i]->term;
     }
-    KV_ASSERT(term.value <= raft->log.base_term.value); /* R14 */
+    KV_ASSERT(term.value <= raft->log.base_term.value); /* [R14] terms rise to the snapshot's */
 }
 
 void raft_on_replay(struct raft *raft, const struct raft_replay *replay)

@@ -40,7 +40,7 @@ static struct turns_place *place_of(const struct turns_lock *lock, const struct 
     return place;
 }
 
-/* [U3] */
+/* [U3] The next owner is known from the queue, so this needs no token. */
 static void grant(struct turns *turns, const struct turns_lock *lock)
 {
     for (struct turns_place *place = lock->first;
@@ -101,7 +101,7 @@ static void join_ring(struct turns *turns, struct turns_call *call, struct turns
     turns->ring_count++;
 }
 
-/* [U1, U6] */
+/* [U1, U6] Calls enter the active set in log order. */
 static struct turns_call *let_in(struct turns *turns, struct turns_call *before)
 {
     struct turns_call *call = TAILQ_FIRST(&turns->outside);
@@ -304,7 +304,7 @@ static struct turns_call *find_victim(struct turns *turns)
     return victim;
 }
 
-/* [U5] */
+/* [U5] All calls are stuck, so one is refused, another enters, or the batch ends. */
 static void on_all_stuck(struct turns *turns)
 {
     struct turns_call *victim = find_victim(turns);

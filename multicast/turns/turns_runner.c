@@ -27,7 +27,7 @@ static void carry_out(struct turns_runner *runner)
     }
 }
 
-/* [U7] */
+/* [U7] A thread starts the next call even before it is active. */
 static struct turns_task *take_next(struct turns_runner *runner)
 {
     return runner->begun < runner->count && !runner->turns.given_up ? runner->tasks[runner->begun++]

@@ -12,8 +12,9 @@ static void check(const struct wire_freezes *all)
     for (const struct wire_freeze *freeze = all->of; freeze < all->of + all->count; freeze++) {
         KV_ASSERT(freeze->kind != WIRE_FREEZE_NONE && freeze->kind <= WIRE_FREEZE_BUT_MIRROR);
         KV_ASSERT(freeze->size <= WIRE_FREEZE_PREFIX_BYTES_MAX);
-        KV_ASSERT(freeze == all->of || kv_slice_compare(wire_freeze_prefix(freeze - 1),
-                                                        wire_freeze_prefix(freeze)) < 0); /* FL1 */
+        /* [FL1] The prefixes ascend strictly. */
+        KV_ASSERT(freeze == all->of ||
+                  kv_slice_compare(wire_freeze_prefix(freeze - 1), wire_freeze_prefix(freeze)) < 0);
     }
 }
 
@@ -48,7 +49,7 @@ const struct wire_freeze *wire_freezes_find(const struct wire_freezes *all, kv_s
         if (common == before->size) {
             return before;
         }
-        KV_ASSERT(common < key.size); /* FL1 */
+        KV_ASSERT(common < key.size); /* [FL1] the prefixes ascend strictly */
         key.size = common;
     }
     return NULL;

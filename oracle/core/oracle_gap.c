@@ -42,7 +42,7 @@ static bool covers(const struct oracle_fence *fence, kv_slice key)
            fence->record;
 }
 
-/* [LG2, LG6] */
+/* [LG2, LG6] Waiting LOCKs on the fence's keys stay in the queue during a gap. */
 bool oracle_gap_holds_waiter(const struct oracle_gap *gap, kv_slice key, uint64_t deadline)
 {
     const bool is_extended = gap->closes_at > gap->opened_at + GAP_US_MAX;
@@ -87,7 +87,7 @@ static bool outlasts_gap(const struct oracle_machine *machine, uint32_t budget_m
                                  machine->wait_queue.gap.review_at + ANSWER_US;
 }
 
-/* [LG2, LG5] */
+/* [LG2, LG5] New LOCKs on the fence's keys are held back during a gap. */
 bool oracle_machine_gap_holds(const struct machine *machine, const struct wire_command *command,
                               uint32_t budget_ms)
 {
@@ -121,7 +121,7 @@ static void unmark(struct oracle_gap *gap, struct oracle_lease *lease)
 {
     if (lease->starved != NULL) {
         struct oracle_fence_record *record = &gap->records[lease->starved->record];
-        KV_ASSERT(record->is_marked); /* LG4 */
+        KV_ASSERT(record->is_marked); /* [LG4] a marked record has exactly one lease */
         record->is_marked = false;
         kv_free(lease->starved);
         lease->starved = NULL;
@@ -184,7 +184,7 @@ static void on_refusal(struct oracle_machine *machine, const struct oracle_fence
 
 /* ---- Gaps ---- */
 
-/* [LG2] */
+/* [LG2] The end of the marked lock opens the gap. */
 void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease *lease)
 {
     struct oracle_gap *gap = &machine->wait_queue.gap;
@@ -200,7 +200,7 @@ void oracle_gap_on_lease_end(struct oracle_machine *machine, struct oracle_lease
         gap->opened_at = now;
         gap->review_at = gap->closes_at = now + GAP_US_MAX;
         gap->age_us_max = MIN(AGE_TIMES * (now - lease->since), AGE_US_MAX);
-        /* [LG7] */
+        /* [LG7] An extension must not cost a holder its lock. */
         gap->extends_until =
             now + (lease->renewals > 0 ? AGE_US_MAX : MIN(lease->left / 2, AGE_US_MAX));
         gap->awaits_until = 0;
@@ -262,7 +262,7 @@ static void maybe_extend(struct oracle_machine *machine)
     }
 }
 
-/* [LG3] */
+/* [LG3] The next gap waits longer than this one lasted. */
 static void close_gap(struct oracle_machine *machine, bool has_passed)
 {
     struct oracle_gap *gap = &machine->wait_queue.gap;
@@ -292,7 +292,7 @@ void oracle_gap_clear(struct oracle_machine *machine)
         unmark(gap, lease);
     }
     for (uint32_t i = 0; i < ORACLE_FENCE_RECORDS; i++) {
-        KV_ASSERT(!gap->records[i].is_marked); /* LG4 */
+        KV_ASSERT(!gap->records[i].is_marked); /* [LG4] a marked record has exactly one lease */
     }
     memset(gap, 0, sizeof *gap);
 }

@@ -44,7 +44,8 @@ struct oracle_key *oracle_keys_ensure(struct oracle_wait_queue *queue, kv_slice 
 
 void oracle_keys_remove(struct oracle_wait_queue *queue, struct oracle_key *key)
 {
-    KV_ASSERT(LIST_EMPTY(&key->holds)); /* LN2 */
+    /* [LN2] An entry exists while a lease or waiter names its key. */
+    KV_ASSERT(LIST_EMPTY(&key->holds));
     HASH_DELETE(hh, queue->keys, key);
     (void)RB_REMOVE(oracle_key_tree, &queue->keys_in_order, key);
     kv_free(key);

@@ -602,13 +602,16 @@ static void check_result(const struct oracle_partitioner *partitioner)
         const struct oracle_vertex *vertex = &partitioner->keys[key].vertex;
         const uint8_t place = partitioner->rejected ? vertex->owner : partitioner->place_of[key];
         const bool serves = kv_group_set_has(partitioner->serving, (kv_group_id){place});
-        KV_ASSERT(place == vertex->owner || (vertex->movable && serves)); /* PG1 */
+        /* [PG1] Only movable keys move, to serving partitions. */
+        KV_ASSERT(place == vertex->owner || (vertex->movable && serves));
         load_add(&loads[place], partitioner->keys[key].load);
     }
     for (uint32_t group = 1; group < KV_GROUPS_MAX; group++) {
         const struct load present = partitioner->present[group];
-        KV_ASSERT(loads[group].low <= bound.low || loads[group].low <= present.low);     /* PG2 */
-        KV_ASSERT(loads[group].high <= bound.high || loads[group].high <= present.high); /* PG2 */
+        /* [PG2] No load rises above the bound. */
+        KV_ASSERT(loads[group].low <= bound.low || loads[group].low <= present.low);
+        /* [PG2] No load rises above the bound. */
+        KV_ASSERT(loads[group].high <= bound.high || loads[group].high <= present.high);
     }
 }
 

@@ -22,7 +22,7 @@ static unsigned kinds_at(const struct oracle_key *key)
     return kinds;
 }
 
-/* [LN2] */
+/* [LN2] An entry exists while a lease or waiter names its key. */
 static void key_release(struct oracle_wait_queue *queue, struct oracle_key *key,
                         unsigned freed_kinds)
 {
@@ -60,7 +60,8 @@ void oracle_wait_queue_end_lease(struct oracle_wait_queue *queue, struct oracle_
 {
     for (uint32_t i = 0; i < lock->key_count; i++) {
         struct oracle_key *key = oracle_keys_find(queue, lock->keys[i]);
-        KV_ASSERT(key != NULL && key->leases[!lock->shared] > 0); /* LN2 */
+        /* [LN2] An entry exists while a lease or waiter names its key. */
+        KV_ASSERT(key != NULL && key->leases[!lock->shared] > 0);
         key->leases[!lock->shared]--;
         LIST_REMOVE(&lease->holds[i], link);
         const bool is_last = key->leases[!lock->shared] == 0;
@@ -92,7 +93,7 @@ static void claim_insert(struct oracle_claim *claim)
     while (before != NULL && is_later(before->waiter, claim->waiter)) {
         before = TAILQ_PREV(before, oracle_claim_list, link);
     }
-    KV_ASSERT(before == NULL || before->waiter != claim->waiter); /* LN1 */
+    KV_ASSERT(before == NULL || before->waiter != claim->waiter); /* [LN1] one place for each key */
     if (before == NULL) {
         TAILQ_INSERT_HEAD(list, claim, link);
     } else {

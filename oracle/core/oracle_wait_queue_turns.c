@@ -330,7 +330,8 @@ static void send(struct oracle_machine *machine, struct oracle_waiter *waiter)
         waiter->destinations = kv_group_set_of(KV_GROUP_ORACLE);
         kv_buffer_append(&waiter->body, waiter->asked.data, waiter->asked.size);
     } else {
-        KV_ASSERT(waiter->caller == ORACLE_CALLER_WAITS); /* [oracle_wait_queue.h, LN3] */
+        /* [oracle_wait_queue.h, LN3] Only for a caller that still waits. */
+        KV_ASSERT(waiter->caller == ORACLE_CALLER_WAITS);
         address(machine, waiter);
         wire_command_encode(&machine->dispatch, &waiter->body);
     }

@@ -15,7 +15,8 @@
 /* A bit of the encoded clock, which no timestamp reaches. */
 #define HAS_SETTINGS (UINT64_C(1) << 63)
 
-/* [rule 41] These are such bits of `configured`, so that a released kvctl still reads the mark. */
+/* [bft.md, rule 41] These are such bits of `configured`, so that a released kvctl still reads the
+ * mark. */
 #define HAS_VERSION_3 (UINT64_C(1) << 63)
 #define AWAITS_TICK   (UINT64_C(1) << 62)
 

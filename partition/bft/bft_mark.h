@@ -52,7 +52,7 @@ static inline uint64_t bft_time_us(const struct bft_mark *mark)
     return mark->shared.clock.ticks * BFT_TICK_US;
 }
 
-/* [rule 30] The most that this time can gain on real time, between any two ticks. */
+/* [bft.md, rule 30] The most that this time can gain on real time, between any two ticks. */
 static inline uint64_t bft_gain_us(const struct bft_mark *mark)
 {
     return mark->shared.has_version_3 ? BFT_TICK_US : 0;

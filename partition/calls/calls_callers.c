@@ -87,7 +87,7 @@ void calls_callers_withdraw(struct calls_table *table, struct calls_tag *tag, kv
     }
     TAILQ_FOREACH(entry, &tag->entries, link)
     {
-        if (may_have_signal && entry->parked) { /* [Q15] */
+        if (may_have_signal && entry->parked) { /* [Q15] parked calls run again */
             calls_table_apply(table, tag, entry, &woken);
         }
     }

@@ -89,8 +89,9 @@ void calls_first_end(struct calls_task *task)
     const struct calls_batch *batch = task->attempt->batch;
     struct calls_first *first = batch->first;
     struct calls_first_end *end = &first->ends[task - task->attempt->tasks];
+    /* [FR4] A call must not see its own future. */
     if (task->is_unfit || task->verdict == CALLS_PARKED ||
-        (task->uses_time && (first->has_seen_later || depends_on_loans(task)))) { /* [FR4] */
+        (task->uses_time && (first->has_seen_later || depends_on_loans(task)))) {
         end->kind = CALLS_FIRST_UNFIT;
         return;
     }

@@ -304,7 +304,7 @@ static bool has_free_process(const struct calls_host *host)
     return host->lua_threads < host->lua_threads_max;
 }
 
-/* [LP22] */
+/* [LP22] No batch begins while too many results wait for the log. */
 static bool is_full(const struct calls_queue *queue)
 {
     return queue->done_bytes + queue->kept_bytes > CALLS_FINISHED_BYTES_MAX;

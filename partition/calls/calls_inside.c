@@ -535,7 +535,8 @@ static uint64_t on_random(kv_call *call)
 
 static void run_lua(struct calls_task *task)
 {
-    if (task->attempt->batch->plan.programs.are_refused) { /* [LP4] */
+    /* [LP4] The mode `verify` declines Lua. */
+    if (task->attempt->batch->plan.programs.are_refused) {
         calls_inside_decline_for_now(task, "a Lua procedure cannot run in the mode verify, because "
                                            "only the leader runs it; choose another with: "
                                            "kvctl procedures mode TAG auto");

@@ -81,7 +81,7 @@ struct calls_task {
     struct kv_buffer page, changes; /* scratch of a listing, which may be left at any point */
     uint32_t depth;
     bool refusal_may_pass; /* DECLINED comes from the cluster's state, not from the procedure */
-    bool must_repeat;      /* [LP21] */
+    bool must_repeat;      /* [LP21] the call runs again without a pipeline */
     /* A first run needs these for its result. */
     bool uses_time, is_unfit, has_offended;
     size_t read_cost;

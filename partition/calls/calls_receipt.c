@@ -108,7 +108,7 @@ bool calls_receipt_answers(struct calls_task *task)
     receipt->head = head_of(&task->asked->asked, batch->loans, batch->loan_count);
     receipt->touch =
         calls_inside_read(task, wire_receipt_key(batch->tag, task->asked->asked.receipt, room));
-    task->memory = 0; /* [RC4] */
+    task->memory = 0; /* [RC4] a receipt takes nothing from the limits */
     const kv_text value = receipt->touch->value;
     if (value.size < sizeof stored) {
         return false;
@@ -136,7 +136,7 @@ void calls_receipt_write(struct calls_task *task)
         return;
     }
     KV_ASSERT(receipt->touch != NULL && !receipt->touch->changed);
-    if (is_refusal) { /* [RC3] */
+    if (is_refusal) { /* [RC3] a refusal is stored too */
         calls_inside_drop_changes(task);
         task->verdict = WIRE_VERDICT_OK;
         receipt->head.bits |= WIRE_RECEIPT_DECLINED | task->kind;

@@ -66,7 +66,7 @@ struct calls_first {
     uint64_t kept_from;
 
     /* The thread that runs the batch fills in the rest, except for each `number`. */
-    bool has_seen_later; /* [FR4] */
+    bool has_seen_later; /* [FR4] a row that was read is newer than the call's time */
     struct kv_buffer results;
     struct calls_first_end {
         uint64_t number;

@@ -47,7 +47,7 @@ enum calls_room calls_window_room(const struct calls_window *window,
                                   kv_slice procedure)
 {
     if (window->threads == 0 || (table->tags == NULL && !window->is_in_use)) {
-        return CALLS_ROOM; /* CW4 */
+        return CALLS_ROOM; /* [CW4] a call waits only for what it would wait for later */
     }
     if (tag != NULL && is_full(window, tag)) {
         return CALLS_TAG_FULL;

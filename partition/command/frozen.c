@@ -60,7 +60,8 @@ bool wire_command_moves_mirror(const struct wire_command *command)
 static bool is_mirror_of(struct check *check, const struct wire_freeze *freeze)
 {
     const struct wire_command *command = check->command;
-    KV_ASSERT(freeze->kind == WIRE_FREEZE_BUT_MIRROR); /* [FZ4] */
+    /* [FZ4] A mirror passes its prefix's freeze. */
+    KV_ASSERT(freeze->kind == WIRE_FREEZE_BUT_MIRROR);
     if (command->op != WIRE_OP_TXN || wire_command_is_bundle(command)) {
         return false;
     }

@@ -76,7 +76,7 @@ static bool changes_anything(const struct wire_command *command)
 enum wire_user_role wire_command_needs(const struct wire_command *command)
 {
     if (command->op == WIRE_OP_SCAN && (command->number & WIRE_SCAN_RECEIPTS) != 0) {
-        return WIRE_USER_ADMIN; /* [call-receipts.md, RC5] */
+        return WIRE_USER_ADMIN; /* [call-receipts.md, RC5] only admins see receipts */
     }
     if (command->is_read_only) {
         return WIRE_USER_READER;
@@ -161,7 +161,8 @@ static const char *forbidden_without_grants(const struct wire_command *command,
                                           : "this requires a node certificate";
     }
     if (user->role < WIRE_USER_ADMIN && wire_command_moves_mirror(command)) {
-        return "a mirror's position requires the admin role"; /* [freeze.md, FZ4] */
+        /* [freeze.md, FZ4] Only an admin may move a mirror's position. */
+        return "a mirror's position requires the admin role";
     }
     if (command->op == WIRE_OP_VIEW && command->number == WIRE_VIEW_POSITION) {
         return NULL; /* [watches.md, OW2] A position reveals nothing about keys. */
@@ -187,13 +188,14 @@ static const char *forbidden_without_grants(const struct wire_command *command,
         /* A page of weights may begin at a receipt. */
         if (user->role < WIRE_USER_ADMIN && command->op != WIRE_OP_WEIGH &&
             wire_is_receipt(command->keys[i])) {
-            return "a key is reserved for the receipt of a call"; /* [call-receipts.md, RC1] */
+            /* [call-receipts.md, RC1] Only admins may name a receipt. */
+            return "a key is reserved for the receipt of a call";
         }
     }
     return NULL;
 }
 
-/* [GR1] */
+/* [GR1] A grant allows only calls of its procedures. */
 static const char *forbidden_by_grants(const struct wire_command *command,
                                        const struct wire_user *user)
 {
@@ -251,7 +253,7 @@ static bool settles_claims(const struct wire_command *command)
     return settles;
 }
 
-/* [GR4; gate.md, GT36] */
+/* [GR4; gate.md, GT36] The gateway role may list the pages of collections, but gets no value. */
 static bool lists_garbage(const struct wire_command *command)
 {
     const kv_slice records = kv_slice_of(WIRE_GATE_PREFIX "G", sizeof WIRE_GATE_PREFIX);

@@ -16,7 +16,7 @@ static inline uint64_t engine_work(const struct engine *engine)
     return store_work_bytes(engine->stores[0].store) + engine->slice.run_work;
 }
 
-/* [E13] */
+/* [E13] A step exceeds its allowance by at most one command. */
 static inline bool engine_slice_is_over(const struct engine *engine)
 {
     const struct engine_slice *slice = &engine->slice;

@@ -7,7 +7,7 @@
 void engine_veto_footprint(struct engine *engine)
 {
     struct machine_footprint *footprint = &engine->footprint;
-    footprint->awaits = (kv_group_set){0}; /* E12 */
+    footprint->awaits = (kv_group_set){0}; /* [E12] a vetoed message awaits no vote */
     footprint->token = (kv_timestamp){0};
     footprint->elastic.fences = false;
     footprint->cuts = false;

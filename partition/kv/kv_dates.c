@@ -11,7 +11,7 @@
 void kv_removals_add(struct kv_removals *removals, kv_slice key, kv_timestamp at)
 {
     if (wire_is_receipt(key)) {
-        return; /* [call-receipts.md, RC5] */
+        return; /* [call-receipts.md, RC5] a COUNT omits receipts */
     }
     struct kv_removal *oldest = &removals->of[removals->count++ % KV_REMOVALS_MAX];
     kv_dates_raise(&removals->before, oldest->at);

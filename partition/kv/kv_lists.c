@@ -18,7 +18,7 @@
 /* Repetitions are removed from a packed list when they may be more than one part in so many. */
 #define REPEATED_SHARE   5
 
-#define PART_VALUE_BYTES ((size_t)STORE_STEP_BYTES) /* SP8 */
+#define PART_VALUE_BYTES ((size_t)STORE_STEP_BYTES) /* [SP8] the most bytes of values in a part */
 
 /* A parted list is shortened when it exceeds its limit by one part in so many. The walk has read
  * that much in vain. */
@@ -196,7 +196,7 @@ static void maybe_shorten(struct kv_lists *lists, struct kv_list *list)
     close_sorted(&sorted);
 }
 
-/* [SP8] */
+/* [SP8] A part takes the lowest keys of the list. */
 static void open_part(struct kv_lists *lists, struct kv_list *list, struct kv_machine *machine)
 {
     struct sorted sorted = take_sorted(lists, list);
@@ -492,5 +492,6 @@ void kv_lists_check(const struct kv_lists *lists)
         count += list->kept;
     }
     KV_ASSERT(packed_bytes == lists->packed_bytes && count == lists->count);
-    KV_ASSERT(packed_bytes <= lists->limits.lists_bytes || count <= lists->count_min); /* BL3 */
+    /* [BL3] The packed lists are bounded. */
+    KV_ASSERT(packed_bytes <= lists->limits.lists_bytes || count <= lists->count_min);
 }

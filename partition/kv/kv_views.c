@@ -103,7 +103,7 @@ static void pass_rows_on(const struct kv_views *views, struct kv_view *view, uin
     kv_map_seek(view->kept[store], (kv_slice){0}, &cursor);
     while (count > 0 && kv_map_next(&cursor, &row)) {
         uint32_t i = 0;
-        KV_ASSERT(has_key(view, row.key)); /* VW1 */
+        KV_ASSERT(has_key(view, row.key)); /* [VW1] the view that keeps a row has its key */
         while (i < count && !has_key(heirs[i], row.key)) {
             i++;
         }

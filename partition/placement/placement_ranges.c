@@ -36,7 +36,8 @@ static kv_slice first_key(struct store *store, struct wire_range range,
         if (!wire_is_receipt(row.key)) {
             return kv_slice_of(memcpy(room, row.key.data, row.key.size), row.key.size);
         }
-        store_seek(store, wire_receipts_to(row.key, room), &cursor); /* [call-receipts.md, RC5] */
+        /* [call-receipts.md, RC5] One seek passes a tag's receipts. */
+        store_seek(store, wire_receipts_to(row.key, room), &cursor);
     }
     return (kv_slice){0};
 }

@@ -117,7 +117,7 @@ void store_spans_check(struct store *store)
             found = store_next(&rows, &row);
         }
         KV_ASSERT(!found || kv_slice_compare(row.key, span.key) >= 0 ||
-                  store->damage != STATUS_OK); /* Y5 */
+                  store->damage != STATUS_OK); /* [Y5] a span holds no row */
         kv_map_destroy(&store->spans);
     }
     store->spans = spans;

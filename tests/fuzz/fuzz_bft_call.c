@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whatever command a client signs, a BFT store answers it within its entry and leaves nothing
- * waiting [rule 1]. */
+ * waiting [bft.md, rule 1]. */
 #include "multicast/base/assert.h"
 #include "oracle/kvd/bft/bft_store_internal.h"
 

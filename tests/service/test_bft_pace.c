@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A follower finds a leader slow only if it steadily delays packets beyond what the follower's own
- * disk and work explain [rules 26, 27]. */
+ * disk and work explain [bft.md, rules 26, 27]. */
 #include "multicast/bft/core/bft_pace.h"
 #include "tests/support/cases.h"
 

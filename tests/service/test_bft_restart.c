@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* State that a restarted replica knows only from its checkpoint must reach its log, because the
- * next checkpoint replaces that one [rule 19]. */
+ * next checkpoint replaces that one [bft.md, rule 19]. */
 /* Tests rules 17 to 19 of bft.md. */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A salvage believes only what the certificates in a survivor's files prove [rule 43]. */
+/* A salvage believes only what the certificates in a survivor's files prove [bft.md, rule 43]. */
 /* Tests rule 43 of bft.md. */
 #include "multicast/bft/core/bft_internal.h"
 #include "multicast/bft/counter/counter_sodium.h"

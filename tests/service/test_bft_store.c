@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A BFT store is unharmed by what a Byzantine replica puts into a log or snapshot [rules 1, 12]. */
+/* A BFT store is unharmed by what a Byzantine replica puts into a log or snapshot [bft.md, rules 1,
+ * 12]. */
 /* Tests rules 1, 12, 28 to 30, 41 and 42 of bft.md. */
 #include <setjmp.h>
 #include <stdarg.h>

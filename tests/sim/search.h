@@ -53,7 +53,7 @@ struct search_result {
 struct search_result search_order(struct search_model model, struct search_operation *operations,
                                   uint32_t count, uint32_t states_max);
 
-/* The states that a search has reached, for rule 3. */
+/* The states that a search has reached, for rule 3 above. */
 struct search_visits {
     uint64_t *doubts; /* as bits: the operations in doubt that have led to the current state */
     uint32_t words;   /* the length of `doubts` */

@@ -150,7 +150,7 @@ static enum calls_caller guess_caller(const void *now, kv_message_id id)
     return mixed == 0 ? CALLS_CALLER_GONE : mixed == 1 ? CALLS_CALLER_CUT_OFF : CALLS_CALLER_WAITS;
 }
 
-/* [Q5] */
+/* [Q5] Parked calls are part of the replicated state. */
 void sim_calls_check(struct sim *sim, const struct sim_member *member)
 {
     const struct kv_machine *machine = member->machine.state;

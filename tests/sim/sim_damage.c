@@ -102,7 +102,8 @@ static void check_engine(const struct engine *engine)
     TAILQ_FOREACH(run, &engine->waiting, link)
     {
         const bool has_agreed = run->state == ENGINE_RUN_GRANTED && run->verdict == WIRE_VERDICT_OK;
-        KV_ASSERT(!has_agreed || !run->releases || run->inside_count > 0); /* E11 */
+        /* [E11] A command with a token runs inside its lock. */
+        KV_ASSERT(!has_agreed || !run->releases || run->inside_count > 0);
     }
     if (TAILQ_EMPTY(&engine->ready)) { /* The other invariants hold only between steps. */
         engine_check(engine);

@@ -73,7 +73,7 @@ static void count_verdict(struct kv_listener *listener, uint32_t slot,
     verdicts->is_complete = ++verdicts->all == GUESSES;
 }
 
-/* [GY2] */
+/* [GY2] A node limits wrong proofs as a gateway does. */
 static bool are_guesses_limited(kv_client *client, uint32_t number)
 {
     struct verdicts verdicts = {.listener = {count_verdict}};

@@ -535,7 +535,7 @@ static void write_slowly_and_unlock(uint32_t ttl_ms, struct outcome all[SLOW_WRI
     assert_true(kv_lock_is_lost(client, raise.token));
 }
 
-/* [KO5] */
+/* [KO5] Renewals go on until the UNLOCK has ended. */
 static void a_lock_is_renewed_while_its_unlock_waits_even_if_that_is_cancelled(void **state)
 {
     (void)state;

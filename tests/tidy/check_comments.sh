@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A comment begins with its subject, or with a verb that tells the reader what a function does. This
 # rejects the usual openings of those that do not. The node's files also use standard words.
+# A citation also says its rule in a few words, as in /* [FR1] no older call is open */.
 # The files of the first release are exempt.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -15,9 +16,13 @@ perl -0777 -ne '
     }
     my $literal = qr/"(?:\\.|[^"\\\n])*"|\x27(?:\\.|[^\x27\\])\x27/;
     my $opening = qr/of|it|its|they|their|the same|likewise|else|whether|how|what|who|why|where/i;
+    my $label = qr/(?<!")\b(?:[A-Z]{1,3}|[Rr]ules?[\s*]+)\d+\b/;
+    my $citation = qr/$label|\b(?:\d+|[\w\/.-]+\.(?:md|[ch])|and|of|see|to)\b|\W/;
     my $in_node = $ARGV =~ m{^(multicast/node|oracle/kvd/replica)/};
     while (m{$literal|/\*(.*?)\*/}gs) {
         my ($offset, $comment) = ($-[0], $1 // "");
+        complain($offset, "a comment is only a label; say the rule in a few words")
+            if $comment =~ $label && $comment =~ s/$citation//gr eq "";
         next unless $comment =~ /^[\s*]*(?:\[[^]]*\]\s*)?($opening)\b(?!_)/;
         complain($offset, "a comment begins with \"$1\"; name its subject");
     }

@@ -61,7 +61,8 @@ void client_rounds_take(struct client_rounds *rounds, uint32_t group,
     }
     rounds->is_granted |= answer->has_view || answer->number == 0;
     view->node = answer->node;
-    if (answer->hint > rounds->count && answer->hint < KV_GROUPS_MAX) { /* SN7 */
+    /* [SN7] Add the partitions that rows have left for. */
+    if (answer->hint > rounds->count && answer->hint < KV_GROUPS_MAX) {
         rounds->count = answer->hint;
         rounds->is_stable = false;
     }

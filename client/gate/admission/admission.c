@@ -34,13 +34,13 @@ static uint64_t ceiling_of(const struct admission_stock *pool,
     return part_of(limit, ticket->claim.part + (is_light(pool, ticket) ? RESERVE_PART : 0));
 }
 
-/* [GA2] */
+/* [GA2] A grant stays within its part of the limit. */
 static bool fits_most(const struct admission_stock *pool, const struct admission_ticket *ticket)
 {
     return pool->used + ticket->claim.amount <= ceiling_of(pool, ticket, pool->limit.most);
 }
 
-/* [GA3] */
+/* [GA3] A grant stays within the soft limit, except for one ticket. */
 static bool fits_soft(const struct admission_stock *pool, const struct admission_ticket *ticket)
 {
     return !ticket->exempt[ticket->claim.pool] &&
@@ -103,13 +103,16 @@ static void set_held(struct admission_stock *pool, struct admission_ticket *tick
 static void grant(struct admission_stock *pool, struct admission_ticket *ticket, uint64_t now_us)
 {
     const struct admission_claim *claim = &ticket->claim;
-    KV_ASSERT(claim->until_us == 0 || now_us < claim->until_us); /* [GA5] */
+    /* [GA5] No grant after the deadline. */
+    KV_ASSERT(claim->until_us == 0 || now_us < claim->until_us);
     if (!fits_soft(pool, ticket)) {
-        KV_ASSERT(pool->exempt_held == 0 || ticket->exempt[claim->pool]); /* [GA3] */
+        /* [GA3] Only one ticket is exempt. */
+        KV_ASSERT(pool->exempt_held == 0 || ticket->exempt[claim->pool]);
         ticket->exempt[claim->pool] = true;
     }
     set_held(pool, ticket, claim->pool, ticket->held[claim->pool] + claim->amount);
-    KV_ASSERT(pool->used <= part_of(pool->limit.most, claim->part + RESERVE_PART)); /* [GA2] */
+    /* [GA2] A grant stays within its part of the limit. */
+    KV_ASSERT(pool->used <= part_of(pool->limit.most, claim->part + RESERVE_PART));
     ticket->verdict = ADMISSION_GRANTED;
 }
 
@@ -129,12 +132,13 @@ static struct admission_ticket *next_in_line(const struct admission_stock *pool,
     return best;
 }
 
-/* [GA5] */
+/* [GA5] No claim waits that could be granted. */
 static void serve_line(struct admission_stock *pool, uint64_t now_us,
                        struct admission_tickets *decided)
 {
     struct admission_ticket *ticket;
-    const bool newest = window_is_impatient(pool->given_up_us, now_us); /* [gate.md, GT57] */
+    /* [gate.md, GT57] Newest first once callers give up. */
+    const bool newest = window_is_impatient(pool->given_up_us, now_us);
     while ((ticket = next_in_line(pool, newest)) != NULL) {
         KV_ASSERT(ticket->verdict == ADMISSION_WAITS);
         TAILQ_REMOVE(&pool->line, ticket, in_list);
@@ -218,11 +222,15 @@ void admission_check(const struct admission *admission, enum admission_pool pool
         for (uint32_t j = 0; j < count; j++) {
             of_user += tickets[j]->user == tickets[i]->user ? tickets[j]->held[pool] : 0;
         }
-        KV_ASSERT(tickets[i]->user == NULL || tickets[i]->user->held[pool] == of_user); /* [GA1] */
-        KV_ASSERT(!tickets[i]->exempt[pool] || exempt_held == 0);                       /* [GA3] */
+        /* [GA1] Use is the sum over the tickets. */
+        KV_ASSERT(tickets[i]->user == NULL || tickets[i]->user->held[pool] == of_user);
+        /* [GA3] Only one ticket is exempt. */
+        KV_ASSERT(!tickets[i]->exempt[pool] || exempt_held == 0);
         used += tickets[i]->held[pool];
         exempt_held += tickets[i]->exempt[pool] ? tickets[i]->held[pool] : 0;
     }
-    KV_ASSERT(used == stock->used && exempt_held == stock->exempt_held); /* [GA1] */
-    KV_ASSERT(next_in_line(stock, /* newest */ false) == NULL);          /* [GA5] */
+    /* [GA1] Use is the sum over the tickets. */
+    KV_ASSERT(used == stock->used && exempt_held == stock->exempt_held);
+    /* [GA5] No claim waits that could be granted. */
+    KV_ASSERT(next_in_line(stock, /* newest */ false) == NULL);
 }

@@ -61,7 +61,7 @@ enum admission_verdict { ADMISSION_GRANTED, ADMISSION_WAITS, ADMISSION_REFUSED }
 struct admission_ticket {
     struct admission_user *user; /* NULL: not known, and never light */
     uint64_t held[ADMISSION_POOLS];
-    bool exempt[ADMISSION_POOLS];   /* GA3 */
+    bool exempt[ADMISSION_POOLS];   /* [GA3] may exceed the soft limit */
     enum admission_verdict verdict; /* the decision on the ticket's last claim */
     struct admission_claim claim;
     TAILQ_ENTRY(admission_ticket) in_list; /* the pool's line, or the effects */

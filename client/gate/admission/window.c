@@ -74,7 +74,8 @@ void window_enter(struct window *window, struct window_ticket *ticket, uint64_t 
     *ticket =
         (struct window_ticket){.window = window, .bytes = request_bytes, .entered_us = now_us};
     maybe_open(window, now_us);
-    if (TAILQ_EMPTY(&window->line) && has_room(window)) { /* [GW2] */
+    /* [GW2] A ticket waits only for a full window. */
+    if (TAILQ_EMPTY(&window->line) && has_room(window)) {
         run(window, ticket);
         return;
     }
@@ -146,10 +147,12 @@ void window_leave(struct window_ticket *ticket, const struct window_answer *answ
     if (ticket->state == WINDOW_WAITS) {
         TAILQ_REMOVE(&window->line, ticket, in_line);
     } else {
-        KV_ASSERT(window->running_count > 0 && window->running_bytes >= ticket->bytes); /* [GW1] */
+        /* [GW1] The counts cover the running tickets. */
+        KV_ASSERT(window->running_count > 0 && window->running_bytes >= ticket->bytes);
         window->running_bytes -= ticket->bytes;
         window->running_count--;
-        KV_ASSERT(window->running_count > 0 || window->running_bytes == 0); /* [GW1] */
+        /* [GW1] The counts cover the running tickets. */
+        KV_ASSERT(window->running_count > 0 || window->running_bytes == 0);
         if (answer != NULL) {
             note_answer(window, ticket->bytes, answer, now_us);
         }
@@ -176,7 +179,8 @@ struct window_ticket *window_next(struct window *window, uint64_t now_us)
     }
     maybe_open(window, now_us);
     if (!has_room(window)) {
-        KV_ASSERT(window->limits && window->running_count > 0); /* [GW2] */
+        /* [GW2] A ticket waits only for a full window. */
+        KV_ASSERT(window->limits && window->running_count > 0);
         return NULL;
     }
     struct window_ticket *ticket = choose(window, now_us);

@@ -120,7 +120,7 @@ const struct feeds_item *feeds_first(const struct feeds_watcher *watcher)
     return first_of(watcher);
 }
 
-/* [HW3] */
+/* [HW3] An id takes the higher of the feed's and the watcher's positions. */
 void feeds_id_of_first(const struct feeds_watcher *watcher, struct feeds_positions *ret)
 {
     const struct feeds_item *item = first_of(watcher);
@@ -218,7 +218,7 @@ static void tell_positions(struct feeds *feeds, struct feeds_watcher *watcher, u
     make_due(feeds, watcher);
 }
 
-/* [HW1] */
+/* [HW1] The feed must still have all that the watcher lacks. */
 bool feeds_can_join(const struct feeds_feed *feed, const struct feeds_positions *positions)
 {
     for (uint32_t i = 0; i < feed->floor.count; i++) {
@@ -236,8 +236,10 @@ static void enter_feed(struct feeds *feeds, struct feeds_watcher *watcher, struc
     struct feeds_item *item = NULL;
     KV_ASSERT(watcher->lag_bytes == 0); /* [HW3] the ids of queued items would skip them */
     raise_to(&watcher->start, positions->of, positions->count);
-    KV_ASSERT(feeds_can_join(feed, &watcher->start));      /* [HW1] */
-    KV_ASSERT(begins_with(watcher->prefix, feed->prefix)); /* [HW2] */
+    /* [HW1] The feed must still have all that the watcher lacks. */
+    KV_ASSERT(feeds_can_join(feed, &watcher->start));
+    /* [HW2] The feed covers the watcher's prefix. */
+    KV_ASSERT(begins_with(watcher->prefix, feed->prefix));
     watcher->feed = feed;
     LIST_INSERT_HEAD(bucket, watcher, in_bucket);
     feed->by_size[watcher->prefix.size]++;
@@ -383,7 +385,7 @@ static void on_change(struct feeds *feeds, const struct feeds_event *event)
 /* A watcher with queued items moves later, because their ids depend on its start. */
 static void move_watchers(struct feeds *feeds, struct feeds_feed *from, struct feeds_feed *to)
 {
-    KV_ASSERT(begins_with(from->prefix, to->prefix)); /* [HW5] */
+    KV_ASSERT(begins_with(from->prefix, to->prefix)); /* [HW5] feeds merge into a wider one */
     if (from->exceptions.size > 0 || from->is_stalled || to->is_stalled ||
         !feeds_can_join(to, &from->positions)) {
         return;
@@ -457,7 +459,7 @@ static size_t trim_held(struct feeds *feeds)
     }
 }
 
-/* [HW4] */
+/* [HW4] The slowest watchers are closed, so that no feed waits. */
 static void trim(struct feeds *feeds, uint64_t now_us)
 {
     const size_t bytes_max = feeds->limits.bytes - trim_held(feeds);
@@ -589,8 +591,10 @@ void feeds_check(const struct feeds *feeds)
     TAILQ_FOREACH(watcher, &feeds->watchers, in_core)
     {
         watcher_count--;
-        KV_ASSERT(begins_with(watcher->prefix, watcher->feed->prefix)); /* [HW2] */
-        KV_ASSERT(watcher->lag_bytes <= feeds->bytes);                  /* [HW4] */
+        /* [HW2] The feed covers the watcher's prefix. */
+        KV_ASSERT(begins_with(watcher->prefix, watcher->feed->prefix));
+        /* [HW4] A watcher lags only by stored items. */
+        KV_ASSERT(watcher->lag_bytes <= feeds->bytes);
         KV_ASSERT((watcher->lag_bytes > 0) == (watcher->taken < watcher->queue.size));
     }
     KV_ASSERT(feed_count == feeds->count && watcher_count == 0);

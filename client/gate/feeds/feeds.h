@@ -53,7 +53,7 @@ struct feeds_change {
 /* A change, which all its watchers share. */
 struct feeds_item {
     struct feeds_change change;
-    const struct feeds_change *parts; /* HW6 */
+    const struct feeds_change *parts; /* [HW6] a transaction is one item */
     uint32_t part_count;
     kv_slice exceptions; /* These follow the positions in the id of an ordered watch. */
 
@@ -110,8 +110,8 @@ struct feeds_feed {
 };
 
 struct feeds_limits {
-    uint32_t exact_feeds; /* HW5 */
-    size_t bytes;         /* HW4 */
+    uint32_t exact_feeds; /* [HW5] too many merge into a wide feed */
+    size_t bytes;         /* [HW4] the items' memory, which is bounded */
 };
 
 struct feeds {

@@ -40,7 +40,7 @@ struct parked {
     STAILQ_ENTRY(parked) in_backlog;
     struct place *place;
     uint64_t serial;
-    bool follows_all; /* [ZO1] */
+    bool follows_all; /* [ZO1] waits for all of its peer's older requests */
     bool is_wide;     /* The request has a range or a token, and mentions no keys. */
     bool writes;      /* or has a token */
     struct kv_buffer mentions;
@@ -52,7 +52,7 @@ struct parked {
 struct backlog {
     struct peer *peer;
     const struct zeromq_class *request_class;
-    bool has_tokens; /* [ZO2] */
+    bool has_tokens; /* [ZO2] requests under a lock have their own backlog */
     STAILQ_HEAD(, parked) parked;
     LIST_ENTRY(backlog) in_peer;
     TAILQ_ENTRY(backlog) in_turn;
@@ -192,7 +192,7 @@ static struct backlog *find_backlog(const struct peer *peer,
     return backlog;
 }
 
-/* [ZO1, ZO2] */
+/* [ZO1, ZO2] A request waits for older ones on its keys, unless only it has a token. */
 static bool awaits_older(const struct peer *peer, const struct parked *request, bool has_token)
 {
     const struct backlog *other = request->follows_all ? LIST_FIRST(&peer->backlogs) : NULL;
@@ -205,7 +205,7 @@ static bool awaits_older(const struct peer *peer, const struct parked *request, 
     return false;
 }
 
-/* [ZO3] */
+/* [ZO3] A backlog pauses while too many of its peer's requests wait for their keys. */
 static bool is_paused(const struct zeromq_server *server, const struct peer *peer,
                       const struct zeromq_class *request_class, bool has_token)
 {
@@ -331,8 +331,9 @@ static bool advance(struct zeromq_server *server, struct backlog *backlog)
         is_paused(server, backlog->peer, backlog->request_class, backlog->has_tokens);
     const bool is_overloaded =
         place->window != NULL && (place->window->limits || place->ticket.state == WINDOW_WAITS);
-    const bool is_late = (is_overloaded && now_us >= place->due_us) ||
-                         (pauses && now_us >= place->queue_due_us); /* [ZO4] */
+    /* [ZO4] A key's queue is bounded in time. */
+    const bool is_late =
+        (is_overloaded && now_us >= place->due_us) || (pauses && now_us >= place->queue_due_us);
     while (!is_late && place->ticket.state == WINDOW_WAITS) {
         if (window_next(place->window, now_us) == NULL) {
             return false;

@@ -226,7 +226,7 @@ static enum kvctl_exit write_checkpoints(const struct skipping *skipping)
     return KVCTL_EXIT_OK;
 }
 
-/* [Q12] */
+/* [Q12] All batches of the tag that lack a file are skipped. */
 static enum kvctl_exit skip_all_lacking(struct skipping *skipping)
 {
     while (is_unanimous(skipping) && skipping->held.lacked != 0 &&

@@ -200,7 +200,7 @@ rotate() {
     done
 }
 
-# [rule 21, DP4]
+# [bft.md, rule 21; DP4] The outgoing replica's keys are erased.
 retire() {
     stop
     rm -rf counter data/key.pem

@@ -203,7 +203,7 @@ bool service_check_certificates(struct service *service);
 /* service_settings.c, for the Byzantine kinds, on a confirmed view. */
 /* Look until the view has the settings in force, or shows that there are none. */
 bool service_await_policy(struct service *service);
-/* [rule 41] Return true if all replicas support a version that the settings do not name. */
+/* [bft.md, rule 41] Return true if all replicas support a version that the settings do not name. */
 bool service_may_upgrade(const struct service *service);
 /* Put the file's settings in force, if all replicas support settings. */
 bool service_configure(struct service *service);
@@ -231,7 +231,7 @@ bool service_publish_receipt_key(struct service *service);
 bool service_deploy(struct service *service);
 /* Look until the view is confirmed and the replica with this id serves; 0: all do. */
 bool service_await(struct service *service, uint32_t id, uint64_t until_us);
-/* [rule 21] Retire former replicas, where that can be done. */
+/* [bft.md, rule 21] Retire former replicas, where that can be done. */
 void service_tidy(struct service *service);
 /* The first spare place that is suitable and reachable. NULL is a failure. */
 const struct service_place *service_find_spare(struct service *service,

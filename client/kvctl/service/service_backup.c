@@ -236,7 +236,7 @@ static bool write_signed(struct service *service, struct service_backup *backup,
     return true;
 }
 
-/* [rule 23] Ordering the current settings again makes the replicas certify a checkpoint. */
+/* [bft.md, rule 23] Ordering the current settings again makes the replicas certify a checkpoint. */
 static bool order_checkpoint(struct service *service, uint64_t *ret_after)
 {
     const struct service_view *view = &service->view;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_bft: the operator's side of the Byzantine kinds [rules 17, 21, AT3]. It trusts a
+/* service_bft: the operator's side of the Byzantine kinds [bft.md, rules 17, 21, AT3]. It trusts a
  * membership list once an answer is confirmed under it, and takes a replica for Byzantine when f+1
  * others accuse it. */
 #include <sodium.h>
@@ -121,7 +121,7 @@ static bool is_fresh(const struct service_view *view, uint32_t i)
            view->replicas[i].standing.executed >= view->index;
 }
 
-/* [rule 22] One of f+1 replicas that state the same settings is correct. */
+/* [bft.md, rule 22] One of f+1 replicas that state the same settings is correct. */
 static void find_policy(struct service_view *view, uint32_t faults)
 {
     for (uint32_t i = 0; view->confirmed && i < view->count; i++) {
@@ -383,7 +383,8 @@ static bool has_learnt(struct service *service, struct service_probe *probe, bft
     return false;
 }
 
-/* [rule 18] Submit the list until the service is in its epoch, even if another list has won. */
+/* [bft.md, rule 18] Submit the list until the service is in its epoch, even if another list has
+ * won. */
 static bool order(struct service *service, struct service_probe *probe, struct bft_list *list)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
@@ -408,7 +409,7 @@ static bool order(struct service *service, struct service_probe *probe, struct b
     return true;
 }
 
-/* [rules 22, 41] */
+/* [bft.md, rules 22, 41] A new replica must support the settings and the version in force. */
 static bool check_version(struct service *service, const struct service_replica *next,
                           uint32_t version)
 {
@@ -467,7 +468,8 @@ static bool is_list_young(const struct service *service)
            service->list_ends_s > (uint64_t)time(NULL) + (LIST_DAYS - 1) * DAY_S;
 }
 
-/* [rule 21] The first replica that is neither in the current epoch nor known to be Byzantine. */
+/* [bft.md, rule 21] The first replica that is neither in the current epoch nor known to be
+ * Byzantine. */
 static const struct service_replica *find_absent(const struct service *service)
 {
     for (uint32_t i = 0; i < service->view.count; i++) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_certificates: the TLS certificates of the operator and the replicas [DP7, rule 24].
+/* service_certificates: the TLS certificates of the operator and the replicas [DP7; bft.md, rule
+ * 24].
  *
  * NAME.service/keys keeps a copy of each one that a host has received, so that its expiry is known
  * even when the service can no longer be reached. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_change: brings a service to its plan: the bootstrap, and the replacement of a replica
- * [DP1 to DP4; rules 17, 21].
+ * [DP1 to DP4; bft.md, rules 17, 21].
  *
  * While the file `founding` exists, no client knows the service, so an interrupted deployment
  * starts over. */
@@ -158,7 +158,7 @@ static bool try_it(struct service *service)
     return good;
 }
 
-/* [rule 36] */
+/* [bft.md, rule 36] A restored service has new keys, and gets its rows by ordinary writes. */
 static bool load(struct service *service, const struct service_backup *backup)
 {
     kv_client *client = NULL;
@@ -335,8 +335,8 @@ static bool is_founded(const struct service *service)
             service_written_s(service, "promise") != 0);
 }
 
-/* [rule 36] The old service's key is in the client file of --cluster, or else in that beside the
- * file. */
+/* [bft.md, rule 36] The old service's key is in the client file of --cluster, or else in that
+ * beside the file. */
 static bool open_backup(struct service *service, const char *path, struct service_backup *ret)
 {
     const char *trusted =
@@ -459,7 +459,7 @@ const struct service_place *service_find_spare(struct service *service,
     return NULL;
 }
 
-/* [DP3, rule 21] */
+/* [DP3; bft.md, rule 21] One replica changes at a time, while the others serve. */
 static bool may_change(struct service *service, const struct service_replica *replica)
 {
     const bool failed = !replica->serves || replica->lies;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_load: the keys of a backup go into an empty store by ordinary writes [rule 36]. */
+/* service_load: the keys of a backup go into an empty store by ordinary writes [bft.md, rule
+ * 36]. */
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/service/service_backup.h"
 #include "client/lib/kv_cursor.h"

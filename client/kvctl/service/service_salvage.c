@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_salvage: `kvctl salvage` for a BFT service [rule 43]. kvd turns the directories into a
- * snapshot, and this process signs that as a backup. */
+/* service_salvage: `kvctl salvage` for a BFT service [bft.md, rule 43]. kvd turns the directories
+ * into a snapshot, and this process signs that as a backup. */
 #include <signal.h>
 #include <spawn.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 
 #define PHRASE "lose data of group 1"
 
-/* [rule 33] A procedure may end kvd twice. */
+/* [bft.md, rule 33] A procedure may end kvd twice. */
 #define RUNS_MAX 3
 
 #define LOOK_MS  10

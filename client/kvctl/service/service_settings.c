@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_settings: what a BFT service gets beside its membership: settings, procedure files,
- * monitor addresses and shares; and the way out of a procedure that crashes [rules 22, 31, 34].
+ * monitor addresses and shares; and the way out of a procedure that crashes [bft.md, rules 22, 31,
+ * 34].
  *
  * NAME.service/procedures keeps each procedure file under its hash, for replicas that join
  * later. */
@@ -136,8 +137,8 @@ static bool send_modules(struct service *service, const struct wanted *wanted)
     return true;
 }
 
-/* [rules 29, 41] This machine's clock may be wrong. Before version 3 it must still start the
- * procedures' clock, which the replicas keep current from then on. */
+/* [bft.md, rules 29, 41] This machine's clock may be wrong. Before version 3 it must still start
+ * the procedures' clock, which the replicas keep current from then on. */
 static uint64_t issued_us_of(const struct bft_policy *current, const struct bft_policy *next)
 {
     if (current->issued_us == BFT_BEGINS_VERSION_3 || next->issued_us == BFT_BEGINS_VERSION_3) {
@@ -419,7 +420,8 @@ static uint32_t find_stalled(const struct service_view *view, uint64_t *ret_inde
     return most;
 }
 
-/* [rule 34] If f+1 replicas have not stopped, a client may have an answer from those calls. */
+/* [bft.md, rule 34] If f+1 replicas have not stopped, a client may have an answer from those
+ * calls. */
 static bool may_skip(struct service *service, uint32_t stalled, const char *name)
 {
     const bool anyway = kvctl_given(service->options, KVCTL_OPTION_ANYWAY);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service_threshold: receipts with one Ed25519 signature. The operator deals the shares of the
- * receipt key, and a client combines the parts of f+1 replicas [rules 37 to 40]. */
+ * receipt key, and a client combines the parts of f+1 replicas [bft.md, rules 37 to 40]. */
 #include <sodium.h>
 
 #include "client/kvctl/service/service_probe.h"

@@ -14,7 +14,7 @@
 #define MEMBERS_MAX          128
 
 #define VALUE_BYTES_MAX      1024
-#define DEADLINE_SLACK_PARTS 64 /* [RU1] */
+#define DEADLINE_SLACK_PARTS 64 /* [RU1] the share of its time that a member may lose */
 
 struct member {
     struct kv_call *call;
@@ -96,7 +96,8 @@ static bool may_join(const kv_client *client, const struct kv_coalesced *coalesc
         return false;
     }
     if (command->op == WIRE_OP_GET) {
-        return coalesced->writes == 0 || coalesced->last_write != WIRE_OP_APPEND; /* [RU2] */
+        /* [RU2] A get needs the value of the write before it. */
+        return coalesced->writes == 0 || coalesced->last_write != WIRE_OP_APPEND;
     }
     return coalesced->writes > 0 && command->ttl_ms == coalesced->ttl_ms &&
            kv_keeps_each_value(client);
@@ -172,10 +173,11 @@ static void make_txn(const struct kv_coalesced *coalesced, struct wire_command *
     uint32_t count = 0;
     for (const struct member *each = members_of(coalesced); count < coalesced->writes; each++) {
         if (each->op != WIRE_OP_GET) {
+            /* [RU4] Each write is a change of its own. */
             ret->steps[count] = (struct wire_step){.kind = wire_op_row(each->op)->step,
                                                    .value = value_of(coalesced, each),
                                                    .number = each->number,
-                                                   .is_separate = count > 0}; /* [RU4] */
+                                                   .is_separate = count > 0};
             count++;
         }
     }
@@ -260,7 +262,8 @@ static void answer(kv_client *client, const struct kv_coalesced *coalesced, kv_r
         own.rows = &latest;
         own.count = member->op == WIRE_OP_GET;
         own.number = member->op == WIRE_OP_INCR ? *sum : 0;
-        if (sum + (member->op != WIRE_OP_GET) < sums + coalesced->writes) { /* [RU4] */
+        /* [RU4] Each write is a change of its own. */
+        if (sum + (member->op != WIRE_OP_GET) < sums + coalesced->writes) {
             own.timestamp =
                 wire_version_replaced((kv_timestamp){.clock = {whole.timestamp}}).clock.value;
         }

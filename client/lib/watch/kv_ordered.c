@@ -120,7 +120,7 @@ static void on_position(void *context, kv_status status, kv_result *result)
                               .span = MIN(result->hint, KV_GROUPS_MAX - 1)});
 }
 
-/* [OW2] */
+/* [OW2] A round asks every partition for its position. */
 static void ask_position(kv_ordered *ordered, uint32_t group)
 {
     kv_client *client = ordered->client;
@@ -231,7 +231,7 @@ static bool try_for_event(kv_client *client, struct kv_wait *wait)
     return false;
 }
 
-/* [OW6] */
+/* [OW6] A watch begins between transactions. */
 static bool try_to_open(kv_client *client, struct kv_wait *wait)
 {
     kv_ordered *ordered = wait->context;

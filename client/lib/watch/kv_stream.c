@@ -180,7 +180,7 @@ bool kv_streams_take(struct kv_stream *streams, uint32_t count, uint32_t i, stru
     struct kv_stream *stream = &streams[i];
     struct wire_barrier barrier;
     const enum stage stage = stage_of(stream, &barrier);
-    const bool may_go = /* [kv_stream.h, WS1] */
+    const bool may_go = /* [kv_stream.h, WS1] the other streams must have given all before it */
         stage == STAGE_FREE ||
         (stage == STAGE_WITHIN &&
          partners_have_reached(streams, count, &barrier, STAGE_WITHIN, /* past */ false));

@@ -105,7 +105,7 @@ void merge_on_change(struct merge *merge, uint32_t group, const struct wire_chan
     wire_changes_append(&part->changes, change);
     merge->held_bytes += bytes_of(part);
     if (merge->held_bytes > MERGE_HELD_BYTES_MAX) {
-        merge->phase = MERGE_OVERFULL; /* [OW8] */
+        merge->phase = MERGE_OVERFULL; /* [OW8] too many held changes end the watch */
     }
 }
 
@@ -156,7 +156,8 @@ kv_timestamp merge_highest_cursor(const struct merge *merge)
 
 static void maybe_end_round(struct merge *merge)
 {
-    bool is_complete = merge->span <= merge->count; /* [OW5] */
+    /* [OW5] A round includes every partition named. */
+    bool is_complete = merge->span <= merge->count;
     for (uint32_t group = 1; group <= merge->count && is_complete; group++) {
         is_complete = merge_has_answer(merge, group);
     }
@@ -238,7 +239,8 @@ static enum merge_need need_of_lowest(const struct merge *merge)
     for (const struct merge_source *source = merge->sources; source < merge->sources + merge->count;
          source++) {
         const struct merge_part *part = part_of(source, lowest->version);
-        has_round = has_round || (part != NULL && part->round < merge->ended); /* [OW3] */
+        /* [OW3] A round must have begun after the change. */
+        has_round = has_round || (part != NULL && part->round < merge->ended);
         if (!is_past(source, lowest)) {
             is_read = is_read && source->read >= source->ended.end;
             is_settled = is_settled && (part == NULL || kv_timestamp_compare(source->ended.cursor,
@@ -248,7 +250,8 @@ static enum merge_need need_of_lowest(const struct merge *merge)
     if (!has_round || !is_read) {
         return has_round ? MERGE_NEEDS_CHANGES : MERGE_NEEDS_ROUND;
     }
-    return is_settled ? MERGE_NEEDS_TAKING : MERGE_NEEDS_LATER_ROUND; /* [OW4] */
+    /* [OW4] The cursors must have reached it. */
+    return is_settled ? MERGE_NEEDS_TAKING : MERGE_NEEDS_LATER_ROUND;
 }
 
 enum merge_need merge_step(struct merge *merge)

@@ -61,7 +61,7 @@ struct merge_source {
     uint64_t answered;  /* the round of `answer` */
     struct merge_answer answer;
     struct merge_answer ended; /* the answer in the last round that has ended */
-    uint64_t dropped_end;      /* [OW6] */
+    uint64_t dropped_end;      /* [OW6] the first round's changes are dropped */
 };
 
 enum merge_phase {

@@ -55,7 +55,7 @@ void bft_ask(struct bft *bft, enum attestation_kind kind, struct bft_position ma
     bft->effects.request = (struct counter_request){kind, mark};
     if (kind == ATTESTATION_PROMISE ? mark.term > bft->counter.promised
                                     : !attestation_is_note(kind)) {
-        bft_write_request(bft); /* [rule 15] the request changes the counter's state */
+        bft_write_request(bft); /* [bft.md, rule 15] the request changes the counter's state */
     }
 }
 
@@ -191,7 +191,7 @@ const struct bft_effects *bft_step(struct bft *bft, const struct bft_event *even
     effects->request.kind = ATTESTATION_NONE;
     bft->now = event->now;
     if (bft->has_unlogged_link) {
-        /* [rule 19] The next checkpoint replaces what may be its only durable copy. */
+        /* [bft.md, rule 19] The next checkpoint replaces what may be its only durable copy. */
         bft_write_links(bft);
         bft->has_unlogged_link = false;
     }

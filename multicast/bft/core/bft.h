@@ -22,11 +22,12 @@
 
 struct bft;
 
-/* [rule 7] The time that a request may wait in a term, and the time between two repetitions. */
+/* [bft.md, rule 7] The time that a request may wait in a term, and the time between two
+ * repetitions. */
 #define BFT_PATIENCE_US 1000000
 #define BFT_BEAT_US     100000
 
-/* [rule 12] Between two checkpoints: they bound the log, and the time of a restart. */
+/* [bft.md, rule 12] Between two checkpoints: they bound the log, and the time of a restart. */
 #define BFT_CUT_ENTRIES 4096
 #define BFT_CUT_BYTES   (UINT64_C(32) * 1024 * 1024)
 
@@ -93,7 +94,7 @@ struct bft_effects {
 bool bft_next_item(kv_slice *items, struct bft_item *ret);
 
 /* `list` is the one that the replica was created with, `counter` its counter's current state
- * [rule 15], and `saved` the certificate of its checkpoint, or NULL. */
+ * [bft.md, rule 15], and `saved` the certificate of its checkpoint, or NULL. */
 struct bft *bft_new(const struct bft_settings *settings, const struct bft_list *list,
                     const struct counter_view *counter, const struct bft_certificate *saved,
                     kv_instant now);
@@ -101,14 +102,15 @@ void bft_destroy(struct bft **bft);
 
 /* Replay the logged records in order, before the first step; *ret_tag is as above. CORRUPT: the
  * record is malformed.
- * FOREIGN: the counter is older than the record shows [rule 16]. */
+ * FOREIGN: the counter is older than the record shows [bft.md, rule 16]. */
 KV_MUST_CHECK enum status bft_replay(struct bft *bft, kv_slice record, uint64_t *ret_tag);
 
-/* [rule 15] After the replay: the last logged request, if the counter's state lacks it; else one of
- * kind NONE. The driver sends it to the counter, discards this core, and replays into a new one. */
+/* [bft.md, rule 15] After the replay: the last logged request, if the counter's state lacks it;
+ * else one of kind NONE. The driver sends it to the counter, discards this core, and replays into a
+ * new one. */
 struct counter_request bft_unfinished(const struct bft *bft);
 
-/* [rule 43] The findings in the log of a replica that may be Byzantine. */
+/* [bft.md, rule 43] The findings in the log of a replica that may be Byzantine. */
 struct bft_findings {
     uint64_t highest;     /* the index of its last entry, proven or not */
     uint64_t false_index; /* the first forged or contradicting certificate; 0: none */
@@ -157,7 +159,8 @@ bool bft_config_of(kv_slice body, struct bft_list *ret);
 /* The certificate of the checkpoint at an index, or NULL. */
 const struct bft_certificate *bft_certificate_at(const struct bft *bft, uint64_t index);
 
-/* [rules 12, 20] Return whether a snapshot with the certified state may replace the local state. */
+/* [bft.md, rules 12, 20] Return whether a snapshot with the certified state may replace the local
+ * state. */
 bool bft_may_adopt(const struct bft *bft, const struct bft_certificate *certificate);
 
 #endif

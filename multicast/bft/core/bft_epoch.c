@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_epoch: checkpoints, and the way from one epoch to the next: CHECK and CERTIFIED
- * [rules 12, 19, 20]. */
+ * [bft.md, rules 12, 19, 20]. */
 #include "multicast/bft/core/bft_internal.h"
 
 static bool is_link(const struct bft_certificate *certificate)
@@ -64,8 +64,8 @@ static void send_certificate(struct bft *bft, uint32_t to,
     bft_send(bft, to, &(struct bft_message){.kind = BFT_CERTIFIED, .certificate = *certificate});
 }
 
-/* [rules 19, 20] A counter that has left an epoch signs no CHECK of it any more, so no replica
- * leaves without the epoch certificate. */
+/* [bft.md, rules 19, 20] A counter that has left an epoch signs no CHECK of it any more, so no
+ * replica leaves without the epoch certificate. */
 void bft_maybe_pass(struct bft *bft)
 {
     if (is_link(&bft->epoch.certified) && (bft->epoch.ended || bft_is_stalled(bft))) {
@@ -123,7 +123,7 @@ void bft_take_state(struct bft *bft, uint64_t index, struct bft_state state)
     struct bft_epoch *epoch = &bft->epoch;
     KV_ASSERT(entry != NULL && entry->cut != BFT_CUT_NONE);
     if (index <= epoch->begin.index) {
-        return; /* [rule 19] the state belongs to an earlier epoch */
+        return; /* [bft.md, rule 19] the state belongs to an earlier epoch */
     }
     epoch->own = (struct bft_certificate){.at = {epoch->begin.term, index, entry->head},
                                           .state = state,
@@ -217,7 +217,8 @@ void bft_take_saved(struct bft *bft, const struct bft_certificate *saved)
     if (saved->at.index > bft->commit.index) {
         adopt(bft, saved);
     }
-    /* [rules 8, 19] Rewrite the records that outlive the entries, so that older ones can go. */
+    /* [bft.md, rules 8, 19] Rewrite the records that outlive the entries, so that older ones can
+     * go. */
     bft_write_links(bft);
     bft_write_evidence(bft, &bft->evidence);
 }

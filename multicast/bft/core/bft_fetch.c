@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_fetch: a replica asks for the entries and certificates that it lacks: FETCH and GIVE
- * [rules 9, 20]. The replica that answers keeps no state about it. */
+ * [bft.md, rules 9, 20]. The replica that answers keeps no state about it. */
 #include "multicast/bft/core/bft_internal.h"
 
 static void send_fetch(struct bft *bft, uint32_t to, struct bft_position wanted)

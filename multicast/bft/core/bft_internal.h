@@ -6,7 +6,8 @@
 #include "multicast/base/assert.h"
 #include "multicast/bft/core/bft.h"
 
-/* Epoch certificates that are kept. By rule 21 no current replica lags by more than f epochs. */
+/* Epoch certificates that are kept. By rule 21 of bft.md no current replica lags by more than f
+ * epochs. */
 #define BFT_LINKS_MAX 8
 
 /* Positions whose entries are needed: this replica's last, the leader's, that of the commit

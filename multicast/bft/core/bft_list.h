@@ -78,7 +78,7 @@ void bft_list_sign(const struct bft_crypto *crypto, const bft_secret *secret,
                    struct bft_list *list);
 bool bft_list_is_signed(const struct bft_trust *trust, const struct bft_list *list);
 
-/* [rules 17, 18] Return whether `next` may end the epoch of `list`. */
+/* [bft.md, rules 17, 18] Return whether `next` may end the epoch of `list`. */
 bool bft_list_follows(const struct bft_trust *trust, const struct bft_list *list,
                       const struct bft_list *next);
 
@@ -89,12 +89,12 @@ uint32_t bft_list_find(const struct bft_list *list, const bft_public_key *key);
 bool bft_list_admits(const struct bft_trust *trust, const struct bft_list *list,
                      const bft_public_key *key);
 
-/* [rule 24] Return whether the replica with this counter key, which joins with `epoch`, may be sent
- * data. */
+/* [bft.md, rule 24] Return whether the replica with this counter key, which joins with `epoch`, may
+ * be sent data. */
 bool bft_list_may_read(const struct bft_list *list, const bft_public_key *key, uint32_t epoch);
 
 /* Return whether the attestation was signed by the replica that it names, in the list's epoch. LEAD
- * and APPEND also count as ACCEPT [rule 5]. */
+ * and APPEND also count as ACCEPT [bft.md, rule 5]. */
 bool bft_is_attested(const struct bft_trust *trust, const struct bft_list *list,
                      const struct attestation *attestation, enum attestation_kind kind);
 

@@ -12,7 +12,7 @@
 #include "multicast/bft/counter/frost.h"
 #include "multicast/bft/core/bft_policy.h"
 
-/* [rule 2] Entries ahead of the commit. */
+/* [bft.md, rule 2] Entries ahead of the commit. */
 #define BFT_WINDOW_MAX 64
 
 /* A packet has the largest command beside small ones; an entry the largest packet; answers to one
@@ -81,7 +81,8 @@ struct bft_blocks {
     struct bft_block at[BFT_WINDOW_MAX];
 };
 
-/* [rule 8] That `tip` is the leader's word in a term whose start a correct replica has checked. */
+/* [bft.md, rule 8] That `tip` is the leader's word in a term whose start a correct replica has
+ * checked. */
 struct bft_evidence {
     struct bft_quorum opening; /* none in the first term of an epoch */
     struct attestation lead, tip;
@@ -97,7 +98,7 @@ struct bft_promise {
     struct bft_evidence evidence;
 };
 
-/* [rule 9] The promises that a leader goes by, by ascending replicas. */
+/* [bft.md, rule 9] The promises that a leader goes by, by ascending replicas. */
 struct bft_choice {
     struct attestation attestation;
     uint32_t count;
@@ -110,7 +111,7 @@ struct bft_state {
     uint64_t bytes; /* no snapshot of it is larger */
 };
 
-/* [rules 12, 19] A checkpoint; a link, if its list is of the epoch behind that of `at`. */
+/* [bft.md, rules 12, 19] A checkpoint; a link, if its list is of the epoch behind that of `at`. */
 struct bft_certificate {
     struct bft_position at; /* in the first term of its epoch */
     struct bft_state state;
@@ -143,7 +144,7 @@ struct bft_piece {
     kv_slice certificate, bytes;
 };
 
-/* [AT1] */
+/* [AT1] A reply counts only with f+1 attestations. */
 struct bft_reply {
     uint32_t leader; /* a hint */
     kv_slice list;   /* encoded */
@@ -170,10 +171,10 @@ enum bft_hold {
     BFT_HOLD_NONE,
     BFT_HOLD_RUNNING, /* the entry's procedure calls are running */
     BFT_HOLD_LACKING, /* a procedure file is missing */
-    BFT_HOLD_CRASHED  /* [rule 33] those calls have ended the process twice */
+    BFT_HOLD_CRASHED  /* [bft.md, rule 33] those calls have ended the process twice */
 };
 
-/* [rule 22] Further status fields. A REPORT cannot grow, since released clients parse it
+/* [bft.md, rule 22] Further status fields. A REPORT cannot grow, since released clients parse it
  * strictly. */
 struct bft_standing {
     bft_digest nonce; /* copied from the QUERY */
@@ -188,7 +189,8 @@ struct bft_standing {
     struct attestation attestation; /* none if it is no member */
 };
 
-/* [rule 37] The public side of the shares of one membership list; signed with the service key. */
+/* [bft.md, rule 37] The public side of the shares of one membership list; signed with the service
+ * key. */
 struct bft_dealing {
     bft_digest list;
     bft_public_key group;
@@ -196,7 +198,8 @@ struct bft_dealing {
     bft_signature signature;
 };
 
-/* [rule 40] A client asks for a commitment, with an empty round, or for a part of a signature. */
+/* [bft.md, rule 40] A client asks for a commitment, with an empty round, or for a part of a
+ * signature. */
 struct bft_vouch {
     bft_digest nonce;
     kv_slice key, reply; /* the key that was read, and the frame of the REPLY */
@@ -236,7 +239,7 @@ struct bft_message {
 void bft_encode(const struct bft_message *message, struct kv_buffer *ret);
 bool bft_decode(kv_slice frame, struct bft_message *ret);
 
-/* Return the kind of an encoded frame, and whether it can hold keys or values [rule 24]. */
+/* Return the kind of an encoded frame, and whether it can hold keys or values [bft.md, rule 24]. */
 enum bft_kind bft_frame_kind(kv_slice frame);
 bool bft_frame_has_data(kv_slice frame);
 
@@ -246,7 +249,7 @@ bft_digest bft_dealing_digest(const struct bft_crypto *crypto, const struct bft_
 bool bft_dealing_is_for(const struct bft_trust *trust, const struct bft_dealing *dealing,
                         const struct bft_list *list);
 
-/* [rule 35] Return whether f+1 replicas of the list have certified a checkpoint after this
+/* [bft.md, rule 35] Return whether f+1 replicas of the list have certified a checkpoint after this
  * index. */
 bool bft_certifies(const struct bft_trust *trust, const struct bft_list *list,
                    const struct bft_certificate *certificate, uint64_t after);

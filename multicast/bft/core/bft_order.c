@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_order: normal operation within a term: ENTRIES and ACCEPTED [rules 2 to 5, 11]. */
+/* bft_order: normal operation within a term: ENTRIES and ACCEPTED [bft.md, rules 2 to 5, 11]. */
 #include "multicast/bft/core/bft_internal.h"
 
 /* `lead` has been verified. An ACCEPT of the leader does not count, because only APPEND is chained
@@ -13,7 +13,7 @@ static bool is_tip(const struct bft *bft, const struct attestation *lead,
            bft_believes(bft, tip, first ? ATTESTATION_LEAD : ATTESTATION_APPEND);
 }
 
-/* [rules 8, 10, 19] */
+/* [bft.md, rules 8, 10, 19] Evidence shows that a term's leader has made the position. */
 bool bft_is_evidence(const struct bft *bft, const struct bft_evidence *evidence)
 {
     const struct bft_list *list = &bft->epoch.list;
@@ -41,7 +41,7 @@ static bool contradicts(const struct attestation *known, const struct attestatio
            !BFT_SAME(known->mark.head, vote->mark.head);
 }
 
-/* [rule 5] */
+/* [bft.md, rule 5] Q attestations of one position commit it. */
 static void count_vote(struct bft *bft, const struct attestation *vote)
 {
     struct attestation *votes = bft->votes[vote->mark.index % bft->settings.window];
@@ -90,7 +90,7 @@ void bft_on_entries(struct bft *bft, const struct bft_message *message)
         count_vote(bft, &led->tip);
     } else if (shown->tip.mark.index > led->tip.mark.index &&
                is_tip(bft, &led->lead, &shown->tip)) {
-        led->tip = shown->tip; /* [rule 14] the start stays the first one that was seen */
+        led->tip = shown->tip; /* [bft.md, rule 14] the start stays the first one that was seen */
         count_vote(bft, &led->tip);
     } else {
         hear_vote(bft, &shown->tip);
@@ -98,7 +98,7 @@ void bft_on_entries(struct bft *bft, const struct bft_message *message)
     (void)bft_take_blocks(bft, &message->entries.blocks);
 }
 
-/* [rule 4] The driver syncs these records before it asks the counter. */
+/* [bft.md, rule 4] The driver syncs these records before it asks the counter. */
 void bft_ask_with(struct bft *bft, enum attestation_kind kind, struct bft_position mark,
                   const struct bft_evidence *evidence)
 {
@@ -118,7 +118,7 @@ bool bft_may_propose(const struct bft *bft)
            bft_reach(bft, last) == BFT_REACH_WHOLE;
 }
 
-/* [rule 2] */
+/* [bft.md, rule 2] The leader writes an entry, attests it, and sends it. */
 void bft_propose(struct bft *bft, kv_slice body)
 {
     KV_ASSERT(bft_may_propose(bft) && body.size <= BFT_ENTRY_BYTES_MAX);
@@ -132,7 +132,8 @@ void bft_propose(struct bft *bft, kv_slice body)
     bft_ask_with(bft, ATTESTATION_APPEND, (struct bft_position){last.term, 0, digest}, &evidence);
 }
 
-/* [rules 3, 14] The leader's counter may be Byzantine, so the chain of entries is checked too. */
+/* [bft.md, rules 3, 14] The leader's counter may be Byzantine, so the chain of entries is checked
+ * too. */
 bool bft_maybe_accept(struct bft *bft)
 {
     const struct bft_evidence *led = &bft->epoch.led;

@@ -10,7 +10,7 @@
 #define SYNCS       4
 #define WORK_SHARES 3
 
-/* Eight times the default delay is nearly the timeout of rule 7. */
+/* Eight times the default delay is nearly the timeout of rule 7 of bft.md. */
 #define DOUBLINGS_MAX 3
 
 void bft_pace_note_sync(struct bft_pace *pace, kv_instant now, uint64_t took_us)

@@ -31,7 +31,7 @@ struct bft_call {
 enum bft_outcome {
     BFT_ANSWERED,
     /* This entry has no result for the call. Either it was not begun, as when its answer would not
-     * fit, or it is a procedure call that has begun, whose result comes later [rule 32]. */
+     * fit, or it is a procedure call that has begun, whose result comes later [bft.md, rule 32]. */
     BFT_NO_ROOM,
     BFT_UNSUPPORTED /* never executed */
 };

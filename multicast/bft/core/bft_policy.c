@@ -76,7 +76,7 @@ bool bft_policy_of(const struct bft_trust *trust, kv_slice body, struct bft_poli
     return coder_is_done(&coder) && bft_policy_is_signed(trust, ret);
 }
 
-/* [rule 22] */
+/* [bft.md, rule 22] Settings need the signature of the service key and a higher serial. */
 bool bft_shared_configure(struct bft_shared *shared, const struct bft_trust *trust, kv_slice body)
 {
     struct bft_policy policy;
@@ -136,7 +136,7 @@ uint32_t bft_voter(const struct bft_trust *trust, const struct bft_list *list,
                                                                           : BFT_NOBODY;
 }
 
-/* [rule 29] A time that f+1 replicas have read is one that a correct clock has reached. */
+/* [bft.md, rule 29] A time that f+1 replicas have read is one that a correct clock has reached. */
 static void follow_readings(struct bft_clock *clock, const struct bft_list *list)
 {
     for (uint32_t i = 0; i < list->count; i++) {
@@ -152,7 +152,7 @@ static void follow_readings(struct bft_clock *clock, const struct bft_list *list
     }
 }
 
-/* [rule 28] */
+/* [bft.md, rule 28] The votes of f+1 members make a tick. */
 bool bft_clock_count(struct bft_clock *clock, const struct bft_list *list, uint32_t voter,
                      bft_digest packed)
 {

@@ -7,12 +7,12 @@
 #include "multicast/bft/core/bft_list.h"
 
 /* The versions that replicas report. Those of release 0.2 report none. */
-#define BFT_VERSION_UNNAMED  1 /* [rule 24] the certificate does not name the replica */
+#define BFT_VERSION_UNNAMED  1 /* [bft.md, rule 24] the certificate does not name the replica */
 #define BFT_VERSION_SETTINGS 2 /* releases 0.3 to 0.10 */
 #define BFT_VERSION          3
 
-/* [rule 41] Settings with this `issued_us` begin version 3. They cannot have a new field, because
- * released programs parse them strictly. */
+/* [bft.md, rule 41] Settings with this `issued_us` begin version 3. They cannot have a new field,
+ * because released programs parse them strictly. */
 #define BFT_BEGINS_VERSION_3 3
 
 /* The first byte of an entry. CONFIG is followed by a list and POLICY by settings. PACKETS has the
@@ -23,12 +23,13 @@ enum { BFT_ENTRY_PACKETS = 1, BFT_ENTRY_CONFIG = 2, BFT_ENTRY_POLICY = 3, BFT_EN
 #define BFT_MODULES_MAX 16
 #define BFT_THREADS_MAX 8
 
-/* [rule 27] Beyond a second, rule 7 replaces the leader first. */
+/* [bft.md, rule 27] Beyond a second, rule 7 replaces the leader first. */
 #define BFT_DELAY_MS_DEFAULT 100
 #define BFT_DELAY_MS_MAX     1000
 
-/* [rule 28] The time between two ticks. [rule 30] Every lifetime gets one more tick, because the
- * first may come at once. From version 3 on it gets two, because the clock may also gain one. */
+/* [bft.md, rule 28] The time between two ticks. [rule 30] Every lifetime gets one more tick,
+ * because the first may come at once. From version 3 on it gets two, because the clock may also
+ * gain one. */
 #define BFT_TICK_US 400000
 
 enum bft_mode { BFT_MODE_ORDER, BFT_MODE_DECLARED, BFT_MODE_TURNS, BFT_MODE_AUTO };
@@ -56,9 +57,10 @@ struct bft_clock {
 struct bft_shared {
     struct bft_policy policy;
     struct bft_clock clock;
-    bool suspended;     /* [rule 34] procedure calls fail until the next settings */
-    bool has_version_3; /* [rule 41] */
-    bool awaits_tick;   /* [rule 29] procedures have come, and the clock has not been read since */
+    bool suspended;     /* [bft.md, rule 34] procedure calls fail until the next settings */
+    bool has_version_3; /* [bft.md, rule 41] the settings have begun version 3 */
+    /* [bft.md, rule 29] procedures have come, and the clock has not been read since */
+    bool awaits_tick;
 };
 
 /* "A tick's time has passed since I executed tick number `ticks`." */
@@ -82,8 +84,8 @@ bool bft_policy_of(const struct bft_trust *trust, kv_slice body, struct bft_poli
 /* Execute such an entry; false: it has no effect. */
 bool bft_shared_configure(struct bft_shared *shared, const struct bft_trust *trust, kv_slice body);
 
-/* [rule 28] When a replica may vote, if it sees the current tick for the first time at `now`.
- * `previous_us` is the result for the tick just before, or UINT64_MAX if it has none. */
+/* [bft.md, rule 28] When a replica may vote, if it sees the current tick for the first time at
+ * `now`. `previous_us` is the result for the tick just before, or UINT64_MAX if it has none. */
 uint64_t bft_vote_due_us(const struct bft_shared *shared, uint64_t previous_us, uint64_t now_us);
 
 /* A vote travels as the instance of a packet without calls. The packet's key is the voter's, and

@@ -88,9 +88,9 @@ static bool is_further(const struct counter_view *a, const struct counter_view *
            (a->last.mark.term == b->last.mark.term && a->last.mark.index > b->last.mark.index);
 }
 
-/* [rules 8, 15] Evidence is written before the counter is asked, so only the counter knows which
- * evidence applies. A leader's evidence lacks its own last attestation. False: the counter is older
- * than the record [rule 16]. */
+/* [bft.md, rules 8, 15] Evidence is written before the counter is asked, so only the counter knows
+ * which evidence applies. A leader's evidence lacks its own last attestation. False: the counter is
+ * older than the record [rule 16]. */
 static bool replay_evidence(struct bft *bft, struct coder *coder)
 {
     struct attestation last = bft->counter.last;
@@ -117,8 +117,8 @@ static bool replay_evidence(struct bft *bft, struct coder *coder)
     return !is_further(&then, &bft->counter);
 }
 
-/* [rules 15, 16] A counter that is still in the state before a logged request has either never
- * received it, or has been rolled back by one step. False: it is older than that. */
+/* [bft.md, rules 15, 16] A counter that is still in the state before a logged request has either
+ * never received it, or has been rolled back by one step. False: it is older than that. */
 static bool replay_request(struct bft *bft, struct coder *coder)
 {
     struct counter_view before;
@@ -193,7 +193,8 @@ static bool salvage_proof(struct bft *bft, const struct bft_quorum *proof)
     }
     bft->epoch.proof = *proof;
     bft_maybe_commit(bft);
-    /* [rule 18] A committed CONFIG proves the next list, also without the epoch certificate. */
+    /* [bft.md, rule 18] A committed CONFIG proves the next list, also without the epoch
+     * certificate. */
     if (bft->epoch.ended && bft_config_of(bft_entry_at(bft, mark.index)->block.body, &list)) {
         bft_enter(bft, &list,
                   (struct bft_position){bft_first_term(list.epoch), mark.index, mark.head});

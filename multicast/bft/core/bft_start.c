@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_start: where a term starts [rules 9, 14].
+/* bft_start: where a term starts [bft.md, rules 9, 14].
  *
  * The start must include everything that was committed. A replica knows that up to its own commit.
  * Above it, only the promises of the highest term count, and of those only the ones that extend the
@@ -72,8 +72,8 @@ bool bft_start_of(const struct bft *bft, const struct bft_choice *choice, struct
             }
         }
     }
-    /* [rule 14] A fork shows that the leader of that term is the Byzantine replica. The other three
-     * are correct, and two of them have what was committed. */
+    /* [bft.md, rule 14] A fork shows that the leader of that term is the Byzantine replica. The
+     * other three are correct, and two of them have what was committed. */
     *ret = forked ? shared : longest;
     ret->term = bft->counter.promised;
     return !(forked && lasts.with_leader);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_term: a change of leader: SUSPECT, PROMISE, NEW_TERM and OPEN [rules 7 to 11]. */
+/* bft_term: a change of leader: SUSPECT, PROMISE, NEW_TERM and OPEN [bft.md, rules 7 to 11]. */
 #include "multicast/bft/core/bft_internal.h"
 
 /* The timeout doubles up to 16 s. That is enough for a window of large entries, and short enough to
@@ -28,7 +28,7 @@ void bft_on_suspect(struct bft *bft, const struct bft_message *message)
     hear_wish(bft, &message->attestation);
 }
 
-/* [rule 7] */
+/* [bft.md, rule 7] A request that waits too long makes the leader suspect. */
 bool bft_maybe_suspect(struct bft *bft, kv_instant waiting_since)
 {
     const uint64_t next = bft->counter.promised + 1;
@@ -47,7 +47,7 @@ bool bft_maybe_suspect(struct bft *bft, kv_instant waiting_since)
     return true;
 }
 
-/* [rule 7] The highest term that a correct replica wants, or has seen opened. */
+/* [bft.md, rule 7] The highest term that a correct replica wants, or has seen opened. */
 static uint64_t wanted_term(const struct bft_epoch *epoch)
 {
     uint64_t wanted =
@@ -95,7 +95,7 @@ void bft_signed_promise(struct bft *bft, const struct attestation *attestation)
     bft_repeat_term(bft);
 }
 
-/* [rule 8] */
+/* [bft.md, rule 8] A promise counts only with evidence for its `last`. */
 static bool counts(const struct bft *bft, const struct bft_promise *promise)
 {
     const struct bft_position last = promise->attestation.mark;
@@ -118,8 +118,8 @@ void bft_on_promise(struct bft *bft, const struct bft_message *message)
     }
 }
 
-/* [rule 9] The leader attests its choice, so that nobody else can name promises whose entries no
- * replica has. */
+/* [bft.md, rule 9] The leader attests its choice, so that nobody else can name promises whose
+ * entries no replica has. */
 static bool is_choice(const struct bft *bft, const struct bft_choice *choice)
 {
     const struct bft_position mark = bft_choice_mark(bft->settings.trust.crypto, choice);
@@ -155,7 +155,7 @@ void bft_on_open(struct bft *bft, const struct bft_message *message)
     }
 }
 
-/* [rule 11] */
+/* [bft.md, rule 11] The leader attests the start with LEAD. */
 static bool maybe_lead(struct bft *bft, struct bft_position start, uint32_t opens)
 {
     struct bft_evidence evidence = {.lead = {.replica = bft->epoch.self, .mark = start},
@@ -168,7 +168,7 @@ static bool maybe_lead(struct bft *bft, struct bft_position start, uint32_t open
     return true;
 }
 
-/* [rules 9, 10, 19] */
+/* [bft.md, rules 9, 10, 19] Each replica computes the term's start, and attests it with OPEN. */
 bool bft_maybe_open(struct bft *bft)
 {
     struct bft_term *term = &bft->term;

@@ -97,7 +97,8 @@ bool bft_extends(const struct bft *bft, struct bft_position upper, struct bft_po
            bft_same_place(bft_descend(bft, upper, lower.index), lower);
 }
 
-/* [rule 18] No correct replica attests an entry after a CONFIG, so none is ever committed. */
+/* [bft.md, rule 18] No correct replica attests an entry after a CONFIG, so none is ever
+ * committed. */
 static bool is_behind_config(const struct bft *bft, struct bft_position mark)
 {
     const struct bft_entry *entry = bft_find(bft, mark);
@@ -214,11 +215,11 @@ void bft_sweep(struct bft *bft, bool thorough)
     bft->tree.count = kept;
 }
 
-/* [rule 12] A new replica can verify only checkpoints of the epoch whose list it was given, so each
- * epoch has one at its first entry. */
+/* [bft.md, rule 12] A new replica can verify only checkpoints of the epoch whose list it was given,
+ * so each epoch has one at its first entry. */
 static enum bft_cut cut_at(struct bft *bft, const struct bft_entry *entry)
 {
-    struct bft_policy policy; /* [rule 23] */
+    struct bft_policy policy; /* [bft.md, rule 23] settings cause a checkpoint */
     const bool needed = entry->ends_epoch || entry->block.index == bft->epoch.begin.index + 1 ||
                         bft_policy_of(&bft->settings.trust, entry->block.body, &policy);
     bft->uncut_entries++;
@@ -231,7 +232,7 @@ static enum bft_cut cut_at(struct bft *bft, const struct bft_entry *entry)
     return needed ? BFT_CUT_NEEDED : BFT_CUT_WANTED;
 }
 
-/* [rules 5, 6] */
+/* [bft.md, rules 5, 6] A certificate commits its entry and all earlier ones, in order. */
 void bft_maybe_commit(struct bft *bft)
 {
     const struct bft_position proven = bft->epoch.proof.attestations[0].mark;

@@ -45,7 +45,8 @@ static bool counter_allows(const struct counter_view *view, const struct counter
     case ATTESTATION_CHECK:
     case ATTESTATION_ANSWERS:
     case ATTESTATION_REPORT:
-        return bft_epoch_of(term) == bft_epoch_of(view->promised); /* [AT3] */
+        /* [AT3] Sign nothing for an epoch that was left. */
+        return bft_epoch_of(term) == bft_epoch_of(view->promised);
     }
     return false;
 }

@@ -3,7 +3,7 @@
  *
  * The file has the same state twice, each in a sector with a checksum; the newer whole one counts.
  * Alternating between two states would be unsafe: damage to the newer one looks like a torn write,
- * and going back to the older one attests a position twice [rule 16].
+ * and going back to the older one attests a position twice [bft.md, rule 16].
  *
  * Ownership.  `path` and `io` (NULL: the operating system) outlive it. Threads: one at a time. */
 #ifndef KV_COUNTER_COUNTER_FILE_H

@@ -7,7 +7,7 @@
 
 #include "multicast/file/file.h"
 
-/* A replica that is still a member has never missed more epochs than this [rule 19]. */
+/* A replica that is still a member has never missed more epochs than this [bft.md, rule 19]. */
 #define EPOCHS_ERASED 16
 
 static struct file_path path_of(const struct counter_shares *shares, uint32_t epoch)
@@ -69,7 +69,7 @@ static struct frost_answer sign(struct counter_shares *shares, const struct fros
             if (frost_sign(share, &slot->nonces, round, message, &answer.part)) {
                 answer.commitment = slot->commitment;
             }
-            explicit_bzero(slot, sizeof *slot); /* [rule 39] before the part leaves */
+            explicit_bzero(slot, sizeof *slot); /* [bft.md, rule 39] before the part leaves */
             break;
         }
     }

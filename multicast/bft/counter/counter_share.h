@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* counter_share: the counter's part in threshold receipts [rules 38, 39].
+/* counter_share: the counter's part in threshold receipts [bft.md, rules 38, 39].
  *
  * The operator puts the share of configuration epoch N into the file STATE.share-N, beside the
  * counter's state. Nonces exist only in this struct, so a crash merely aborts a signature.

@@ -16,8 +16,8 @@
  * and errno. */
 int counter_socket_open(const char *path, bool listens);
 
-/* Ask; a request of kind NONE only brings the view [rule 15]. A refusal is an attestation of kind
- * NONE. False: the counter is gone. */
+/* Ask; a request of kind NONE only brings the view [bft.md, rule 15]. A refusal is an attestation
+ * of kind NONE. False: the counter is gone. */
 bool counter_socket_ask(int fd, struct counter_request request, struct counter_view *ret_view,
                         struct attestation *ret);
 

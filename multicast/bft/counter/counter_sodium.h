@@ -16,8 +16,8 @@ struct seal_text {
 };
 struct seal_text seal_text_of(const uint8_t bytes[32]);
 
-/* [rule 24] The URI in a replica's certificate: its first configuration epoch, and its counter's
- * key. Parsing returns false for any other text. */
+/* [bft.md, rule 24] The URI in a replica's certificate: its first configuration epoch, and its
+ * counter's key. Parsing returns false for any other text. */
 #define BFT_URI_BYTES 96
 void bft_uri_format(uint32_t epoch, const bft_public_key *key, char ret[BFT_URI_BYTES]);
 bool bft_uri_parse(const char *uri, uint32_t *ret_epoch, bft_public_key *ret_key);

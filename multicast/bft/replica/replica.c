@@ -57,7 +57,8 @@ bool replica_sign(struct replica *replica, struct counter_request request, struc
     if (replica->failure != STATUS_OK) {
         return false;
     }
-    KV_ASSERT(attestation_is_note(request.kind) || !log_has_unsynced(replica->log)); /* BR1 */
+    /* [BR1] The log is synced before the counter changes. */
+    KV_ASSERT(attestation_is_note(request.kind) || !log_has_unsynced(replica->log));
     if (!counter_socket_ask(replica->counter, request, &view, ret) || ret->kind != request.kind) {
         replica_note(replica, file_fail(replica->error, STATUS_NETWORK,
                                         "the trusted counter at %s refuses to sign; see its log",
@@ -82,7 +83,7 @@ static struct counter_request carry_out(struct replica *replica, struct bft_even
     return effects->request;
 }
 
-/* [rule 4] */
+/* [bft.md, rule 4] The log is synced before the counter attests. */
 static bool sync_and_sign(struct replica *replica, struct counter_request request,
                           struct attestation *ret)
 {
@@ -117,9 +118,12 @@ bool replica_step(struct replica *replica, struct bft_event event)
 
 static void check_invariants(const struct replica *replica)
 {
-    KV_ASSERT(replica->retired <= replica->saved.at.index);           /* BR4 */
-    KV_ASSERT(replica->saved.at.index <= replica->executed);          /* BR4 */
-    KV_ASSERT(replica->executed <= bft_status(replica->core).commit); /* BR4 */
+    /* [BR4] Only saved entries are compacted. */
+    KV_ASSERT(replica->retired <= replica->saved.at.index);
+    /* [BR4] Only executed entries are saved. */
+    KV_ASSERT(replica->saved.at.index <= replica->executed);
+    /* [BR4] Only committed entries execute. */
+    KV_ASSERT(replica->executed <= bft_status(replica->core).commit);
     KV_ASSERT(replica->frozen <= replica->executed);
     KV_ASSERT(TAILQ_EMPTY(&replica->requests) == (replica->request_count == 0));
     KV_ASSERT(TAILQ_EMPTY(&replica->parked) == (replica->parked_bytes == 0));
@@ -181,12 +185,12 @@ static void serve(struct replica *replica)
             replica->rest_us += now().us - at.us;
         }
     }
-    if (replica->failure == STATUS_OK) { /* [rule 43] for the last commit certificate */
+    if (replica->failure == STATUS_OK) { /* [bft.md, rule 43] for the last commit certificate */
         replica_note(replica, log_sync(replica->log, replica->error));
     }
 }
 
-/* [rule 15] */
+/* [bft.md, rule 15] After a restart, find out whether the counter has acted. */
 static enum status meet_counter(struct replica *replica, struct counter_view *ret)
 {
     struct attestation none;

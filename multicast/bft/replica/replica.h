@@ -6,7 +6,7 @@
  * else is due; propose. A second thread writes checkpoints and snapshots. The operator puts the
  * file `list` into the replica's directory, and the replica creates the rest.
  *
- * Invariants. BR1 The log is synced when the counter is asked to change its state [rule 4].
+ * Invariants. BR1 The log is synced when the counter is asked to change its state [bft.md, rule 4].
  *             BR2 A checkpoint is written only for a certified state, and after the log is synced
  *                 [rules 12, 19].
  *             BR3 Entries are executed one at a time, in the order of their indexes [rule 6].
@@ -67,17 +67,17 @@ struct replica_application_ops {
     /* Load the checkpoint in `directory`, and append the certificate that was written with it.
      * Without a checkpoint, append nothing. */
     enum status (*open)(void *state, const char *directory, struct kv_buffer *ret_certificate);
-    /* [rule 1] An entry begins. Its leader claims that the time is `clock`, and the operator has
-     * signed that it is at least `earliest`. Both are microseconds since 1970. */
+    /* [bft.md, rule 1] An entry begins. Its leader claims that the time is `clock`, and the
+     * operator has signed that it is at least `earliest`. Both are microseconds since 1970. */
     void (*begin)(void *state, uint64_t index, uint64_t clock, uint64_t earliest);
     /* Set the outcome, timestamp and body of *ret, which are valid until the next call. `client`
      * has signed the call, but its content may be anything. NO_ROOM: the call has no result yet,
      * and `collect` may have one later. */
     enum status (*execute)(void *state, bft_digest client, const struct bft_call *call,
                            struct bft_answer *ret);
-    /* [rule 31] The entry has no more packets: run its procedure calls by the leader's plan, which
-     * may be anything. Call it again until it returns NONE. While it is RUNNING, use no other slot
-     * of this thread but `shared`, `plan`, `count` and `vouch`. */
+    /* [bft.md, rule 31] The entry has no more packets: run its procedure calls by the leader's
+     * plan, which may be anything. Call it again until it returns NONE. While it is RUNNING, use no
+     * other slot of this thread but `shared`, `plan`, `count` and `vouch`. */
     enum bft_hold (*finish)(void *state, kv_slice plan, enum status *ret_status);
     /* As `execute`, for the call ret->id if it has a recorded result. True: it is still waiting. */
     bool (*collect)(void *state, bft_digest client, struct bft_answer *ret);
@@ -91,7 +91,8 @@ struct replica_application_ops {
     bool (*needs_time)(void *state);
     /* Fill in the figures about calls. */
     void (*count)(void *state, struct replica_figures *ret);
-    /* [rule 40] Append the text of a receipt; false: the reply proves no value of this key. */
+    /* [bft.md, rule 40] Append the text of a receipt; false: the reply proves no value of this
+     * key. */
     bool (*vouch)(struct bft_verifier *verifier, const struct bft_vouch *asked,
                   struct kv_buffer *ret);
     /* Keep a view of the current state, until `thaw` says that it was written or abandoned. */
@@ -135,7 +136,7 @@ struct replica_settings {
 
 /* Serve until told to stop, and return OK.
  * END      The replica has set a wrong state aside, or brought its counter up to date, and has said
- *          so in the journal. Run it again with a new application [rules 13, 15].
+ *          so in the journal. Run it again with a new application [bft.md, rules 13, 15].
  * NETWORK  It cannot listen, or cannot use its counter.
  * FOREIGN  The counter is not the one that the log knows [rule 16].
  * UNSAFE   The identity file is unusable.
@@ -144,9 +145,9 @@ KV_MUST_CHECK enum status replica_run(const struct replica_settings *settings,
                                       struct replica_application application,
                                       struct file_error *error);
 
-/* [rule 43] Execute the entries that `core` has committed after the application's state, which is
- * that of `from`, and sign nothing. *ret_index is the last entry that was executed whole: a missing
- * or crashing procedure stops it early. */
+/* [bft.md, rule 43] Execute the entries that `core` has committed after the application's state,
+ * which is that of `from`, and sign nothing. *ret_index is the last entry that was executed whole:
+ * a missing or crashing procedure stops it early. */
 KV_MUST_CHECK enum status replica_replay(const char *directory,
                                          struct replica_application application, struct bft *core,
                                          const struct bft_trust *trust,

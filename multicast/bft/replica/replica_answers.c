@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_answers: executes an entry, attests its answers, and sends them with the attestations of
- * f other replicas [rules 1, AT1, AT2]. */
+ * f other replicas [bft.md, rules 1, AT1, AT2]. */
 #include "multicast/base/clock.h"
 #include "multicast/bft/replica/replica_internal.h"
 
@@ -38,7 +38,7 @@ void replica_drop_open(struct replica *replica)
     replica->open.hold = BFT_HOLD_NONE;
 }
 
-/* [rule 26] The wait of the batch's clients is over, with or without a reply. */
+/* [bft.md, rule 26] The wait of the batch's clients is over, with or without a reply. */
 static void settle(struct replica *replica, struct replica_batch *batch)
 {
     const struct replica_waiter *waiters = (const void *)batch->waiters.data;
@@ -143,7 +143,7 @@ static struct replica_recent *recent_of(struct replica *replica, kv_slice packet
     return &replica->recent[number];
 }
 
-/* [rule 32] A packet with a call that has no result must be ordered again. */
+/* [bft.md, rule 32] A packet with a call that has no result must be ordered again. */
 static bool has_all_results(const struct replica *replica, struct replica_recent recent,
                             kv_slice packet)
 {
@@ -201,11 +201,12 @@ bool replica_answer_again(struct replica *replica, kv_slice packet, uint64_t rou
         if (!is_fresh) {
             return false;
         }
-        if (!replica_leads(replica)) { /* [rule 26] the leader may be serving only this replica */
+        /* [bft.md, rule 26] the leader may be serving only this replica */
+        if (!replica_leads(replica)) {
             waiter.forwarded = (struct replica_stopwatch){{kv_monotonic_us()}, replica->rest_us};
         }
     }
-    /* [rule 26] Any other copy is dropped. The leader would ignore it, and so seem slow. */
+    /* [bft.md, rule 26] Any other copy is dropped. The leader would ignore it, and so seem slow. */
     if (may_wait(replica, batch, waiter)) {
         kv_buffer_append(&batch->waiters, &waiter, sizeof waiter);
         maybe_reply(replica, batch);
@@ -257,7 +258,7 @@ static void execute_calls(struct replica *replica, struct replica_slot *slot, kv
     }
 }
 
-/* [rule 28] */
+/* [bft.md, rule 28] A vote counts towards the next tick. */
 static void execute_vote(struct replica *replica, const struct bft_packet *packet)
 {
     const struct bft_list *list = &replica->executed_list;
@@ -313,7 +314,8 @@ static void execute_packet(struct replica *replica, uint32_t position, kv_slice 
     }
 }
 
-/* [rule 31] Write the answers again, with the results of the procedure calls that have ended. */
+/* [bft.md, rule 31] Write the answers again, with the results of the procedure calls that have
+ * ended. */
 static void collect(struct replica *replica, struct replica_slot *slots, size_t count)
 {
     struct kv_buffer answers = {0};
@@ -424,8 +426,8 @@ void replica_execute(struct replica *replica, const struct bft_entry *entry)
     const struct replica_application application = replica->application;
     struct coder coder;
     uint64_t clock;
-    KV_ASSERT(entry->block.index == replica->executed + 1); /* BR3 */
-    KV_ASSERT(replica->open.hold == BFT_HOLD_NONE);         /* BR3 */
+    KV_ASSERT(entry->block.index == replica->executed + 1); /* [BR3] entries execute in order */
+    KV_ASSERT(replica->open.hold == BFT_HOLD_NONE);         /* [BR3] one entry executes at a time */
     if (!replica_read_entry(replica, entry->block.body, &coder, &clock, &replica->open.plan)) {
         replica->executed++;
         if (entry->ends_epoch) {

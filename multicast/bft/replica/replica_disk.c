@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_disk: log and checkpoints [rules 12, 13].
+/* replica_disk: log and checkpoints [bft.md, rules 12, 13].
  *
  *   cut -> freeze -> CHECK -> certificate -> write -> thaw -> sweep ... retire -> prune
  *
@@ -48,7 +48,7 @@ void replica_append(struct replica *replica, kv_slice records)
     }
 }
 
-/* [rule 13] The log and the counter are kept. All replicas may have the same trouble, so
+/* [bft.md, rule 13] The log and the counter are kept. All replicas may have the same trouble, so
  * `state.wrong` is replaced only by a state that is known to have been certified since. */
 static void set_state_aside(struct replica *replica)
 {
@@ -210,8 +210,9 @@ void replica_join_writer(struct replica *replica)
 
 void replica_start_job(struct replica *replica, enum replica_job job)
 {
-    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* BR5 */
-    if (job == REPLICA_JOB_WRITE) {              /* BR2 */
+    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* [BR5] one job at a time */
+    /* [BR2] A checkpoint needs a certified state and a synced log. */
+    if (job == REPLICA_JOB_WRITE) {
         KV_ASSERT(replica->saved.at.index == replica->frozen);
         KV_ASSERT(BFT_SAME(replica->saved.state, replica->frozen_state));
         KV_ASSERT(!log_has_unsynced(replica->log));
@@ -226,7 +227,7 @@ void replica_start_job(struct replica *replica, enum replica_job job)
 static bool thaw(struct replica *replica, bool written)
 {
     const struct replica_application *application = &replica->application;
-    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* BR5 */
+    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* [BR5] one job at a time */
     if (replica->frozen == 0) {
         return true;
     }
@@ -237,7 +238,7 @@ static bool thaw(struct replica *replica, bool written)
 /* Compact the entries that a durable checkpoint covers, in memory and in the log. */
 static void retire(struct replica *replica, const struct bft_certificate *saved)
 {
-    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* BR5 */
+    KV_ASSERT(replica->job == REPLICA_JOB_NONE); /* [BR5] one job at a time */
     KV_ASSERT(saved->at.index > replica->retired);
     struct segment *all = (void *)replica->segments.data;
     const size_t count = replica->segments.size / sizeof *all;
@@ -264,8 +265,8 @@ static void retire(struct replica *replica, const struct bft_certificate *saved)
     }
 }
 
-/* [rule 19] A checkpoint of a new epoch must not reach the disk before the epoch certificate, which
- * slower replicas may still need. */
+/* [bft.md, rule 19] A checkpoint of a new epoch must not reach the disk before the epoch
+ * certificate, which slower replicas may still need. */
 static bool sync_records(struct replica *replica)
 {
     return replica_check(replica, log_sync(replica->log, replica->error));
@@ -359,8 +360,8 @@ static void maybe_write(struct replica *replica)
     replica_start_job(replica, REPLICA_JOB_WRITE);
 }
 
-/* [rule 12] The time of a transfer grows with the state, so the entries beyond REPLICA_LOG_BYTES
- * may take as much memory as the state has bytes. */
+/* [bft.md, rule 12] The time of a transfer grows with the state, so the entries beyond
+ * REPLICA_LOG_BYTES may take as much memory as the state has bytes. */
 bool replica_keeps_too_much(const struct replica *replica)
 {
     const struct bft_status status = bft_status(replica->core);

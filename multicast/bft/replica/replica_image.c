@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_image: sends a snapshot to a replica that lacks the entries before it: IMAGE and PIECE
- * [rule 12].
+ * [bft.md, rule 12].
  *
  * The receiver asks for one piece after the other. The certificate limits how much a Byzantine
  * sender can make it write. Pieces must be full and each has a timeout, which limits how long such

@@ -24,7 +24,8 @@
  * request is accepted. Both limits grow by the size of the state. */
 #define REPLICA_LOG_BYTES (UINT64_C(256) * 1024 * 1024)
 
-/* [rule 26] When a packet was first forwarded (0: never), and replica->rest_us at that moment. */
+/* [bft.md, rule 26] When a packet was first forwarded (0: never), and replica->rest_us at that
+ * moment. */
 struct replica_stopwatch {
     kv_instant began;
     uint64_t rest_us;
@@ -91,7 +92,8 @@ struct replica_image {
     kv_instant busy_until;
 };
 
-/* [rule 35] The snapshot that a backup is reading. It stays open when `given` is replaced. */
+/* [bft.md, rule 35] The snapshot that a backup is reading. It stays open when `given` is
+ * replaced. */
 struct replica_lease {
     uint64_t index; /* 0: none */
     uint64_t total;
@@ -188,7 +190,7 @@ static inline struct bft_shared *replica_shared(const struct replica *replica)
 {
     return replica->application.ops->shared(replica->application.state);
 }
-/* [rule 22] Until then it must execute exactly like a replica of release 0.2. */
+/* [bft.md, rule 22] Until then it must execute exactly like a replica of release 0.2. */
 static inline bool replica_has_settings(const struct replica *replica)
 {
     return replica_shared(replica)->policy.serial > 0;
@@ -212,8 +214,8 @@ void replica_accuse(struct replica *replica, uint32_t replicas, const char *what
 enum status replica_listen(struct replica *replica);
 /* Load the identity file, if it has changed. */
 enum status replica_secure(struct replica *replica, struct file_error *error);
-/* [rule 24] Return whether entries and snapshots may go to the other end of a link, which may be
- * NULL. */
+/* [bft.md, rule 24] Return whether entries and snapshots may go to the other end of a link, which
+ * may be NULL. */
 bool replica_may_copy(const struct replica *replica, const struct link *link);
 void replica_follow_epoch(struct replica *replica);
 void replica_send_frame(struct replica *replica, uint64_t to, kv_slice frame);
@@ -229,7 +231,7 @@ void replica_drop_request(struct replica *replica, struct replica_request *reque
 void replica_drop_requests(struct replica *replica);
 /* Queue a packet that has been checked, unless the queue has it or is full. */
 void replica_hold(struct replica *replica, kv_slice packet, uint64_t route, uint64_t pass_after_us);
-/* [rule 32] Keep an executed request, and queue it again when one of its waiting calls has
+/* [bft.md, rule 32] Keep an executed request, and queue it again when one of its waiting calls has
  * ended. */
 void replica_park(struct replica *replica, const struct replica_request *request,
                   bft_digest client);
@@ -254,7 +256,7 @@ void replica_expire_answers(struct replica *replica, kv_instant now);
 /* replica_disk.c */
 enum status replica_recover(struct replica *replica, const struct counter_view *counter);
 void replica_append(struct replica *replica, kv_slice records);
-/* replica_check for a status of the application. A CORRUPT state is set aside [rule 13]. */
+/* replica_check for a status of the application. A CORRUPT state is set aside [bft.md, rule 13]. */
 bool replica_check_state(struct replica *replica, enum status status);
 void replica_start_job(struct replica *replica, enum replica_job job);
 void replica_join_writer(struct replica *replica);

@@ -167,7 +167,8 @@ void replica_follow_epoch(struct replica *replica)
                    "the same index twice, or a state that differs from the certified state");
 }
 
-/* [rule 24] Users get only replies. Other frames with data go only to replicas and the operator. */
+/* [bft.md, rule 24] Users get only replies. Other frames with data go only to replicas and the
+ * operator. */
 static void send_on(const struct replica *replica, struct link *link, enum net_priority priority,
                     kv_slice frame)
 {

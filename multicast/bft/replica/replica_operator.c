@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_operator: settings, a replica's standing, and its part in receipts: POLICY, QUERY and
- * VOUCH [rules 22, 37 to 40]. */
+ * VOUCH [bft.md, rules 22, 37 to 40]. */
 #include "multicast/bft/counter/counter_socket.h"
 #include "multicast/bft/replica/replica_internal.h"
 
@@ -55,7 +55,8 @@ void replica_on_query(struct replica *replica, const struct bft_message *message
     replica_send(replica, BFT_TO_SENDER, &answer);
 }
 
-/* [rule 40] Even a commitment requires a valid reply, so that only clients can use up nonces. */
+/* [bft.md, rule 40] Even a commitment requires a valid reply, so that only clients can use up
+ * nonces. */
 void replica_on_vouch(struct replica *replica, const struct bft_message *message)
 {
     const struct bft_vouch *asked = &message->vouch;

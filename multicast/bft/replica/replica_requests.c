@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_requests: clients' packets, from their arrival until they are in an entry
- * [rules 1, 2, 7]. Any replica accepts and answers them. */
+ * [bft.md, rules 1, 2, 7]. Any replica accepts and answers them. */
 
 #include "multicast/base/clock.h"
 #include "multicast/bft/replica/replica_internal.h"
 
-/* [rule 7] A leader orders this much well within its followers' timeout. Further packets are
- * dropped, and their clients resend them. */
+/* [bft.md, rule 7] A leader orders this much well within its followers' timeout. Further packets
+ * are dropped, and their clients resend them. */
 #define REQUESTS_MAX      1024
 #define REQUEST_BYTES_MAX (16 * 1024 * 1024)
 
@@ -17,11 +17,11 @@
  * replicas. */
 #define PASS_US (BFT_PATIENCE_US / 4)
 
-/* [rule 25] A packet that the leader is said to have too is forwarded after this time. By then a
- * prompt leader has ordered it, and is spared the copy. */
+/* [bft.md, rule 25] A packet that the leader is said to have too is forwarded after this time. By
+ * then a prompt leader has ordered it, and is spared the copy. */
 #define COPY_PASS_US 20000
 
-/* [rule 32] Parked packets only speed up answers: clients resend a waiting call within this
+/* [bft.md, rule 32] Parked packets only speed up answers: clients resend a waiting call within this
  * time. */
 #define PARKED_US        3000000
 #define PARKED_BYTES_MAX (1024 * 1024)
@@ -218,9 +218,9 @@ kv_instant replica_waiting_since(struct replica *replica)
     const bool held = replica->open.hold != BFT_HOLD_NONE;
     struct replica_request *oldest = TAILQ_FIRST(&replica->requests);
     if (bft_pace_is_slow(&replica->pace)) {
-        return (kv_instant){0}; /* [rule 27] */
+        return (kv_instant){0}; /* [bft.md, rule 27] a slow leader is suspected */
     }
-    /* [rule 31] The leader is not to blame for slow procedures. */
+    /* [bft.md, rule 31] The leader is not to blame for slow procedures. */
     while (oldest != NULL && (oldest->committed || (held && is_committed(replica, oldest)))) {
         oldest->committed = true;
         oldest = TAILQ_NEXT(oldest, link);
@@ -255,8 +255,8 @@ void replica_pass_requests(struct replica *replica)
 {
     const struct bft_status status = bft_status(replica->core);
     const uint32_t leader = bft_leader_of(&replica->list, status.term);
-    /* [rule 7] The others have executed most of what such a replica holds. Its copies would fill
-     * their queues, make them suspect each leader, and lengthen the log that it lacks. */
+    /* [bft.md, rule 7] The others have executed most of what such a replica holds. Its copies would
+     * fill their queues, make them suspect each leader, and lengthen the log that it lacks. */
     const bool is_behind = status.certified > replica->executed;
     for (struct replica_request *request = TAILQ_FIRST(&replica->requests), *next; request != NULL;
          request = next) {

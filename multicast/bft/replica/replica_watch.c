@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_watch: what a replica does by its own clock. It votes for ticks, times its leader,
- * reloads its certificate, and publishes its figures [rules 26 to 28]. */
+ * reloads its certificate, and publishes its figures [bft.md, rules 26 to 28]. */
 #include "multicast/base/clock.h"
 #include "multicast/bft/replica/replica_internal.h"
 
@@ -54,7 +54,8 @@ static void vote(struct replica *replica)
     }
 }
 
-/* [rule 28] The clock is read here, because replica->now may be from before the last tick. */
+/* [bft.md, rule 28] The clock is read here, because replica->now may be from before the last
+ * tick. */
 void replica_maybe_vote(struct replica *replica)
 {
     const uint64_t ticks = replica_shared(replica)->clock.ticks;
@@ -150,7 +151,7 @@ void replica_watch_iterate(struct replica *replica)
         replica->ping_at = kv_instant_add(replica->now, PING_US);
         replica_send(replica, BFT_TO_ALL, &(struct bft_message){.kind = BFT_ASK});
         replica_ask_to_keep_entries(replica);
-        /* [rule 43] No attestation syncs the last commit certificate of an idle service. */
+        /* [bft.md, rule 43] No attestation syncs the last commit certificate of an idle service. */
         if (replica->failure == STATUS_OK && bft_status(replica->core).serves &&
             replica->request_count == 0) {
             replica_note(replica, log_sync(replica->log, replica->error));

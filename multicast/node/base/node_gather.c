@@ -32,5 +32,6 @@ void node_gather_step(struct node_gather *gather, const struct node_gather_turn 
         const uint64_t wait_us = MIN(WAIT_US_PER_ENTRY * gather->peak, NODE_GATHER_US_MAX);
         gather->until = kv_instant_add(iteration->now, wait_us);
     }
-    KV_ASSERT(gather->until.us <= iteration->now.us + NODE_GATHER_US_MAX); /* NG1 */
+    /* [NG1] The wait of an entry is bounded. */
+    KV_ASSERT(gather->until.us <= iteration->now.us + NODE_GATHER_US_MAX);
 }

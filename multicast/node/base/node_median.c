@@ -42,7 +42,8 @@ void node_median_set(struct node_median *median, const struct node_reading *read
     median->middle.least_us = median_near(last.least_us, least_us, count);
     median->middle.most_us = median_near(last.most_us, most_us, count);
     median->fastest_us = MIN(most_us[count - 1], most_us[count / 2] + NODE_MEDIAN_TOLERANCE_US);
-    KV_ASSERT(median->middle.least_us <= median->middle.most_us); /* CK1 */
+    /* [CK1] A clock lies between two bounds. */
+    KV_ASSERT(median->middle.least_us <= median->middle.most_us);
 }
 
 bool node_median_has_jumped(struct node_median *median, kv_clock own, kv_instant now)

@@ -74,7 +74,7 @@ bool node_sync_now(struct node *node)
     return check(node, status, &error);
 }
 
-/* SY1 */
+/* [SY1] A sync covers exactly what was appended before it began. */
 static void note_begin(struct node *node)
 {
     node->sync.not_before = (kv_instant){0};
@@ -91,8 +91,9 @@ static kv_instant stuck_at(const struct node *node)
 bool node_sync_collect(struct node *node)
 {
     struct file_error error;
-    const bool must_wait = kv_instant_reached(stuck_at(node), node->now) || /* SY4 */
-                           node->stop_by.us != KV_INSTANT_NEVER.us;
+    /* [SY4] A long sync stops the heartbeats. */
+    const bool must_wait =
+        kv_instant_reached(stuck_at(node), node->now) || node->stop_by.us != KV_INSTANT_NEVER.us;
     if (!node->sync.running || !log_sync_has_ended(node->log, must_wait)) {
         return false;
     }
@@ -100,7 +101,8 @@ bool node_sync_collect(struct node *node)
     if (must_wait) {
         node->now = node->outbox.now = node_clock();
     }
-    if (check(node, log_status(node->log, &error), &error)) { /* SY3 */
+    /* [SY3] Nothing leaves after a failed sync. */
+    if (check(node, log_status(node->log, &error), &error)) {
         note_time(node, log_counters(node->log).last_sync_us);
         return true;
     }

@@ -124,7 +124,7 @@ static enum status await_majority(struct node *node, struct wire_frame_writer *w
             }
         } else if (wire_frame_open(frame, bytes) != STATUS_CORRUPT &&
                    is_from_peer(node, &route, frame)) {
-            if (frame->version < WIRE_LEVEL_BASE) { /* [CO3] */
+            if (frame->version < WIRE_LEVEL_BASE) { /* [CO3] an older node's frame ends the start */
                 snprintf(error->text, sizeof error->text, OLD_PEER "; nothing was changed; " REMEDY,
                          (unsigned)frame->from.value, (unsigned)frame->version, WIRE_LEVEL_BASE);
                 return STATUS_VERSION;
@@ -146,7 +146,7 @@ static enum status await_majority(struct node *node, struct wire_frame_writer *w
 
 enum status node_changeover_await(struct node *node, struct node_error *error)
 {
-    KV_ASSERT(node->log == NULL); /* [CO1] */
+    KV_ASSERT(node->log == NULL); /* [CO1] no file changes before a majority is new */
     const struct roll_call call = begin_roll_call(node);
     if (!node->settings.has_old_data || has_majority(&call)) {
         return STATUS_OK;
@@ -181,7 +181,7 @@ void node_changeover_on_old_peer(struct node *node, const struct wire_frame_read
     if (node_bootstrap_is_open(node)) {
         node_fail(node, STATUS_VERSION, OLD_PEER "; " REMEDY, (unsigned)frame->from.value,
                   (unsigned)frame->version, WIRE_LEVEL_BASE);
-    } else if (is_newly_restored(node)) { /* [CO5] */
+    } else if (is_newly_restored(node)) { /* [CO5] an older node's restore may differ */
         node_fail(node, STATUS_VERSION,
                   "node %u runs an older kvd, which restores a backup differently; stop it, and "
                   "restore and start all nodes with the new kvd",
@@ -212,7 +212,8 @@ bool node_changeover_takes_message(struct node *node, const struct wire_frame_re
     const bool is_old = frame->version < WIRE_LEVEL_BASE;
     const bool is_check = message->kind == WIRE_MESSAGE_ORIGIN;
     const bool shows_restore = is_check && message->as.origin.restore.backup != 0;
-    if (is_old && ((node_bootstrap_is_open(node) && shows_data(message)) || /* [CO4] */
+    /* [CO4] An empty node takes nothing from an older cluster. */
+    if (is_old && ((node_bootstrap_is_open(node) && shows_data(message)) ||
                    (is_newly_restored(node) && shows_restore))) {
         node_changeover_on_old_peer(node, frame);
         return false;

@@ -114,7 +114,7 @@ void node_digests_tick(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         if (node_is_suspended(member)) {
-            continue; /* SU1 */
+            continue; /* [SU1] a suspended replica sends nothing */
         }
         if (!member->touched && member->effects.delivery_count == 0) {
             node_sample_state(member, order_delivered(member->order));

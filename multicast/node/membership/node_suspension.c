@@ -178,7 +178,8 @@ static void rebuild(struct node *node, struct node_member *member)
 {
     struct node_error error = {"a checkpoint cannot be quarantined"};
     struct file_error file_error = {{0}};
-    KV_ASSERT(is_outlasted(node, member, OUTLAST_TIMEOUTS - 1)); /* SU2 */
+    /* [SU2] Files go only under a lasting leader. */
+    KV_ASSERT(is_outlasted(node, member, OUTLAST_TIMEOUTS - 1));
     enum status status =
         lacks_checkpoint(member) ? STATUS_OK : node_set_entries_aside(node, member, &file_error);
     if (status != STATUS_OK) {

@@ -235,7 +235,7 @@ void node_admission_watch_reply(struct node *node, const struct net_route *route
         kv_instant_min(node->serve->uplink_at, kv_instant_add(node->now, UPLINK_TICK_US));
 }
 
-/* [A32] */
+/* [A32] Large replies are limited on a narrow uplink. */
 void node_admission_tick_uplink(struct node *node)
 {
     struct admit *admit = node->serve->admit;

@@ -150,7 +150,7 @@ enum node_write_state node_port_find_write(const struct node_port *port, kv_mess
     return queued == NULL || is_lost(port->node, queued) ? NODE_WRITE_GONE : NODE_WRITE_WAITS;
 }
 
-/* [A24] */
+/* [A24] Small writes pass while a checkpoint holds back the others. */
 static void serve_light_writes(struct node *node, struct node_member *member)
 {
     struct admit *admit = node->serve->admit;
@@ -301,7 +301,7 @@ void node_admission_on_proposal(struct node *node, struct node_member *member, k
         const struct node_fate fate = queued->copies == 0
                                           ? offer_kept(node, member, offer)
                                           : offer_write(node, member, queued, offer);
-        KV_ASSERT(fate.kind != NODE_FATE_PAUSED); /* AD3 */
+        KV_ASSERT(fate.kind != NODE_FATE_PAUSED); /* [AD3] only new work waits */
         admit_remove(node->serve->admit, queued);
     }
 }

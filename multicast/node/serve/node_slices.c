@@ -119,7 +119,7 @@ void node_slices_flush(struct node *node, struct node_member *member)
     }
     node_catch_up_flush(node, member);
     if (order_is_behind(member->order)) {
-        make_due(node, member); /* SL1 */
+        make_due(node, member); /* [SL1] a replica that is behind is due */
     }
 }
 
@@ -180,7 +180,7 @@ static void note_who_is_due(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         if (node_is_behind(member)) {
-            make_due(node, member); /* SL1 */
+            make_due(node, member); /* [SL1] a replica that is behind is due */
             continue;
         }
         member->slice.behind_since = (kv_instant){0};
@@ -195,9 +195,10 @@ static void check_who_is_due(const struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         if (node_is_behind(member)) {
-            KV_ASSERT(is_due(node, member) && member->slice.behind_since.us != 0); /* SL1 */
+            /* [SL1] A replica that is behind is due. */
+            KV_ASSERT(is_due(node, member) && member->slice.behind_since.us != 0);
             KV_ASSERT(node_buffer_stops_execution(node, member) ||
-                      node_slices_continue(node)); /* SL2 */
+                      node_slices_continue(node)); /* [SL2] a due replica keeps the loop awake */
         }
     }
 }
@@ -222,7 +223,7 @@ bool node_slices_continue(const struct node *node)
         if (is_due(node, member) &&
             ((order_is_behind(member->order) && takes_entries(node, member)) ||
              !node_buffer_stops_execution(node, member))) {
-            return true; /* SL2 */
+            return true; /* [SL2] a due replica keeps the loop awake */
         }
     }
     return false;

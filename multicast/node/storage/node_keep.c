@@ -315,7 +315,8 @@ static void raise_floor(struct node *node, struct node_member *member, const str
     const struct raft *raft = order_raft(member->order);
     const struct wire_config *config = raft_config(raft);
     kv_index floor = raft_snapshot_index(raft);
-    KV_ASSERT(member->storage->keep.entries.floor.value <= floor.value); /* KL4 */
+    /* [KL4] The floor is at most the checkpoint's index. */
+    KV_ASSERT(member->storage->keep.entries.floor.value <= floor.value);
     const bool keeps = !has_stalled_learner(raft);
     for (uint32_t i = 0; i < config->count && keeps; i++) {
         if (!kv_node_equal(config->members[i].node, node->self)) {
@@ -430,8 +431,9 @@ void node_keep_prune(struct node *node)
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        const uint64_t needed = node_retention_first(&member->storage->retention,
-                                                     member->storage->keep.entries.floor); /* KL5 */
+        /* [KL5] Entries above the floor are kept. */
+        const uint64_t needed =
+            node_retention_first(&member->storage->retention, member->storage->keep.entries.floor);
         first = needed < first ? needed : first;
     }
     if (first <= log_segment_first(node->log)) {

@@ -78,7 +78,7 @@ kv_term node_kept_term(const struct node_kept *kept, kv_index index)
     while (after > 0 && kept->terms[after - 1].index.value > index.value) {
         after--;
     }
-    KV_ASSERT(after > 0); /* KL2 */
+    KV_ASSERT(after > 0); /* [KL2] every kept entry's term is known */
     return kept->terms[after - 1].term;
 }
 
@@ -102,7 +102,7 @@ const struct node_kept_mark *node_kept_mark(const struct node_kept *kept, kv_ind
 {
     KV_ASSERT(index.value > kept->floor.value && index.value <= kept->last.value);
     const uint32_t count = marks_up_to(kept, index);
-    KV_ASSERT(count > 0); /* KL1 */
+    KV_ASSERT(count > 0); /* [KL1] every kept entry has a mark */
     return &kept->marks[count - 1];
 }
 
@@ -110,7 +110,7 @@ void node_kept_raise(struct node_kept *kept, kv_index floor)
 {
     KV_ASSERT(floor.value <= kept->last.value);
     if (floor.value <= kept->floor.value) {
-        return; /* KL3 */
+        return; /* [KL3] the floor never falls */
     }
     const kv_term term = node_kept_term(kept, floor);
     if (floor.value == kept->last.value) {

@@ -150,7 +150,8 @@ static enum status try_checkpoint(struct salvage *salvage, const char *directory
     return STATUS_OK;
 }
 
-/* A replica may have set its checkpoint aside [rule 13], or have stopped while it replaced it. */
+/* A replica may have set its checkpoint aside [bft.md, rule 13], or have stopped while it replaced
+ * it. */
 static enum status try_checkpoints(struct salvage *salvage, const char *directory)
 {
     static const char *const names[] = {"state", "state.next", "state.wrong", "state.unreadable"};
@@ -185,7 +186,8 @@ static enum status take_module(struct salvage *salvage, const char *path)
     return status;
 }
 
-/* [rule 34] No certificate covers a skip, so only the operator's own record of it counts. */
+/* [bft.md, rule 34] No certificate covers a skip, so only the operator's own record of it
+ * counts. */
 static enum status take_files(struct salvage *salvage, const char *directory, bool with_skips)
 {
     struct dirent **entries = NULL;

@@ -12,7 +12,7 @@
 /* The words are the service's public key, the operator's NAME.service, a scratch directory, and at
  * least one data directory. Reports on stdout, and leaves the files `image` and `index` in the
  * scratch directory. Returns 0, or 1 after an error message. After a procedure has ended kvd
- * twice, a third run in the same scratch directory stops at its call [rule 33]. */
+ * twice, a third run in the same scratch directory stops at its call [bft.md, rule 33]. */
 int bft_salvage_run(char **words, uint32_t count);
 
 #endif

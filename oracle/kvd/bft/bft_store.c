@@ -34,7 +34,7 @@ static struct bft_state state_of(struct bft_store *store, struct kv_buffer *ret_
     return state;
 }
 
-/* [rule 41] A replica of an earlier release would execute differently. This byte before the
+/* [bft.md, rule 41] A replica of an earlier release would execute differently. This byte before the
  * certificate makes it refuse the checkpoint. The digest omits it, so that release's kvctl still
  * verifies a backup. */
 static void code_fence(struct coder *coder, const struct bft_mark *mark)
@@ -135,7 +135,8 @@ static enum status find_source(struct state_image_source *source)
     return status;
 }
 
-/* [rule 12] The digest is recomputed from the rows: subtracting all of them must leave zero. */
+/* [bft.md, rule 12] The digest is recomputed from the rows: subtracting all of them must leave
+ * zero. */
 static bool has_state(struct bft_store *store, struct bft_state wanted)
 {
     static const struct bft_sum nothing;

@@ -68,7 +68,8 @@ struct bft_store {
 static inline struct bft_store *bft_store_at_rest(void *state)
 {
     struct bft_store *store = state;
-    KV_ASSERT(!store->batches.running); /* BR6 of replica.h */
+    /* [replica.h, BR6] No access to the state while calls run. */
+    KV_ASSERT(!store->batches.running);
     return store;
 }
 

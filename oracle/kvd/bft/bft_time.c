@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_time: key expiry and lease sessions, by the ticks of the replicated clock [rule 30].
+/* bft_time: key expiry and lease sessions, by the ticks of the replicated clock [bft.md, rule 30].
  *
  * In an ordinary cluster the leader orders each expiry. Here every replica does the same at each
  * tick, so it changes the machine's stores itself. */
@@ -73,7 +73,8 @@ void bft_store_tick(void *state)
     struct bft_lease *leases = (void *)store->mark.leases.data;
     struct kv_bond_place place = {0};
     struct kv_due due;
-    KV_ASSERT(store->mark.shared.policy.serial > 0); /* [rule 22] */
+    /* [bft.md, rule 22] Only after the first settings. */
+    KV_ASSERT(store->mark.shared.policy.serial > 0);
     for (uint32_t i = 0; i < BFT_TICK_US / MACHINE_TIME_COUNTED_US_MAX; i++) {
         wire_command_begin(&store->command, WIRE_OP_TICK);
         store->command.number = MACHINE_TIME_COUNTED_US_MAX;
@@ -126,7 +127,7 @@ enum wire_verdict bft_execute_lease(struct bft_store *store, const struct bft_ca
     const struct wire_command *command = &store->command;
     const bool begins = command->op == WIRE_OP_SESSION_BEGIN;
     struct bft_lease *lease = find_lease(store, command->token);
-    KV_ASSERT(store->mark.configured != 0); /* [rule 22] */
+    KV_ASSERT(store->mark.configured != 0); /* [bft.md, rule 22] only after the first settings */
     KV_ASSERT(store->mark.leases.size <= BFT_LEASES_MAX * sizeof *lease);
     if (begins && store->mark.leases.size == BFT_LEASES_MAX * sizeof *lease) {
         return WIRE_VERDICT_DEFERRED;

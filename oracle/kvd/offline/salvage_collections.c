@@ -191,7 +191,7 @@ static bool is_needed(struct collections *collections, struct reached *reached, 
             redis_paged_has(&reached->paged, name.data + REDIS_RECORD_FRONT));
 }
 
-/* [SC2] */
+/* [SC2] A page that no head needs is dropped. */
 static void drop_garbage(struct collections *collections)
 {
     struct salvage *salvage = collections->salvage;

@@ -112,7 +112,7 @@ static void offer_row(void *context, const struct kv_map_row *row)
     }
 }
 
-/* [SR2] */
+/* [SR2] A table is complete only with its written count and digest. */
 static bool completes(const struct repair *repair, const struct store *rows)
 {
     return repair->kept.count + store_count(rows) == repair->written.count &&

@@ -126,11 +126,12 @@ static kv_slice result_of(struct application *application, const struct calls_ba
 {
     const struct calls_first_end *end = &batch->first->ends[i];
     const struct first_queue *queue = batch->first->owner;
-    if (end->kind != CALLS_FIRST_DONE || (queue->reads && end->uses_time)) { /* [FR7] */
+    /* [FR7] A read that has used its time is deferred. */
+    if (end->kind != CALLS_FIRST_DONE || (queue->reads && end->uses_time)) {
         return (kv_slice){0};
     }
     const kv_slice result = kv_slice_of(batch->first->results.data + end->at, end->size);
-    if (end->has_offended) { /* [FR8] */
+    if (end->has_offended) { /* [FR8] a first run offends only if its result holds */
         if (batch->loans != NULL || !holds_now(application, queue, result)) {
             return (kv_slice){0};
         }

@@ -68,13 +68,13 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle, uint
     }
     command->view.user = permit->number;
     struct wire_receipt receipt;
-    if (command->receipt.size > 0) { /* [call-receipts.md, RC1] */
+    if (command->receipt.size > 0) { /* [call-receipts.md, RC1] the node names the receipt's user */
         receipt = wire_receipt_for_user(command->receipt, (uint16_t)permit->number);
         command->receipt = wire_receipt_slice(&receipt);
     }
     const bool names_caller =
         level >= WIRE_LEVEL_GRANTS && wire_command_called_tag(command).size > 0;
-    if (names_caller) { /* [GR2] */
+    if (names_caller) { /* [GR2] the node names the user, not the client */
         command->caller = wire_command_caller(command, permit->user);
     } else if (permit->forbidden == NULL &&
                wire_command_caller(command, permit->user).has_only_grant) {

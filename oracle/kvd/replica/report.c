@@ -72,7 +72,7 @@ static void note_splits(const struct machine *oracle, struct kv_buffer *ret)
     }
 }
 
-/* [history.md, H7] */
+/* [history.md, H7] History yields to data on a full disk. */
 static void note_history(const struct application *application, struct kv_buffer *ret)
 {
     const struct machine *partition = &application->partition;
@@ -96,7 +96,7 @@ static void note_history(const struct application *application, struct kv_buffer
     }
 }
 
-/* [mirror.md, MI9] */
+/* [mirror.md, MI9] A mirror waits for the calls on frozen tags. */
 static void note_frozen_calls(const struct application *application, struct kv_buffer *ret)
 {
     const uint32_t count =

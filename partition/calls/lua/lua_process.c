@@ -72,7 +72,7 @@ static struct {
     bool has_written;  /* The call that runs has changed the rows that are kept. */
     uint32_t asks;     /* That call has asked so often, */
     uint64_t began_ns; /* and would have begun at this time without those waits. */
-    /* [LP24] */
+    /* [LP24] The rounds of scouting for rows. */
     uint32_t rounds, rounds_spent;
     uint32_t scouted; /* the next call to scout; 0: the process does not scout now */
     kv_slice scouted_function;

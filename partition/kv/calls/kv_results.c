@@ -50,7 +50,8 @@ static bool find_row(const struct check *check, kv_slice key, struct wire_row *r
     const bool was_there =
         ret->present && !kv_bond_hides(&bond, (kv_timestamp){.clock = check->result.time});
     ret->present = ret->present && !kv_bond_hides(&bond, check->at);
-    return !check->result.uses_time || was_there == ret->present; /* [FR2] */
+    /* [FR2] No row that was read has expired since. */
+    return !check->result.uses_time || was_there == ret->present;
 }
 
 static bool row_holds(const struct check *check, const struct calls_read *read)
@@ -193,7 +194,7 @@ bool kv_result_holds(struct kv_machine *machine, bool takes_effect, struct calls
         return false;
     }
     const struct calls_tag *tag = find_tag(machine, check.tag);
-    const bool is_held = (tag == NULL || tag->open == 0) && /* [FR1] */
+    const bool is_held = (tag == NULL || tag->open == 0) && /* [FR1] no older call is open */
                          holds(&check, calls->footprint.result, ret) &&
                          check.result.time.value <= check.at.clock.value;
     calls->held += takes_effect && is_held;

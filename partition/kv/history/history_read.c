@@ -26,13 +26,13 @@ static_assert(HISTORY_STEP_ROWS < KV_COMMAND_KEYS_MAX, "the rows of one step fit
 
 /* ---- Watches ---- */
 
-/* [watches.md, OW12] */
+/* [watches.md, OW12] Previous values are recorded only under the configured prefixes. */
 static struct wire_previous previous_of(const struct history_record *record)
 {
     return (struct wire_previous){true, record->old_version, record->old};
 }
 
-/* [H16] */
+/* [H16] A recorded put tells its expiry. */
 static uint64_t expiry_of(const struct history_record *record, unsigned wants)
 {
     if ((wants & WIRE_WATCH_EXPIRIES) == 0 || record->kind != WIRE_CHANGE_PUT) {
@@ -85,10 +85,11 @@ static void read_changes(const struct kv_machine *machine, const struct history_
         }
         mark = mark.index < record.index ? history_next_mark(machine, track, record.index) : mark;
         history_read_values(&walk, &record);
-        /* [H17] The next mark of a replaced track may be in its successor. */
+        /* [H3, H17] A record is in order up to the next mark, which for a replaced track may be in
+         * its successor. */
         const bool in_order = track->end == HISTORY_ENDLESS &&
                               kv_timestamp_compare(record.version, watch->finished) <= 0 &&
-                              kv_timestamp_compare(record.version, mark.timestamp) <= 0; /* [H3] */
+                              kv_timestamp_compare(record.version, mark.timestamp) <= 0;
         const struct wire_change change = {
             record.index,   (enum wire_change_kind)record.kind,
             record.version, record.key,
@@ -205,7 +206,8 @@ static uint64_t add_changes(struct history_walk *walk, struct wire_range range, 
 void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
 {
     const struct machine_context *context = &machine->context;
-    const uint64_t offset = context->position - context->own_position; /* [watches.md, OW14] */
+    /* [watches.md, OW14] Each cluster offsets its positions. */
+    const uint64_t offset = context->position - context->own_position;
     const struct wire_range range = wire_command_range(&machine->command);
     const struct history_track *track = history_find(&machine->history, range);
     struct wire_reader reader = wire_reader_of(machine->command.keys[2]);

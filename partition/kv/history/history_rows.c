@@ -146,7 +146,8 @@ void history_put(struct kv_machine *machine, struct history_track *track,
     struct kv_buffer *bytes = &machine->history.scratch;
     const bool is_large = record->value.size + record->old.size > INLINE_BYTES_MAX;
     KV_ASSERT(record->serial_us >= record->version.clock.value);
-    KV_ASSERT(record->index >= track->floor && record->index < track->end); /* HI1 */
+    /* [HI1] Records lie between floor and end. */
+    KV_ASSERT(record->index >= track->floor && record->index < track->end);
     kv_buffer_clear(bytes);
     wire_pack_uint(bytes, record->kind);
     wire_pack_uint(bytes, record->serial_us - record->version.clock.value);
@@ -216,12 +217,13 @@ void history_raise_floor(struct kv_machine *machine, struct history_track *track
         history_walk_await(&walk);
         while (first_row(&walk, &row) && !kv_is_damaged(machine)) {
             const uint64_t bytes = kind == HISTORY_RECORD ? ROW_BYTES + row.value.size : 0;
-            KV_ASSERT(bytes <= track->bytes); /* HI3 */
+            KV_ASSERT(bytes <= track->bytes); /* [HI3] `bytes` sums the records */
             track->bytes -= bytes;
             remove_row(machine->bonds.ends, &row, &walk.from);
         }
     }
-    KV_ASSERT(floor != HISTORY_ENDLESS || track->bytes == 0 || kv_is_damaged(machine)); /* HI3 */
+    /* [HI3] `bytes` sums the records. */
+    KV_ASSERT(floor != HISTORY_ENDLESS || track->bytes == 0 || kv_is_damaged(machine));
     track->floor = floor;
 }
 
@@ -275,7 +277,7 @@ static struct wire_life life_of(const struct machine_context *context, const str
     return (struct wire_life){WIRE_LIFE_TTL, kv_unix_ms(context->timestamp) + left_us / 1000};
 }
 
-/* [H18] */
+/* [H18] A record is single if its command only carries writes of one key each. */
 static bool is_single(const struct kv_machine *machine)
 {
     const struct wire_command *command = &machine->command;
@@ -397,8 +399,9 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
             track->old_bytes += old->value.size;
             kv_read_value(machine, key, old);
         }
-        if (index < track->floor) {                                       /* HI1 */
-            KV_ASSERT(context->timestamp.clock.value <= track->since_us); /* HI2 */
+        if (index < track->floor) { /* [HI1] records lie between floor and end */
+            /* [HI2] Changes after `since_us` are recorded. */
+            KV_ASSERT(context->timestamp.clock.value <= track->since_us);
             continue;
         }
         const unsigned removal =

@@ -43,7 +43,7 @@ struct history_record {
     kv_timestamp version, old_version;
     struct wire_life life, old_life;
     bool has_old;   /* false: the old value was left out [H8] */
-    bool is_single; /* [H18] */
+    bool is_single; /* [H18] the command only carries writes of one key each */
     uint32_t span;  /* [H19] WIRE_PAST_NO_SPAN: it has none, or none that reaches beyond its key */
     kv_slice key, value, old;
     uint64_t bytes; /* the size of all its rows */

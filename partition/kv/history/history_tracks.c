@@ -106,14 +106,14 @@ static bool must_stop(const struct history_track *track, const struct wire_histo
     return stops;
 }
 
-/* [H18] */
+/* [H18] Single records are marked from a position on. */
 static bool can_begin_singles(const struct kv_machine *machine)
 {
     return machine->history.marks_from == 0 && machine->history.count > 0 &&
            machine->context.level >= WIRE_LEVEL_SINGLE_WRITES;
 }
 
-/* [H19] */
+/* [H19] Spans are recorded from a position on. */
 static bool can_begin_spans(const struct kv_machine *machine)
 {
     return machine->history.spans_from == 0 && machine->history.count > 0 &&
@@ -148,7 +148,8 @@ static void follow(struct kv_machine *machine, const struct wire_histories *want
             track->setting = wanted->of[i];
             track->end = HISTORY_ENDLESS;
             track->floor = is_unborn ? 0 : next;
-            track->since_us = is_unborn ? 0 : context->serial.clock.value; /* HI2 */
+            /* [HI2] Changes after `since_us` are recorded. */
+            track->since_us = is_unborn ? 0 : context->serial.clock.value;
         }
         track->setting.age_ms = wanted->of[i].age_ms;
         track->setting.bytes_max = wanted->of[i].bytes_max;
@@ -191,10 +192,12 @@ static void check_tracks(const struct kv_tracks *history)
         const struct history_track *track = &history->tracks[slot];
         const bool is_free = track->setting.id == 0;
         KV_ASSERT(is_free || slot < history->count);
-        KV_ASSERT(!is_free || (track->end == 0 && track->bytes == 0)); /* HI1, HI3 */
+        /* [HI1, HI3] A free track has no records. */
+        KV_ASSERT(!is_free || (track->end == 0 && track->bytes == 0));
         for (uint32_t other = 0; other < slot && is_recording(track); other++) {
+            /* [HI4] One track for each setting. */
             KV_ASSERT(!is_recording(&history->tracks[other]) ||
-                      history->tracks[other].setting.id != track->setting.id); /* HI4 */
+                      history->tracks[other].setting.id != track->setting.id);
         }
     }
 }
@@ -271,7 +274,8 @@ static bool plan_trim(struct kv_machine *machine, const struct history_track *tr
                             (!is_recording(track) || freed < excess ||
                              is_older(machine, record.serial_us, limits->age_ms));
          has_more = history_walk_next(&walk, &record)) {
-        KV_ASSERT(record.index >= floor && record.index < track->end); /* HI1 */
+        /* [HI1] Records lie between floor and end. */
+        KV_ASSERT(record.index >= floor && record.index < track->end);
         rows += record.is_large ? 3 : 1;
         freed += record.bytes;
         floor = record.index + 1;

@@ -38,7 +38,7 @@ void kv_frozen_execute(struct kv_machine *machine)
     struct wire_freezes *next = kv_alloc_zero(1, sizeof *next);
     wire_read_freezes(&reader, next);
     if (wire_reader_finish(&reader) == STATUS_OK &&
-        next->revision > machine->frozen.list.revision) { /* FL2 */
+        next->revision > machine->frozen.list.revision) { /* [FL2] the revision only rises */
         machine->frozen.list = *next;
         machine->frozen.order_at = (kv_instant){0};
         update_digest(&machine->frozen);
@@ -51,7 +51,7 @@ static void plan_maintenance(struct kv_machine *machine, const struct wire_freez
 {
     struct wire_command *command = &machine->dispatch;
     struct kv_buffer list = {0};
-    KV_ASSERT(wanted->revision > machine->frozen.list.revision); /* FL2 */
+    KV_ASSERT(wanted->revision > machine->frozen.list.revision); /* [FL2] the revision only rises */
     wire_pack_freezes(&list, wanted);
     wire_command_begin(command, WIRE_OP_FREEZE);
     command->keys[command->key_count++] = kv_slice_of_text("frozen");

@@ -57,7 +57,7 @@ struct kv_turn {
     kv_instant until;          /* the end of its patience or its turn */
     int64_t rank_us;           /* the arrival, less the head start */
     uint64_t attempt_us;       /* the time of the last attempt */
-    kv_instant began, slow_at; /* [TU8] */
+    kv_instant began, slow_at; /* [TU8] a slow turn lets quick waiters go */
 
     size_t bytes;
     struct ranges reads, writes; /* The arrays and bounds follow in the same allocation. */
@@ -249,7 +249,7 @@ static bool allows_hold(const struct kv_turns *turns, kv_instant now)
            (turns->stops == 0 && kv_instant_reached(turns->rest_until, now));
 }
 
-/* [TU2] */
+/* [TU2] A turn ends with its commit, at its client's word, or after KV_TURN_US. */
 static void end(struct kv_turns *turns, struct kv_turn *turn, kv_instant now)
 {
     maybe_reply(turns, turn, WIRE_TURN_ASK_AGAIN, now);

@@ -62,7 +62,7 @@ struct kv_turns {
     kv_index awaited; /* the lowest index whose delivery a turn awaits */
     kv_instant due;   /* the time of the next kv_turns_step, unless `count` is 0 */
     uint32_t stops;   /* turns that have stopped a writer which still waits */
-    kv_instant stopped_since, window_until, rest_until; /* [TU4] */
+    kv_instant stopped_since, window_until, rest_until; /* [TU4] all turns share one allowance */
     /* These are the effects. The driver carries them out after a step, and clears them. */
     struct kv_buffer replies; /* struct kv_turn_reply */
     bool resumes;             /* Held writers are to be offered again. */

@@ -57,7 +57,7 @@ static bool sign(struct world *world, struct actor *actor, const struct counter_
     return true;
 }
 
-/* [rule 15] False: the replica refuses to start. */
+/* [bft.md, rule 15] False: the replica refuses to start. */
 static bool recover(struct world *world, struct actor *actor)
 {
     if (!replay(world, actor)) {
@@ -68,8 +68,8 @@ static bool recover(struct world *world, struct actor *actor)
            (sign(world, actor, &unfinished, &(struct attestation){0}) && replay(world, actor));
 }
 
-/* [rule 16] With an old copy of its counter a replica must either refuse to start, or end up with
- * all that the counter had signed. Then the true state is put back, and the run goes on. */
+/* [bft.md, rule 16] With an old copy of its counter a replica must either refuse to start, or end
+ * up with all that the counter had signed. Then the true state is put back, and the run goes on. */
 static void try_old_counter(struct world *world, struct actor *actor)
 {
     const struct counter_view truth = actor->counter.view, old = actor->copies[draw(world, 2)];
@@ -105,7 +105,7 @@ static bool dies(struct world *world, struct actor *actor)
     return actor->core == NULL;
 }
 
-/* [rule 24] */
+/* [bft.md, rule 24] Entries and snapshots go only to members and learners. */
 static void post(struct world *world, const struct actor *from, const struct actor *to,
                  kv_slice frame)
 {
@@ -174,7 +174,7 @@ static void save(struct world *world, struct actor *actor,
     const size_t before = actor->records.size;
     struct bft_item item;
     size_t gone = 0;
-    actor->synced = before; /* [rule 19] */
+    actor->synced = before; /* [bft.md, rule 19] a checkpoint needs a synced log */
     actor->saved = *certificate;
     actor->frozen = 0;
     require(world, actor->lies || BFT_SAME(certificate->state.digest, certificate->at.head),

@@ -1,4 +1,4 @@
-# The planted bugs of kvsim-bft (planted.h), for ../plant.cmake. Rules 4 and 21 bind the driver and
+# The planted bugs of kvsim-bft (planted.h), for ../plant.cmake. Rules 4 and 21 of bft.md bind the driver and
 # the operator, so they are removed from those of the simulator.
 # Tests rules 5, 8 to 12, 14 to 19, 22 to 24, 28 to 30, 35, AT1 and AT3 of bft.md.
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* shared: settings and the replicated clock, and their judge [rules 22, 23, 28, 29].
+/* shared: settings and the replicated clock, and their judge [bft.md, rules 22, 23, 28, 29].
  *
  * Every correct replica executes the same entries, so the first one to do so computes the state for
  * all. All correct clocks show the world's time. Votes stand at the end of an entry of packets. */

@@ -165,7 +165,7 @@ static void deliver(struct world *world)
     }
 }
 
-/* ---- The operator [rules 17, 21] ---- */
+/* ---- The operator [bft.md, rules 17, 21] ---- */
 
 static bft_public_key new_actor(struct world *world)
 {

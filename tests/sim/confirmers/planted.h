@@ -6,15 +6,15 @@
 enum confirmer_bug {
     CONFIRMER_NO_BUG,
     CONFIRMER_ANY_QUESTION,    /* CF1: the term of another read's question counts */
-    CONFIRMER_NO_MAJORITY,     /* CF2 */
+    CONFIRMER_NO_MAJORITY,     /* [CF2] the confirmers must form a majority */
     CONFIRMER_NEW_LEADER,      /* CF2: it has committed nothing of its own term */
     CONFIRMER_NOT_DELIVERED,   /* CF2: the read does not wait for its index */
-    CONFIRMER_CONFIRMS_OTHERS, /* CF3 */
+    CONFIRMER_CONFIRMS_OTHERS, /* [CF3] a read confirms no other read */
     CONFIRMER_QUEUE_SKIPS,     /* CF3: a queued read takes no round */
-    CONFIRMER_LEADERLESS,      /* CF4 */
-    CONFIRMER_SUSPENDED,       /* CF4 */
-    CONFIRMER_NOT_COMPARED,    /* CF5 */
-    CONFIRMER_NOT_AWAITED,     /* CF5 */
+    CONFIRMER_LEADERLESS,      /* [CF4] a replica without a leader tells no term */
+    CONFIRMER_SUSPENDED,       /* [CF4] a suspended replica tells no term */
+    CONFIRMER_NOT_COMPARED,    /* [CF5] the terms must be equal */
+    CONFIRMER_NOT_AWAITED,     /* [CF5] every confirmer must answer */
     CONFIRMER_EARLIER_VOTE     /* CF6: only votes after the read's arrival count */
 };
 

@@ -269,7 +269,7 @@ static void check_state(kv_client *client, uint64_t at_us)
     kv_snapshot_close(&snapshot);
 }
 
-/* [H3] */
+/* [H3] Readers derive `in_order` from the marks. */
 OS_WRAP(merge_on_change, void,
         (struct merge * merge, uint32_t group, const struct wire_change *change),
         (merge, group, change))

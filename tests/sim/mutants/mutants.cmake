@@ -791,7 +791,7 @@ mutate(multicast/order/order_log.c
    for (const struct order_message *m = order->candidates.earliest; m != NULL && PLANTED(OFFER_PASS_DELIVERED); m = m->later) { waits = waits || m->entry->kind == WIRE_ENTRY_PROPOSE; }
    if (order->unresolved == 0 || PLANTED(OFFER_PASS_UNSETTLED) || (PLANTED(OFFER_PASS_DELIVERED) && !waits)) { order_pass(order);")
 mutate(multicast/order/order_pass.c
-  "KV_ASSERT(order->unresolved == 0); /* O10 */"
+  "KV_ASSERT(order->unresolved == 0); /* [O10] passing needs a settled log */"
   "")
 mutate(multicast/order/order_log.c
   "if (order->candidates.offers > 0) {"

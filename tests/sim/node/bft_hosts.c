@@ -23,7 +23,7 @@
 
 #define RESTART_US_MAX    (2 * OS_SECOND)
 
-/* A rollback by one change is repaired, and one by two is refused [rules 15, 16]. */
+/* A rollback by one change is repaired, and one by two is refused [bft.md, rules 15, 16]. */
 #define COPIES 2
 
 /* A slow transfer outlasts the time for which one request makes the peers keep their entries. */
@@ -124,7 +124,7 @@ OS_WRAP(bft_new, struct bft *,
     return __real_bft_new(&small, list, counter, saved, now);
 }
 
-/* [rule 7] Copies of packets that the others have executed would flood them. */
+/* [bft.md, rule 7] Copies of packets that the others have executed would flood them. */
 OS_WRAP(replica_step, bool, (struct replica * replica, struct bft_event event), (replica, event))
 {
     if (event.kind == BFT_EVENT_SAVED && replica->request_count > 0 &&
@@ -267,7 +267,7 @@ static void check_recovered(const struct bft_host *bft, const struct bft *core)
         os_fail("counter", "%s serves with a counter that has forgotten an attestation",
                 os.self->name);
     }
-    /* The log need not have the entries that a damaged checkpoint covered [rule 13]. */
+    /* The log need not have the entries that a damaged checkpoint covered [bft.md, rule 13]. */
     if (bft_epoch_of(last.term) == epoch && bft_reach(core, last) == BFT_REACH_LACKING &&
         bft_descend(core, last, bft->damaged_index).index > bft->damaged_index) {
         os_fail("durable", "%s has attested entry %" PRIu64 ", which its log lacks", os.self->name,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_operator: deploys a BFT service, changes its settings and membership while faults rage, and
  * checks it at the end. `kvctl service` needs a shell on each host, so this sends its messages
- * [rules 17, 21, 22]. */
+ * [bft.md, rules 17, 21, 22]. */
 #include <sodium.h>
 
 #include "client/kvctl/service/service_probe.h"
@@ -164,7 +164,7 @@ static void keep_replicas(void)
     begin_epoch((struct bft_replica){0});
 }
 
-/* [rule 12] The clients go on writing while the new replica verifies its snapshot. */
+/* [bft.md, rule 12] The clients go on writing while the new replica verifies its snapshot. */
 static void learn_slowly(struct host *host)
 {
     faults_set(FAULTS_CALM);
@@ -209,7 +209,7 @@ static void replace_replica(void)
     bft_kill_counter(host_of(&outgoing));
 }
 
-/* [rule 13] */
+/* [bft.md, rule 13] A replica whose state differs from the certified one rebuilds it. */
 static void damage_checkpoint(void)
 {
     struct host *host = host_of(&list.replicas[os_between(0, list.count - 1)]);

@@ -241,7 +241,7 @@ static void run_snapshot(kv_client *client)
     kv_snapshot_close(&reader.snapshot);
 }
 
-/* [watches.md, OW1] */
+/* [watches.md, OW1] Timestamps are a serial order. */
 static void check_version_rises(uint32_t key, const kv_change *change)
 {
     static uint64_t newest[SERIAL_KEYS];

@@ -72,7 +72,7 @@ static void check_state(const struct copy *copy)
     }
 }
 
-/* [OW7] */
+/* [OW7] A client's writes keep their order. */
 static void check_step(const struct copy *copy, uint32_t place, int64_t step)
 {
     const uint32_t writer = (place - ORDERED_STEPS) / ORDERED_STEP_KEYS;
@@ -85,7 +85,7 @@ static void check_step(const struct copy *copy, uint32_t place, int64_t step)
     }
 }
 
-/* [OW11, OW12] */
+/* [OW11, OW12] A change tells its previous value, and a deletion whether it was an expiry. */
 static void check_details(const struct row *row, uint32_t place, const kv_commit_change *change)
 {
     const kv_change_details *details = &change->details;
@@ -253,7 +253,7 @@ int ordered_follow(void *unused)
 
 /* ---- Watches that begin "now" ---- */
 
-/* [OW6] */
+/* [OW6] A watch begins between transactions. */
 static void check_whole(const kv_commit *commit)
 {
     uint32_t accounts = 0;

@@ -119,7 +119,7 @@ mutate(multicast/node/node_turn.c
   "node_outbox_release(&node->outbox);"
   "node_outbox_release(&node->outbox); if (PLANTED(SYNC_RELEASES_LATER)) { node_outbox_send(&node->outbox, true); }")
 mutate(multicast/node/base/node_sync.c
-  "if (check(node, log_status(node->log, &error), &error)) { /* SY3 */"
+  "if (check(node, log_status(node->log, &error), &error)) {"
   "if (check(node, log_status(node->log, &error), &error) || PLANTED(FAILED_SYNC_RELEASES)) {")
 mutate(multicast/node/storage/node_writer.c
   "job == NODE_JOB_PREPARE) &&"

@@ -49,7 +49,7 @@ OS_WRAP(calls_scripts_run, void, (struct calls_task * task, kv_slice name), (tas
     }
 }
 
-/* [LP6] */
+/* [LP6] A node takes only a newer table of programs. */
 OS_WRAP(calls_programs_set, bool,
         (struct calls_programs * programs, const struct wire_programs *table), (programs, table))
 {

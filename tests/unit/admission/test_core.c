@@ -110,8 +110,9 @@ static void serve(struct admit_request *queued)
         give_up(queued);
         return;
     }
-    assert_true(!facts.is_lost && now.us < admit_deadline_of(&queued->arrival).us); /* AD2 */
-    assert_true(!facts.is_exempt || decision.kind == ADMIT_BEGIN);                  /* AD3 */
+    /* [AD2] No request begins after its deadline. */
+    assert_true(!facts.is_lost && now.us < admit_deadline_of(&queued->arrival).us);
+    assert_true(!facts.is_exempt || decision.kind == ADMIT_BEGIN); /* [AD3] only new work waits */
     struct admit_wait wait = {.reason = decision.reason};
     if (decision.kind == ADMIT_BEGIN && facts.is_write) {
         wait = offer_write(queued);

@@ -113,7 +113,7 @@ CASE(requests_are_served_by_their_ids_however_they_arrive)
     }
 }
 
-/* [AQ1] */
+/* [AQ1] Copies are counted, not stored. */
 CASE(a_copy_is_counted_and_one_of_a_kept_request_waits_again)
 {
     struct admit_request *queued = add(*state, 1, 0, 1);
@@ -276,7 +276,7 @@ CASE(a_backlog_that_has_waited_for_pages_takes_turns_again_in_its_order)
     expect_turns_after(pages, pages, state);
 }
 
-/* [A6] */
+/* [A6] Paused writes go first only while the group has room. */
 CASE(a_backlog_that_was_paused_takes_turns_again_in_its_order)
 {
     const struct admit_wait pause = {.reason = ADMIT_SNAPSHOT};

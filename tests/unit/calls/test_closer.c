@@ -30,7 +30,7 @@ CASE(a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated)
     engine_destroy(&engine);
 }
 
-/* [G4] */
+/* [G4] A CLOSE waits for a call for each thread. */
 CASE(the_callers_of_a_slow_parallel_batch_are_awaited_briefly)
 {
     static struct calls_closer closer;
@@ -120,7 +120,7 @@ static bool withdraws(struct calls_table *table, const struct machine_lead *lead
     return true;
 }
 
-/* [Q14, Q15, Q16] */
+/* [Q14, Q15, Q16] A WITHDRAW ends the calls whose callers have gone. */
 CASE(a_call_without_a_caller_is_withdrawn_before_it_runs_and_passes_on_its_signal)
 {
     static const struct wire_directory directory = {.homes.tags = true};
@@ -165,7 +165,7 @@ CASE(a_call_without_a_caller_is_withdrawn_before_it_runs_and_passes_on_its_signa
     engine_destroy(&engine);
 }
 
-/* [Q17] */
+/* [Q17] A new leader first waits for the callers. */
 CASE(a_new_leader_runs_no_call_of_a_tag_until_it_knows_who_still_waits)
 {
     static const struct wire_directory directory = {.homes.tags = true};

@@ -180,7 +180,7 @@ CASE(the_limit_on_scans_ends_by_itself)
     }
 }
 
-/* [kv_sequence.h, KO8] */
+/* [kv_sequence.h, KO8] An operation stops waiting after three quarters of its time. */
 CASE(operations_with_fixed_deadlines_stop_waiting_for_their_turns_together_and_early)
 {
     static struct wire_command command;

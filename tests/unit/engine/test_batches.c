@@ -282,7 +282,7 @@ static int64_t in_seconds(int64_t seconds)
     return (int64_t)(together->clock / 1000) + 1000 * seconds;
 }
 
-/* [BC3] */
+/* [BC3] A key's expiry counts wherever the key is stored. */
 CASE(a_lent_key_is_absent_after_its_date)
 {
     assert_false(sees_lent_key(in_seconds(1)));

@@ -101,7 +101,7 @@ CASE(a_replica_that_restarts_runs_its_early_batch_again)
     assert_members_agree(leader->group);
 }
 
-/* [BC7] */
+/* [BC7] A tag's borrowing calls are limited by their time. */
 CASE(the_whole_time_for_which_a_call_holds_its_tag_counts_against_the_next)
 {
     assert_int_equal(engine_tag_backlog_us(target[0]->engine, slow_tag, 8), 0);

@@ -136,7 +136,7 @@ static void assert_hint(const struct wire_answer *answer, unsigned group, uint64
     assert_int_equal(answer->places[0].version.clock.value, clock);
 }
 
-/* ---- SP2, SP6 ---- */
+/* ---- [SP2, SP6] Homes of a split bucket, and when a split begins ---- */
 
 CASE_WITH(the_oracle_names_the_true_home_when_it_runs_a_command, setup, teardown)
 {
@@ -189,7 +189,7 @@ CASE_WITH(a_split_finishes_although_splits_are_turned_off, setup, teardown)
     finish(together, token);
 }
 
-/* ---- SP9, SP11 ---- */
+/* ---- [SP9, SP11] Splits and tags ---- */
 
 static enum wire_verdict enable_tags(struct together *together)
 {
@@ -226,7 +226,7 @@ CASE(a_cut_divides_only_a_tag_that_is_too_large)
     assert_true(inside.count == 2 && kv_slice_equal(inside.key, names[3]));
 }
 
-/* ---- SP12 to SP15 ---- */
+/* ---- [SP12 to SP15] Hints that name a home ---- */
 
 CASE_WITH(both_homes_name_each_other_without_a_version, setup, teardown)
 {
@@ -258,7 +258,7 @@ CASE_WITH(a_transaction_with_ranges_deletes_below_the_edge_at_its_second_attempt
 {
     struct together *together = *state;
     const kv_timestamp token = begin_and_halt(together);
-    assert_int_equal(map_of(together)->moves, 1); /* SP14 */
+    assert_int_equal(map_of(together)->moves, 1); /* [SP14] the first part changes the map */
     order_delete_with_range(together, keys[0], P);
     assert_hint(answer_to_last(together), Q, 1);
     order_delete_with_range(together, keys[0], Q);

@@ -267,7 +267,7 @@ static void encode_about_lock(enum wire_op op, kv_timestamp token)
     encode();
 }
 
-/* LW6 */
+/* [LW6] A write waits at the leader until the lock's REVOKE. */
 static void a_proposed_revoke_frees_writes_only_if_it_has_one_partition(void **state)
 {
     const struct node_application partition = application_new((kv_group_id){1}, &context);

@@ -43,7 +43,7 @@ static uint32_t requests, questions;
 static size_t page_of(const void *at)
 {
     const size_t page = (size_t)((const uint8_t *)at - files->view->map) / files->view->page_bytes;
-    assert_in_range(page, 1, files->view->pages - 1); /* Z8 */
+    assert_in_range(page, 1, files->view->pages - 1); /* [Z8] no read outside the file */
     return page;
 }
 

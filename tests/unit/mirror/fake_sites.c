@@ -151,7 +151,7 @@ static void apply_batch(const kv_op *op)
     const struct mirror_position before = sites_position();
     const kv_bytes position = op->steps[op->step_count - 1].value;
     size_t bytes = 0;
-    CHECK(sites.target.freeze == KV_MIRRORED); /* MR3 */
+    CHECK(sites.target.freeze == KV_MIRRORED); /* [MR3] no write after a promotion or thaw */
     for (const kv_step *step = op->steps; step < op->steps + op->step_count - 1; step++) {
         if (mirror_slice(step->key).data[0] == 0) { /* the record of the source's settings */
             continue;
@@ -163,9 +163,11 @@ static void apply_batch(const kv_op *op)
     kv_buffer_append(&sites.position, position.data, position.size);
     const struct mirror_position after = sites_position();
     const uint64_t commits = after.token.of[0].first;
-    CHECK(after.serial == before.serial + 1 && after.facts.source_id != 0); /* MR2 */
+    /* [MR2] A batch takes effect once. */
+    CHECK(after.serial == before.serial + 1 && after.facts.source_id != 0);
+    /* [MR1] The copy is a state of the source. */
     CHECK(after.facts.state != MIRROR_WHOLE ||
-          memcmp(sites.copy, sites.states[commits], sizeof sites.copy) == 0); /* MR1 */
+          memcmp(sites.copy, sites.states[commits], sizeof sites.copy) == 0);
     CHECK(bytes < KV_BODY_BYTES_MAX);
     CHECK(bytes <= BATCH_BYTES ||
           (before.facts.state != MIRROR_COPYING && commits <= before.token.of[0].first + 1));
@@ -380,7 +382,7 @@ bool kv_has_identity(const kv_client *client)
     return false;
 }
 
-/* [MI12] */
+/* [MI12] The mirror repeats removals and revocations of users. */
 kv_status kv_user_repeat(kv_client *client, enum wire_user_change kind, struct wire_user user)
 {
     CHECK(sites.mirror->options.revokes && client == &sites.target &&
@@ -409,7 +411,8 @@ kv_status kv_ordered_open(kv_client *client, kv_bytes prefix, kv_snapshot *snaps
 kv_status kv_ordered_open_at(kv_client *client, kv_bytes prefix, const struct token *start,
                              unsigned flags, kv_ordered **ret)
 {
-    CHECK(!sites.mirror->options.once || sites.unsettled == 0); /* MI9 */
+    /* [MI9] `--once` waits for unfinished calls. */
+    CHECK(!sites.mirror->options.once || sites.unsettled == 0);
     return watch_after((uint32_t)start->of[0].first, ret);
 }
 

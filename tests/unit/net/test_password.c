@@ -39,7 +39,7 @@ CASE(only_the_password_and_its_salt_make_the_proof)
     assert_false(passes(hash, (kv_slice){0}, password));
 }
 
-/* [PW1] */
+/* [PW1] A stored hash is no login. */
 CASE(a_stored_hash_is_no_proof_and_a_salt_checks_none)
 {
     char room[crypto_pwhash_STRBYTES];

@@ -212,7 +212,7 @@ static void clients_take_turns_at_a_busy_disk(void **state)
     }
 }
 
-/* [A9] */
+/* [A9] A connection with a backlog of replies waits. */
 static void a_request_waits_while_its_client_takes_no_answers(void **state)
 {
     (void)state;

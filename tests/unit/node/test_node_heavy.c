@@ -181,7 +181,7 @@ CASE(a_heavy_command_waits_for_the_checkpoints_of_all_its_groups)
     assert_true(is_ordered(1, 1) && is_ordered(2, 2));
 }
 
-/* [AD5] */
+/* [AD5] A request waits only for the groups that it names. */
 CASE(the_checkpoint_of_a_group_delays_no_command_of_other_groups)
 {
     behind.value = PARTITIONS;

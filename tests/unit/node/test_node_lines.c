@@ -286,7 +286,7 @@ CASE_WITH(a_lender_can_begin_a_call_that_its_line_has_given_up, open_node, close
     assert_false(node_admission_has_backlog(rig.node));
 }
 
-/* [AD3] */
+/* [AD3] Only new work waits. */
 CASE_WITH(no_verdict_lets_a_resend_wait, open_node, close_node)
 {
     static const struct node_verdict holds[] = {

@@ -87,7 +87,7 @@ CASE(only_a_few_entries_after_a_large_batch_wait)
     assert_false(waits(8, 1, 1, false));
 }
 
-/* [NG1] */
+/* [NG1] The wait of an entry is bounded. */
 CASE(a_trickle_does_not_lengthen_a_wait_and_no_second_wait_follows)
 {
     gather = (struct node_gather){0};

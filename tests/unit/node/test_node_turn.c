@@ -69,7 +69,7 @@ CASE(the_application_hears_of_a_repeated_proposal_once)
     }
 }
 
-/* [multicast.md, rule 52] */
+/* [multicast.md, rule 52] A busy leader gathers entries before a round. */
 CASE(after_large_batches_a_single_entry_waits_for_others)
 {
     const struct raft *raft = order_raft(node_member_of(rig.node, (kv_group_id){1})->order);
@@ -97,7 +97,7 @@ CASE(two_peers_outvote_the_own_clock_as_soon_as_they_are_heard)
     assert_true(node_wall_time(rig.node).value >= wall_us - NODE_MEDIAN_TOLERANCE_US);
 }
 
-/* [clocks.md, CK1] */
+/* [clocks.md, CK1] A PING carries its sender's clock. */
 CASE(a_peer_is_told_the_clock_even_before_the_first_round_of_pings)
 {
     struct node_membership *membership = rig.node->membership;

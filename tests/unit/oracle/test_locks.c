@@ -466,7 +466,7 @@ static uint32_t seconds_of_gap_beside(uint64_t renewals, uint64_t ttl_s)
     return seconds;
 }
 
-/* [LG7] */
+/* [LG7] Extensions take at most half of the TTL. */
 static void a_gap_leaves_an_unrenewed_lock_half_of_its_ttl(void **state)
 {
     (void)state;
@@ -480,14 +480,14 @@ static void a_gap_closes_soon_after_a_renewal_is_overdue(void **state)
     assert_int_equal(seconds_of_gap_beside(/* renewals */ 1, /* ttl_s */ 10), 7);
 }
 
-/* [LG7] */
+/* [LG7] An extension must not cost a holder its lock. */
 static void a_gap_closes_before_a_renewed_lock_with_a_short_ttl_ends(void **state)
 {
     (void)state;
     assert_int_equal(seconds_of_gap_beside(/* renewals */ 1, /* ttl_s */ 3), 2);
 }
 
-/* [LG7] */
+/* [LG7] An extension must not cost a holder its lock. */
 static void a_gap_goes_on_beside_a_short_lock_that_is_renewed_in_time(void **state)
 {
     (void)state;

@@ -105,7 +105,7 @@ static struct wire_message message_of(enum wire_message_kind kind, kv_group_id s
     return message;
 }
 
-/* [O1] */
+/* [O1] An entry's clock exceeds the reach of all earlier ones. */
 static void neither_a_leader_nor_the_disk_can_give_an_entry_that_breaks_its_promise(void **state)
 {
     static const struct {
@@ -152,7 +152,7 @@ static void neither_a_leader_nor_the_disk_can_give_an_entry_that_breaks_its_prom
     }
 }
 
-/* [rules 16 to 18] */
+/* [multicast.md, rules 16 to 18] Equal ACKs of a majority establish a fact. */
 static void only_equal_acks_of_a_majority_of_one_configuration_fix_a_timestamp(void **state)
 {
     enum { NONE, INDEX, TIMESTAMP, STRANGER, LEARNER, FOREIGN, RECONFIGURED, SLOW_PATH, FLAWS };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The first retry follows what is measured (multicast rule 43). */
+/* The first retry follows what is measured [multicast.md, rule 43]. */
 #include "multicast/base/round_trip.h"
 #include "tests/support/cases.h"
 

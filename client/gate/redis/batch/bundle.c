@@ -134,7 +134,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
     const int64_t end_ms = is_mget(batch) ? kv_result_number(result) : 0;
     const bool too_large = !batch->writes && is_too_large(result);
     batch->queue->view.now_ms = gate_unix_us() / 1000;
-    const bool overdue = end_ms != 0 && end_ms <= batch->queue->view.now_ms; /* GT18 */
+    /* [GT18] An expired key needs an ordered read. */
+    const bool overdue = end_ms != 0 && end_ms <= batch->queue->view.now_ms;
     const bool unusual =
         overdue || status == KV_LOCKED || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW ||
         (status == KV_BUSY && batch->task_count > 1) ||

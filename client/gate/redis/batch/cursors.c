@@ -263,7 +263,8 @@ bool gate_cursors_store(struct gate_batch *batch)
             copy++;
         }
     }
-    request->mark = format_removal_mark(request->steps[0].key); /* GT59 */
+    /* [GT59] A removal passes a full disk. */
+    request->mark = format_removal_mark(request->steps[0].key);
     submit(batch, request,
            (kv_op){.code = KV_OP_TXN,
                    .guards = &request->mark,

@@ -156,7 +156,8 @@ void server_relay_advance(struct server_connection *connection)
 {
     struct gate_task *task;
     while ((task = connection->unrelayed) != NULL && task->done) {
-        connection->unrelayed = STAILQ_NEXT(task, in_owner); /* RL2 */
+        /* [RL2] Messages are relayed once, in order. */
+        connection->unrelayed = STAILQ_NEXT(task, in_owner);
         if (task->instead.bytes.size > 0) {
             continue;
         }
