@@ -487,10 +487,6 @@ static void client_on_answered(struct client *client, struct client_operation *o
 static const char *client_why_malformed(struct client *client,
                                         const struct client_operation *operation)
 {
-    if (operation->op == WIRE_OP_CALL && operation->read_only) {
-        return "a read-only call needs feature level 47; finish the upgrade to 0.13, or call "
-               "without that mark";
-    }
     if (operation->op == WIRE_OP_TXN &&
         wire_command_needs_lifetimes(client_decode(client, kv_buffer_slice(&operation->command)))) {
         return "a step's own lease, or its TTL within a deleted range, needs feature level 50; "

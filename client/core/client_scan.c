@@ -80,7 +80,6 @@ struct client_scan {
     } dates;
     struct client_views *views; /* NULL: it needs none */
     bool awaits_views;          /* it needs them, and waits for its client to have room */
-    bool is_undated;            /* It has views because a node of release 0.12 tells no dates. */
     bool adds_versions;         /* because views are read only with those */
     bool lacks_key_count;       /* a view has told none */
     uint64_t store_count;       /* the last `key_count` before, for that case */
@@ -224,7 +223,6 @@ static void client_scan_begin_views(struct client *client, struct client_operati
     scan->awaits_views = false;
     scan->views = client_views_new(client, MAX(scan->part_count, client->partitions), alone);
     scan->store_count = scan->form == WIRE_SCAN_KEYS ? scan->key_count : 0;
-    scan->is_undated = scan->dates.are_missing;
     client_scan_add_versions(scan);
     if (operation->paging.may_extend) { /* [snapshots.md, SN8] */
         const uint64_t pause_us = CLIENT_ROUNDS_PAUSE_ROUND_TRIPS * client_round_trip_us(client);
@@ -575,7 +573,7 @@ static bool client_scan_ask_again(struct client *client, struct client_operation
     return true;
 }
 
-/* [placement.md, RD12] A node of release 0.12 tells no dates, nor does a BFT service. */
+/* [placement.md, RD12] Only a page that asks for dates has them. */
 static void client_scan_take_dates(struct client *client, struct client_scan *scan, uint32_t part,
                                    kv_timestamp now)
 {
@@ -597,20 +595,6 @@ static void client_scan_take_dates(struct client *client, struct client_scan *sc
     if (kv_timestamp_compare(told[WIRE_DATE_FINISHED].version, *finished) > 0) {
         *finished = told[WIRE_DATE_FINISHED].version;
     }
-}
-
-/* A node of release 0.12 refuses a view that is wider than the user's prefixes. */
-static void client_scan_do_without_views(struct client *client, struct client_operation *operation)
-{
-    struct client_scan *scan = operation->scan;
-    client_scan_drop(client, operation);
-    client->viewing_scans--;
-    kv_free(scan->views);
-    scan->views = NULL;
-    scan->form &= scan->adds_versions ? ~(int64_t)WIRE_SCAN_VERSIONS : ~(int64_t)0;
-    scan->adds_versions = false;
-    operation->paging.is_one_moment = false;
-    client_scan_rest(client, operation, 0);
 }
 
 /* Rule 8: return whether a page that has more is sure to leave its caller short of rows. */
@@ -670,16 +654,10 @@ static void client_scan_reopen(struct client *client, struct client_operation *o
     client_scan_rest(client, operation, CLIENT_PAUSE_US);
 }
 
-bool client_scan_forgives(struct client *client, struct client_operation *part,
-                          enum client_result result)
+bool client_scan_forgives(struct client *client, struct client_operation *part)
 {
     struct client_operation *operation = part->parent;
     struct client_views *views = operation->scan->views;
-    if (views != NULL && operation->scan->is_undated && result == CLIENT_REFUSED &&
-        !operation->aimed) {
-        client_scan_do_without_views(client, operation);
-        return true;
-    }
     if (views == NULL || part->cancelled != NULL || part->inherited ||
         !client_views_can_spare(views, part)) {
         return false;

@@ -9,8 +9,7 @@ void client_scan_start(struct client *client, struct client_operation *scan);
 void client_scan_on_part(struct client *client, struct client_operation *part,
                          const struct wire_reply *reply);
 /* A part has failed. Return true if its scan goes on without it; the part is then released. */
-bool client_scan_forgives(struct client *client, struct client_operation *part,
-                          enum client_result result);
+bool client_scan_forgives(struct client *client, struct client_operation *part);
 /* Release the parts that are left, and close any views. */
 void client_scan_drop(struct client *client, struct client_operation *scan);
 bool client_scan_has_views(const struct client_operation *scan);

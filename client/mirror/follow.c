@@ -368,11 +368,9 @@ static bool step(struct follower *follower)
     return apply(follower, &commit) && mirror_maybe_revoke(mirror);
 }
 
-/* Return true if the watch must be opened again, because an upgrade has brought the receipts. */
-static bool follow(struct mirror *mirror)
+static void follow(struct mirror *mirror)
 {
-    const bool has_receipts = mirror_copies_receipts(mirror);
-    const unsigned flags = WATCH_FLAGS | (has_receipts ? KV_ORDERED_RECEIPTS : 0);
+    const unsigned flags = WATCH_FLAGS | (mirror->options.restores ? 0 : KV_ORDERED_RECEIPTS);
     kv_client *source = mirror->options.source;
     struct follower follower = {.mirror = mirror, .checked_us = kv_now_us()};
     kv_status status = KV_OK;
@@ -381,15 +379,13 @@ static bool follow(struct mirror *mirror)
         status = kv_ordered_open_at(source, watched_prefix(mirror), &mirror->position.token, flags,
                                     &follower.watch);
     } while (mirror_retries(mirror, source, status));
-    while (mirror->status == KV_OK && step(&follower) && mirror->position.is_running &&
-           (has_receipts || !mirror_copies_receipts(mirror))) {
+    while (mirror->status == KV_OK && step(&follower) && mirror->position.is_running) {
         if (!follower.is_asking && kv_now_us() - follower.asked_us >= MIRROR_TICK_US) {
             note_asking(&follower);
             kv_ordered_ask_present(follower.watch);
         }
     }
     kv_ordered_close(&follower.watch);
-    return mirror->status == KV_OK && mirror->position.is_running;
 }
 
 kv_status mirror_run(struct mirror *mirror, struct mirror_facts *ret)
@@ -399,9 +395,7 @@ kv_status mirror_run(struct mirror *mirror, struct mirror_facts *ret)
     if (take_over(mirror) &&
         (mirror->position.facts.state != MIRROR_COPYING || mirror_copy(mirror)) &&
         (!mirror->options.once || await_calls(mirror))) {
-        while (follow(mirror)) {
-            mirror_say(mirror, MIRROR_NOTE, "the receipts of calls are copied from now on");
-        }
+        follow(mirror);
     }
     KV_ASSERT(mirror->status != KV_OK ||
               (mirror->options.once && mirror->position.facts.state == MIRROR_WHOLE));

@@ -225,9 +225,6 @@ bool mirror_follow_write_receipts(struct mirror *mirror);
 
 /* ---- receipts.c: copies the receipts of calls [MI15] ---- */
 
-/* Return whether this is no restore, and both clusters have the feature level. */
-bool mirror_copies_receipts(const struct mirror *mirror);
-
 /* Give a receipt its key at the target. Return false if it is not copied. */
 bool mirror_rename_receipt(struct mirror *mirror, kv_bytes *key, uint8_t room[KV_KEY_BYTES_MAX]);
 

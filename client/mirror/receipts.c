@@ -14,15 +14,7 @@
 #include "client/lib/admin/kv_inspect.h"
 #include "client/mirror/mirror_internal.h"
 #include "multicast/base/assert.h"
-#include "multicast/wire/level.h"
 #include "partition/command/receipt.h"
-
-bool mirror_copies_receipts(const struct mirror *mirror)
-{
-    return !mirror->options.restores &&
-           kv_client_level(mirror->options.source) >= WIRE_LEVEL_LISTED_RECEIPTS &&
-           kv_client_level(mirror->options.target) >= WIRE_LEVEL_LISTED_RECEIPTS;
-}
 
 static kv_status find_number(kv_client *target, kv_slice name, uint32_t *ret)
 {
@@ -132,6 +124,6 @@ static bool take_rows(struct mirror *mirror, kv_client *client)
 bool mirror_copy_receipts(struct mirror *mirror)
 {
     KV_ASSERT(mirror->position.facts.state == MIRROR_COPYING);
-    return !mirror_copies_receipts(mirror) ||
+    return mirror->options.restores ||
            (take_rows(mirror, mirror->options.target) && take_rows(mirror, mirror->options.source));
 }

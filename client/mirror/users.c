@@ -264,9 +264,6 @@ static void fit_to_target(struct round *round)
     const kv_client *target = round->mirror->options.target;
     for (uint32_t i = 0; i < round->source.count; i++) {
         struct wire_user *user = &round->source.at[i];
-        if (!kv_knows_grants(target)) {
-            user->grants = (struct wire_grants){0};
-        }
         if (user->is_gateway && !kv_knows_gateways(target)) {
             const uint64_t since_us = user->since_us;
             *user = mirror_user_without_keys(user->name);

@@ -157,13 +157,11 @@ kv_status request_drop_answers(kv_client *client, void (*on_slow)(const void *co
     struct dropping dropping = {.client = client};
     uint8_t room[KV_KEY_BYTES_MAX];
     drop_in(&dropping, format_hidden_range(/* all */ true), kv_read_client, strip_write);
-    if (dropping.status == KV_OK && kv_client_level(client) >= WIRE_LEVEL_LISTED_RECEIPTS) {
+    if (dropping.status == KV_OK) {
         drop_in(&dropping, wire_receipts_under(/* prefix */ (kv_slice){0}, room),
                 kv_read_with_receipts, strip_call);
         dropping.status =
             dropping.status == KV_OK ? shed_results(client, on_slow, context) : dropping.status;
-    } else if (dropping.status == KV_OK) {
-        dropping.status = KV_UNSUPPORTED;
     }
     *ret_count = dropping.count;
     return dropping.status;

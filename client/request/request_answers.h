@@ -14,8 +14,7 @@
 #include "client/lib/kv.h"
 
 /* This blocks, needs an admin, and may be repeated. *ret_count is the number of dropped answers.
- * `on_slow` is called once if the partitions take long.
- * KV_UNSUPPORTED: only those of writes were dropped, because of the cluster's feature level. */
+ * `on_slow` is called once if the partitions take long. */
 kv_status request_drop_answers(kv_client *client, void (*on_slow)(const void *context),
                                const void *context, uint64_t *ret_count);
 

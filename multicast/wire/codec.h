@@ -40,7 +40,8 @@ struct wire_frame_writer {
 void wire_frame_begin(struct wire_frame_writer *writer, kv_cluster_id cluster, kv_node_id from,
                       kv_node_id to);
 
-/* Make a frame that was just begun one of this level. Below the base, that is WIRE_LEVEL_FIRST. */
+/* Make a frame that was just begun one of this level. Below WIRE_LEVEL_GREETING, it gets
+ * WIRE_LEVEL_FIRST. */
 void wire_frame_set_level(struct wire_frame_writer *writer, struct wire_level level);
 
 /* Append one message. Sender and addressee are the frame's: those of the message are either the same or none, and

@@ -49,7 +49,7 @@ struct wire_ping {
     struct wire_node_set reached; /* peers that echo the sender's PINGs */
     struct wire_node_set bad;     /* peers whose link has lately failed or lost packets */
 
-    struct wire_load load; /* from WIRE_LEVEL_LOADS on */
+    struct wire_load load; /* zero in a frame below WIRE_LEVEL_BASE */
     enum wire_stop stop;
     kv_group_set serves; /* the groups in which the sender is a voter that is up to date */
     char zone[WIRE_MACHINE_BYTES_MAX + 1], machine[WIRE_MACHINE_BYTES_MAX + 1]; /* not checked */

@@ -40,7 +40,7 @@ enum {
     WIRE_WATCH_RECORDED = 4,
     /* With RECORDED: a put tells when its value expires [history.md, H16]. */
     WIRE_WATCH_EXPIRIES = 8,
-    /* From level 45, with RECORDED, for admins: also the receipts of calls [mirror.md, MI15]. */
+    /* With RECORDED, for admins: also the receipts of calls [mirror.md, MI15]. */
     WIRE_WATCH_RECEIPTS = 16
 };
 

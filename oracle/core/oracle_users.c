@@ -6,6 +6,7 @@
  * Saved: u8 'U'  u32 bytes  table. */
 #include "oracle/core/oracle_internal.h"
 #include "partition/command/rights.h"
+#include "partition/engine/old_logs.h"
 
 #define USERS_TAG 'U'
 
@@ -15,7 +16,7 @@ static bool is_above_level(const struct oracle_machine *machine)
     struct wire_user user;
     const uint16_t level = machine->context.level;
     return wire_user_change_decode(machine->command.values[0], &change, &user) &&
-           ((user.grants.call_count > 0 && level < WIRE_LEVEL_GRANTS) ||
+           ((user.grants.call_count > 0 && level < REPLAY_LEVEL_GRANTS) ||
             (user.is_gateway && level < WIRE_LEVEL_GATEWAYS));
 }
 

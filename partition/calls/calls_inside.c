@@ -7,12 +7,12 @@
 
 #include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
-#include "multicast/wire/level.h"
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_scripts.h"
 #include "partition/command/kv_number.h"
+#include "partition/engine/old_logs.h"
 
 /* A call is charged this much memory for each block, and for each row in addition to its name.
  * These avoid sizeof, because every machine must count alike. */
@@ -588,7 +588,7 @@ static void finish_answer(struct calls_task *task)
         task->verdict == WIRE_VERDICT_TOO_LARGE || task->verdict == WIRE_VERDICT_FAILED) {
         kv_buffer_append(&task->error, task->answer.data, MIN(task->answer.size, ERROR_BYTES));
     }
-    if (!is_declined || task->attempt->batch->level < WIRE_LEVEL_GRANTS) {
+    if (!is_declined || task->attempt->batch->level < REPLAY_LEVEL_GRANTS) {
         task->kind = 0;
     }
     if (takes_receipt(task)) {

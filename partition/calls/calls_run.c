@@ -5,10 +5,10 @@
 
 #include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
-#include "multicast/wire/level.h"
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_scripts.h"
+#include "partition/engine/old_logs.h"
 
 /* [RA5] Shorter calls gain less from threads than the handoffs cost. */
 #define AHEAD_NS_MIN 100000
@@ -302,7 +302,7 @@ static void write_outcome(const struct calls_attempt *attempt)
     }
     qsort(rows, changed, sizeof rows[0], compare_rows);
     kv_buffer_clear(&batch->outcome);
-    if (batch->level >= WIRE_LEVEL_FIRST_RUNS && attempt->setting->table != NULL) {
+    if (batch->level >= REPLAY_LEVEL_RESULTS && attempt->setting->table != NULL) {
         calls_outcome_name_version(&batch->outcome, attempt->setting->table->version);
     }
     calls_outcome_begin(&batch->outcome, ends, batch->plan.count);

@@ -3,6 +3,7 @@
 #include "partition/command/frozen.h"
 #include "partition/kv/kv_fetch.h"
 #include "partition/command/lifetime.h"
+#include "partition/engine/old_logs.h"
 #include "partition/kv/kv_internal.h"
 
 /* A read that is not ordered touches this partition only, whatever else it could mean. */
@@ -59,9 +60,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     } else if (wire_command_decode(body, &machine->command) != STATUS_OK) {
         return false;
     }
-    if (context->level < WIRE_LEVEL_GRANTS &&
+    if (context->level < REPLAY_LEVEL_GRANTS &&
         (command->caller.name.size > 0 ||
-         (command->is_read_only && context->level < WIRE_LEVEL_FIRST_RUNS))) {
+         (command->is_read_only && context->level < REPLAY_LEVEL_RESULTS))) {
         return false;
     }
     if (context->level < WIRE_LEVEL_LIFETIMES && wire_command_needs_lifetimes(command)) {

@@ -18,12 +18,12 @@ function(kv_compat_with version)
       ENV KV_RELEASED=${released} KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
     set_tests_properties(compat.${test}_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
   endforeach()
-
-  # The released packages run their own scenarios against today's gateways.
-  set(old_tests ${released}/released/tests)
-  kv_python(compat packages_${version} test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
-  set_tests_properties(compat.packages_${version} PROPERTIES FIXTURES_REQUIRED released_${version})
 endfunction()
 
-kv_compat_with(0.12 backups rolling service too_old upgrade_calls waiting)
-kv_compat_with(0.13 rolling service upgrade_calls)
+kv_compat_with(0.13 backups rolling service too_old upgrade_calls waiting)
+kv_compat_with(0.12 too_old) # Only its clusters can be below the level at which 0.13 greets.
+
+# The released packages run their own scenarios against today's gateways.
+set(old_tests ${PROJECT_BINARY_DIR}/released-0.13/released/tests)
+kv_python(compat packages_0.13 test_scenarios.Quick TIMEOUT 600 ENV PYTHONPATH=${old_tests}/packages:${old_tests}/gate)
+set_tests_properties(compat.packages_0.13 PROPERTIES FIXTURES_REQUIRED released_0.13)

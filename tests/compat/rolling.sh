@@ -6,10 +6,7 @@
 . "$(dirname "$0")/lib.sh"
 
 release="$1"
-case "$release" in
-    0.12) held=44 ;;
-    0.13) held=49 ;;
-esac
+held=49
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()
 trap 'touch "$work/stop"; kill "${started[@]}" 2>/dev/null; finish' EXIT

@@ -74,7 +74,7 @@ restore_with_both() {
     expect 0 old kvd restore "${file[@]}" --node 2 --dir "$work/restored-2" "$work/mixed.kvb"
     "$KV_RELEASED/bin/kvd" "${file[@]}" --node 2 --dir "$work/restored-2" 2>"$work/restored.log" &
     expect 65 new_node 1 "$work/restored-1"
-    has "the cause" "restores a backup differently" "$err"
+    has "the cause" "may restore a backup differently" "$err"
     expect 0 test -e "$work/restored-1/IDENTITY"
     kill $!
     wait $!
@@ -112,7 +112,11 @@ stop_and_upgrade() {
 }
 
 trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
-held=43
+case "$1" in
+    0.12) highest=44 lowest=2 ;; # At level 2 a cluster has no id, and its nodes send only the messages of their groups.
+    0.13) highest=48 lowest=44 ;;
+esac
+held=$highest
 old start --nodes 3 --partitions 2
 meet_running_cluster
 meet_others
@@ -120,15 +124,14 @@ restore_with_both
 replace_disk
 stop_and_upgrade
 
-# At this level a cluster has no id, and its nodes send nothing but the messages of their groups.
-held=2
+held=$lowest
 old start --nodes 3 --partitions 2
 meet_running_cluster
 replace_disk
 stop_and_upgrade
 
 say "a node that was added, but never started, is not waited for"
-held=43
+held=$highest
 old start --nodes 1 --partitions 1
 expect 0 old kvctl put a 1 --timeout 60s
 expect 0 old kvctl node add 127.0.0.1:1 --timeout 60s

@@ -6,10 +6,7 @@
 # shellcheck source=tests/compat/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-case "$1" in
-    0.12) held=44 ;;
-    0.13) held=49 ;;
-esac
+held=49
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 trap 'touch "$work/stop"; jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 

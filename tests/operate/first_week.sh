@@ -51,7 +51,7 @@ hosts="db1 db2 db3" examples="$work/db1/root/usr/share/doc/kv-client/examples"
 export KV_CLUSTER="$work" KV_IDENTITY="$work/keys/user-admin.pem"
 
 manual install
-for host in $hosts; do ssh "$host" 'echo KV_LEVEL_MAX=44 >/etc/kv/level.env'; done # so that the upgrade has something to raise
+for host in $hosts; do ssh "$host" 'echo KV_LEVEL_MAX=49 >/etc/kv/level.env'; done # so that the upgrade has something to raise
 manual describe
 manual start
 expect 0 ssh db1 test -d /etc/kv/procedures
@@ -84,7 +84,7 @@ until [ -e upgraded ]; do kvctl incr counted --timeout 60s || echo failed; sleep
 counter=$!
 debs="$work/newer" manual upgrade
 manual upgrade-finish
-has "the level" "has risen from 44" "$out"
+has "the level" "has risen from 49" "$out"
 touch upgraded
 wait $counter
 same "each count once" "$(seq "$(wc -l <counts)")" "$(cat counts)"

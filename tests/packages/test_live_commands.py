@@ -65,7 +65,7 @@ class Settings(Beside):
 
     @classmethod
     def setUpClass(cls):
-        os.environ["KV_LEVEL_MAX"] = "44"  # A row raises it.
+        os.environ["KV_LEVEL_MAX"] = "49"  # A row raises it.
         super().setUpClass()
         del os.environ["KV_LEVEL_MAX"]
 

@@ -13,7 +13,7 @@ store() {
 formats() { status_of '[.nodes[0].checkpoint_formats[]]'; }
 advice() { kvctl doctor -o json --timeout 30s | jq -r '.result[] | select(.check == "formats") | .verdict + ": " + .advice'; }
 
-KV_LEVEL_MAX=44 start_stored backups_0.5
+KV_LEVEL_MAX=49 start_stored backups_0.5
 expect 0 kvctl cluster kill gate
 store # an empty file would take the rows in fuller pages
 store "${long[@]}" "${short[@]}"

@@ -84,7 +84,7 @@ forbid 'client/gate/(http|zeromq)' '\b(kv_op|kv_step|kv_step_of|kv_submit\w*|kv_
     "builds an operation; that belongs in client/request"
 
 # Only the state machines know the feature levels below the base, and only by name.
-forbid 'bench|client|multicast|oracle/kvd|partition/(backup|bft|calls|command|placement|store)' 'REPLAY_LEVEL_|old_logs\.h' \
+forbid 'bench|client|multicast|oracle/kvd|partition/(backup|bft|command|placement|store)' 'REPLAY_LEVEL_|old_logs\.h' \
     "depends on an old feature level; only the replay of stored entries may"
 forbid 'bench|client' '\bWIRE_LEVEL_FIRST\b' "has a branch for the first feature level"
 forbid 'bench|client|multicast|oracle|partition' '(_level\([^()]*\)|\blevel)\.number *[<>=!]=? *[1-9]|(client|status|node)_level\([^()]*\) *[<>=!]=? *[1-9]|context\.level *[<>=!]=? *[1-9]' \

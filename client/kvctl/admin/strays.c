@@ -197,8 +197,7 @@ kv_status kvctl_strays_check_all(struct kvctl_strays *strays)
     const kv_result *page = NULL;
     kv_status status = begin_pass(strays);
     /* A mirror may have brought receipts of calls, which must be with their tags too. */
-    const bool has_receipts =
-        strays->moves && kv_client_level(strays->client) >= WIRE_LEVEL_LISTED_RECEIPTS;
+    const bool has_receipts = strays->moves;
     kv_cursor_init_prefix(&cursor, has_receipts ? kv_read_with_receipts : kv_read_client,
                           strays->client, has_receipts ? KV_OP_SCAN_REVERSE : KV_OP_KEYS,
                           kv_bytes_of("{", 1));

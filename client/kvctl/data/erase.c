@@ -53,11 +53,6 @@ enum kvctl_exit kvctl_finish_erasure(const struct kvctl_options *options, kv_cli
     if (status == KV_OK && search.is_erased) {
         status = request_drop_answers(client, tell_of_wait, options, &count);
     }
-    if (status == KV_UNSUPPORTED) {
-        return kvctl_fail(options, KVCTL_EXIT_AUTH,
-                          "delete: the keys are gone, but stored answers of calls may show them "
-                          "for a day; finish the cluster's upgrade, and repeat the command");
-    }
     if (status != KV_OK && search.is_erased) {
         return kvctl_fail(options, format_exit_of(status, /* is_write */ false),
                           "delete: the keys are gone, but stored answers may still show them: %s; "

@@ -152,17 +152,14 @@ static enum kvctl_exit confirm(const struct kvctl_options *options, kv_client *c
     return KVCTL_EXIT_OK;
 }
 
-/* The later ones take precedence. */
-enum discard { DISCARD_DONE, DISCARD_UNTOLD, DISCARD_GOES_ON };
-
 /* A backup is read from the leaders, so each of them must answer. */
-static enum discard look_at_discard(kv_client *client)
+static bool is_discarded(kv_client *client)
 {
     kv_cluster_status *status = NULL;
     if (kv_cluster_status_patiently(client, /* all */ 0, DISCARD_LOOK_MS, &status) != KV_OK) {
-        return DISCARD_GOES_ON;
+        return false;
     }
-    enum discard discard = DISCARD_DONE;
+    bool is_done = true;
     bool has_leader[KV_GROUPS_MAX] = {false};
     for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
         const kv_member_status member = kv_cluster_status_member(status, i);
@@ -171,37 +168,23 @@ static enum discard look_at_discard(kv_client *client)
         }
     }
     for (uint32_t group = 1; group <= kv_cluster_status_partitions(status); group++) {
-        discard = group < KV_GROUPS_MAX && has_leader[group] ? discard : DISCARD_GOES_ON;
+        is_done = is_done && group < KV_GROUPS_MAX && has_leader[group];
     }
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const char *version = kv_cluster_status_node_note(status, i, NOTE_VERSION);
-        if (kv_cluster_status_node_note(status, i, NOTE_DISCARDING)[0] != '\0') {
-            discard = DISCARD_GOES_ON;
-        } else if (strncmp(version, "0.12.", strlen("0.12.")) ==
-                   0) { /* a release without that note */
-            discard = MAX(discard, DISCARD_UNTOLD);
-        }
+        is_done = is_done && kv_cluster_status_node_note(status, i, NOTE_DISCARDING)[0] == '\0';
     }
     kv_cluster_status_free(status);
-    return discard;
+    return is_done;
 }
 
 /* Until its rows have gone, a backup would still have the values of a discarded history. */
 static enum kvctl_exit await_discarded(const struct kvctl_options *options, kv_client *client,
                                        uint64_t linger_ms)
 {
-    /* A node that cannot tell gets a second for its steps. */
-    const uint64_t untold_until_us = kv_now_us() + (linger_ms + 1000) * 1000;
     const uint64_t until_us =
         kv_now_us() + (linger_ms + kvctl_timeout_ms(options, DISCARD_MS)) * 1000;
     for (uint32_t looks = 1;; looks++) {
-        const enum discard discard = look_at_discard(client);
-        if (discard == DISCARD_DONE) {
-            return KVCTL_EXIT_OK;
-        }
-        if (discard == DISCARD_UNTOLD && kv_now_us() >= untold_until_us) {
-            kvctl_warn(options, "keep-history: nodes of version 0.12 cannot confirm that they have "
-                                "deleted the rows; a large history may take longer");
+        if (is_discarded(client)) {
             return KVCTL_EXIT_OK;
         }
         if (kvctl_interrupted() || kv_now_us() >= until_us) {

@@ -21,9 +21,8 @@ kv_status kv_user_set_rights(kv_client *client, const kv_user *user, const kv_gr
                              const char *password, bool may_widen,
                              enum kv_former_grants *ret_former);
 
-/* Return whether the cluster's feature level, as the client last heard it, allows grants; or
- * the gateway role. */
-bool kv_knows_grants(const kv_client *client);
+/* Return whether the cluster's feature level, as the client last heard it, allows the gateway
+ * role. */
 bool kv_knows_gateways(const kv_client *client);
 
 /* Repeat another cluster's change of a user. With the time of its removal or rotation, certificates

@@ -7,8 +7,8 @@
 #include "client/lib/kv.h"
 #include "client/lib/watch/token.h"
 
-/* With KV_ORDERED_HISTORY, from WIRE_LEVEL_LISTED_RECEIPTS: an admin also gets the receipts of
- * calls. This is far above the public flags. */
+/* With KV_ORDERED_HISTORY: an admin also gets the receipts of calls. This is far above the public
+ * flags. */
 #define KV_ORDERED_RECEIPTS 0x10000u
 
 /* Open a watch after a token that has been parsed. The rest is as for kv_ordered_open. */

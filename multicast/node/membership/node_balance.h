@@ -7,8 +7,7 @@
  * transfer, so maps that differ cost time only.
  *
  * LT2 Each group has a place in an even spread. Its *home* is the place of the first group that has
- *     the same voters and no preference. A group is led at its home, unless it spreads (LT3). Below
- *     WIRE_LEVEL_LOADS it always spreads, as the nodes of the previous release expect.
+ *     the same voters and no preference. A group is led at its home, unless it spreads (LT3).
  * LT4 A saturated leader hands a group to its place after PROMPT_TICKS, instead of STEADY_TICKS.
  * LT5 In a group's first election, its home stands before the other voters.
  *

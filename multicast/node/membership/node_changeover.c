@@ -8,12 +8,12 @@
  * CO1 Such a node changes no file until a majority of the nodes that vote in some group, itself
  *     included, has sent frames of the base or above. The old nodes then cannot serve without the
  *     new ones anyway.
- * CO2 Until then it sends only HELLO, and no cluster id. A node of 0.12 takes its level from any
+ * CO2 Until then it sends only HELLO, and no cluster id. An older node takes its level from any
  *     frame with that id, so it would otherwise rise behind its operator's back.
  * CO3 Any frame below the base ends the start. An older node that runs soon sends one.
  * CO4 An empty node fails before it takes anything from a cluster below the base, whose level it
- *     would raise. Version 0.12 sends frames of WIRE_LEVEL_FIRST also while it bootstraps or is
- *     empty, so such a frame counts only if it shows that the sender has data.
+ *     would raise. An older node sends such frames without a cluster id also while it bootstraps or
+ *     is empty, so those count only if they show that the sender has data.
  * CO5 A restored node without a cluster id fails beside an older one, whose restore may differ.
  *
  * Threads. The node's own.
@@ -33,7 +33,7 @@
 #define OLD_PEER     "node %u runs an older kvd, at feature level %u, but this one needs level %d"
 #define REMEDY                                                                                     \
     "if other nodes run the new kvd already, stop that node, and start the new kvd there; "        \
-    "if the cluster runs version 0.12, start the old kvd again, and first raise the level with "   \
+    "if the cluster runs version 0.13, start the old kvd again, and first raise the level with "   \
     "'kvctl upgrade'; otherwise make a backup, stop all nodes, and start the new kvd on all of "   \
     "them"
 
@@ -183,7 +183,7 @@ void node_changeover_on_old_peer(struct node *node, const struct wire_frame_read
                   (unsigned)frame->version, WIRE_LEVEL_BASE);
     } else if (is_newly_restored(node)) { /* [CO5] an older node's restore may differ */
         node_fail(node, STATUS_VERSION,
-                  "node %u runs an older kvd, which restores a backup differently; stop it, and "
+                  "node %u runs an older kvd, which may restore a backup differently; stop it, and "
                   "restore and start all nodes with the new kvd",
                   (unsigned)frame->from.value);
     } else if (kv_instant_reached(*quiet_until, node->now)) {

@@ -331,7 +331,7 @@ void first_queues_read(struct application *application, const struct node_port *
     const kv_slice tag = command->keys[0];
     if (application->partition.ops == NULL || application->call_queue.host == NULL ||
         !wire_is_tag(tag) || command->values[0].size > WIRE_NAME_BYTES_MAX ||
-        engine_level(application->engine).number < WIRE_LEVEL_FIRST_RUNS) {
+        engine_level(application->engine).number < WIRE_LEVEL_BASE) {
         node_port_refuse_read(port, token);
         return;
     }

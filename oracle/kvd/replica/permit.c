@@ -30,7 +30,7 @@ static kv_session_id concerned(const struct machine *oracle, const struct wire_c
                                     : (kv_session_id){0};
 }
 
-void permit_judge(struct node_permit *permit, const struct machine *oracle, uint16_t level,
+void permit_judge(struct node_permit *permit, const struct machine *oracle,
                   struct wire_command *command, struct kv_buffer *room)
 {
     if (wire_command_decode(permit->body, command) != STATUS_OK) {
@@ -72,13 +72,9 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle, uint
         receipt = wire_receipt_for_user(command->receipt, (uint16_t)permit->number);
         command->receipt = wire_receipt_slice(&receipt);
     }
-    const bool names_caller =
-        level >= WIRE_LEVEL_GRANTS && wire_command_called_tag(command).size > 0;
+    const bool names_caller = wire_command_called_tag(command).size > 0;
     if (names_caller) { /* [GR2] the node names the user, not the client */
         command->caller = wire_command_caller(command, permit->user);
-    } else if (permit->forbidden == NULL &&
-               wire_command_caller(command, permit->user).has_only_grant) {
-        permit->forbidden = "the partition has not reached feature level 48 yet; try again";
     }
     struct wire_database_prefixes prefixes;
     const bool narrowed = wire_command_narrow(command, permit->user);

@@ -7,9 +7,8 @@
 #include "partition/engine/machine.h"
 
 /* Decide on a request. `oracle` is the oracle's machine if the request has come to the oracle, and
- * otherwise NULL. `level` is the replica's. `command` is scratch, and a new body is made in
- * `room`. */
-void permit_judge(struct node_permit *permit, const struct machine *oracle, uint16_t level,
+ * otherwise NULL. `command` is scratch, and a new body is made in `room`. */
+void permit_judge(struct node_permit *permit, const struct machine *oracle,
                   struct wire_command *command, struct kv_buffer *room);
 
 /* Return the name of the verdict in an encoded answer, or NULL if that is OK. */

@@ -526,9 +526,8 @@ static int on_user(lua_State *lua)
 {
     require_call(lua);
     if (call.caller->number != 0) {
-        return luaL_error(
-            lua, "kv.user needs feature level 48, and a user's certificate instead of a node's; "
-                 "finish the upgrade to 0.13, and call again as a user");
+        return luaL_error(lua, "kv.user needs a user's certificate instead of a node's; "
+                               "call again as a user");
     }
     if (call.caller->first.size > 0) {
         push_slice(lua, call.caller->first);

@@ -19,6 +19,7 @@
 
 #include "partition/calls/calls_result.h"
 #include "partition/engine/engine.h"
+#include "partition/engine/old_logs.h"
 #include "partition/kv/calls/kv_walk.h"
 #include "partition/kv/kv_fetch.h"
 #include "partition/kv/kv_internal.h"
@@ -208,7 +209,7 @@ bool kv_result_holds(struct kv_machine *machine, bool takes_effect, struct calls
 void kv_result_note_batch(struct kv_machine *machine, const struct calls_outcome *outcome)
 {
     const kv_timestamp at = machine->context.timestamp;
-    if (machine->context.level >= WIRE_LEVEL_FIRST_RUNS) {
+    if (machine->context.level >= REPLAY_LEVEL_RESULTS) {
         calls_marks_raise(&machine->calls.table.marks, machine->calls.footprint.tag,
                           (struct calls_use){at.clock, outcome->version, kv_unix_ms(at)});
     }
@@ -220,7 +221,7 @@ void kv_result_note_loans(struct kv_machine *machine)
     const struct calls_use use = {.time_ms = kv_unix_ms(machine->context.timestamp)};
     for (uint32_t i = 0; i < command->key_count; i++) {
         const kv_slice tag = wire_tag_of(command->keys[i]);
-        if (machine->context.level >= WIRE_LEVEL_FIRST_RUNS &&
+        if (machine->context.level >= REPLAY_LEVEL_RESULTS &&
             (command->owner_count == 0 || command->owners[i] == machine->group.value) &&
             !kv_slice_equal(tag, wire_command_called_tag(command))) {
             calls_marks_raise(&machine->calls.table.marks, tag, use);
@@ -231,7 +232,7 @@ void kv_result_note_loans(struct kv_machine *machine)
 /* [FR2] A receipt expires for each call, and no procedure sees one. */
 void kv_result_note_removal(struct kv_machine *machine, kv_slice key)
 {
-    if (machine->context.level < WIRE_LEVEL_FIRST_RUNS || wire_is_receipt(key)) {
+    if (machine->context.level < REPLAY_LEVEL_RESULTS || wire_is_receipt(key)) {
         return;
     }
     const struct kv_bond bond = kv_bond_of(&machine->bonds, key);
@@ -283,7 +284,7 @@ struct kv_tag_facts kv_machine_tag_facts(const struct machine *machine, const st
     const bool has_calls = known != NULL && (known->open > 0 || known->closing.expected > 0 ||
                                              known->closing.batches > 0);
     return (struct kv_tag_facts){
-        .may_run = directory != NULL && engine_level(engine).number >= WIRE_LEVEL_FIRST_RUNS &&
+        .may_run = directory != NULL && engine_level(engine).number >= REPLAY_LEVEL_RESULTS &&
                    kv_calls_judge(own, tag) == WIRE_VERDICT_OK &&
                    !kv_calls_verifies(&directory->wanted.procedures, tag) &&
                    !engine_tag_has_locks(engine, tag),

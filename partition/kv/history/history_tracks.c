@@ -24,6 +24,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "partition/engine/old_logs.h"
 #include "partition/kv/history/history_rows.h"
 
 /* A leader checks its tracks this often, and then also repeats a maintenance command that has not
@@ -110,7 +111,7 @@ static bool must_stop(const struct history_track *track, const struct wire_histo
 static bool can_begin_singles(const struct kv_machine *machine)
 {
     return machine->history.marks_from == 0 && machine->history.count > 0 &&
-           machine->context.level >= WIRE_LEVEL_SINGLE_WRITES;
+           machine->context.level >= REPLAY_LEVEL_SINGLES;
 }
 
 /* [H19] Spans are recorded from a position on. */

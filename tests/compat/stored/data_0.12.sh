@@ -82,19 +82,17 @@ works() {
 }
 
 check() {
-    say "a stored call that waits takes one job"
-    KV_LEVEL_MAX=44 start --timeout 60s # From level 45, it is withdrawn after a while.
+    say "a stored call that waits takes no job, because its caller has gone"
+    start --timeout 60s
     expect 0 ctl call '{mail}' jobs.give 1
-    expect 0 ctl call '{mail}' jobs.give 2
-    same "the job that is left" 2 "$(ctl call '{mail}' jobs.take)"
-    expect 0 ctl upgrade
+    same "the job that it has left" 1 "$(ctl call '{mail}' jobs.take)"
     reopen
     works
     say "$(recorded acknowledged-count) and $(recorded acknowledged-lend) calls were acknowledged; there are $counted and $got"
     expect 0 test "$counted" -gt "$(recorded acknowledged-count)" -a "$got" -gt "$(recorded acknowledged-lend)"
     expect 0 ctl call '{c}' transfer 'ann bob 3'
 
-    say "the other one is withdrawn, because its caller has gone"
+    say "the other one is withdrawn although no job comes"
     expect 4 ctl call '{clock}' jobs.take --wait 12s
     expect 0 ctl call '{late}' jobs.give 1
     same "the job that it has left" 1 "$(ctl call '{late}' jobs.take)"

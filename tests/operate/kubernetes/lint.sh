@@ -11,7 +11,7 @@ chart=(cmake/packaging/helm --kube-version "$(oldest_kubernetes).0")
 fail() { echo "$*" >&2; exit 1; }
 render() { helm template kv "${chart[@]}" "$@"; }
 
-for values in replicas=3,enabled=true  replicas=1,security=none,onePerHost=false image=kv:0.12.0,levelMax=44 \
+for values in replicas=3,enabled=true  replicas=1,security=none,onePerHost=false image=kv:0.13.0,levelMax=49 \
     replicas=12,certManagerIssuer.name=ca,podMonitor=true,procedures.configMap.name=p \
     gateway.replicas=2,podMonitor=true,ipv6=true gateway.replicas=1,gateway.plaintext=true \
     backup.schedule=@daily,backup.keySecret=key,restore=old/a.kvb 'options={--log-format,json}' \

@@ -14,7 +14,7 @@ use_tools helm kubernetes-helm=4
 newest=1.34 # It gives a pod the zone of its host, which the checks of zones need.
 use_tools compose docker-compose
 cmake/install-dependencies.sh --kubernetes
-release=0.12
+release=0.13
 bash tests/compat/build_released.sh $release "$work/$release"
 
 rm -rf "$work/roots" "$work"/run*

@@ -294,17 +294,17 @@ def upgrade_from_the_previous_release():
     pause = 20
     begin("last")
     keygen()
-    install(chart="../0.12/released/cmake/packaging/helm", image="kv:0.12.0",
+    install(chart="../0.13/released/cmake/packaging/helm", image="kv:0.13.0",
             gateway={"replicas": 1, "plaintext": True}, backup={"schedule": "@daily"})
     sh("kvctl put first 1")
     level = "kvctl status -o json | jq .level"
-    eventually(level + " | grep -x 44")
+    eventually(level + " | grep -x 49")
     with no_failed_write():
-        deploy(image="kv", levelMax=44, minReadySeconds=pause)
-        same(eventually(level), "44")
+        deploy(image="kv", levelMax=49, minReadySeconds=pause)
+        same(eventually(level), "49")
         sh("kvctl upgrade --timeout 1m")
     same(sh("kubectl get configmap last -o yaml | grep -o 'partitions: .*'"), "partitions: 3")  # the default of that chart
-    assert int(eventually(level)) > 44
+    assert int(eventually(level)) > 49
     created = sh(f"kubectl get pods {NODES} -o json | jq -r '.items[].metadata.creationTimestamp'").split()
     times = sorted(datetime.datetime.fromisoformat(text).timestamp() for text in created)
     pauses = [later - earlier for earlier, later in itertools.pairwise(times)]

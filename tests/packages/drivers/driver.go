@@ -350,10 +350,8 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		return client.Delete(ctx, raw(c.Key), c.options()...)
 	case "incr":
 		by, _ := strconv.ParseInt(c.By, 10, 64)
-		if options := c.options(); len(options) > 0 { // Packages before 0.12 lack this.
-			sum, err := any(client).(interface {
-				IncrWith(context.Context, string, int64, ...kv.Option) (int64, error)
-			}).IncrWith(ctx, raw(c.Key), by, options...)
+		if options := c.options(); len(options) > 0 {
+			sum, err := client.IncrWith(ctx, raw(c.Key), by, options...)
 			return fmt.Sprint(sum), err
 		}
 		sum, err := client.Incr(ctx, raw(c.Key), by)

@@ -408,7 +408,7 @@ static void change_rights(void)
     for (uint32_t i = 0; i < 2; i++) {
         const bool writes = !os_one_in(3);
         const uint64_t chosen = os_between(0, 2);
-        const bool has_grant = !world.level_held && os_one_in(2) && chosen != 1;
+        const bool has_grant = os_one_in(2) && chosen != 1;
         operator_insist(world_format("user add %s --role %s %s %s", user.of,
                                      writes ? "writer" : "reader", prefixes[chosen].of,
                                      has_grant ? "--call absent" : "")

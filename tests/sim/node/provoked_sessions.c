@@ -95,7 +95,7 @@ void provoked_check_sessions(kv_client *other, kv_bytes slow, kv_bytes fast)
 {
     const kv_bytes keys[] = {slow, fast};
     kv_client *client = clients_open(TIMEOUT_MS);
-    (void)kv_client_keep_order(client, false); /* Clients of 0.12 rely on the nodes for that. */
+    (void)kv_client_keep_order(client, false); /* The nodes must not rely on that order. */
     provoked_expect_ok(client, kv_get(client, slow, NULL));
     provoked_expect_ok(client, kv_get(client, fast, NULL));
     narrowed = client->core;

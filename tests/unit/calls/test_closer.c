@@ -132,9 +132,9 @@ CASE(a_call_without_a_caller_is_withdrawn_before_it_runs_and_passes_on_its_signa
     calls_table_init(&table);
     struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
     park(&table, tag, 3);
-    raise_level(engine, WIRE_LEVEL_WITHDRAWN_CALLS - 1);
+    raise_level(engine, WIRE_LEVEL_BASE - 1);
     assert_false(withdraws(&table, &lead, callers, &named));
-    raise_level(engine, WIRE_LEVEL_WITHDRAWN_CALLS);
+    raise_level(engine, WIRE_LEVEL_BASE);
 
     callers[0] = CALLS_CALLER_WAITS;
     assert_true(withdraws(&table, &lead, callers, &named));
@@ -172,7 +172,7 @@ CASE(a_new_leader_runs_no_call_of_a_tag_until_it_knows_who_still_waits)
     static struct calls_closer closer = {.sweep_at = {UINT64_MAX}};
     struct engine *engine = engine_new((kv_group_id){1}, kv_machine_new((kv_group_id){1}, 1), 0);
     const struct machine_lead lead = {.engine = engine, .directory = &directory, .now = {1}};
-    raise_level(engine, WIRE_LEVEL_WITHDRAWN_CALLS);
+    raise_level(engine, WIRE_LEVEL_BASE);
     for (int is_back = 0; is_back <= 1; is_back++) {
         enum calls_caller callers[] = {CALLS_CALLER_EXPECTED, CALLS_CALLER_WAITS};
         const struct calls_informant informant = {caller_of, callers, .now = lead.now};

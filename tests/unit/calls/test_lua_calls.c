@@ -2,6 +2,7 @@
 /* Lua procedures in real processes: the functions of `kv`, JSON, and the errors for mistakes. */
 #include <stdlib.h>
 
+#include "partition/engine/old_logs.h"
 #include "tests/unit/calls/lua_fixture.h"
 
 struct example {
@@ -42,7 +43,7 @@ CASE(the_outcome_of_a_batch_names_the_version_of_its_programs)
 {
     fixture_load("function f() return 1 end");
     struct calls_batch *batch = fixture_batch("p.f", "", 1);
-    batch->level = WIRE_LEVEL_FIRST_RUNS;
+    batch->level = REPLAY_LEVEL_RESULTS;
     fixture_start(batch);
     assert_string_equal(fixture_finish(), "OK 1");
     assert_int_not_equal(fixture.table.version, 0);

@@ -102,7 +102,7 @@ static void jump(struct together *together, uint64_t us)
 CASE(closed_clients_leave_nothing_and_a_late_copy_does_not_run)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_session_id client = open_client(together);
     increment(together, client, 1);
     close_client(together, client);
@@ -119,7 +119,7 @@ CASE(closed_clients_leave_nothing_and_a_late_copy_does_not_run)
 CASE(a_resting_client_is_not_shut_out_by_younger_ones)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_session_id resting = open_client(together);
     come_and_go(together, 3);
     run_for(together, 3 * SECOND_US);
@@ -138,7 +138,7 @@ CASE(an_upgraded_group_sheds_its_sessions_in_steps)
     come_and_go(together, 95);
     run_for(together, 3 * SECOND_US);
     assert_int_equal(sessions_in(together, 1), 95);
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const uint32_t entries = together->logs[1].count;
     run_for(together, 4 * SECOND_US);
     assert_int_equal(sessions_in(together, 1), 0);
@@ -148,7 +148,7 @@ CASE(an_upgraded_group_sheds_its_sessions_in_steps)
 CASE(a_list_that_was_lost_comes_again)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     come_and_go(together, 1);
     run_for(together, SECOND_US / 2);
     together->down = kv_group_set_of(group_of(1));
@@ -162,7 +162,7 @@ CASE(a_list_that_was_lost_comes_again)
 CASE(an_unchanged_list_is_sent_ever_more_rarely)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     come_and_go(together, 1);
     const struct engine_aging *aging = &together_leader(together, 0)->engine->releases.aging;
     uint32_t lists = 0;
@@ -178,7 +178,7 @@ CASE(a_group_that_delivers_nothing_gets_no_pile_of_entries)
 {
     struct together *together = *state;
     struct together_member *leader = together_leader(together, 1);
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     come_and_go(together, 1);
     run_for(together, SECOND_US / 2);
     const uint32_t entries = together->logs[1].count;
@@ -194,7 +194,7 @@ CASE(a_group_that_delivers_nothing_gets_no_pile_of_entries)
 CASE(a_killed_client_is_forgotten_after_25_hours_also_in_an_idle_cluster)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     increment(together, open_client(together), 1);
     run_for(together, 2 * SECOND_US);
     jump(together, 25 * HOUR_US - 60 * SECOND_US);
@@ -214,7 +214,7 @@ CASE(with_too_many_open_sessions_only_old_ones_end)
     struct engine_aging_limits limits = usual;
     limits.open_max = 1;
     limit(together, limits);
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     come_and_go(together, 1);
     jump(together, 26 * HOUR_US);
     const kv_session_id first = open_client(together), second = open_client(together);
@@ -245,7 +245,7 @@ CASE(a_waiter_gets_its_lock_after_days_and_under_the_budget)
     struct engine_aging_limits limits = usual;
     limits.slots_max = 1;
     limit(together, limits);
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_message_id holds = {open_client(together), 1, 0},
                         waits = {open_client(together), 1, 0};
     lock_begin(together, KEY, 1)->ttl_ms = 60000;
@@ -269,7 +269,7 @@ CASE(a_waiter_gets_its_lock_after_days_and_under_the_budget)
 CASE(an_operator_ends_a_client_that_has_waited_for_days)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_message_id holds = {open_client(together), 1, 0};
     const kv_message_id waits = {open_client(together), 1, 0};
     lock_begin(together, KEY, 1)->ttl_ms = 10000;
@@ -293,7 +293,7 @@ CASE(above_the_budget_resting_clients_lose_their_records_but_not_their_sessions)
     struct engine_aging_limits limits = usual;
     limits.slots_max = 4 * TOGETHER_PARTITIONS;
     limit(together, limits);
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_session_id resting = open_client(together), retrying = open_client(together);
     order_put(together, (kv_message_id){retrying, 1, 0}, together_key(2, 0), 1, "stale");
     for (uint64_t sequence = 2; sequence <= 8; sequence++) {
@@ -352,7 +352,7 @@ static int64_t ttl_ms_of(struct together *together, kv_slice key)
 CASE(slow_ticks_neither_lose_time_nor_give_it_to_a_new_key)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_session_id client = open_client(together);
     const uint64_t began = together->now.us;
     put_for(together, (kv_message_id){client, 1, 0}, KEY, 300000);
@@ -378,7 +378,7 @@ CASE(slow_ticks_neither_lose_time_nor_give_it_to_a_new_key)
 CASE(a_long_lock_needs_few_ticks_and_ends_punctually)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_session_id client = open_client(together);
     const uint64_t began = together->now.us;
     lock_begin(together, KEY, 1)->ttl_ms = 200000;
@@ -399,7 +399,7 @@ CASE(a_long_lock_needs_few_ticks_and_ends_punctually)
 CASE(a_lock_that_has_waited_for_a_vote_loses_no_time_from_before_its_grant)
 {
     struct together *together = *state;
-    order_level(together, REPLAY_LEVEL_AGING);
+    order_level(together, WIRE_LEVEL_BASE);
     const kv_session_id client = open_client(together);
     lock_begin(together, KEY, 1)->ttl_ms = 20000; /* Time passes only while there is a lease. */
     order(together, (kv_message_id){client, 1, 0});

@@ -3,6 +3,7 @@
  * the log, at every replica alike (protocol/first-runs.md, FR1 to FR3). */
 #include "partition/calls/calls_result.h"
 #include "partition/calls/calls_table.h"
+#include "partition/engine/old_logs.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/support/cases.h"
 #include "tests/unit/engine/batches.h"
@@ -23,7 +24,7 @@ struct guess {
 static int setup_level(void **state)
 {
     (void)setup(state);
-    order_level(together, WIRE_LEVEL_FIRST_RUNS);
+    order_level(together, REPLAY_LEVEL_RESULTS);
     run_for(together, SLOW_US);
     together->clock += 10 * CALLS_MARK_US;
     return 0;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The commands that a partition's leader orders to keep its histories. */
+#include "partition/engine/old_logs.h"
 #include "partition/kv/kv_internal.h"
 #include "tests/support/cases.h"
 #include "tests/support/fixture.h"
@@ -64,10 +65,10 @@ CASE(a_history_begins_to_mark_single_writes_once_at_their_level)
         .revision = 1,
         .count = 1,
         .of = {{.prefix = {1, "a"}, .id = 1, .age_ms = 1000, .bytes_max = 1000}}};
-    machine->context.level = WIRE_LEVEL_SINGLE_WRITES - 1;
+    machine->context.level = REPLAY_LEVEL_SINGLES - 1;
     assert_int_equal(drive(), 1);
     assert_int_equal(machine->history.marks_from, 0);
-    machine->context.level = WIRE_LEVEL_SINGLE_WRITES;
+    machine->context.level = REPLAY_LEVEL_SINGLES;
     machine->context.own_position = 7;
     assert_int_equal(drive(), 1);
 

@@ -371,12 +371,6 @@ kv_status kv_history_keep(kv_client *client, kv_bytes prefix, uint64_t age_ms, u
     KV_UNREACHABLE();
 }
 
-bool kv_knows_grants(const kv_client *client)
-{
-    (void)client;
-    return true;
-}
-
 bool kv_has_identity(const kv_client *client)
 {
     return false;

@@ -181,7 +181,7 @@ static void a_foreign_version_is_told_apart_and_names_its_sender(void **state)
     (void)state;
     struct wire_frame_writer writer = {0};
     struct wire_frame_reader reader = {0};
-    static const uint8_t versions[] = {WIRE_VERSION_MIN - 1, WIRE_VERSION + 1, 255};
+    static const uint8_t versions[] = {WIRE_LEVEL_GREETING - 1, WIRE_VERSION + 1, 255};
     for (size_t i = 0; i < sizeof versions; i++) {
         (void)small_frame(&writer, 3);
         writer.bytes.data[4] = versions[i];
@@ -360,7 +360,7 @@ static void fields_behind_the_known_ones_are_skipped(void **state)
     (void)state;
     static const uint8_t longer[] = {0x95, 7, 5, 42, 0x92, 0xc0, 0xa1, 'x', 0xff};
     for (uint16_t level = WIRE_LEVEL_FIRST; level <= WIRE_VERSION;
-         level = level == WIRE_LEVEL_FIRST ? WIRE_VERSION_MIN : level + 1) {
+         level = level == WIRE_LEVEL_FIRST ? WIRE_LEVEL_GREETING : level + 1) {
         struct wire_frame_writer writer = {0};
         struct wire_frame_reader reader = {0};
         struct wire_message message;

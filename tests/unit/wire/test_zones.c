@@ -224,7 +224,7 @@ CASE(a_ping_has_a_load_from_its_level_on)
     static struct wire_message received;
     sent.kind = WIRE_MESSAGE_PING;
     sent.as.ping = (struct wire_ping){.load = {.busy = 750, .is_saturated = true}, .wall_us = 7};
-    for (int level = WIRE_LEVEL_BASE; level <= WIRE_VERSION; level++) {
+    for (int level = WIRE_LEVEL_GREETING; level <= WIRE_VERSION; level++) {
         struct wire_frame_writer writer = {0};
         struct wire_frame_reader reader = {0};
         wire_frame_begin(&writer, (kv_cluster_id){1}, (kv_node_id){1}, (kv_node_id){2});
@@ -233,8 +233,8 @@ CASE(a_ping_has_a_load_from_its_level_on)
         assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
         assert_int_equal(wire_frame_next(&reader, &received), STATUS_OK);
         assert_int_equal(received.as.ping.wall_us, 7);
-        assert_int_equal(received.as.ping.load.busy, level >= WIRE_LEVEL_LOADS ? 750 : 0);
-        assert_int_equal(received.as.ping.load.is_saturated, level >= WIRE_LEVEL_LOADS);
+        assert_int_equal(received.as.ping.load.busy, level >= WIRE_LEVEL_BASE ? 750 : 0);
+        assert_int_equal(received.as.ping.load.is_saturated, level >= WIRE_LEVEL_BASE);
         wire_frame_reader_close(&reader);
         wire_frame_writer_close(&writer);
     }

@@ -29,7 +29,7 @@ collects those that are merely unused in .Values._warnings.
 {{- include "kv.number" (list $ $gateway "gateway.replicas" 0 10000 0) }}
 {{- include "kv.number" (list $ $backup "backup.keep" 1 4294967295 24) }}
 {{- if $values.levelMax }}
-{{- include "kv.number" (list $ $values "levelMax" 44 65535 "") }}
+{{- include "kv.number" (list $ $values "levelMax" 49 65535 "") }}
 {{- end }}
 {{- include "kv.number" (list $ $values "minReadySeconds" 0 86400 0) }}
 {{- include "kv.number" (list $ $values "stopWaitSeconds" 0 86400 0) }}
