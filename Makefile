@@ -154,7 +154,7 @@ kubernetes: ## test the image and the Helm chart against a real control plane (r
 .PHONY: format lint reference
 
 format: ## format all code in place
-	@git ls-files '*.c' '*.h' | xargs clang-format -i
+	@git ls-files '*.c' '*.h' | xargs clang-format-22 -i
 
 lint: ## formatting, tidy rules, a build with clang, and clang-tidy
 	@JOBS=$(JOBS) tests/ci/preset.sh clang

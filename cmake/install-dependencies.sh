@@ -24,7 +24,7 @@ etcd-server etcd-client python3-jsonschema"
 npm=""
 command -v npm >/dev/null || npm=npm
 clients="tzdata python3-pip python3-setuptools python3-wheel nodejs $npm"
-checks="ccache clang-22 clang-format clang-tidy-22 shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
+checks="ccache clang-22 clang-format-22 clang-tidy-22 shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl
 $clients golang-go go-staticcheck lua-check ruby php-cli"
 packages="debhelper"
 redis_apps="python3-django-redis python3-channels-redis python3-celery python3-limits ruby-sidekiq php-cli php-redis

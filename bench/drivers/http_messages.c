@@ -145,9 +145,9 @@ static bool take_hex(struct reader *reader, kv_bytes *ret)
 
 static bool take_text(struct reader *reader, kv_bytes *ret)
 {
-    static const uint8_t escaped[UINT8_MAX + 1] = {
-        ['"'] = '"',  ['\\'] = '\\', ['b'] = '\b', ['f'] = '\f',
-        ['n'] = '\n', ['r'] = '\r',  ['t'] = '\t'};
+    static const uint8_t escaped[UINT8_MAX + 1] = {['"'] = '"',  ['\\'] = '\\', ['b'] = '\b',
+                                                   ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r',
+                                                   ['t'] = '\t'};
     uint8_t *data = reader->at;
     size_t size = 0;
     while (reader->end - reader->at >= 2 && *reader->at != '"') {

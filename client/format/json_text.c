@@ -126,9 +126,9 @@ static size_t put(struct kv_buffer *text, const char *data, size_t size)
 static char *write_byte(char *to, uint8_t byte)
 {
     static const char digits[] = "0123456789ABCDEF";
-    static const char letters[UINT8_MAX + 1] = {
-        ['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
-        ['\n'] = 'n', ['\r'] = 'r',  ['\t'] = 't'};
+    static const char letters[UINT8_MAX + 1] = {['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b',
+                                                ['\f'] = 'f', ['\n'] = 'n',  ['\r'] = 'r',
+                                                ['\t'] = 't'};
     if (letters[byte] != 0) {
         return mempcpy(to, (char[]){'\\', letters[byte]}, 2);
     }

@@ -17,12 +17,9 @@
 #define USER_FIELDS 6
 
 /* The kind of an encoded WIRE_USER_SET whose user is a gateway. */
-#define SET_GATEWAY 4
+#define SET_GATEWAY    4
 
-#define GATE_KEY(name)                                                                             \
-    {                                                                                              \
-        (const uint8_t *)WIRE_GATE_PREFIX name, sizeof(WIRE_GATE_PREFIX name) - 1                  \
-    }
+#define GATE_KEY(name) {(const uint8_t *)WIRE_GATE_PREFIX name, sizeof(WIRE_GATE_PREFIX name) - 1}
 #define CURSOR_KEY(letter) GATE_KEY("cursor\0" letter)
 
 /* A gateway reads and writes these in its own name: loaded scripts, lists of subscriptions,

@@ -425,7 +425,7 @@ static void end_plan(struct oracle_planner *planner)
 static bool visit_entries(struct oracle_planner *planner, uint32_t count, int64_t *budget,
                           void (*visit)(struct oracle_planner *, uint32_t))
 {
-    for (; planner->position<count && * budget> 0; planner->position++) {
+    for (; planner->position < count && *budget > 0; planner->position++) {
         visit(planner, planner->position);
         *budget -= ENTRY_COST;
     }

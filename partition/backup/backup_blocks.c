@@ -69,7 +69,7 @@ struct search {
     struct bucket {
         uint32_t filter; /* a bit for each of its blocks: most offsets need no further look */
         uint32_t first;
-    } * buckets;
+    } *buckets;
     uint32_t *next;
     uint64_t *offsets;
 };

@@ -309,8 +309,8 @@ static void snapshots_and_ranges_are_refused(void **unused)
         static const enum wire_op ops[FORMS] = {WIRE_OP_VIEW, WIRE_OP_SCAN, WIRE_OP_MGET,
                                                 WIRE_OP_MGET, WIRE_OP_MGET, WIRE_OP_TXN,
                                                 WIRE_OP_MPUT};
-        static const enum wire_form forms[FORMS] = {
-            [STAMPED] = WIRE_MGET_STAMPED, [VERSIONS] = WIRE_MGET_VERSIONS};
+        static const enum wire_form forms[FORMS] = {[STAMPED] = WIRE_MGET_STAMPED,
+                                                    [VERSIONS] = WIRE_MGET_VERSIONS};
         wire_command_begin(&command, ops[form]);
         command.keys[0] = command.values[0] = kv_slice_of_text("a");
         command.keys[1] = kv_slice_of_text("b");

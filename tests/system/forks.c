@@ -344,10 +344,7 @@ static void a_parent_may_lose_its_session_within_a_callback(void)
     REQUIRE(add(0) == 2);
 }
 
-#define SCENARIO(name)                                                                             \
-    {                                                                                              \
-#name, name                                                                                \
-    }
+#define SCENARIO(name) {#name, name}
 
 static const struct {
     const char *name;

@@ -8,13 +8,9 @@ rewritten='multicast/net/net\(_internal\)\?\.h' # of the first release too, thou
 later_files '*.c' '*.h' | grep -vx "$rewritten" | xargs awk '
     length > 100 { print "check_format: " FILENAME ":" FNR " is wider than 100 columns"; failed = 1 }
     END { exit failed }'
-if ! command -v clang-format >/dev/null; then
-    echo "check_format: clang-format is not installed" >&2
+if ! command -v clang-format-22 >/dev/null; then
+    echo "check_format: clang-format-22 is not installed" >&2
     exit 1
 fi
-if [[ "$(clang-format --version)" != *"version 14."* ]]; then
-    echo "check_format: skipped; the format is that of clang-format 14, and other versions differ in details"
-    exit 77
-fi
-project_files '*.c' '*.h' | xargs clang-format --dry-run -Werror
+project_files '*.c' '*.h' | xargs clang-format-22 --dry-run -Werror
 echo "check_format: ok"

@@ -11,7 +11,7 @@
 #include <sys/types.h>
 
 /* A set of signals is a uint64_t of these bits. */
-#define KVCTL_SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
+#define KVCTL_SIGNAL_BIT(number) (UINT64_C(1) << ((number) - 1))
 
 /* Return the new child's id, or -1. It dies with this process. */
 pid_t kvctl_bystander_start(void);

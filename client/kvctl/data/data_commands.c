@@ -30,10 +30,8 @@
     "delete-all, which takes no key, deletes all keys of the cluster.\n"
 
 #define JOB_TTL_TEXT                                                                               \
-    {                                                                                              \
-        KVCTL_OPTION_TTL, NULL,                                                                    \
-            "expire after this time without a renewal; default: 30s, or 10s without COMMAND"       \
-    }
+    {KVCTL_OPTION_TTL, NULL,                                                                       \
+     "expire after this time without a renewal; default: 30s, or 10s without COMMAND"}
 
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {

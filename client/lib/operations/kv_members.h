@@ -31,7 +31,7 @@ struct kv_members {
     } of[WIRE_BUNDLE_MEMBERS_MAX];
     struct kv_member_key {
         struct kv_stored key, value;
-    } * keys;
+    } *keys;
 };
 
 /* The caller owns `keys`, which must have room for those of all members. */

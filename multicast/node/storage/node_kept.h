@@ -26,12 +26,12 @@ struct node_kept {
         kv_index index; /* index of the mark's first entry */
         struct log_place place;
         uint64_t bytes_before;
-    } * marks; /* marks by ascending index */
+    } *marks; /* marks by ascending index */
     uint32_t mark_count, mark_capacity;
     struct node_kept_term {
         kv_index index; /* index of the term's first entry */
         kv_term term;
-    } * terms; /* terms by ascending index */
+    } *terms; /* terms by ascending index */
     uint32_t term_count, term_capacity;
 };
 

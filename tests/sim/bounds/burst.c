@@ -103,7 +103,7 @@ static struct shared {
         uint32_t burst_answers, calm_requests, calm_answers;
     } outcome;
     uint32_t numbered, ran, failures;
-} * shared;
+} *shared;
 
 static const struct store *store; /* the one that this process fills */
 static FILE *out;                 /* the real stdout */

@@ -21,7 +21,7 @@ extern struct figures {
     struct budget_grants granted;
     uint32_t commands, succeeded;
     int other_status; /* the last kv_status that was not KV_OK */
-} * figures;
+} *figures;
 
 /* ---- gauge_memory.c ---- */
 

@@ -63,7 +63,7 @@ static const struct scenario *scenario;
 static struct shared {
     struct os_result result;
     uint64_t longest_us, light_puts, heavy_keys, took_us;
-} * shared;
+} *shared;
 
 static kv_op draw_write(const struct writer *writer)
 {

@@ -160,7 +160,7 @@ static void fill_and_clear_range(struct writer *writer)
 
 static int write_all(void *number)
 {
-    static void (*const kinds[])(struct writer * writer) = {
+    static void (*const kinds[])(struct writer *writer) = {
         transfer, transfer,   transfer,   transfer, cause,        effect,
         move,     take_steps, take_steps, move,     put_expiring, fill_and_clear_range};
     struct writer writer = {*(const uint32_t *)number,

@@ -196,7 +196,7 @@ OS_WRAP(file_stderr_has_room, bool, (int wait_ms), (wait_ms))
     return true;
 }
 
-OS_WRAP(time, time_t, (time_t * ret), (ret))
+OS_WRAP(time, time_t, (time_t *ret), (ret))
 {
     const time_t seconds = (time_t)((os.self->machine->wall_base_us + os.now) / OS_SECOND);
     if (ret != NULL) {

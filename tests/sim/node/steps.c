@@ -144,7 +144,7 @@ static void share_lock(kv_client *client)
 
 void steps_run(kv_client *client)
 {
-    static void (*const kinds[])(kv_client * client) = {
+    static void (*const kinds[])(kv_client *client) = {
         run_transaction, run_transaction, run_transaction,  run_transaction,
         ask_question,    ask_question,    ask_for_receipts, share_lock};
     ANY_OF(kinds)(client);

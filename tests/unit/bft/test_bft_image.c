@@ -31,7 +31,7 @@ static struct pair {
     uint32_t warnings;
     bool is_down;
     struct replica_journal journal;
-} * pair;
+} *pair;
 
 WRAP(struct bft_status, bft_status, (const struct bft *bft))
 {

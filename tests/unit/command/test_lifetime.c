@@ -8,14 +8,8 @@ static struct wire_command command, decoded;
 #define BEGIN(...)                                                                                 \
     begin((struct wire_step[]){__VA_ARGS__},                                                       \
           sizeof((struct wire_step[]){__VA_ARGS__}) / sizeof(struct wire_step))
-#define STEP(NAME, KEY)                                                                            \
-    {                                                                                              \
-        WIRE_STEP_##NAME, .key = (KEY)                                                             \
-    }
-#define BIND(KEY, CLOCK)                                                                           \
-    {                                                                                              \
-        WIRE_STEP_BIND, .key = (KEY), .number = (CLOCK)*KV_GROUPS_MAX + 1                          \
-    }
+#define STEP(NAME, KEY)  {WIRE_STEP_##NAME, .key = (KEY)}
+#define BIND(KEY, CLOCK) {WIRE_STEP_BIND, .key = (KEY), .number = (CLOCK) * KV_GROUPS_MAX + 1}
 
 /* A TXN on the keys a and b, with a TTL. */
 static void begin(const struct wire_step *steps, uint32_t count)

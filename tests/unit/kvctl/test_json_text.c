@@ -160,7 +160,7 @@ static void skipping_strings_changes_no_count(void **state)
         const size_t size = below(sizeof text);
         struct format_json_scan wanted = {0};
         for (size_t at = 0; at < size; at++) {
-            text[at] = below(3) == 0 ? (uint8_t) "\"\\\\[]{},\n"[below(9)] : 'a';
+            text[at] = below(3) == 0 ? (uint8_t)"\"\\\\[]{},\n"[below(9)] : 'a';
             format_json_scan_byte(&wanted, text[at]);
         }
         const struct format_json_scan scan = format_json_scan_all(kv_slice_of(text, size));
