@@ -210,10 +210,8 @@ static kv_status fetch_sides(struct mirror *mirror, struct sides *ret, kv_client
     } else if (status == KV_OK || status == KV_NOT_FOUND) {
         *ret_client = options->source;
         status = fetch_reversed(mirror, &ret->earlier);
-        if (options->again) {
-            mirror_settings_recall_history(&ret->earlier,
-                                           mirror_slice(kv_result_value(ret->record, 0)));
-        }
+        mirror_recall_history(mirror, mirror_slice(kv_result_value(ret->record, 0)),
+                              &ret->target.map->wanted.histories, &ret->earlier);
     }
     if (status == KV_OK) {
         mirror_settings_follow(&ret->source.settings, &ret->target.settings, &ret->earlier,

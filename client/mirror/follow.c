@@ -124,6 +124,8 @@ static bool begin_position(struct mirror *mirror)
     if (last.source_id == facts.source_id && !mirror_has_ended(last.state) && !facts.restores) {
         facts.compared_us = last.compared_us;
     }
+    mirror->had_same_source = last.source_id == facts.source_id && last.compared_us != 0;
+    mirror->had_ended = mirror_has_ended(last.state);
     if (facts.restores) {
         facts.earlier_freeze = earlier;
     } else if (earlier != KV_THAWED) {

@@ -56,6 +56,8 @@ struct mirror {
 
     uint64_t secure_until_us; /* [MI16] when the target's mutual TLS is checked next */
     uint64_t history_id; /* [MI17] the source's, as read before the last question for its present */
+    /* [MI17] These describe the copy that a new one replaces, and so the target's record. */
+    bool had_same_source, had_ended;
 
     /* [MI18] The source's rights decide which receipts of writes are copied. */
     struct mirror_users source_users, target_users;
@@ -202,6 +204,11 @@ enum mirror_security mirror_security_of(kv_client *client);
  * second one asks only if that is due, and goes on without an answer. */
 bool mirror_check_security(struct mirror *mirror);
 bool mirror_maybe_check_security(struct mirror *mirror);
+
+/* [MI17] Before a first comparison, note in `earlier` which history of the source the target has
+ * followed, if any. `record` is the target's stored one, or empty. */
+void mirror_recall_history(const struct mirror *mirror, kv_slice record,
+                           const struct wire_histories *target, struct mirror_settings *earlier);
 
 /* [MI17] Repeat the source's freezes and erasures since `earlier`, which is the last record. Call
  * this only at the source's present. A failure is the target's. */

@@ -10,6 +10,9 @@
  *      - When the source's history has another id than the recorded one, the target discards its
  *        histories within the prefix. The id counts only if it was read before the mirror asked for
  *        the source's present. Otherwise a later delete could record the erased value again.
+ *      - A first copy trusts the recorded id only if it is of this source or its predecessor. It
+ *        also finds a discarded history that a restore has brought to the target. Any other target
+ *        keeps its histories, which can undo a copy from the wrong source.
  *      - A history of a shorter prefix has other tenants' changes, and so is only a difference.
  *
  * Tests. tests/system/test_mirror.py */
@@ -17,6 +20,7 @@
 
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/admin/kv_users.h"
+#include "client/lib/history/kv_history_id.h"
 #include "client/mirror/mirror_internal.h"
 #include "client/mirror/settings.h"
 #include "multicast/base/note.h"
@@ -165,6 +169,37 @@ static void copy_freezes(struct round *round, const struct wire_freezes *source,
             set_freeze(round, prefix, (enum wire_freeze_kind)at->kind);
         }
     }
+}
+
+/* Return the id of a history that the target has from a backup of the source, and that the source
+ * has discarded since; or 0. One that began at the target is its own, even if the source is a
+ * restored copy of it. */
+static uint64_t find_inherited(const struct mirror *mirror, const struct wire_histories *all)
+{
+    for (const struct wire_history *own = all->of; own < all->of + all->count; own++) {
+        if (mirror_prefixes_meet(wire_kept_slice(&own->prefix), mirror->options.prefix) &&
+            kv_history_mark(own->id) != kv_history_mark_of_cluster(mirror->target_id) &&
+            kv_history_is_discarded(own->id, mirror->history_id, mirror->source_id)) {
+            return own->id;
+        }
+    }
+    return 0;
+}
+
+void mirror_recall_history(const struct mirror *mirror, kv_slice record,
+                           const struct wire_histories *target, struct mirror_settings *earlier)
+{
+    struct mirror_settings stored = {0};
+    mirror_settings_read(&stored, record);
+    const uint64_t id = mirror_settings_history_id(&stored);
+    mirror_settings_close(&stored);
+    /* The record of an ended copy may have come with a backup of this source, and predate it. */
+    const bool is_of_predecessor =
+        !mirror->had_ended && kv_history_mark(id) != 0 &&
+        (id == mirror->history_id ||
+         kv_history_is_discarded(id, mirror->history_id, mirror->source_id));
+    const bool is_related = (mirror->had_same_source && id != 0) || is_of_predecessor;
+    mirror_settings_recall_history(earlier, is_related ? id : find_inherited(mirror, target));
 }
 
 static void forget_histories(struct round *round, const struct wire_histories *all)

@@ -469,23 +469,24 @@ enum wire_freeze_kind mirror_settings_freeze_of(const struct mirror_settings *se
                                    : WIRE_FREEZE_BUT_DELETES;
 }
 
+uint64_t mirror_settings_history_id(const struct mirror_settings *record)
+{
+    return number_of(record, HISTORY, "''");
+}
+
 /* Ids count all of a cluster's histories, so one id alone says nothing about an erasure. */
 bool mirror_settings_must_forget(const struct mirror_settings *earlier, uint64_t id)
 {
-    const uint64_t known = number_of(earlier, HISTORY, "''");
+    const uint64_t known = mirror_settings_history_id(earlier);
     return known != 0 && id != 0 && id != known;
 }
 
-void mirror_settings_recall_history(struct mirror_settings *earlier, kv_slice text)
+void mirror_settings_recall_history(struct mirror_settings *earlier, uint64_t id)
 {
-    struct mirror_settings stored = {0};
-    mirror_settings_read(&stored, text);
-    const struct row *row = find(&stored, HISTORY, "''");
-    if (row != NULL && find(earlier, HISTORY, "''") == NULL) {
-        kv_buffer_append(&earlier->rows, row, sizeof *row);
+    if (id != 0 && find(earlier, HISTORY, "''") == NULL) {
+        add(earlier, HISTORY, kv_slice_of_text(""), "")->number = id;
         settle(earlier);
     }
-    mirror_settings_close(&stored);
 }
 
 void mirror_settings_note_history(struct mirror_settings *source,

@@ -77,8 +77,11 @@ void mirror_settings_note_history(struct mirror_settings *source,
                                   const struct mirror_settings *earlier, uint64_t id,
                                   kv_slice prefix);
 
-/* [MI17] A copy that is made again takes the history's id from the last one's stored text. */
-void mirror_settings_recall_history(struct mirror_settings *earlier, kv_slice text);
+/* [MI17] Return the id of the source's history that a record has, or 0. */
+uint64_t mirror_settings_history_id(const struct mirror_settings *record);
+
+/* [MI17] Give that id to the `earlier` of a first comparison, unless it knows better. */
+void mirror_settings_recall_history(struct mirror_settings *earlier, uint64_t id);
 
 /* [MI13] Make a table that was read give no more MIRROR_LEFTOVERS. */
 void mirror_settings_dismiss(struct mirror_settings *settings);

@@ -760,6 +760,40 @@ class SlowProtections(Logins):
         target(f"mirror {source} --once --again --yes")
         self.assertNotIn("Zq7", target("history -q a/secret"))
 
+    def restored(self, source: Cluster) -> Cluster:
+        source(f"backup {source}.kvb")
+        copy = Cluster(self)
+        must(f"kvctl cluster destroy --dir {copy} && kvctl restore {source}.kvb --dir {copy} --nodes 1 --timeout {PATIENCE_S}s && rm {source}.kvb")
+        return copy
+
+    def test_a_first_copy_discards_a_restored_history_that_the_source_has_discarded(self) -> None:
+        source = Cluster(self)
+        source("keep-history '' --for 1h")
+        # Each standby is the next source, whose history has then begun at another cluster.
+        for erasure in ["--off --yes", "--for 1h"], ["--forget"], ["--for 2h"]:
+            source("put secret Zq7")
+            source("delete secret")
+            target = self.restored(source)
+            for options in erasure:
+                source(f"keep-history '' {options}")
+            target(f"mirror {source} --once --yes {'' if '--off --yes' in erasure else '--again'}")
+            target("promote")
+            self.assertEqual("Zq7" in target("history -q secret"), erasure == ["--for 2h"], erasure)
+            source = target
+
+    def test_only_the_source_or_its_successor_discards_a_history(self) -> None:
+        (source, target), stranger = self.pair(), Cluster(self)
+        for cluster in target, stranger:
+            cluster("keep-history '' --for 1h")
+        target("put own Zq7")
+        source("keep-history '' --forget")
+        for cluster in source, stranger, source:
+            target(f"mirror {cluster} --once --again --yes")
+            self.assertIn("Zq7", target("history -q own"))
+        successor = self.restored(source)
+        successor("keep-history '' --forget")
+        self.exits(0, target, f"mirror {successor} --once --again --yes", "discarded the history")
+
     def test_an_erasure_spares_the_history_of_other_tenants(self) -> None:
         source, target = self.pair()
         target("keep-history '' --for 1h")
