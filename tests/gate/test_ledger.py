@@ -182,9 +182,10 @@ class Grants(Secured):
         self.assertRegex(str(self.admin(*add, "--call=shop.buy")), "^.0.*'shop.buy' opens nothing")
         self.assertNotIn("grant", load("function buy() end function credit() end")[1])
         self.assertRegex(str(self.admin(*add, "--call=shop.bye")), "^.2.*no procedure .?'shop.bye.*buy credit")
-        self.assertRegex(str(self.admin(*add, "--call=shpo.buy")), "^.2.*would replace the working grant")
+        for typo in "shpo.buy", "buy", "shop", "shop:buy", ".buy":
+            self.assertRegex(str(self.admin(*add, f"--call={typo}")), "^.2.*would replace the working grant")
         self.assertEqual((self.grants_of("sam"), dead_grants()), (["shop.buy"], []))
-        self.assertRegex(str(self.admin(*add, "--call=buy")), "^.0.*opens nothing.*PROGRAM.FUNCTION")
+        self.assertRegex(str(self.admin(*add, "--call=shop.buy", "--call=buy")), "^.0.*opens nothing.*PROGRAM.FUNCTION")
         self.assertIn("call shop.buy shop.credit", self.admin(*add, "--call=shop.*")[1])
         self.assertNotIn("warning", self.admin(*add, "--call=shop.buy")[1])
         self.assertIn("'shop.buy' of the user sam", load("function sell() end")[1])

@@ -153,10 +153,11 @@ static kv_status check_replaced(struct catalog *catalog, kv_slice grant,
         if (opened != NULL && opened[0] != '\0') {
             kv_set_error(catalog->client,
                          "nothing was changed, because '%.*s' opens nothing, and would replace the "
-                         "working grant '%.*s'; correct the name, load that program first, or "
+                         "working grant '%.*s'; correct the name%s, load that program first, or "
                          "repeat the working grant",
                          (int)grant.size, (const char *)grant.data, (int)lost->size,
-                         (const char *)lost->data);
+                         (const char *)lost->data,
+                         wire_program_of(grant).size == 0 ? " (in Lua, PROGRAM.FUNCTION)" : "");
             return KV_INVALID;
         }
     }
@@ -189,7 +190,9 @@ kv_status kv_grants_check(kv_client *client, const struct wire_grants *wanted,
     struct catalog *catalog = NULL;
     kv_status status = KV_OK;
     for (uint32_t i = 0; i < wanted->call_count && status == KV_OK; i++) {
-        if (has(old, wanted->calls[i]) || wire_program_of(wanted->calls[i]).size == 0) {
+        /* A grant that names no program can only be wrong in place of another one. */
+        if (has(old, wanted->calls[i]) ||
+            (wire_program_of(wanted->calls[i]).size == 0 && old->call_count == 0)) {
             continue;
         }
         if (catalog == NULL) {

@@ -7,7 +7,7 @@
 #include "multicast/wire/users.h"
 
 /* Return KV_INVALID if one of the `wanted` grants is not among the `old` ones, and names a
- * procedure that its loaded program lacks, or an unknown program in place of a working grant.
+ * procedure that its loaded program lacks, or anything unknown in place of a working grant.
  * Blocks, and sets the client's error after a failure. */
 kv_status kv_grants_check(kv_client *client, const struct wire_grants *wanted,
                           const struct wire_grants *old);
