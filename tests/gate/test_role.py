@@ -125,9 +125,14 @@ class Role(Case):
 
     def test_that_permission_ends_with_its_user_and_with_the_local_option(self):
         kvctl("user", "add", "guest", "--role=reader")
-        for options in "--anonymous guest", "":
+
+        def serves_guest_with(options):
             kvctl("cluster", "restart", "gate", "--timeout=60s", env={**os.environ, "KVGATE_OPTIONS": options})
-            self.assertEqual("gateway may serve guest" in kvctl("user", "list"), options != "")
+            return "gateway may serve guest" in kvctl("user", "list")
+
+        self.assertEqual([serves_guest_with(options) for options in ("--anonymous guest", "", "--anonymous ann")], [True, False, False])
+        kvctl("user", "add", "gateway", "--role=gateway", "--anonymous=guest")  # No restart ends an admin's own permission.
+        self.assertEqual([serves_guest_with(options) for options in ("", "--anonymous guest", "")], [True, True, True])
         kvctl("user", "add", "porter", "--role=gateway", "--anonymous=guest")
         kvctl("user", "remove", "guest")
         kvctl("user", "add", "guest", "--role=admin")

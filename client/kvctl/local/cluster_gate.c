@@ -32,7 +32,7 @@
 #define OWN_USER "gateway"
 #define OWN_MARK "role"
 
-/* This file exists while that user may serve another because of $KVGATE_OPTIONS. */
+/* This file names the user whom that user may serve because of $KVGATE_OPTIONS. */
 #define ANONYMOUS_MARK "anonymous"
 
 static bool read_addresses(const struct kvctl_local *local, const char *name,
@@ -137,37 +137,58 @@ static bool has_mark(const struct kvctl_cluster *cluster, const char *name)
     return access(kvctl_node_path(&cluster->local, KVCTL_GATE, name), F_OK) == 0;
 }
 
-static enum kvctl_exit set_mark(const struct kvctl_cluster *cluster, const char *name, bool is_set)
+/* Remove the mark if `text` is NULL. */
+static enum kvctl_exit set_mark(const struct kvctl_cluster *cluster, const char *name,
+                                const char *text)
 {
     struct file_error error;
     (void)file_create_directory(kvctl_node_path(&cluster->local, KVCTL_GATE, ""), 0750, NULL);
-    if (has_mark(cluster, name) == is_set) {
+    if (has_mark(cluster, name) == (text != NULL)) {
         return KVCTL_EXIT_OK;
     }
     const char *path = kvctl_node_path(&cluster->local, KVCTL_GATE, name);
-    const enum status status = is_set ? file_replace(NULL, path, kv_slice_of_text("\n"), &error)
-                                      : file_unlink(NULL, path, &error);
+    const enum status status = text != NULL
+                                   ? file_replace(NULL, path, kv_slice_of_text(text), &error)
+                                   : file_unlink(NULL, path, &error);
     return status == STATUS_OK ? KVCTL_EXIT_OK
                                : kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: %s",
                                             cluster->command->name, error.text);
 }
 
+/* Withdraw the permission that the mark names, but no other. Return whether the mark is gone. */
+static bool withdraw_anonymous(const struct kvctl_cluster *cluster, kv_client *client,
+                               kv_slice permitted)
+{
+    struct kv_buffer given = {0};
+    (void)file_load(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ANONYMOUS_MARK),
+                    WIRE_USER_NAME_BYTES_MAX, &given, NULL);
+    const bool is_given = permitted.size > 0 && kv_slice_equal(permitted, kv_buffer_slice(&given));
+    kv_buffer_close(&given);
+    return (!is_given || kv_user_set_gateway(client, OWN_USER, /* anonymous */ NULL) == KV_OK) &&
+           set_mark(cluster, ANONYMOUS_MARK, /* text */ NULL) == KVCTL_EXIT_OK;
+}
+
 /* Whoever starts a local gateway is the admin, so its option is that admin's decision, and so is
- * leaving it out later. If this fails, the gateway says what is missing. */
+ * leaving it out later. A permission that `user add` has given does not depend on the option. The
+ * mark outlasts its permission, so an interruption leaves none behind. If this fails, the gateway
+ * says what is missing. */
 static void follow_anonymous(const struct kvctl_cluster *cluster, const char *anonymous)
 {
     struct wire_users users = {0};
     kv_client *client = NULL;
-    if (set_mark(cluster, ANONYMOUS_MARK, true) == KVCTL_EXIT_OK &&
-        connect_admin(cluster, &client) == KVCTL_EXIT_OK &&
+    if (connect_admin(cluster, &client) == KVCTL_EXIT_OK &&
         kv_users_fetch(client, &users) == KV_OK) {
         const struct wire_user *own =
             wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(OWN_USER)));
-        const bool differs =
+        const bool must_change =
             own != NULL && own->is_gateway &&
-            !kv_slice_equal(own->anonymous, kv_slice_of_text(anonymous == NULL ? "" : anonymous));
-        if (!differs || kv_user_set_gateway(client, OWN_USER, anonymous) == KV_OK) {
-            (void)set_mark(cluster, ANONYMOUS_MARK, anonymous != NULL);
+            (anonymous == NULL || !kv_slice_equal(own->anonymous, kv_slice_of_text(anonymous)));
+        if (must_change && withdraw_anonymous(cluster, client, own->anonymous) &&
+            anonymous != NULL && set_mark(cluster, ANONYMOUS_MARK, anonymous) == KVCTL_EXIT_OK) {
+            const kv_status status = kv_user_set_gateway(client, OWN_USER, anonymous);
+            if (status != KV_OK && !kv_status_in_doubt(status)) {
+                (void)set_mark(cluster, ANONYMOUS_MARK, /* text */ NULL);
+            }
         }
     }
     wire_users_close(&users);
@@ -362,7 +383,7 @@ static enum kvctl_exit add_own_user(const struct kvctl_cluster *cluster, kv_clie
         wire_users_at(users, wire_users_find(users, kv_slice_of_text(OWN_USER)));
     const bool is_new = own == NULL || own->role == WIRE_USER_NONE;
     if (!kv_knows_gateways(client) || !(is_new || own->is_gateway)) {
-        return set_mark(cluster, OWN_MARK, false);
+        return set_mark(cluster, OWN_MARK, /* text */ NULL);
     }
     /* The removal of a user has revoked its certificates. */
     const enum kvctl_exit code = kvctl_keygen_gateway(cluster->options, cluster->local.directory,
@@ -373,7 +394,7 @@ static enum kvctl_exit add_own_user(const struct kvctl_cluster *cluster, kv_clie
     const kv_status status =
         is_new ? kv_user_set_gateway(client, OWN_USER, /* anonymous */ NULL) : KV_OK;
     return status == KV_OK
-               ? set_mark(cluster, OWN_MARK, true)
+               ? set_mark(cluster, OWN_MARK, "\n")
                : kvctl_fail_status(cluster->options, client, status, cluster->command->name);
 }
 
