@@ -9,6 +9,7 @@ old() { PATH="$KV_RELEASED/bin:$PATH" KV_LEVEL_MAX="$held" "$@"; }
 data_of() { find "$KV_CLUSTER/node-$1/data" -type f -exec sha256sum {} + | sort; }
 run_node() { exec kvd --config "$KV_CLUSTER/cluster.yaml" --node "$1" --dir "${2:-$KV_CLUSTER/node-$1/data}"; }
 new_node() { (run_node "$@"); }
+processes() { old kvctl cluster status -o json | jq -c '[.processes[].pid, .gate.pid]'; }
 http() { curl -sS --noproxy '*' "$@"; }
 
 meet_running_cluster() {
@@ -29,11 +30,14 @@ meet_running_cluster() {
 
 meet_others() {
     say "a new client names the cluster as too old"
-    for command in "get a" "put a 0" status "watch a" "node list" "user list" "backup $work/refused.kvb" "cluster start"; do
+    before="$(processes)"
+    for command in "get a" "put a 0" status "watch a" "node list" "user list" "backup $work/refused.kvb" \
+        "cluster start" "cluster restart 1" "cluster restart gate" "cluster secure"; do
         # shellcheck disable=SC2086 # its words
         expect 7 kvctl $command --timeout 60s
         has "$command" "the cluster is too old for this client" "$err"
     done
+    same "the processes" "$before" "$(processes)"
     expect_soon 9 "the cluster is too old for this client" kvctl cluster status
 
     [ -x "$KV_BIN/kvgate" ] || return 0
@@ -140,6 +144,11 @@ run_node 1 2>"$work/only.log" &
 await 60 grep "serves at" "$work/only.log"
 kill $!
 wait $!
+expect 0 kvctl cluster destroy -q
+
+say "the restart of an only node is a full stop, and so upgrades it"
+old start --nodes 1 --partitions 1
+expect 0 kvctl cluster restart 1 --timeout 60s
 expect 0 kvctl cluster destroy -q
 
 rest_needs_tls

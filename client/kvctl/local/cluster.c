@@ -767,6 +767,10 @@ enum kvctl_exit kvctl_run_cluster_restart(const struct kvctl_command *command,
     }
     for (uint32_t i = 0; i < arguments.count && code == KVCTL_EXIT_OK; i++) {
         code = place_of(cluster, arguments.words[i], &place);
+        /* Restarting the only running node is a full stop, which any version allows. */
+        if (code == KVCTL_EXIT_OK && i == 0) {
+            code = kvctl_cluster_check_version(cluster, /* spared */ place);
+        }
         code = code == KVCTL_EXIT_OK ? restart_node(cluster, place) : code;
     }
     kvctl_cluster_unlock(cluster);

@@ -49,6 +49,10 @@ enum kvctl_wait {
 enum kvctl_wait kvctl_cluster_wait(struct kvctl_cluster *cluster, uint32_t node,
                                    uint64_t timeout_ms, uint32_t *ret_place);
 
+/* Fail if the versions of kvctl and the running nodes are too far apart. The node at the place
+ * `spared` does not count as running; KV_NODES_MAX spares none. A failure has been reported. */
+enum kvctl_exit kvctl_cluster_check_version(const struct kvctl_cluster *cluster, uint32_t spared);
+
 /* Find the kvd program. A failure has been reported. */
 enum kvctl_exit kvctl_cluster_find_kvd(struct kvctl_cluster *cluster);
 

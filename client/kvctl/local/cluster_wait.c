@@ -25,6 +25,9 @@
 #define ASK_TIMEOUT_MS 250
 #define ASK_PAUSE_MS   20
 
+/* A running node has this long to say whether it can serve this version of kvctl. */
+#define VERSION_MS 2000
+
 /* For so long a start waits for all members, so that a status right behind it is 0; then a cluster that serves is enough. */
 #define SETTLE_MS 5000
 
@@ -266,13 +269,59 @@ static bool is_settled(const kv_cluster_status *status, const struct health *hea
     return !may_rise && !health->degraded && !health->recovering;
 }
 
+/* Other refusals may pass, as that of a restored cluster without its admin. */
+static bool is_too_far_apart(const kv_client *client, kv_status status)
+{
+    return status == KV_REFUSED && strstr(kv_client_error(client), "is too old for") != NULL;
+}
+
+/* Silence is no failure, because a restart must also work while kvctl cannot connect. */
+static enum kvctl_exit ask_version(const struct kvctl_cluster *cluster, uint32_t node)
+{
+    struct kv_endpoints endpoints = {0};
+    struct kv_endpoints_error error;
+    kv_client *client = NULL;
+    kv_cluster_status *status = NULL;
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    if (kv_endpoints_from_file(cluster->local.directory, &endpoints, &error) == STATUS_OK) {
+        const kv_client_options options = {.struct_size = sizeof options,
+                                           .cluster_name = endpoints.cluster,
+                                           .cluster_path = endpoints.file,
+                                           .is_interrupted = kvctl_ends_waits};
+        if (kv_client_open(endpoints.list, &options, &client) == KV_OK &&
+            is_too_far_apart(client,
+                             kv_cluster_status_patiently(client, node, VERSION_MS, &status))) {
+            code =
+                kvctl_fail(cluster->options, KVCTL_EXIT_AUTH, "%s: nothing was changed, because %s",
+                           cluster->command->name, kv_client_error(client));
+        } else if (kvctl_interrupted()) {
+            code = kvctl_fail(cluster->options, KVCTL_EXIT_INTERRUPTED,
+                              "%s: interrupted; nothing was changed", cluster->command->name);
+        }
+    }
+    kv_cluster_status_free(status);
+    kv_client_close(&client);
+    kv_endpoints_close(&endpoints);
+    return code;
+}
+
+enum kvctl_exit kvctl_cluster_check_version(const struct kvctl_cluster *cluster, uint32_t spared)
+{
+    for (uint32_t i = 0; i < cluster->file.node_count; i++) {
+        const uint32_t node = cluster->file.nodes[i].node.value;
+        if (i != spared && kvctl_process_state(&cluster->local, node) == KVCTL_PROCESS_RUNNING) {
+            return ask_version(cluster, node);
+        }
+    }
+    return KVCTL_EXIT_OK;
+}
+
 static bool is_ready(struct kvctl_cluster *cluster, kv_client *client, uint32_t node, bool settled)
 {
     kv_cluster_status *status = NULL;
     bool ready = false;
     const kv_status got = kv_cluster_status_patiently(client, /* all */ 0, ASK_TIMEOUT_MS, &status);
-    /* Other refusals may pass, as that of a restored cluster without its admin. */
-    if (got == KV_REFUSED && strstr(kv_client_error(client), "is too old for") != NULL) {
+    if (is_too_far_apart(client, got)) {
         snprintf(cluster->refusal, sizeof cluster->refusal, "%s", kv_client_error(client));
     }
     if (got != KV_OK) {
