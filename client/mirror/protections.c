@@ -23,6 +23,7 @@
 #include "client/lib/history/kv_history_id.h"
 #include "client/mirror/mirror_internal.h"
 #include "client/mirror/settings.h"
+#include "multicast/base/assert.h"
 #include "multicast/base/note.h"
 
 /* Nodes have this long to say whether they require mutual TLS. */
@@ -58,6 +59,7 @@ enum mirror_security mirror_security_of(kv_client *client)
 static bool judge_security(struct mirror *mirror)
 {
     const struct mirror_options *options = &mirror->options;
+    KV_ASSERT(options->source != NULL && options->target != NULL);
     if (options->allows_open || !kv_has_identity(options->source)) {
         return true;
     }
@@ -133,6 +135,7 @@ static void tell(struct round *round, const char *done, kv_slice prefix)
 
 static void set_freeze(struct round *round, kv_slice prefix, enum wire_freeze_kind kind)
 {
+    KV_ASSERT(kind != WIRE_FREEZE_BUT_MIRROR); /* That kind would make the prefix a mirror's. */
     if (may_change(round)) {
         const kv_status status =
             kv_freeze(round->mirror->options.target, mirror_bytes(prefix), (kv_freeze_kind)kind);
@@ -190,6 +193,7 @@ void mirror_recall_history(const struct mirror *mirror, kv_slice record,
                            const struct wire_histories *target, struct mirror_settings *earlier)
 {
     struct mirror_settings stored = {0};
+    KV_ASSERT(mirror->source_id != mirror->target_id);
     mirror_settings_read(&stored, record);
     const uint64_t id = mirror_settings_history_id(&stored);
     mirror_settings_close(&stored);
@@ -214,6 +218,7 @@ static void forget_histories(struct round *round, const struct wire_histories *a
         /* The batch may have the delete of the erased value. */
         if (round->status == KV_OK && (mirror->batch.count == 0 || mirror_flush(mirror)) &&
             may_change(round)) {
+            KV_ASSERT(mirror->batch.count == 0 && mirror->history_id != 0);
             const kv_status status =
                 kv_history_keep(mirror->options.target, mirror_bytes(prefix), /* age_ms */ 0,
                                 /* bytes_max */ 0, KV_HISTORY_FORGET);
@@ -228,6 +233,7 @@ kv_status mirror_copy_protections(struct mirror *mirror, const struct wire_wante
                                   const struct mirror_settings *earlier, bool *ret_has_changed)
 {
     struct round round = {mirror, .earlier = earlier};
+    KV_ASSERT(!mirror->options.restores); /* The live cluster's settings are the newer ones. */
     if (mirror_settings_must_forget(earlier, mirror->history_id)) {
         forget_histories(&round, &target->histories);
     }

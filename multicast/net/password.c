@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "multicast/base/assert.h"
+
 /* All releases have made their hashes with these parameters. */
 #define HASH_FRONT "$argon2id$v=19$m=65536,t=2,p=1$"
 enum { BLOCKS = 65536, PASSES = 2, VERSION = 19, TYPE_ID = 2, DIGEST_BYTES = 32 };
@@ -27,6 +29,7 @@ struct block {
 static bool read_field(kv_slice hash, uint32_t field, uint8_t *ret, size_t size)
 {
     const size_t front = strlen(HASH_FRONT);
+    KV_ASSERT(field <= 1);
     if (hash.size <= front || memcmp(hash.data, HASH_FRONT, front) != 0) {
         return false;
     }
@@ -72,6 +75,7 @@ static void make_first_block(const uint8_t seed[BLAKE_BYTES], size_t index, stru
 {
     uint8_t *bytes = (uint8_t *)ret->words, digest[BLAKE_BYTES];
     crypto_generichash_state state;
+    KV_ASSERT(index <= 1);
     crypto_generichash_init(&state, NULL, 0, BLAKE_BYTES);
     hash_number(&state, sizeof *ret);
     crypto_generichash_update(&state, seed, BLAKE_BYTES);
@@ -118,6 +122,7 @@ static void make_first_block(const uint8_t seed[BLAKE_BYTES], size_t index, stru
 static void compress(const struct block *x, const struct block *y, struct block *ret)
 {
     struct block mixed;
+    KV_ASSERT(ret != x && ret != y); /* No block is made from itself. */
     for (size_t i = 0; i < WORDS; i++) {
         mixed.words[i] = x->words[i] ^ y->words[i];
         ret->words[i] ^= mixed.words[i];
@@ -140,6 +145,7 @@ static struct block addresses_at(uint64_t index)
     const struct block input = {
         {0, 0, index / SLICE_BLOCKS, BLOCKS, PASSES, TYPE_ID, index % SLICE_BLOCKS / WORDS + 1}};
     struct block once = zero, twice = zero;
+    KV_ASSERT(index < BLOCKS / 2 && index % WORDS == 0);
     compress(&zero, &input, &once);
     compress(&zero, &once, &twice);
     return twice;
@@ -160,6 +166,7 @@ static void fill(struct block *blocks)
         const uint64_t choices =
             (step < BLOCKS ? step : BLOCKS - SLICE_BLOCKS + step % SLICE_BLOCKS) - 1;
         const uint64_t distance = choices * (random * random >> 32) >> 32;
+        KV_ASSERT(distance + 2 <= step); /* The other block has been filled. */
         compress(previous, &blocks[(step - 2 - distance) % BLOCKS], &blocks[step % BLOCKS]);
     }
 }
@@ -167,6 +174,7 @@ static void fill(struct block *blocks)
 bool password_prove(kv_slice hash, const char *password, struct password_proof *ret)
 {
     uint8_t salt[crypto_pwhash_SALTBYTES] = {0}, seed[BLAKE_BYTES];
+    KV_ASSERT(password != NULL);
     struct block *blocks = sodium_init() < 0 ? NULL : calloc(BLOCKS, sizeof *blocks);
     if (blocks == NULL) {
         return false;

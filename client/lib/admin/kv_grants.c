@@ -14,6 +14,7 @@
 #include "client/lib/admin/kv_program_table.h"
 #include "client/lib/admin/kv_users.h"
 #include "client/lib/kv_internal.h"
+#include "multicast/base/assert.h"
 #include "multicast/base/note.h"
 
 /* A nearby node that is silent for this long counts as down. */
@@ -65,6 +66,8 @@ static kv_status fetch(kv_client *client, struct catalog **ret)
 /* Return the names of a program's functions, or NULL if no node has compiled it. */
 static const char *functions_of(struct catalog *catalog, const struct wire_program *program)
 {
+    KV_ASSERT(program >= catalog->programs.of &&
+              program < catalog->programs.of + catalog->programs.count);
     struct functions *functions = &catalog->functions[program - catalog->programs.of];
     if (!functions->is_asked) {
         functions->is_asked = true;
@@ -122,6 +125,7 @@ static const char *resolve(struct catalog *catalog, kv_slice grant)
     const struct wire_program *program =
         wire_programs_find(&catalog->programs, wire_program_of(grant));
     bool is_whole = true;
+    KV_ASSERT(wire_grant_is_name(grant)); /* Readers of options and of the table have checked it. */
     catalog->opened[0] = '\0';
     if (program != NULL) {
         is_whole = add_covered(catalog, grant, program->name, functions_of(catalog, program));
@@ -148,6 +152,7 @@ static bool has(const struct wire_grants *grants, kv_slice name)
 static kv_status check_replaced(struct catalog *catalog, kv_slice grant,
                                 const struct wire_grants *wanted, const struct wire_grants *old)
 {
+    KV_ASSERT(has(wanted, grant) && !has(old, grant));
     for (const kv_slice *lost = old->calls; lost < old->calls + old->call_count; lost++) {
         const char *opened = has(wanted, *lost) ? NULL : resolve(catalog, *lost);
         if (opened != NULL && opened[0] != '\0') {
@@ -176,6 +181,7 @@ static kv_status check_one(struct catalog *catalog, kv_slice grant,
     if (program == NULL) {
         return check_replaced(catalog, grant, wanted, old);
     }
+    KV_ASSERT(functions_of(catalog, program) != NULL); /* Otherwise `resolve` could not tell. */
     kv_set_error(catalog->client,
                  "nothing was changed, because there is no procedure '%.*s'; correct the name, or "
                  "first load a version of '%.*s' that has it. The loaded one has: %s",
@@ -189,6 +195,8 @@ kv_status kv_grants_check(kv_client *client, const struct wire_grants *wanted,
 {
     struct catalog *catalog = NULL;
     kv_status status = KV_OK;
+    KV_ASSERT(wanted->call_count <= WIRE_USER_GRANTS_MAX &&
+              old->call_count <= WIRE_USER_GRANTS_MAX);
     for (uint32_t i = 0; i < wanted->call_count && status == KV_OK; i++) {
         /* A grant that names no program can only be wrong in place of another one. */
         if (has(old, wanted->calls[i]) ||
@@ -210,9 +218,11 @@ static void list_grants(struct catalog *catalog, const struct wire_user *user, k
                         void *context)
 {
     char name[WIRE_USER_NAME_BYTES_MAX + 1] = "";
+    KV_ASSERT(user->name.size < sizeof name);
     memcpy(name, user->name.data, user->name.size);
     for (uint32_t i = 0; i < user->grants.call_count; i++) {
         char grant[WIRE_NAME_BYTES_MAX + 1] = "";
+        KV_ASSERT(user->grants.calls[i].size < sizeof grant);
         memcpy(grant, user->grants.calls[i].data, user->grants.calls[i].size);
         each(context, name, grant, resolve(catalog, user->grants.calls[i]));
     }
