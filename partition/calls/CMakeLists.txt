@@ -1,4 +1,4 @@
-kv_core(kv_calls calls_batch.c calls_callers.c calls_closer.c calls_marks.c calls_pace.c calls_result.c
+kv_core(kv_calls calls_batch.c calls_callers.c calls_check.c calls_closer.c calls_marks.c calls_pace.c calls_result.c
   calls_table.c calls_window.c LIBS kv_engine kv_turns PkgConfig::SODIUM PkgConfig::XXHASH)
 kv_core(kv_calls_imports calls_imports.c LIBS kv_base)
 kv_core(kv_lua_frame lua/lua_frame.c LIBS kv_wire)

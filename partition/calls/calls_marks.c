@@ -64,11 +64,15 @@ void calls_marks_raise(struct calls_marks *marks, kv_slice tag, struct calls_use
         TAILQ_REMOVE(&marks->by_recency, mark, link);
     }
     TAILQ_INSERT_TAIL(&marks->by_recency, mark, link);
+    const struct calls_use before = {use.at, version_at(mark, use.at), mark->latest.time_ms};
     mark->latest.time_ms = MAX(mark->latest.time_ms, use.time_ms);
     if (use.version != 0 && use.version >= version_at(mark, use.at)) {
         mark->latest.version = use.version;
         mark->latest.at = use.at;
     }
+    /* [FR3] The time never goes back, and nor does a version that still counts. */
+    KV_ASSERT(mark->latest.time_ms >= before.time_ms);
+    KV_ASSERT(mark->latest.version >= before.version);
 }
 
 bool calls_marks_outdate(const struct calls_marks *marks, kv_slice tag, struct calls_use use)

@@ -136,6 +136,10 @@ void calls_receipt_write(struct calls_task *task)
         return;
     }
     KV_ASSERT(receipt->touch != NULL && !receipt->touch->changed);
+    /* [RC2] Only a higher number replaces a receipt. The head begins with it, in big endian. */
+    KV_ASSERT(
+        receipt->touch->value.size < sizeof receipt->head ||
+        memcmp(receipt->touch->value.data, receipt->head.number, sizeof receipt->head.number) < 0);
     if (is_refusal) { /* [RC3] a refusal is stored too */
         calls_inside_drop_changes(task);
         task->verdict = WIRE_VERDICT_OK;

@@ -112,12 +112,21 @@ static void make_room(struct calls_task *task)
     }
 }
 
+/* [RC2, RC3] A repeat or a refusal changes nothing but its receipt. Nor does a read-only call. */
+static bool may_have_effects(const struct calls_task *task)
+{
+    const uint8_t without = WIRE_RECEIPT_REPEATED | WIRE_RECEIPT_ANOTHER | WIRE_RECEIPT_DECLINED;
+    return !task->asked->asked.is_read_only && (task->receipt.bits & without) == 0;
+}
+
 static void join_overlay(const struct calls_task *task)
 {
+    KV_ASSERT(task->signals.size == 0 || may_have_effects(task));
     const struct calls_first *first = task->attempt->batch->first;
     const uint64_t writer = first == NULL ? 0 : first->ends[task - task->attempt->tasks].number;
     for (const struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
         if (touch->changed) {
+            KV_ASSERT(touch == task->receipt.touch || may_have_effects(task));
             if (touch->end_ms != CALLS_END_KEPT || !touch->row->changed) {
                 touch->row->end_ms = touch->end_ms;
             }

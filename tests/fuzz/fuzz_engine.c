@@ -9,6 +9,7 @@
 
 #include "multicast/base/assert.h"
 #include "partition/engine/engine.h"
+#include "partition/kv/kv_check.h"
 #include "partition/kv/kv_machine.h"
 
 #define SESSIONS_MAX 3
@@ -162,15 +163,17 @@ static void step(struct history *history)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    const struct machine steady = kv_machine_new(group, 1);
     struct history history = {
         .rest = kv_slice_of(data, size),
         .reloaded = engine_new(group, kv_machine_new(group, 1), SESSIONS_MAX),
-        .steady = engine_new(group, kv_machine_new(group, 1), SESSIONS_MAX),
+        .steady = engine_new(group, steady, SESSIONS_MAX),
     };
     for (uint32_t i = 0; i < STEPS_MAX && history.rest.size > 0; i++) {
         step(&history);
         engine_check(history.reloaded);
         engine_check(history.steady);
+        kv_machine_check(&steady);
         KV_ASSERT(engine_digest(history.reloaded) == engine_digest(history.steady));
     }
     engine_destroy(&history.reloaded);

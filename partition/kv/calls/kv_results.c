@@ -201,6 +201,8 @@ bool kv_result_holds(struct kv_machine *machine, bool takes_effect, struct calls
     calls->held += takes_effect && is_held;
     calls->missed += takes_effect && !is_held;
     if (takes_effect && is_held) {
+        /* [FR1] A result overtakes no open call, so the tag has only parked ones. */
+        KV_ASSERT(tag == NULL || tag->open == 0);
         calls_marks_raise(&calls->table.marks, check.tag, use_of(&check, ret));
     }
     return is_held;

@@ -551,6 +551,25 @@ bool kv_turns_hold(struct kv_turns *turns, const struct wire_command *command,
     return false;
 }
 
+void kv_turns_check(const struct kv_turns *turns)
+{
+    uint32_t holds = 0, stops = 0;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < turns->count; i++) {
+        const struct kv_turn *turn = turns->line[i];
+        for (uint32_t k = 0; is_active(turn) && k < i; k++) {
+            /* [TU1] No two transactions that clash have a turn. */
+            KV_ASSERT(!is_active(turns->line[k]) || !clash(turn, turns->line[k]));
+        }
+        holds += turn->holds;
+        stops += turn->stops;
+        bytes += turn->bytes;
+    }
+    KV_ASSERT(turns->holds == holds);
+    KV_ASSERT(turns->stops == stops);
+    KV_ASSERT(turns->bytes == bytes);
+}
+
 void kv_turns_close(struct kv_turns *turns)
 {
     for (uint32_t i = 0; i < turns->count; i++) {

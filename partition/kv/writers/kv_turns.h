@@ -102,6 +102,9 @@ bool kv_turns_note_request(struct kv_turns *turns, uint64_t turn, kv_group_set d
 bool kv_turns_hold(struct kv_turns *turns, const struct wire_command *command,
                    kv_group_set destinations, bool waits, kv_instant now);
 
+/* Assert TU1, and that the running sums are right. This is slow, and only for simulators. */
+void kv_turns_check(const struct kv_turns *turns);
+
 /* Forget all turns, without replies. The line can be used again. */
 void kv_turns_close(struct kv_turns *turns);
 
