@@ -4,6 +4,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/core/bft.h"
+#include "multicast/bft/core/bft_check.h"
 #include "multicast/bft/core/bft_packet.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -60,6 +61,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     flush(core, &counter, &crypto);
     (void)bft_step(core, &(struct bft_event){.kind = BFT_EVENT_MESSAGE, .message = &message});
     flush(core, &counter, &crypto);
+    bft_check(core);
     bft_destroy(&core);
     return 0;
 }

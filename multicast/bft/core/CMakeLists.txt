@@ -4,5 +4,5 @@ if(NOT KV_PROGRAMS)
 endif()
 
 kv_core(kv_bft
-  bft.c bft_epoch.c bft_fetch.c bft_order.c bft_pace.c bft_records.c bft_start.c bft_term.c bft_tree.c
+  bft.c bft_check.c bft_epoch.c bft_fetch.c bft_order.c bft_pace.c bft_records.c bft_start.c bft_term.c bft_tree.c
   LIBS kv_bft_wire)

@@ -52,6 +52,8 @@ void bft_send_attestation(struct bft *bft, uint32_t to, enum bft_kind kind,
 void bft_ask(struct bft *bft, enum attestation_kind kind, struct bft_position mark)
 {
     KV_ASSERT(bft->effects.request.kind == ATTESTATION_NONE);
+    /* The promised term never falls. The counter's answer is an input, so this is asserted here. */
+    KV_ASSERT(kind != ATTESTATION_PROMISE || mark.term >= bft->counter.promised);
     bft->effects.request = (struct counter_request){kind, mark};
     if (kind == ATTESTATION_PROMISE ? mark.term > bft->counter.promised
                                     : !attestation_is_note(kind)) {
@@ -183,7 +185,7 @@ static void bft_on_flush(struct bft *bft, kv_instant waiting_since)
 const struct bft_effects *bft_step(struct bft *bft, const struct bft_event *event)
 {
     struct bft_effects *effects = &bft->effects;
-    const uint64_t commit = bft->commit.index;
+    const struct bft_position commit = bft->commit;
     KV_ASSERT(effects->request.kind ==
               (event->kind == BFT_EVENT_SIGNED ? event->attestation->kind : ATTESTATION_NONE));
     kv_buffer_clear(&effects->records);
@@ -195,7 +197,7 @@ const struct bft_effects *bft_step(struct bft *bft, const struct bft_event *even
         bft_write_links(bft);
         bft->has_unlogged_link = false;
     }
-    if (bft->epoch.certified.at.index <= commit) {
+    if (bft->epoch.certified.at.index <= commit.index) {
         bft->moved_at = event->now;
     }
     switch (event->kind) {
@@ -218,7 +220,8 @@ const struct bft_effects *bft_step(struct bft *bft, const struct bft_event *even
         bft_take_saved(bft, event->certificate);
         break;
     }
-    KV_ASSERT(bft->commit.index >= commit);
+    /* The commit never falls, and the head at a committed index never changes. */
+    KV_ASSERT(bft->commit.index > commit.index || bft_same_place(bft->commit, commit));
     return effects;
 }
 

@@ -102,6 +102,12 @@ void bft_on_entries(struct bft *bft, const struct bft_message *message)
 void bft_ask_with(struct bft *bft, enum attestation_kind kind, struct bft_position mark,
                   const struct bft_evidence *evidence)
 {
+    const struct bft_position tip = evidence->tip.mark, last = bft->counter.last.mark;
+    /* [bft.md, rule 2] At most a window of entries is uncommitted. */
+    KV_ASSERT(kind == ATTESTATION_LEAD || bft_in_window(bft, tip.index));
+    /* [bft.md, rule 14] Within a term, a replica accepts only what extends its last position. */
+    KV_ASSERT(kind != ATTESTATION_ACCEPT || tip.term != last.term ||
+              (tip.index > last.index && bft_extends(bft, tip, last)));
     bft->next_evidence = *evidence;
     bft_write_chain(bft, evidence->tip.mark);
     bft_write_evidence(bft, &bft->next_evidence);

@@ -53,9 +53,22 @@ void bft_write_link(struct bft *bft, struct bft_certificate *link)
     bft_item_end(records, begun);
 }
 
+static bool has_evidence(kv_slice records)
+{
+    struct bft_item item;
+    uint32_t kind = RECORD_BLOCK;
+    while (kind != RECORD_EVIDENCE && bft_next_item(&records, &item)) {
+        coder_u32(&(struct coder){.rest = item.bytes}, &kind, RECORD_REQUEST);
+    }
+    return kind == RECORD_EVIDENCE;
+}
+
 void bft_write_request(struct bft *bft)
 {
     struct kv_buffer *records = &bft->effects.records;
+    /* [bft.md, rule 8] The evidence for a position is written before the counter is asked. */
+    KV_ASSERT(bft->effects.request.kind == ATTESTATION_PROMISE ||
+              has_evidence(kv_buffer_slice(records)));
     const size_t begun = begin_record(records, RECORD_REQUEST, 0);
     counter_code_view(CODER_TO(records), &bft->counter);
     counter_code_request(CODER_TO(records), &bft->effects.request);

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* actor: the driver of a simulated replica, as bft.h describes it. Liars run it too, between their
  * lies. */
+#include "multicast/bft/core/bft_check.h"
 #include "tests/sim/bft/world.h"
+
+/* An honest replica's invariants are checked after one step in so many. */
+#define CHECK_EVERY 7
 
 void actor_crash(struct world *world, struct actor *actor)
 {
@@ -131,6 +135,9 @@ static struct counter_request step(struct world *world, struct actor *actor, str
     const struct bft_effects *effects = bft_step(actor->core, &event);
     kv_slice sends = kv_buffer_slice(&effects->sends);
     struct bft_item item;
+    if (!actor->lies && ++actor->steps % CHECK_EVERY == 0) {
+        bft_check(actor->core);
+    }
     kv_buffer_append(&actor->records, effects->records.data, effects->records.size);
     while (bft_next_item(&sends, &item)) {
         const struct bft_list *list = bft_status(actor->core).list;

@@ -33,6 +33,7 @@ struct actor {
     bool lies, retired;
     uint32_t deaf;  /* to these actors */
     uint32_t joins; /* with this epoch */
+    uint32_t steps;
     struct counter counter;
     struct counter_view copies[2]; /* the counter, one and two changes ago */
     /* The actor's disk. */

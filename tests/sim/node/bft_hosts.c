@@ -10,6 +10,7 @@
 #include "multicast/bft/counter/counter_program.h"
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/replica/replica_internal.h"
+#include "multicast/bft/core/bft_check.h"
 #include "multicast/bft/core/bft_internal.h"
 #include "multicast/net/keys.h"
 #include "oracle/kvd/kvd.h"
@@ -130,6 +131,9 @@ OS_WRAP(replica_step, bool, (struct replica * replica, struct bft_event event), 
     if (event.kind == BFT_EVENT_SAVED && replica->request_count > 0 &&
         event.certificate->at.index > bft_status(replica->core).commit) {
         os_fail("forwarding", "a replica keeps its packets although it skips entries");
+    }
+    if (event.kind == BFT_EVENT_STATE || event.kind == BFT_EVENT_SAVED) {
+        bft_check(replica->core); /* Hashing the log is too slow for each step. */
     }
     return __real_replica_step(replica, event);
 }
