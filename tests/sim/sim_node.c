@@ -11,6 +11,8 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "oracle/core/oracle_check.h"
+#include "partition/kv/kv_check.h"
 #include "tests/sim/sim.h"
 
 /* ---- Clocks ---- */
@@ -342,6 +344,8 @@ static void check_deeply(struct sim *sim, struct sim_node *node)
         for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
             if (node->members[group].order != NULL) {
                 engine_check(node->members[group].engine);
+                (group == 0 ? oracle_machine_check
+                            : kv_machine_check)(&node->members[group].machine);
             }
         }
     }

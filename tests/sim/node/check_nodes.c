@@ -7,23 +7,33 @@
  *    that have become durable. That includes messages to other groups on the same node.
  * 3. [placement.md, RD4] A deposed leader does not answer a read of several keys from a state that
  *    may include a vote which it heard after the read arrived and after its successor was elected.
- *    A client could prove such an answer wrong only by a rare sequence of writes under a lock. */
+ *    A client could prove such an answer wrong only by a rare sequence of writes under a lock.
+ * 4. The cores' own checkers of invariants. They neither draw numbers nor switch fibers. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "multicast/log/log_format.h"
 #include "tests/support/node_layers.h"
+#include "oracle/core/oracle_check.h"
+#include "oracle/kvd/replica/application_internal.h"
 #include "partition/command/command.h"
+#include "partition/kv/kv_check.h"
 #include "tests/sim/check_digest.h"
 #include "tests/sim/check_raft.h"
 #include "tests/sim/node/clocks.h"
 #include "tests/sim/node/world.h"
+
+/* A machine is checked after one in so many iterations that have delivered something to it. The
+ * number is prime, so that it does not keep step with the replicas or a workload. */
+#define MACHINE_CHECK_EVERY 7
 
 static struct group {
     struct check_raft raft;
     struct check_digest digest;
     uint64_t first;                     /* position that was seen first; a restore starts high */
     uint64_t sampled[CHECK_NODES_MAX];  /* position of each node's last digest */
+    uint64_t seen[CHECK_NODES_MAX];     /* each node's position after its last iteration */
+    uint64_t advances;                  /* iterations that have changed a position */
     uint64_t newest_term;               /* that has had a leader */
     uint64_t led_term[CHECK_NODES_MAX]; /* in which each node led last */
     kv_instant voted_deposed
@@ -75,6 +85,23 @@ static void observe_raft(const struct node *node, const struct node_member *memb
     }
 }
 
+static void maybe_check_machine(const struct host *host, const struct node_member *member)
+{
+    const struct application *application = member->application.state;
+    const uint64_t position = order_delivered(member->order);
+    struct group *group = &groups[member->group.value];
+    const bool has_advanced = position != group->seen[host->node];
+    group->seen[host->node] = position;
+    if (!has_advanced || group->advances++ % MACHINE_CHECK_EVERY != 0) {
+        return;
+    }
+    if (kv_group_equal(member->group, KV_GROUP_ORACLE)) {
+        oracle_machine_check(&application->oracle);
+    } else {
+        kv_machine_check(&application->partition);
+    }
+}
+
 void check_nodes_turned(const struct host *host)
 {
     const struct node *node = host->open;
@@ -88,6 +115,7 @@ void check_nodes_turned(const struct host *host)
         struct group *group = &groups[member->group.value];
         group->digest.group = member->group;
         observe_raft(node, member);
+        maybe_check_machine(host, member);
         clocks_check_reach(member->group, order_horizon(member->order));
         if (position == group->sampled[host->node] || member->touched ||
             member->effects.delivery_count > 0) {
@@ -280,4 +308,26 @@ OS_WRAP(node_port_answer_read, void,
         os_fail("read", "group %u: node %u answers a read after a vote that it heard when deposed",
                 (unsigned)member->group.value, node);
     }
+}
+
+/* ---- 4 ---- */
+
+OS_WRAP(kv_remove_row, bool, (struct kv_machine * machine, kv_slice key), (machine, key))
+{
+    kv_check_removal(machine, key);
+    return __real_kv_remove_row(machine, key);
+}
+
+OS_WRAP(kv_turns_step, void, (struct kv_turns * turns, struct kv_turns_moment moment),
+        (turns, moment))
+{
+    __real_kv_turns_step(turns, moment);
+    kv_turns_check(turns);
+}
+
+OS_WRAP(oracle_lease_execute, void, (struct oracle_machine * machine, enum wire_verdict verdict),
+        (machine, verdict))
+{
+    oracle_check_lease_verdict(machine, verdict);
+    __real_oracle_lease_execute(machine, verdict);
 }
