@@ -4,10 +4,10 @@ import os
 import signal
 import subprocess
 import time
-import unittest
+import unittest.mock
 
 from harness import drivers_of_checkout
-from live import actions, commands
+from live import actions, commands, table
 from live.application import Application
 from live.counters import Counters
 from rig import PATIENCE_S, Case, kvctl
@@ -66,6 +66,7 @@ class Settings(Beside):
     @classmethod
     def setUpClass(cls):
         os.environ["KV_LEVEL_MAX"] = "49"  # A row raises it.
+        cls.enterClassContext(unittest.mock.patch.object(table, "HAS_STEP_LIFETIMES", False))
         super().setUpClass()
         del os.environ["KV_LEVEL_MAX"]
 

@@ -77,7 +77,7 @@ class Operator:
 
     def freeze(self, prefix, *kind):
         with self.app.restricted():
-            kvctl("freeze", prefix, *kind)
+            kvctl("freeze", prefix, *kind, *([] if prefix else ["--yes"]))
             with self.unwritten(prefix):
                 self.meanwhile()
             kvctl("freeze", prefix, "--off")

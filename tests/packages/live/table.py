@@ -59,13 +59,14 @@ GO_NAMES = {
     "txn Then": "txn", "txn Else": "txn otherwise", "lock Keys": "lock", "items Prefix": "items", "watch Prefix": "watch",
 }
 GO_STRUCTS = {"Config": "client", "Range": "items", "Watching": "watch", "Locking": "lock", "Scope": "transact", "Txn": "txn"}
+# The previous release has none, and neither has a cluster that is held at its level.
+HAS_STEP_LIFETIMES = "KV_RELEASED" not in os.environ
 
 
 def options_of(call, language):
     if call == "history" and language == "go":
         return []
-    is_released = "KV_RELEASED" in os.environ  # Then the packages or the cluster have no lifetimes for steps.
-    return [option for option in CALLS[call] if (option, language) != ("page", "go") and not (is_released and option.startswith("step."))]
+    return [option for option in CALLS[call] if (option, language) != ("page", "go") and (HAS_STEP_LIFETIMES or not option.startswith("step."))]
 
 
 def deck(random, language):
