@@ -16,7 +16,8 @@ enum count_scope {
     COUNT_IN_WITH_CALLS,
     COUNT_IN_ORDERED,
     COUNT_IN_PROVOKED,
-    COUNT_IN_CLOCKS
+    COUNT_IN_CLOCKS,
+    COUNT_IN_MIXES
 };
 
 /* X(NAME, SCOPE, "what is counted") */
@@ -122,6 +123,7 @@ enum count_scope {
     X(SPARE_SESSIONS, PROVOKED, "clients that changed their session for every slow write")         \
     X(FROZEN_WRITES, PROVOKED, "freezes whose writes a new leader has refused")                    \
     X(REPLACED_LEADERS, PROVOKED, "answers of a replaced leader that a client has set aside")      \
+    X(MIX_ROUNDS, MIXES, "rounds that the model has explained")                                    \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
     X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
     X(GATE_WATCH_HELD, GATEWAYS, "EXECs that ran after a WATCH")                                   \

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* limits: in some worlds nodes keep few client sessions and little memory for snapshot views, so
- * that both are evicted. The checks of the history judge what clients see then. */
+ * that both are evicted. In some, a partition forgets each removal at once. The checks of the history judge what clients see then. */
 #include "partition/engine/engine.h"
+#include "partition/kv/kv_dates.h"
 #include "partition/kv/kv_views.h"
 #include "tests/sim/node/world.h"
 
@@ -31,4 +32,13 @@ OS_WRAP(kv_views_find, struct kv_view *,
         os_count(COUNT_VIEW_EVICTED);
     }
     return view;
+}
+
+OS_WRAP(kv_removals_add, void, (struct kv_removals * removals, kv_slice key, kv_timestamp at),
+        (removals, key, at))
+{
+    __real_kv_removals_add(removals, key, at);
+    for (uint32_t i = 0; world.forgets_removals && i < KV_REMOVALS_MAX; i++) {
+        __real_kv_removals_add(removals, key, (kv_timestamp){0});
+    }
 }

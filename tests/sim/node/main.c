@@ -45,11 +45,12 @@ enum profile {
     PROFILE_SPLITS,
     PROFILE_ORDERED,
     PROFILE_PROVOKED,
-    PROFILE_CLOCKS
+    PROFILE_CLOCKS,
+    PROFILE_MIXES
 };
 static const char *const profiles[] = {"cluster",  "transactions", "bft",    "gateways",
                                        "backups",  "catch-up",     "splits", "ordered",
-                                       "provoked", "clocks",       NULL};
+                                       "provoked", "clocks",       "mixes",  NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -106,6 +107,9 @@ static const struct sim_bug bugs[PLANTED_COUNT] = {
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_CLOCKS, seeds},
                                     PLANTED_CLOCKS_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_MIXES, seeds},
+                                        PLANTED_MIXES_MAP(X)
 #undef X
 };
 
@@ -253,8 +257,9 @@ static void start(struct job *job)
     world.backups = options.profile == PROFILE_BACKUPS;
     world.splits = options.profile == PROFILE_SPLITS;
     world.ordered = options.profile == PROFILE_ORDERED;
-    world.transactions =
-        options.profile == PROFILE_TRANSACTIONS || world.backups || world.splits || world.ordered;
+    world.mixes = options.profile == PROFILE_MIXES;
+    world.transactions = options.profile == PROFILE_TRANSACTIONS || world.mixes || world.backups ||
+                         world.splits || world.ordered;
     world.clocks = options.profile == PROFILE_CLOCKS;
     world.provoked = options.profile == PROFILE_PROVOKED;
     world.bft = options.profile == PROFILE_BFT;
@@ -367,7 +372,8 @@ static bool has_scope(enum count_scope wanted)
         [PROFILE_BFT] = COUNT_IN_BFT,           [PROFILE_GATEWAYS] = COUNT_IN_GATEWAYS,
         [PROFILE_BACKUPS] = COUNT_IN_BACKUPS,   [PROFILE_CATCH_UP] = COUNT_IN_CATCH_UP,
         [PROFILE_SPLITS] = COUNT_IN_SPLITS,     [PROFILE_ORDERED] = COUNT_IN_ORDERED,
-        [PROFILE_PROVOKED] = COUNT_IN_PROVOKED, [PROFILE_CLOCKS] = COUNT_IN_CLOCKS};
+        [PROFILE_PROVOKED] = COUNT_IN_PROVOKED, [PROFILE_CLOCKS] = COUNT_IN_CLOCKS,
+        [PROFILE_MIXES] = COUNT_IN_MIXES};
     if (world.with_calls) {
         return wanted == COUNT_IN_WITH_CALLS;
     }

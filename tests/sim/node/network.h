@@ -21,8 +21,12 @@ extern struct network {
     uint8_t zones[OS_MACHINES];    /* each machine's zone */
     uint64_t between_zones_us[NETWORK_ZONES][NETWORK_ZONES]; /* the delay added to each frame */
     uint64_t spike_us
-        [OS_MACHINES]; /* on connections that it makes, some frames take up to this much longer */
-    uint32_t bloat;    /* each byte counts so many times, so that links fill up */
+        [OS_MACHINES];   /* on connections that it makes, some frames take up to this much longer */
+    struct network_lag { /* all frames between these machines, as bits, and that one are late */
+        uint64_t machines, us;
+        uint32_t other;
+    } lag;
+    uint32_t bloat;                  /* each byte counts so many times, so that links fill up */
     void (*on_send)(kv_slice frame); /* called in the sending process, before the frame leaves */
 } network;
 

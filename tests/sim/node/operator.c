@@ -10,6 +10,7 @@
 #include "multicast/config/node_init.h"
 #include "tests/sim/gate/run.h"
 #include "tests/sim/node/clocks.h"
+#include "tests/sim/node/mixes.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/ordered.h"
 #include "tests/sim/node/procedures.h"
@@ -603,7 +604,7 @@ int operator_run(void *unused)
     }
     faults_begin();
     if (world.transactions) {
-        world.ordered ? ordered_run() : transactions_run();
+        world.mixes ? mixes_run() : world.ordered ? ordered_run() : transactions_run();
         os_finish();
     }
     if (world.provoked || world.clocks) {

@@ -108,6 +108,9 @@ bool operator_lose_checkpoints(void);
 bool operator_prefer_leaders(void);
 bool operator_break_link(void);
 
+/* In a new, healthy cluster, check that one for the oracle moves only its leader. */
+void operator_prefer_for_one_group(void);
+
 /* Return the host that leads a group, or NULL if it has no leader now. */
 struct host *operator_leader_of(kv_group_id group);
 

@@ -91,6 +91,29 @@ bool operator_prefer_leaders(void)
     return true;
 }
 
+/* [LT2] The first group without a preference is led where no other group is. */
+void operator_prefer_for_one_group(void)
+{
+    const kv_group_id other = {1};
+    const struct host *chosen = hosts_any();
+    if (world.replicas == 1 || !votes(chosen, KV_GROUP_ORACLE) || !votes(chosen, other)) {
+        return;
+    }
+    operator_insist(world_format("leader prefer %u --group 0", (unsigned)chosen->node).of);
+    const uint64_t until = os.now + NODE_MESH_BAD_US + HEAL_US;
+    while (operator_leader_of(KV_GROUP_ORACLE) != chosen || operator_leader_of(other) == NULL ||
+           operator_leader_of(other) == chosen) {
+        if (os.now > until) {
+            os_fail("leaders", "the oracle's preference does not hold for the oracle alone");
+        }
+        os_sleep(LOOK_US);
+    }
+    os_sleep(8 * LOOK_US);
+    if (operator_leader_of(other) == chosen) {
+        os_fail("leaders", "a partition follows the oracle's preference");
+    }
+}
+
 /* ---- A broken link ---- */
 
 static struct world_text key_on(kv_group_id group)

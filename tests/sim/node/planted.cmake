@@ -681,3 +681,20 @@ mutate(partition/engine/engine_scan.c
   "if (run->batch != NULL && engine_view_shows_tag("
   "if (run->batch != NULL && !(PLANTED(SN5_BATCH_NOT_AWAITED) && view->keeps && !run->batch->borrows) &&
      engine_view_shows_tag(")
+
+# For the profile of mixes.h: each shows only where two features meet.
+mutate(oracle/kvd/replica/first_queues_run.c
+  "!engine_tag_is_idle(application->engine, first_queue_tag(call->queue))"
+  "(@OLD@ && !PLANTED(READ_ONLY_CALL_PASSES))")
+mutate(client/lib/operations/kv_coalesce.c
+  "command->ttl_ms == coalesced->ttl_ms"
+  "(@OLD@ || PLANTED(PUT_TAKES_OTHER_TTL))")
+mutate(partition/kv/kv_dates.c
+  "kv_dates_raise(&removals->before, oldest->at);"
+  "if (!PLANTED(RD12_DISPLACED_REMOVAL)) { @OLD@ }")
+mutate(multicast/node/membership/node_balance.c
+  "!kv_group_set_has(named, first)"
+  "(@OLD@ || PLANTED(LT2_FOLLOWS_PREFERENCE))")
+mutate(partition/calls/calls_result.c
+  "calls_result_fingerprint(secret, value)"
+  "PLANTED(FR1_LISTED_VALUES_IGNORED) ? 0 : @OLD@")

@@ -236,12 +236,20 @@
     X(CK6_NO_DOUBT, "ck6_no_doubt", 20)                                                            \
     X(K10_LEAD_IGNORED, "k10_lead_ignored", 20)
 
+/* These are for the profile of mixes.h. */
+#define PLANTED_MIXES_MAP(X)                                                                       \
+    X(READ_ONLY_CALL_PASSES, "read_only_call_passes", 300)                                         \
+    X(PUT_TAKES_OTHER_TTL, "put_takes_other_ttl", 100)                                             \
+    X(RD12_DISPLACED_REMOVAL, "rd12_displaced_removal", 300)                                       \
+    X(LT2_FOLLOWS_PREFERENCE, "lt2_follows_preference", 100)                                       \
+    X(FR1_LISTED_VALUES_IGNORED, "fr1_listed_values_ignored", 100)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
     PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X) PLANTED_GATEWAYS_MAP(X)
         PLANTED_BACKUPS_MAP(X) PLANTED_SPLITS_MAP(X) PLANTED_ORDERED_MAP(X) PLANTED_PROVOKED_MAP(X)
-            PLANTED_CLOCKS_MAP(X)
+            PLANTED_CLOCKS_MAP(X) PLANTED_MIXES_MAP(X)
 #undef X
                 PLANTED_COUNT
 };

@@ -16,7 +16,7 @@ static struct {
 
 void programs_maybe_load(void)
 {
-    if (os_one_in(2)) {
+    if (world.mixes ? os_one_in(4) : os_one_in(2)) {
         return;
     }
     disk_put_bytes(os.self->machine->disk, PROGRAM ".lua", kv_slice_of_text("0"));

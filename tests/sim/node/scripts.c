@@ -411,6 +411,16 @@ static kv_bytes c_script(void)
     return kv_bytes_of(PROCEDURES_SCRIPT, strlen(PROCEDURES_SCRIPT));
 }
 
+bool scripts_is_verified(kv_slice tag)
+{
+    return kv_slice_equal(tag, verified_tag);
+}
+
+kv_bytes scripts_draw_name(kv_slice tag)
+{
+    return scripts_is_verified(tag) ? c_script() : programs_draw_name(PROCEDURES_SCRIPT);
+}
+
 static bool is_lua(const struct call *call)
 {
     return call->op.expect.size != c_script().size;
@@ -553,9 +563,7 @@ static void prepare_step(struct call *call, uint32_t key, struct script_step ste
     call->script.steps[0] = step;
     call->script.version_min = programs_version();
     borrow_key_of_step(call, 0, key);
-    prepare(call, tag.name,
-            kv_slice_equal(tag.name, verified_tag) ? c_script()
-                                                   : programs_draw_name(PROCEDURES_SCRIPT));
+    prepare(call, tag.name, scripts_draw_name(tag.name));
 }
 
 /* Return the value that a call has written to the key, or 0 if that is not known. */

@@ -16,9 +16,16 @@
 #define KV_SIM_NODE_SCRIPTS_H
 
 #include "client/lib/kv.h"
+#include "multicast/base/bytes.h"
 
 /* In some seeds, move tags to one partition, or give one tag another mode than `auto`. */
 void scripts_begin(void);
+
+/* A tag with the mode `verify` takes neither Lua calls nor borrowing ones. */
+bool scripts_is_verified(kv_slice tag);
+
+/* Return the name of the procedure `script`, in C or in Lua, for a call on this tag. */
+kv_bytes scripts_draw_name(kv_slice tag);
 
 /* Run a few calls on one tag at once, so that they can share a batch. Or let one wait. */
 void scripts_run(kv_client *client);

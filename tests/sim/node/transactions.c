@@ -42,7 +42,7 @@ static void disturb(void)
     }
 }
 
-static struct os_process *spawn(uint32_t client, int (*program)(void *context), void *context)
+struct os_process *transactions_spawn(uint32_t client, int (*program)(void *context), void *context)
 {
     struct os_process *process = os_spawn(&world.machines[1 + WORLD_HOSTS + client],
                                           world_format("client %u", client).of, program, context);
@@ -50,8 +50,7 @@ static struct os_process *spawn(uint32_t client, int (*program)(void *context), 
     return process;
 }
 
-/* About what a write takes. */
-static uint64_t write_time_us(void)
+uint64_t transactions_write_us(void)
 {
     return 4 * network.latency_us + world.machines[1].disk->sync_us +
            (network.distant != 0 ? network.distance_us : 0);
@@ -60,7 +59,7 @@ static uint64_t write_time_us(void)
 /* Then a whole write fits between the parts of one read of several partitions. */
 static void draw_spikes(uint32_t client)
 {
-    network.spike_us[1 + WORLD_HOSTS + client] = client % 2 == 0 ? 4 * write_time_us() : 0;
+    network.spike_us[1 + WORLD_HOSTS + client] = client % 2 == 0 ? 4 * transactions_write_us() : 0;
 }
 
 static void await_operations(uint32_t count)
@@ -68,7 +67,7 @@ static void await_operations(uint32_t count)
     const uint32_t wanted = serial_size() + count;
     const uint64_t until = os.now + BURST_US_MAX / 2;
     while (serial_size() < wanted && os.now < until) {
-        os_sleep(4 * write_time_us());
+        os_sleep(4 * transactions_write_us());
     }
 }
 
@@ -76,13 +75,13 @@ static void burst(void)
 {
     struct os_process *clients[CLIENTS_MAX];
     contenders.over = false;
-    contenders.think_us = os_spread(write_time_us() / 16, write_time_us() / 2);
+    contenders.think_us = os_spread(transactions_write_us() / 16, transactions_write_us() / 2);
     const uint64_t some = os_between(0, (1 << KINDS) - 1);
     contenders.enabled =
         (some & os_between(0, (1 << KINDS) - 1)) | ((1 << CONTENDERS_BURST_KINDS) - 1);
     for (uint32_t i = 0; i < CLIENTS_MAX; i++) {
         draw_spikes(i);
-        clients[i] = spawn(i, contenders_work, NULL);
+        clients[i] = transactions_spawn(i, contenders_work, NULL);
     }
     await_operations(BURST_OPERATIONS / 2);
     if (os_one_in(3)) {
@@ -153,7 +152,7 @@ static uint64_t draw_kinds(void)
         return drawn | 3;
     }
     for (uint32_t i = 1; i <= world.nodes; i++) {
-        network.spike_us[i] = MIN(8 * write_time_us(), 100 * OS_MS);
+        network.spike_us[i] = MIN(8 * transactions_write_us(), 100 * OS_MS);
     }
     return contenders_locks_and_snapshots();
 }
@@ -164,7 +163,7 @@ void transactions_run(void)
     struct os_process *clients[CLIENTS_MAX];
     const uint32_t count = world.backups ? CLIENTS_MAX : (uint32_t)os_between(2, CLIENTS_MAX);
     const bool grows = os_one_in(4), rages = os_one_in(world.backups ? 3 : 6);
-    const uint64_t write_us = write_time_us();
+    const uint64_t write_us = transactions_write_us();
     contenders.think_us = os_spread(write_us / 8, 2 * write_us) + (rages ? 20 * OS_MS : 0);
     contenders.enabled = draw_kinds();
     contenders.watch_count = 1;
@@ -178,9 +177,9 @@ void transactions_run(void)
     }
     /* A new cluster's level rises by itself, and the clients are to begin at its top. */
     os_sleep(2 * OS_SECOND);
-    struct os_process *watcher = spawn(CLIENTS_MAX, contenders_watch_all, &stop);
+    struct os_process *watcher = transactions_spawn(CLIENTS_MAX, contenders_watch_all, &stop);
     for (uint32_t i = 0; i < count; i++) {
-        clients[i] = spawn(i, contenders_work, NULL);
+        clients[i] = transactions_spawn(i, contenders_work, NULL);
     }
     if (world.backups) {
         begin_backups();

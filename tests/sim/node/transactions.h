@@ -16,6 +16,7 @@
 #define KV_SIM_NODE_TRANSACTIONS_H
 
 #include "multicast/wire/directory.h"
+#include "tests/sim/node/os.h"
 #include "tests/sim/node/serial.h"
 
 /* The operator's part, in a cluster that has been started. */
@@ -26,6 +27,13 @@ void transactions_run(void);
  * if there were bursts. It has to precede a restore or a mistake, and may be repeated. */
 void transactions_begin_bursts(void);
 void transactions_end_bursts(void);
+
+/* Start a program on the machine of this client, which counts from 0. */
+struct os_process *transactions_spawn(uint32_t client, int (*program)(void *context),
+                                      void *context);
+
+/* Return about what a write takes. */
+uint64_t transactions_write_us(void);
 
 /* Set ret[b] for the buckets of its keys. */
 void transactions_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS]);

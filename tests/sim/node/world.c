@@ -12,6 +12,7 @@
 #include "tests/sim/history/historian.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/clocks.h"
+#include "tests/sim/node/mixes.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/overload.h"
 #include "tests/sim/node/provoked.h"
@@ -276,6 +277,9 @@ void world_run(void)
     world.procedures = os_one_in(5);
     world.view_bytes_max = os_one_in(4) ? os_spread(64, 1024) : 0;
     world.sessions_max = os_one_in(4) ? (uint32_t)os_between(8, 16) : 0;
+    if (world.mixes) {
+        mixes_draw_options();
+    }
     if (world.transactions) {
         draw_transactions();
     }
@@ -324,6 +328,9 @@ void world_run(void)
     }
     if (world.provoked) {
         provoked_draw_world();
+    }
+    if (world.mixes) {
+        mixes_draw_world();
     }
     aging_draw_world();
     os_run(&world.machines[0], begin, NULL);

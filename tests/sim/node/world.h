@@ -86,12 +86,13 @@ extern struct world {
     /* Each start of a node keeps the leaders spread with this chance, in sixths. Simulated work
      * takes no time, so hardly any load would spread them. */
     uint32_t spreads_in_six;
-    bool zones;        /* nodes are labelled with the zones of network.h */
-    uint64_t zones_us; /* the longest delay between two of them */
-    bool secure;       /* all connections have certificates */
-    bool keeps_little; /* nodes keep no log for absent replicas, so that snapshots are common */
-    bool procedures;   /* hosts have a file of them */
-    bool queues_loans; /* the plan has the task of operator_loans.c */
+    bool zones;            /* nodes are labelled with the zones of network.h */
+    uint64_t zones_us;     /* the longest delay between two of them */
+    bool secure;           /* all connections have certificates */
+    bool keeps_little;     /* nodes keep no log for absent replicas, so that snapshots are common */
+    bool forgets_removals; /* see limits.c */
+    bool procedures;       /* hosts have a file of them */
+    bool queues_loans;     /* the plan has the task of operator_loans.c */
     struct os_machine machines[OS_MACHINES];
     struct host hosts[WORLD_HOSTS];
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
@@ -125,6 +126,7 @@ extern struct world {
     bool gateways;      /* the profile of ../gate/run.h */
     uint32_t labels;    /* nodes take turns at this many machine labels; 0: they have none */
     bool clocks;        /* the profile of clocks.h */
+    bool mixes;         /* the profile of mixes.h, which uses the worlds of transactions.h */
     bool provoked;      /* the profile of provoked.h */
     bool catch_up;      /* the profile in which every task lets a node come back */
     enum world_need need;    /* end at once in a world that lacks this */

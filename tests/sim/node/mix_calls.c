@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* mix_calls: the features of mixes.h that call the procedure `script` of procedures.h. */
+#include <string.h>
+
+#include "partition/command/call.h"
+#include "tests/sim/node/contenders.h"
+#include "tests/sim/node/mixes.h"
+#include "tests/sim/node/procedures.h"
+#include "tests/sim/node/programs.h"
+#include "tests/sim/node/scripts.h"
+
+enum form { FORM_WRITES, FORM_READS, FORM_BORROWS };
+
+/* By operation of the round. */
+static struct call {
+    struct script script;
+    struct mix_step spans[SCRIPT_STEPS_MAX]; /* each step's key, or the keys that it lists */
+    bool is_lua;
+} calls[MIX_OPERATIONS_MAX];
+
+static kv_slice tag_of(uint32_t key)
+{
+    return wire_tag_of(kv_slice_of_text(contenders_names[key]));
+}
+
+static struct mix_step keys_of_tag(uint32_t key)
+{
+    struct mix_step span = {MIX_COUNT, .key = key, .to = key};
+    while (span.key > 0 && kv_slice_equal(tag_of(span.key - 1), tag_of(key))) {
+        span.key--;
+    }
+    while (span.to < MIX_KEYS && kv_slice_equal(tag_of(span.to), tag_of(key))) {
+        span.to++;
+    }
+    return span;
+}
+
+static void draw_step(struct call *call, uint32_t i, struct mix_step tag, enum form form)
+{
+    struct script_step *step = &call->script.steps[i];
+    struct mix_step *span = &call->spans[i];
+    span->key = mix_draw_key(NULL);
+    const bool lists = os_one_in(3);
+    if ((lists || form != FORM_BORROWS) && (span->key < tag.key || span->key >= tag.to)) {
+        span->key = (uint32_t)os_between(tag.key, tag.to - 1);
+    }
+    if (lists) {
+        span->to = (uint32_t)os_between(span->key + 1, tag.to);
+        span->key = (uint32_t)os_between(tag.key, span->key);
+        *step = (struct script_step){SCRIPT_LIST,
+                                     {'t', (char)('0' + span->key)},
+                                     {'t', (char)('0' + span->to)},
+                                     .number = (uint32_t)os_between(1, MIX_KEYS),
+                                     .is_descending = os_one_in(2)};
+        return;
+    }
+    step->kind = form == FORM_READS || os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
+    step->number = os_one_in(4) ? 0 : (uint32_t)mix_draw_value() + (uint32_t)os_between(0, 1);
+    memcpy(step->key, contenders_names[span->key], sizeof step->key);
+}
+
+static void see_listing(struct mix_operation *operation, const struct script_step *step,
+                        struct mix_step span, const struct script_reads *reads)
+{
+    uint32_t row = 0;
+    for (uint32_t n = 0; n < span.to - span.key && row < step->number; n++) {
+        const uint32_t key = step->is_descending ? span.to - 1 - n : span.key + n;
+        const bool is_listed = row < reads->count && reads->rows[row].name[1] == '0' + (int)key;
+        mix_see_value(operation, key, is_listed ? reads->rows[row++].value : 0);
+    }
+    if (row != reads->count) {
+        os_fail("mix", "a call's listing has a row out of its order, range or limit");
+    }
+}
+
+static void see_steps(struct mix_operation *operation, const struct call *call,
+                      const struct script_answer *answer)
+{
+    operation->step_count = 0;
+    for (uint32_t i = 0; i < SCRIPT_STEPS_MAX; i++) {
+        const struct script_step *step = &call->script.steps[i];
+        struct mix_step write = {step->number != 0 ? MIX_PUT : MIX_DELETE,
+                                 .key = call->spans[i].key, .value = step->number};
+        if (step->kind == SCRIPT_LIST) {
+            see_listing(operation, step, call->spans[i], &answer->reads[i]);
+        } else if (step->kind == SCRIPT_GET) {
+            mix_see_value(operation, write.key, answer->reads[i].rows[0].value);
+        } else if (step->kind == SCRIPT_PUT) {
+            (void)mix_add(operation, write);
+        }
+        if (step->kind == SCRIPT_PUT && step->number != 0 && call->script.end_ms != 0) {
+            write.kind = MIX_END;
+            write.value = (int64_t)call->script.end_ms;
+            (void)mix_add(operation, write);
+        }
+    }
+}
+
+static void on_answer(void *context, kv_status status, kv_result *result)
+{
+    struct mix_operation *operation = context;
+    const struct call *call = &calls[operation - mix.round.operations];
+    struct script_answer answer = {0};
+    /* A run of Lua may be void (programs.h), and the script's date may have passed. */
+    if ((status == KV_LOCKED && call->is_lua) ||
+        (status == KV_PROCEDURE_ERROR && call->script.end_ms != 0 &&
+         (int64_t)call->script.end_ms < mix_now_ms() + MIX_SLACK_MS)) {
+        return;
+    }
+    if (status == KV_OK) {
+        memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
+        see_steps(operation, call, &answer);
+    }
+    mix_end(operation, status, NULL); /* Its batch may run after commands with later timestamps. */
+    operation->time_ms = (int64_t)(answer.time_us / OS_MS);
+}
+
+static void submit_call(struct mix_client *user, enum form form)
+{
+    struct mix_operation *operation = mix_begin("call");
+    struct call *call = &calls[operation - mix.round.operations];
+    const struct mix_step tag = keys_of_tag(mix_draw_key(NULL));
+    const kv_slice name = tag_of(tag.key);
+    const int64_t ttl_ms = mix_draw_ttl();
+    kv_step borrowed[SCRIPT_STEPS_MAX];
+    kv_op op = {KV_OP_CALL,
+                kv_bytes_of(name.data, name.size),
+                kv_bytes_of(&call->script, sizeof call->script),
+                scripts_draw_name(name),
+                .steps = borrowed,
+                .read_only = form == FORM_READS};
+    form = form == FORM_BORROWS && scripts_is_verified(name) ? FORM_WRITES : form;
+    *call = (struct call){
+        .script = {.sleep_us = (uint32_t)os_spread(1, 1000),
+                   .pause_us = os_one_in(4) ? (uint32_t)os_spread(1, 2 * mix.write_us) : 0,
+                   .is_timeless = os_one_in(2),
+                   .end_ms = ttl_ms != 0 ? (uint64_t)(mix_now_ms() + 2 * ttl_ms) : 0},
+        .is_lua = op.expect.size != strlen(PROCEDURES_SCRIPT)};
+    for (uint32_t i = 0, count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX - 1); i < count; i++) {
+        draw_step(call, i, tag, form);
+        const bool writes = call->script.steps[i].kind == SCRIPT_PUT;
+        const struct mix_step *step = mix_add(operation, call->spans[i]);
+        operation->steps[i].kind = writes ? MIX_PUT : MIX_GET;
+        if (step->key < tag.key || step->key >= tag.to) {
+            borrowed[op.step_count++] = (kv_step){writes ? KV_STEP_BORROW : KV_STEP_BORROW_READ,
+                                                  .key = mix_name(step->key)};
+        }
+    }
+    mix_keep_order(user, operation);
+    if (kv_submit(user->client, &op, on_answer, operation) != KV_OK) {
+        os_fail("client", "a call is not submitted: %s", kv_client_error(user->client));
+    }
+}
+
+void mix_call(struct mix_client *user)
+{
+    submit_call(user, FORM_WRITES);
+}
+
+void mix_call_to_read(struct mix_client *user)
+{
+    submit_call(user, FORM_READS);
+}
+
+void mix_call_to_borrow(struct mix_client *user)
+{
+    submit_call(user, FORM_BORROWS);
+}
