@@ -165,7 +165,7 @@ start --replicas 1 --partitions 1
 expect 0 kvctl keep-history app/ --for 1h --timeout 60s
 expect 0 kvctl put app/secret erased-value --timeout 60s
 kvctl keep-history app/ --forget --timeout 5s 2>"$work/forget.log" &
-await 60 grep "a standby keeps" "$work/forget.log"
+await 60 grep "a running mirror repeats" "$work/forget.log"
 expect 0 kvctl cluster pause 2
 wait $!
 same "its exit code" 6 $?
