@@ -285,6 +285,7 @@ static void close_lease(struct mix_client *user)
 
 /* ---- The table ---- */
 
+/* A feature with several rows is drawn more often. */
 static const struct feature {
     const char *name;
     void (*use)(struct mix_client *user);
@@ -323,7 +324,8 @@ static const struct feature {
 static const struct feature *drawn[FEATURES_MAX];
 static uint32_t drawn_count;
 
-/* The first feature writes, and the second reads. In a world with calls, the third is a call. */
+/* The first feature writes, and the second reads. In a world with calls, the third is a call.
+ * Others mostly move or lock keys. */
 static bool fits(const struct feature *feature, uint32_t place)
 {
     if ((feature->calls && !world.with_calls) || (feature->use == move && world.with_tags) ||
@@ -332,8 +334,9 @@ static bool fits(const struct feature *feature, uint32_t place)
     }
     return place == 0   ? feature->role == ROLE_WRITES
            : place == 1 ? feature->role == ROLE_READS
-           : place == 2 ? feature->calls == world.with_calls
-                        : feature->role == ROLE_OTHER || os_one_in(4);
+           : place == 2
+               ? (world.with_calls ? feature->calls : feature->role == ROLE_OTHER || os_one_in(3))
+               : feature->role == ROLE_OTHER || os_one_in(4);
 }
 
 void mix_draw_features(void)
