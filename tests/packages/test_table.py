@@ -41,7 +41,7 @@ class Rows(Case):
     @classmethod
     def connect(cls):
         """The cluster has been replaced, so new fronts need another gateway and other endpoints."""
-        cls.drivers["libkv"], cls.gate = libkv_driver(), Gate("--timeout", "30s")
+        cls.drivers["libkv"], cls.gate = libkv_driver(), Gate("--timeout", "30s", listeners=cls.listeners)
         cls.addClassCleanup(cls.gate.close)
 
     def play(self, number, scenario, columns):
@@ -68,7 +68,7 @@ def rows_of(module):
     scenarios = [each for promise in promises.TABLE if promise.module == module.__name__ for each in promise.scenarios.items()]
     tests = {"test_" + scenario.__name__: lambda self, arguments=(number, scenario, columns): self.play(*arguments)
              for number, (scenario, columns) in enumerate(scenarios)}
-    return {"module": module, "cluster": getattr(module, "CLUSTER", Case.cluster), **tests}
+    return {"module": module, "cluster": getattr(module, "CLUSTER", Case.cluster), "listeners": getattr(module, "LISTENERS", Case.listeners), **tests}
 
 
 globals().update({name: type(name, (Rows,), rows_of(module)) for name, module in MODULES.items()})

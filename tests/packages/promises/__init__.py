@@ -13,8 +13,8 @@ Each cell runs a scenario or says why it does not apply, and an empty cell fails
 all of its columns at once, each on a thread with a `Stage` and keys of its own. `stage.front` is the column's front end, with the calls of
 fronts.py, and `stage.together` disturbs the cluster once for all columns.
 
-Each module is one test, `system.promises.MODULE`, with one cluster. Its `CLUSTER` has the options of `kvctl cluster start`, and its
-`set_up(case)` runs before the scenarios; both are optional. KV_COLUMNS="go redis" runs only those columns.
+Each module is one test, `system.promises.MODULE`, with one cluster. Its `CLUSTER` has the options of `kvctl cluster start`, its
+`LISTENERS` are the gateway's, and its `set_up(case)` runs before the scenarios; all are optional. KV_COLUMNS="go redis" runs only those columns.
 """
 import importlib
 import pathlib

@@ -171,7 +171,7 @@ class HttpPipe(Lines):
     def send(self, *operations):
         body = "".join(json.dumps(operation) + "\n" for operation in operations)
         status, answers, _ = harness.exchange(self.stage.gate.http, "POST", "/v1/pipe", body)
-        assert status == 200, answers
+        assert status in (200, 401), answers
         return list(map(json.loads, answers.splitlines()))
 
 
@@ -225,7 +225,7 @@ class Redis(Front):
             if isinstance(reply, list):
                 return list(map(read, reply[1:]))
             if reply[:1] == b"-":
-                raise Failed(reply.decode(), in_doubt=not reply.startswith((b"-TRYAGAIN", b"-ERR")))
+                raise Failed(reply.decode(), in_doubt=not reply.startswith((b"-TRYAGAIN", b"-ERR", b"-NOAUTH")))
             return None if reply == b"$-1" or reply[:1] == b"+" else reply[1:].decode()
 
         return read(self.wire(*words))
