@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* limits: in some worlds nodes keep few client sessions and little memory for snapshot views, so
- * that both are evicted. In some, a partition forgets each removal at once. The checks of the history judge what clients see then. */
+ * that both are evicted. In some, a partition forgets each removal at once. The checks of the
+ * history judge what clients see then. */
 #include "partition/engine/engine.h"
 #include "partition/kv/kv_dates.h"
 #include "partition/kv/kv_views.h"

@@ -111,7 +111,7 @@ static void on_answer(void *context, kv_status status, kv_result *result)
         memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
         see_steps(operation, call, &answer);
     }
-    mix_end(operation, status, NULL); /* Its batch may run after commands with later timestamps. */
+    mix_end(operation, status, NULL); /* A batch may run after commands with later timestamps. */
     operation->time_ms = (int64_t)(answer.time_us / OS_MS);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* mix_commands: turns the operations of mix_model.h into those of libkv, and records the answers. */
+/* mix_commands: turns the operations of mix_model.h into those of libkv, and notes the answers. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

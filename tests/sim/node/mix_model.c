@@ -102,7 +102,7 @@ static void store(struct execution *execution, uint32_t key, struct mix_key next
 {
     struct mix_key *stored = &execution->state.keys[key];
     const uint64_t timestamp = execution->operation->timestamp;
-    require(execution, timestamp == 0 || timestamp >= stored->timestamp); /* [MX2] it rises */
+    require(execution, timestamp == 0 || timestamp >= stored->timestamp); /* [MX2] stamps rise */
     next.former_version = stored->version != 0 ? stored->version : stored->former_version;
     next.version = 0;
     next.timestamp = timestamp != 0 ? timestamp : stored->timestamp;
@@ -259,7 +259,7 @@ static kv_status run_step(struct execution *execution, const struct mix_step *st
         answer(execution, step, key.value + step->value);
         set_value(execution, step->key, key.value + step->value, key);
         break;
-    case MIX_APPEND: /* of one digit */
+    case MIX_APPEND: /* The value is one digit. */
         set_value(execution, step->key, key.value * 10 + step->value, key);
         break;
     case MIX_REPLACE:

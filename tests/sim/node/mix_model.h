@@ -67,7 +67,7 @@ struct mix_step {
     enum mix_kind kind;
     enum mix_part part;
     uint32_t key, to; /* Only COUNT and DELETE_RANGE use `to`, which is exclusive. */
-    int64_t value;    /* what is written, added or compared; END: the date; LAST: the TTL in ms */
+    int64_t value;    /* written, added or compared; END: the date; LAST: the TTL in ms */
     int64_t expected; /* by a CAS */
     bool has_answer;
     int64_t answer; /* the value, sum or TTL; STAT: the version; a count, also for DELETE */
@@ -82,9 +82,9 @@ struct mix_operation {
     uint32_t step_count;
     struct mix_step steps[MIX_STEPS_MAX];
     int64_t ttl_ms;    /* for the keys that it sets; 0: none */
-    bool binds;        /* It binds the keys that it sets to the round's lease. */
-    bool passes_locks; /* It has a token, or is a listing. */
-    bool is_void;      /* It was not executed, and has seen nothing. */
+    bool binds;        /* The keys that it sets get the round's lease. */
+    bool passes_locks; /* true for a listing, and under a token */
+    bool is_void;      /* true unless it was executed */
     kv_status status;  /* KV_OK, or that of the step that has failed */
     enum mix_part branch;
     uint64_t timestamp; /* in microseconds; 0: not known */
@@ -95,7 +95,7 @@ struct mix_state {
     struct mix_key {
         int64_t value, end_ms;
         int64_t version, former_version; /* 0: nobody has seen it */
-        uint64_t timestamp;              /* of the last write that knows its own */
+        uint64_t timestamp;              /* that of the last write which knows its own */
         uint32_t is_leased;              /* This is no bool, because padding would be hashed. */
         int32_t holders;                 /* -1: an exclusive lock; otherwise the shared ones */
     } keys[MIX_KEYS];

@@ -37,7 +37,7 @@ static struct {
     uint32_t client_count, busy_count;
     uint32_t player_count, uses_max; /* So many clients use up to so many features in a round. */
     enum { LAGS_NONE, LAGS_NODE, LAGS_CLIENT } lags;
-    uint32_t number; /* of the round; the clients wait for the next one */
+    uint32_t number; /* the round's; the clients wait for the next one */
     uint64_t faults; /* kinds, as bits */
 } run;
 

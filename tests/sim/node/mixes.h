@@ -13,7 +13,7 @@
 
 #include "tests/sim/node/mix_model.h"
 
-/* What a seed may add to its operations. */
+/* A seed may add these to its operations. */
 enum mix_option {
     MIX_WITH_NEAR_DATES, /* TTLs that end within the round */
     MIX_WITH_FAR_DATES,
@@ -34,14 +34,14 @@ extern struct mix {
     uint32_t appends; /* in this round */
     struct mix_round round;
     struct mix_state known;                       /* as the round began */
-    uint8_t versions[MIX_KEYS][KV_VERSION_BYTES]; /* of `known` */
+    uint8_t versions[MIX_KEYS][KV_VERSION_BYTES]; /* those in `known` */
 } mix;
 
 /* One client in one round. */
 struct mix_client {
     kv_client *client;
     bool keeps_order;
-    uint64_t submitted; /* its operations that later ones must follow, as bits */
+    uint64_t submitted; /* the operations that its later ones must follow, as bits */
     kv_token token;     /* the lock that it holds; its operations then name only `locked` */
     uint32_t locked_count, locked[2];
     bool shares;

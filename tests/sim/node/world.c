@@ -220,6 +220,9 @@ static int begin(void *unused)
 /* The profiles that build on that of transactions draw their settings here too. */
 static void draw_transactions(void)
 {
+    if (world.mixes) {
+        mixes_draw_options();
+    }
     world.nodes = world.replicas = os_one_in(8) ? 1 : 3;
     world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);
     world.procedures = world.with_calls;
@@ -261,6 +264,20 @@ static uint32_t draw_spreading(void)
     return os_one_in(2) ? 6 : (uint32_t)os_between(0, 1);
 }
 
+/* These profiles change what has been drawn. */
+static void adapt_to_profile(void)
+{
+    if (world.clocks) {
+        clocks_draw_world();
+    }
+    if (world.provoked) {
+        provoked_draw_world();
+    }
+    if (world.mixes) {
+        mixes_draw_world();
+    }
+}
+
 void world_run(void)
 {
     static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5};
@@ -277,9 +294,6 @@ void world_run(void)
     world.procedures = os_one_in(5);
     world.view_bytes_max = os_one_in(4) ? os_spread(64, 1024) : 0;
     world.sessions_max = os_one_in(4) ? (uint32_t)os_between(8, 16) : 0;
-    if (world.mixes) {
-        mixes_draw_options();
-    }
     if (world.transactions) {
         draw_transactions();
     }
@@ -323,15 +337,7 @@ void world_run(void)
     overload_draw();
     draw_loans();
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
-    if (world.clocks) {
-        clocks_draw_world();
-    }
-    if (world.provoked) {
-        provoked_draw_world();
-    }
-    if (world.mixes) {
-        mixes_draw_world();
-    }
+    adapt_to_profile();
     aging_draw_world();
     os_run(&world.machines[0], begin, NULL);
 }
