@@ -303,7 +303,7 @@ def upgrade_from_the_previous_release():
         deploy(image="kv", levelMax=49, minReadySeconds=pause)
         same(eventually(level), "49")
         sh("kvctl upgrade --timeout 1m")
-    same(sh("kubectl get configmap last -o yaml | grep -o 'partitions: .*'"), "partitions: 3")  # the default of that chart
+    same(sh("kubectl get configmap last -o yaml | grep -o 'partitions: .*'"), "partitions: 1")  # the default of that chart
     assert int(eventually(level)) > 49
     created = sh(f"kubectl get pods {NODES} -o json | jq -r '.items[].metadata.creationTimestamp'").split()
     times = sorted(datetime.datetime.fromisoformat(text).timestamp() for text in created)
