@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/history/kv_history_id.h"
 #include "tests/support/cases.h"
 #include "tests/unit/mirror/fake_sites.h"
 
@@ -181,6 +182,17 @@ CASE(a_copy_stays_whole_and_each_failure_has_its_cause)
     }
     mirror_destroy(&mirror);
     assert_true(promoted >= seeds / 4);
+}
+
+CASE(a_history_keeps_its_origin_when_the_previous_release_forgets_it)
+{
+    const uint64_t cluster = UINT64_C(0x123456789abcdef0);
+    const uint64_t restored = kv_history_next_revision(0, 0, cluster) + 1; /* as 0.13 forgets */
+    const uint64_t begun_again = kv_history_next_revision(restored, 0, cluster);
+    (void)state;
+    assert_true(kv_history_is_discarded(restored, begun_again, cluster));
+    assert_true(kv_history_is_discarded(restored, restored + 1, cluster));
+    assert_false(kv_history_is_discarded(restored, restored, cluster));
 }
 
 CASES_MAIN(NULL, NULL)
