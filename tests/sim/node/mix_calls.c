@@ -9,13 +9,17 @@
 #include "tests/sim/node/programs.h"
 #include "tests/sim/node/scripts.h"
 
+/* After this time a leader counts a silent caller as gone. */
+#define ABANDONED_US (11 * OS_SECOND)
+
 enum form { FORM_WRITES, FORM_READS, FORM_BORROWS };
 
 /* By operation of the round. */
 static struct call {
     struct script script;
     struct mix_step spans[SCRIPT_STEPS_MAX]; /* each step's key, or the keys that it lists */
-    bool is_lua;
+    int64_t wait_ms;
+    bool is_lua, is_abandoned;
 } calls[MIX_OPERATIONS_MAX];
 
 static kv_slice tag_of(uint32_t key)
@@ -83,7 +87,7 @@ static void see_steps(struct mix_operation *operation, const struct call *call,
                                  .key = call->spans[i].key, .value = step->number};
         if (step->kind == SCRIPT_LIST) {
             see_listing(operation, step, call->spans[i], &answer->reads[i]);
-        } else if (step->kind == SCRIPT_GET) {
+        } else if (step->kind == SCRIPT_GET || step->kind == SCRIPT_AWAIT) {
             mix_see_value(operation, write.key, answer->reads[i].rows[0].value);
         } else if (step->kind == SCRIPT_PUT) {
             (void)mix_add(operation, write);
@@ -102,7 +106,8 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     const struct call *call = &calls[operation - mix.round.operations];
     struct script_answer answer = {0};
     /* A run of Lua may be void (programs.h), and the script's date may have passed. */
-    if ((status == KV_LOCKED && call->is_lua) ||
+    if ((status == KV_LOCKED && call->is_lua) || (status == KV_TIMED_OUT && call->wait_ms != 0) ||
+        call->is_abandoned ||
         (status == KV_PROCEDURE_ERROR && call->script.end_ms != 0 &&
          (int64_t)call->script.end_ms < mix_now_ms() + MIX_SLACK_MS)) {
         return;
@@ -113,6 +118,13 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     }
     mix_end(operation, status, NULL); /* A batch may run after commands with later timestamps. */
     operation->time_ms = (int64_t)(answer.time_us / OS_MS);
+}
+
+static void submit(struct mix_client *user, const kv_op *op, struct mix_operation *operation)
+{
+    if (kv_submit(user->client, op, on_answer, operation) != KV_OK) {
+        os_fail("client", "a call is not submitted: %s", kv_client_error(user->client));
+    }
 }
 
 static void submit_call(struct mix_client *user, enum form form)
@@ -147,9 +159,7 @@ static void submit_call(struct mix_client *user, enum form form)
         }
     }
     mix_keep_order(user, operation);
-    if (kv_submit(user->client, &op, on_answer, operation) != KV_OK) {
-        os_fail("client", "a call is not submitted: %s", kv_client_error(user->client));
-    }
+    submit(user, &op, operation);
 }
 
 void mix_call(struct mix_client *user)
@@ -165,4 +175,63 @@ void mix_call_to_read(struct mix_client *user)
 void mix_call_to_borrow(struct mix_client *user)
 {
     submit_call(user, FORM_BORROWS);
+}
+
+/* ---- Calls that wait ---- */
+
+/* The call writes its key. With a wait limit, it first waits while the key has a known value. */
+static struct call *submit_write(struct mix_client *user, uint32_t key, int64_t known,
+                                 int64_t wait_ms)
+{
+    struct mix_operation *operation = mix_begin(wait_ms != 0 ? "waiting call" : "call");
+    struct call *call = &calls[operation - mix.round.operations];
+    const kv_slice name = tag_of(key);
+    const kv_op op = {KV_OP_CALL, kv_bytes_of(name.data, name.size),
+                      kv_bytes_of(&call->script, sizeof call->script), scripts_draw_name(name),
+                      .number = wait_ms};
+    *call = (struct call){
+        .script.steps = {{wait_ms != 0 ? SCRIPT_AWAIT : SCRIPT_GET, .known = (uint32_t)known},
+                         {SCRIPT_PUT, .number = (uint32_t)mix_draw_value()}},
+        .spans = {{.key = key}, {.key = key}},
+        .wait_ms = wait_ms,
+        .is_lua = op.expect.size != strlen(PROCEDURES_SCRIPT)};
+    memcpy(call->script.steps[0].key, contenders_names[key], SCRIPT_KEY_BYTES);
+    memcpy(call->script.steps[1].key, contenders_names[key], SCRIPT_KEY_BYTES);
+    submit(user, &op, operation);
+    return call;
+}
+
+void mix_call_to_wait(struct mix_client *user)
+{
+    const uint32_t key = mix_draw_key(NULL);
+    const uint64_t wait_ms = os_one_in(3) ? 0 : os_spread(1, 2 + 8 * mix.write_us / OS_MS);
+    (void)submit_write(user, key, mix.known.keys[key].value, (int64_t)wait_ms);
+}
+
+static void let_run(kv_client *client, uint64_t us)
+{
+    for (const uint64_t until = os.now + us; os.now < until;) {
+        (void)kv_client_run(client, 1 + (int)((until - os.now) / OS_MS));
+    }
+}
+
+void mix_abandon_call(struct mix_client *user)
+{
+    const uint32_t key = mix_draw_key(NULL);
+    const struct mix_operation *first = &mix.round.operations[mix.round.count];
+    const uint32_t known = submit_write(user, key, 0, 0)->script.steps[1].number;
+    mix_await_answers(user);
+    if (first->is_void) {
+        return;
+    }
+    struct mix_operation *waiting = &mix.round.operations[mix.round.count];
+    submit_write(user, key, known, /* wait_ms */ 60000)->is_abandoned = true;
+    let_run(user->client, os_between(0, 4 * mix.write_us));
+    (void)kv_cancel(user->client, on_answer, waiting);
+    let_run(user->client, ABANDONED_US);
+    (void)submit_write(user, key, 0, 0);
+    mix_await_answers(user);
+    let_run(user->client, 4 * mix.write_us);
+    (void)submit_write(user, key, 0, 0); /* This would read what the abandoned call has written. */
+    mix_await_answers(user);
 }

@@ -13,7 +13,11 @@
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/world.h"
 
-#define FAR_TTL_MS (3600 * 1000)
+#define FAR_TTL_MS        (3600 * 1000)
+
+#define BALLAST_KEYS_MAX  100
+#define BALLAST_BYTES_MAX 1024
+#define ITEMS_MAX         (MIX_STEPS_MAX + BALLAST_KEYS_MAX)
 
 struct number_text {
     char of[sizeof "-9223372036854775808"];
@@ -22,13 +26,14 @@ struct number_text {
 /* The memory of a command, which the library copies. */
 struct command {
     kv_op op;
-    kv_step steps[3][MIX_STEPS_MAX]; /* by enum mix_part */
-    kv_bytes keys[MIX_STEPS_MAX], values[MIX_STEPS_MAX];
-    struct number_text texts[MIX_STEPS_MAX][2];
+    kv_step steps[3][ITEMS_MAX]; /* by enum mix_part */
+    kv_bytes keys[ITEMS_MAX], values[ITEMS_MAX];
+    struct number_text texts[MIX_STEPS_MAX][2], ballast[BALLAST_KEYS_MAX];
 };
 
 /* By operation of the round. */
 static kv_op_code codes[MIX_OPERATIONS_MAX];
+static uint32_t ballast_counts[MIX_OPERATIONS_MAX];
 
 kv_bytes mix_name(uint32_t key)
 {
@@ -194,6 +199,7 @@ static void see_rows(struct mix_operation *operation, const kv_result *result)
             see_row(&operation->steps[i], result, row++);
         }
     }
+    row += operation->branch == MIX_THEN ? ballast_counts[number_of(operation)] : 0;
     if (row != kv_result_count(result)) {
         os_fail("mix", "a %s of %u steps has %u rows", operation->what, row,
                 kv_result_count(result));
@@ -284,15 +290,42 @@ static void fill(struct command *command, const struct mix_operation *operation)
     }
 }
 
+/* The ballast sorts after the modelled keys. It is written if those are. */
+static uint32_t add_ballast(struct command *command, bool writes)
+{
+    static const char padding[BALLAST_BYTES_MAX];
+    kv_op *op = &command->op;
+    const uint32_t count = (uint32_t)os_spread(1, BALLAST_KEYS_MAX);
+    const kv_bytes value = kv_bytes_of(padding, os_spread(1, BALLAST_BYTES_MAX));
+    for (uint32_t i = 0; i < count; i++) {
+        char *name = command->ballast[i].of;
+        const kv_bytes key =
+            kv_bytes_of(name, (size_t)snprintf(name, sizeof command->ballast[i].of, "~%u", i));
+        if (op->code == KV_OP_TXN) {
+            command->steps[MIX_THEN][op->step_count++] =
+                kv_step_of(writes ? KV_STEP_PUT : KV_STEP_GET, key, value);
+        } else {
+            command->keys[op->count] = key;
+            command->values[op->count++] = value;
+        }
+    }
+    return count;
+}
+
 void mix_submit(struct mix_client *user, struct mix_operation *operation, kv_op_code code)
 {
-    struct command command = {.op.code = code};
-    kv_op *op = &command.op;
+    struct command *command = kv_alloc_zero(1, sizeof *command); /* too large for a fiber's stack */
+    kv_op *op = &command->op;
     bool is_on_keys = code != KV_OP_TTL;
     for (uint32_t i = 0; i < operation->step_count; i++) {
         is_on_keys = is_on_keys && operation->steps[i].to == 0;
     }
-    fill(&command, operation);
+    op->code = code;
+    fill(command, operation);
+    const bool has_ballast = mix_has(MIX_WITH_BALLAST) && user->token.clock == 0 &&
+                             op->count + op->step_count > 0 && os_one_in(3);
+    ballast_counts[number_of(operation)] =
+        has_ballast ? add_ballast(command, mix_keys_written(operation) != 0) : 0;
     op->ttl_ms = (uint32_t)operation->ttl_ms;
     op->session = operation->binds ? mix.lease : (kv_token){0};
     op->token = user->token;
@@ -310,6 +343,7 @@ void mix_submit(struct mix_client *user, struct mix_operation *operation, kv_op_
         os_fail("client", "a %s is not submitted: %s", operation->what,
                 kv_client_error(user->client));
     }
+    kv_free(command);
 }
 
 void mix_await_answers(struct mix_client *user)

@@ -305,6 +305,7 @@ static const struct feature {
     {"transaction", mix_transact, ROLE_WRITES, false},
     {"call", mix_call, ROLE_WRITES, true},
     {"borrowing call", mix_call_to_borrow, ROLE_WRITES, true},
+    {"waiting call", mix_call_to_wait, ROLE_WRITES, true},
     {"get", get, ROLE_READS, false},
     {"mget", mget, ROLE_READS, false},
     {"stat", stat_keys, ROLE_READS, false},

@@ -319,6 +319,9 @@ static void play_round(kv_client *client)
 {
     struct mix_client user = {.client = client};
     prepare_round(&user);
+    if (world.with_calls && os_one_in(2 * SETS * SET_ROUNDS)) {
+        mix_abandon_call(&user);
+    }
     draw_lag();
     run.busy_count = run.client_count;
     os_say("round %u begins", ++run.number);

@@ -20,6 +20,7 @@ enum mix_option {
     MIX_WITH_LEASES,
     MIX_WITH_POLICIES,
     MIX_WITH_NO_WAIT,
+    MIX_WITH_BALLAST,  /* Commands on several keys also have many keys that the model ignores. */
     MIX_WITH_NO_ORDER, /* Some clients do not keep the order of their operations. */
     MIX_WITH_WAITS,    /* Most clients wait for each answer, and use more features. */
     MIX_OPTIONS
@@ -114,5 +115,9 @@ void mix_transact(struct mix_client *user);
 void mix_call(struct mix_client *user);
 void mix_call_to_read(struct mix_client *user);
 void mix_call_to_borrow(struct mix_client *user);
+void mix_call_to_wait(struct mix_client *user);
+
+/* This is no feature. While nobody else writes, give a waiting call up. It must then never run. */
+void mix_abandon_call(struct mix_client *user);
 
 #endif
