@@ -217,17 +217,18 @@ static void trace_round(void)
     }
 }
 
-/* After these reads, every order that explains the round leads to the same visible state. */
+/* After these reads, every order that explains the round leads to the same visible state. Without
+ * a timestamp, a key that is about to expire could pass for a deleted one. So they also write. */
 static void read_all(struct mix_client *user)
 {
     struct mix_operation *operation = mix_begin("last read");
-    kv_step steps[2 * MIX_KEYS];
+    kv_step steps[2 * MIX_KEYS + 1] = {[2 * MIX_KEYS] = {KV_STEP_PUT, .key = {"~read", 5}}};
     kv_result *result = NULL;
     for (uint32_t key = 0; key < MIX_KEYS; key++) {
         steps[key] = (kv_step){KV_STEP_GET, .key = mix_name(key)};
         steps[MIX_KEYS + key] = (kv_step){KV_STEP_STAT, .key = mix_name(key)};
     }
-    mix_end(operation, kv_txn(user->client, NULL, 0, steps, 2 * MIX_KEYS, NULL, 0, &result),
+    mix_end(operation, kv_txn(user->client, NULL, 0, steps, 2 * MIX_KEYS + 1, NULL, 0, &result),
             result);
     for (uint32_t key = 0; key < MIX_KEYS; key++) {
         const kv_bytes version = kv_result_version(result, MIX_KEYS + key);
