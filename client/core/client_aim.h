@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_aim: where the requests of a snapshot, and bundles, go. They are not routed by their keys.
- * [snapshots.md, SN6, SN9] It also has what a scan needs of its moment. */
+ * [snapshots.md, SN6, SN9] It also has what a scan needs of its moment, and what a command counts
+ * for. */
 #ifndef CLIENT_CORE_CLIENT_AIM_H
 #define CLIENT_CORE_CLIENT_AIM_H
 
 #include <stddef.h>
 
 #include "multicast/base/ids.h"
+#include "multicast/wire/message_request.h"
 
 /* One partition's part of a snapshot, and the node whose replica has it. */
 struct client_view {
@@ -39,5 +41,18 @@ struct client_paging {
     bool needs_views; /* even for a page that is the last */
     size_t bytes_max; /* larger answers of the partitions end it as too large; 0: no limit */
 };
+
+/* The nodes are to count this for a command, once [counting.md]. Zero counts nothing. */
+struct client_tally {
+    struct wire_tally counts; /* `spanning` applies only if the command asks several partitions */
+    bool is_part;             /* Other commands ask other partitions, so `spanning` applies. */
+};
+
+static inline void client_tally_add(struct client_tally *sum, struct client_tally more)
+{
+    sum->counts.operations += more.counts.operations;
+    sum->counts.spanning += more.counts.spanning;
+    sum->counts.is_transaction |= more.counts.is_transaction;
+}
 
 #endif

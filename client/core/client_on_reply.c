@@ -434,6 +434,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
         client_gather_on_answer(client, operation, leg, response);
         return;
     }
+    client_note_counted(operation);
     operation->answered_by = response->group;
     operation->answered_from = response->from;
     if (client_verdicts_on_answer(client, operation, response->reply)) {

@@ -122,11 +122,12 @@ struct client_operation {
     struct client_paging paging;
     uint32_t budget_ms_max;
     uint64_t turn;
-    uint8_t apart_tries; /* that an MGET has left to take each group's part from any member */
-    uint8_t bundled;     /* the members of a bundle; 0: it is none */
-    bool never_ordered;  /* not by the oracle either; a TXN with ranges: only not by the oracle */
-    bool borrows;        /* a call that borrows keys: `op` is CALL, and its command is a TXN */
-    kv_group_id source;  /* the only group that such a call's attempt is sent to */
+    struct client_tally tally; /* what no node has counted yet */
+    uint8_t apart_tries;       /* that an MGET has left to take each group's part from any member */
+    uint8_t bundled;           /* the members of a bundle; 0: it is none */
+    bool never_ordered; /* not by the oracle either; a TXN with ranges: only not by the oracle */
+    bool borrows;       /* a call that borrows keys: `op` is CALL, and its command is a TXN */
+    kv_group_id source; /* the only group that such a call's attempt is sent to */
     enum wire_policy policy;
     kv_group_id target; /* of the policy; 0: choose */
     bool aimed;         /* it goes to `target` as it is; a SCAN has its views in `body` */
@@ -139,6 +140,7 @@ struct client_operation {
     /* The attempt. */
     enum wire_request_mode mode;
     kv_group_set destinations;
+    kv_group_id counter; /* [OC2] Of several legs, this one's request has the tally. */
     bool exec;
     bool guesses; /* It spans partitions, and takes some key to be at its home. */
     bool recoded; /* its body is `body`; else it is `command` itself */
@@ -223,6 +225,21 @@ static inline bool client_is_alone(const struct client_operation *operation)
 {
     return (operation->destinations.bits & (operation->destinations.bits - 1)) == 0 &&
            !operation->exec;
+}
+
+/* Return whether the attempt makes its operations count as spanning. */
+static inline bool client_spans(const struct client_operation *operation)
+{
+    return operation->tally.is_part || wire_spans_partitions(operation->destinations);
+}
+
+/* [counting.md, OC3] Later attempts leave out what the present one has counted. */
+static inline void client_note_counted(struct client_operation *operation)
+{
+    operation->tally.counts.operations = 0;
+    if (client_spans(operation)) {
+        operation->tally.counts.spanning = 0;
+    }
 }
 
 /* A LOCK that waits for as long as somebody else has one of its keys. */

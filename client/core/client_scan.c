@@ -109,6 +109,18 @@ static uint32_t client_scan_likely_rows(uint32_t rows, uint32_t partitions)
     return likely < rows ? likely : rows;
 }
 
+/* [counting.md, OC2] The first part that asks for rows counts for the scan. */
+static struct client_tally client_scan_take_tally(struct client_operation *operation)
+{
+    operation->tally.is_part = operation->scan->part_count > operation->scan->first + 1;
+    const struct client_tally tally = operation->tally;
+    operation->tally.counts.operations = 0;
+    if (tally.is_part) {
+        operation->tally.counts.spanning = 0;
+    }
+    return tally;
+}
+
 /* `from`: where a count goes on; else empty. */
 static void client_scan_ask(struct client *client, struct client_operation *operation, uint32_t i,
                             kv_slice from)
@@ -119,6 +131,7 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
     part->parent = operation;
     part->part = i;
     part->op = WIRE_OP_SCAN;
+    part->tally = client_scan_take_tally(operation);
     part->read_only = true;
     part->stale_ok = operation->stale_ok;
     part->deadline = operation->deadline;

@@ -118,13 +118,13 @@ static enum client_sense client_make_sense(struct wire_answer *answer,
 }
 
 /* What an attempt has brought. */
-struct client_tally {
+struct client_verdict_counts {
     uint32_t done, stale, pinned, deferred;
 };
 
-static struct client_tally client_count_keys(const struct wire_answer *answer)
+static struct client_verdict_counts client_count_keys(const struct wire_answer *answer)
 {
-    struct client_tally tally = {0};
+    struct client_verdict_counts tally = {0};
     for (uint32_t i = 0; i < answer->place_count; i++) {
         const enum wire_verdict verdict = answer->places[i].verdict;
         tally.done += client_verdict_is_final(verdict);
@@ -187,7 +187,7 @@ static void client_verdicts_take(struct client *client, struct client_operation 
                                  const struct wire_reply *reply)
 {
     const struct wire_answer *answer = client->answer;
-    const struct client_tally tally = client_count_keys(answer);
+    const struct client_verdict_counts tally = client_count_keys(answer);
     const uint32_t again = tally.stale + tally.pinned + tally.deferred;
     for (uint32_t i = 0; i < answer->place_count; i++) {
         operation->changed = operation->changed || answer->places[i].verdict == WIRE_VERDICT_OK;

@@ -60,7 +60,7 @@ set_property(SOURCE http/http_console.c PROPERTY COMPILE_OPTIONS --embed-dir=${C
 
 kv_library(gate_servers
   access/account.c access/address.c access/budget.c access/caller.c access/claims.c access/probe.c access/reach.c access/shared.c access/source.c access/tls.c access/withdrawal.c zeromq/zeromq.c zeromq/zeromq_backlog.c zeromq/zeromq_watch.c
-  redis/batch/bundle.c redis/batch/commit.c redis/batch/direct.c redis/batch/failure.c redis/batch/fetch.c redis/batch/trail.c
+  redis/batch/bundle.c redis/batch/commit.c redis/batch/counting.c redis/batch/direct.c redis/batch/failure.c redis/batch/fetch.c redis/batch/trail.c
   redis/batch/priority.c redis/batch/queue.c redis/batch/round.c
   redis/batch/cursors.c redis/batch/listing.c redis/batch/recent.c redis/batch/room.c redis/batch/script.c redis/batch/task.c redis/batch/watched.c
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/struct.c redis/scripts/values.c

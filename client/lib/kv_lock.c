@@ -333,7 +333,8 @@ static void kv_await_end(struct kv_request *request, const kv_result *last)
                         .deadline_us = request->until_us};
     const struct client_aim aim = {.group = {(uint16_t)last->group}};
     const struct kv_sending sending = {.deadline_us = look.deadline_us,
-                                       .aim = last->via_oracle ? NULL : &aim};
+                                       .aim = last->via_oracle ? NULL : &aim,
+                                       .is_uncounted = true};
     request->phase = KV_REQUEST_AWAITS_END;
     if (request->key.size == 0 || kv_check_op(request->client, &look) != KV_OK ||
         kv_submit_command(request->client, sending, kv_on_step, request) != KV_OK) {

@@ -49,7 +49,7 @@ static void await_room(kv_client *client)
 }
 
 /* Send client->command to the leader of a group, or to the node that has its view. */
-static void ask(kv_snapshot *snapshot, uint32_t group, bool leader, uint64_t until_us)
+static void ask_with(kv_snapshot *snapshot, uint32_t group, bool leader, struct kv_sending sending)
 {
     kv_client *client = snapshot->client;
     const struct client_aim aim = {.group = {(uint16_t)group},
@@ -57,12 +57,18 @@ static void ask(kv_snapshot *snapshot, uint32_t group, bool leader, uint64_t unt
     struct reply *reply = &snapshot->replies[group];
     KV_ASSERT(!reply->pending && reply->result == NULL); /* SN6: rounds do not overlap */
     client->command->view = (struct wire_view){snapshot->views[group].id, snapshot->opener, 0};
-    const struct kv_sending sending = {.deadline_us = until_us, .aim = &aim, .stale_ok = !leader};
+    sending.aim = &aim;
+    sending.stale_ok = !leader;
     reply->pending = true;
     const kv_status status = kv_submit_command(client, sending, on_reply, reply);
     if (status != KV_OK) {
         *reply = (struct reply){.status = status};
     }
+}
+
+static void ask(kv_snapshot *snapshot, uint32_t group, bool leader, uint64_t until_us)
+{
+    ask_with(snapshot, group, leader, (struct kv_sending){.deadline_us = until_us});
 }
 
 /* Returns the first failure of a partition. A lost view takes precedence over other failures. */
@@ -455,6 +461,7 @@ struct lookup {
     uint32_t count;
     uint64_t until_us;
     bool touches;                       /* the views without a key of it are asked too */
+    bool spans;                         /* the keys are believed to be in several partitions */
     kv_result *kept[2 * KV_GROUPS_MAX]; /* that the rows borrow from */
     uint32_t kept_count;
     uint8_t *believed; /* these two lie after the rows */
@@ -512,7 +519,10 @@ static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool beli
             until_us = MIN(until_us, soon_us(snapshot, TOUCH_WAIT_US));
         }
         if (command->key_count > 0) {
-            ask(snapshot, g, /* leader */ false, until_us);
+            ask_with(snapshot, g, /* leader */ false,
+                     (struct kv_sending){.deadline_us = until_us,
+                                         .is_uncounted = touched[g],
+                                         .is_part = lookup->spans});
         }
     }
     (void)await_replies(snapshot);
@@ -553,6 +563,7 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
         lookup->rows[i].key = key;
         lookup->sought[i] = true;
         lookup->believed[i] = (uint8_t)client_partition_of(client->core, key).value;
+        lookup->spans |= lookup->believed[i] != lookup->believed[0];
     }
     kv_status status = look_up(snapshot, lookup, /* believed */ true);
     for (uint32_t i = 0; i < lookup->count; i++) {
@@ -646,8 +657,27 @@ kv_status kv_snapshot_read_views(kv_snapshot *snapshot, const kv_op *op, kv_resu
 void kv_snapshot_touch(kv_snapshot *snapshot)
 {
     if (kv_now_us() - snapshot->touched_us > TOUCH_US) {
+        const struct kv_counting before = kv_count_as(snapshot->client, KV_COUNT_NONE);
         (void)kv_snapshot_read_views(snapshot, &(kv_op){.code = KV_OP_KEYS, .limit = 1}, NULL);
+        kv_count_as_before(snapshot->client, before);
     }
+}
+
+static kv_status read_moment(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+{
+    kv_client *client = snapshot->client;
+    const bool of_keys = !kv_reads_range(op->code);
+    struct kv_past *past = kv_snapshot_past(snapshot);
+    if (past == NULL || of_keys) {
+        return past == NULL ? kv_snapshot_read_views(snapshot, op, ret)
+                            : kv_past_read_keys(past, op, ret);
+    }
+    const kv_status status = kv_check_op(client, op);
+    if (status != KV_OK) {
+        return status;
+    }
+    const struct wire_range asked = wire_command_range(client->command);
+    return kv_past_read_range(past, op, wire_range_common(asked, snapshot->range), ret);
 }
 
 kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
@@ -661,22 +691,14 @@ kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result 
         return KV_INVALID;
     }
     kv_client *client = snapshot->client;
-    const bool of_keys = op->code == KV_OP_GET || op->code == KV_OP_MGET;
-    if (!of_keys && !kv_reads_range(op->code)) {
+    if (op->code != KV_OP_GET && op->code != KV_OP_MGET && !kv_reads_range(op->code)) {
         kv_set_error(client, "a snapshot takes only get, mget, scan, reverse scan, keys and count");
         return KV_INVALID;
     }
-    struct kv_past *past = kv_snapshot_past(snapshot);
-    if (past == NULL || of_keys) {
-        return past == NULL ? kv_snapshot_read_views(snapshot, op, ret)
-                            : kv_past_read_keys(past, op, ret);
-    }
-    const kv_status status = kv_check_op(client, op);
-    if (status != KV_OK) {
-        return status;
-    }
-    const struct wire_range asked = wire_command_range(client->command);
-    return kv_past_read_range(past, op, wire_range_common(asked, snapshot->range), ret);
+    const struct kv_counting before = kv_count_begin_one(client);
+    const kv_status status = read_moment(snapshot, op, ret);
+    kv_count_end_one(client, before);
+    return status;
 }
 
 kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **ret)

@@ -16,6 +16,7 @@ struct kv_variant {
     bool keeps_place, takes_place;
     bool apart, skips_count, leaves_early; /* as in client_submit */
     bool means_lifetime;    /* The caller has given the TXN's TTL or lease with each write. */
+    bool is_uncounted;      /* as in kv_sending */
     uint32_t budget_ms_max; /* as in client_submit */
     enum wire_form form;
     struct client_paging paging; /* `is_one_moment` and `may_extend` follow from the operation */

@@ -62,6 +62,7 @@ struct request_caller {
     struct request_receipt *receipt; /* set within request_once; otherwise NULL */
     /* Set within request_call_once; `execute` then submits with kv_submit_once. */
     const struct wire_receipt *call_receipt;
+    bool is_at_receipt; /* The operation only reads or stores the receipt of the request. */
 
     /* As of the last failure. */
     struct request_reason reason;

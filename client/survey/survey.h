@@ -43,8 +43,9 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
 /* Take a new survey in the place of *last, and make the view of the time between the two. *ret is
  * set for KV_OK only.
  *
- *   cluster, level, time_ms, rate, p50_ms, p99_ms, lag
- *   spanning_share   of the commands that went to several partitions, from 0 to 1
+ *   cluster, level, time_ms, p50_ms, p99_ms, lag
+ *   rate             the clients' operations in a second [counting.md]
+ *   spanning_share   of the operations that asked several partitions, from 0 to 1
  *   oracle_share     likewise, of those that the oracle ran for their clients
  *   placement  for each group: group, replicas (node and role), per_second, used_bytes,
  *              buckets_arriving, buckets_leaving
@@ -54,7 +55,8 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *   advice     sentences that leave its exit code at 0
  *   tables     nodes, gateways, links, groups, commands, procedures, locks, slow: arrays of objects
  *              whose fields are the columns; _ms and _bytes name units. With `load` also
- *              heavy_keys, heavy_users and heavy_tags, which only admins may see. */
+ *              heavy_keys, heavy_users, heavy_tags and heavy_spanning, which only admins may
+ *              see. */
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, bool load,
                       json_t **ret);
 

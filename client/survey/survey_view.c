@@ -3,6 +3,7 @@
  * disagree. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/survey/health.h"
 #include "client/survey/latency.h"
@@ -25,7 +26,7 @@ struct view {
     const struct survey *now, *before;
     json_t *problems;
     struct latency all; /* commands in between */
-    double rate;        /* commands per second */
+    double rate;        /* operations per second */
     uint64_t lag;
     uint32_t nodes_down;
     bool open, oracle_serves, lacks_majority;
@@ -164,7 +165,7 @@ static json_t *placement_row(const struct view *view, uint32_t group, const json
                      json_object_get(more, "leaving"));
 }
 
-static json_t *share_of(const struct view *view, const char *counter)
+static double rate_of(const struct view *view, const char *counter)
 {
     double rate = 0;
     for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
@@ -174,6 +175,12 @@ static json_t *share_of(const struct view *view, const char *counter)
             rate += (survey_number(now, counter) - before) / seconds_of(view, node);
         }
     }
+    return rate;
+}
+
+static json_t *share_of(const struct view *view, const char *counter)
+{
+    const double rate = rate_of(view, counter);
     return view->rate == 0 ? json_null() : json_real(rate < view->rate ? rate / view->rate : 1);
 }
 
@@ -182,25 +189,54 @@ static const json_t *counts_of(const struct survey *survey, uint32_t node, const
     return json_object_get(json_object_get(survey->answers[node], "commands"), command);
 }
 
+/* Return a node's count of this kind of operation, or of those that span partitions. */
+static double operations_of(const struct survey *survey, uint32_t node, const char *command,
+                            const char *field)
+{
+    const json_t *all = json_object_get(survey->answers[node], "operations");
+    return survey_number(json_object_get(all, command), field);
+}
+
+static double operations_gain(const struct view *view, uint32_t node, const char *command,
+                              const char *field)
+{
+    return operations_of(view->now, node, command, field) -
+           operations_of(view->before, node, command, field);
+}
+
 /* NULL: there was no such command in between. */
 static json_t *command_row(struct view *view, const char *command)
 {
     struct latency latency = {0};
-    double rate = 0;
+    double rate = 0, spanning_rate = 0, request_rate = 0;
+    bool is_share_known = true;
     for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
-        if (seconds_of(view, node) > 0) {
-            const json_t *now = counts_of(view->now, node, command);
-            const json_t *before = counts_of(view->before, node, command);
-            const uint64_t counted = latency_count(&latency);
-            latency_add_gain(&latency, now, before);
-            latency_add_gain(&view->all, now, before);
-            rate += (double)(latency_count(&latency) - counted) / seconds_of(view, node);
+        const double seconds = seconds_of(view, node);
+        if (seconds <= 0) {
+            continue;
         }
+        const json_t *now = counts_of(view->now, node, command);
+        const json_t *before = counts_of(view->before, node, command);
+        const uint64_t counted = latency_count(&latency);
+        latency_add_gain(&latency, now, before);
+        latency_add_gain(&view->all, now, before);
+        const double requests = (double)(latency_count(&latency) - counted);
+        /* A node that has not been upgraded yet counts only requests. */
+        const bool counts = json_object_get(view->now->answers[node], "operations") != NULL;
+        is_share_known = is_share_known && (counts || requests == 0);
+        request_rate += requests / seconds;
+        rate += (counts ? operations_gain(view, node, command, "all") : requests) / seconds;
+        spanning_rate += operations_gain(view, node, command, "spanning") / seconds;
     }
     view->rate += rate;
-    return rate == 0 ? NULL
-                     : json_pack("{ss sf so so}", "command", command, "per_second", rate, "p50_ms",
-                                 quantile(&latency, 0.5), "p99_ms", quantile(&latency, 0.99));
+    if (rate == 0 && request_rate == 0) {
+        return NULL;
+    }
+    json_t *percent =
+        is_share_known && rate > 0 ? json_real(100 * MIN(spanning_rate / rate, 1)) : json_null();
+    return json_pack("{ss sf so so so sf}", "command", command, "per_second", rate, "p50_ms",
+                     quantile(&latency, 0.5), "p99_ms", quantile(&latency, 0.99),
+                     "percent_spanning", percent, "requests_per_second", request_rate);
 }
 
 static json_t *command_rows(struct view *view)
@@ -411,6 +447,18 @@ static bool is_housekeeping(const json_t *row)
     return strlen(name) <= 1 || name[0] == 'U';
 }
 
+/* Put a row, which is taken, into rows that descend by this field, and keep only the first ones. */
+static void insert_heavy(json_t *rows, json_t *row, const char *field)
+{
+    size_t at = 0;
+    while (at < json_array_size(rows) &&
+           survey_number(json_array_get(rows, at), field) >= survey_number(row, field)) {
+        at++;
+    }
+    json_array_insert_new(rows, at, row);
+    json_array_remove(rows, HEAVY_ROWS_MAX);
+}
+
 /* The heaviest rows of all nodes. Replicas that serve stale reads have rows of their own. */
 static void add_heavy(const struct survey *survey, json_t *tables, const char *name)
 {
@@ -422,18 +470,45 @@ static void add_heavy(const struct survey *survey, json_t *tables, const char *n
                 continue;
             }
             json_t *row = json_copy(json_array_get(given, i));
-            size_t at = 0;
-            while (at < json_array_size(rows) &&
-                   survey_number(json_array_get(rows, at), "work_per_second") >=
-                       survey_number(row, "work_per_second")) {
-                at++;
-            }
             json_object_set_new(row, "node", json_integer(node));
-            json_array_insert_new(rows, at, row);
-            json_array_remove(rows, HEAVY_ROWS_MAX);
+            insert_heavy(rows, row, "work_per_second");
         }
     }
     json_object_set_new(tables, name, rows);
+}
+
+/* A node's row has a share of that node's spanning operations of one kind. */
+static json_t *spanning_rows(const struct view *view)
+{
+    const double all = rate_of(view, "spanning");
+    json_t *sums = json_object(), *rows = json_array();
+    for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
+        const double seconds = seconds_of(view, node);
+        const json_t *given = json_object_get(view->now->answers[node], "spanning_names");
+        for (size_t i = 0; seconds > 0 && i < json_array_size(given); i++) {
+            const json_t *row = json_array_get(given, i);
+            const char *command = survey_word(row, "command"), *name = survey_word(row, "name");
+            const double rate = operations_gain(view, node, command, "spanning") / seconds;
+            if (rate <= 0) {
+                continue;
+            }
+            json_t *key = json_pack("s++", command, " ", name);
+            const double sum =
+                rate * survey_number(row, "share") +
+                survey_number(json_object_get(sums, json_string_value(key)), "per_second");
+            json_object_set_new(sums, json_string_value(key),
+                                json_pack("{ss ss ss? sf sf}", "command", command, "by",
+                                          survey_word(row, "by"), "name",
+                                          name[0] == '\0' ? NULL : name, "per_second", sum,
+                                          "percent_of_spanning", 100 * sum / all));
+            json_decref(key);
+        }
+    }
+    for (void *at = json_object_iter(sums); at != NULL; at = json_object_iter_next(sums, at)) {
+        insert_heavy(rows, json_incref(json_object_iter_value(at)), "per_second");
+    }
+    json_decref(sums);
+    return rows;
 }
 
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, bool load,
@@ -453,6 +528,8 @@ kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_m
         add_heavy(&now, json_object_get(*ret, "tables"), "heavy_keys");
         add_heavy(&now, json_object_get(*ret, "tables"), "heavy_users");
         add_heavy(&now, json_object_get(*ret, "tables"), "heavy_tags");
+        json_object_set_new(json_object_get(*ret, "tables"), "heavy_spanning",
+                            spanning_rows(&(struct view){.now = &now, .before = last}));
     }
     survey_close(last);
     *last = now;

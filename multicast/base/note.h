@@ -14,11 +14,12 @@
 
 /* ---- The node itself ---- */
 
-#define NOTE_VERSION "version" /* the release of kvd */
-#define NOTE_MONITOR "monitor" /* the URL of the monitor */
-#define NOTE_MACHINE "machine" /* the name of the machine */
-#define NOTE_ZONE    "zone"    /* the name of the zone */
-#define NOTE_WHY     "why"     /* from libkv: why it does not reach the node */
+#define NOTE_VERSION    "version"    /* the release of kvd */
+#define NOTE_MONITOR    "monitor"    /* the URL of the monitor */
+#define NOTE_MACHINE    "machine"    /* the name of the machine */
+#define NOTE_ZONE       "zone"       /* the name of the zone */
+#define NOTE_WHY        "why"        /* from libkv: why it does not reach the node */
+#define NOTE_OPERATIONS "operations" /* ALL SPANNING of its clients, since the node started */
 
 /* ---- Security ---- */
 

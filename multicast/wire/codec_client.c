@@ -147,6 +147,8 @@ void wire_read_request(struct wire_reader *reader, struct wire_request *ret)
     ret->confirmers = (struct wire_confirmers){0};
     ret->after = (kv_clock){0};
     ret->turn = 0;
+    ret->tally = (struct wire_tally){
+        .operations = 1, .spanning = wire_spans_partitions(ret->destinations), .is_guessed = true};
     ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
 }
 
@@ -165,6 +167,23 @@ void wire_read_request_tail(struct wire_reader *reader, struct wire_request *ret
     kv_le_put_u32(ret->confirmers.nodes, wire_read_u32(reader));
     ret->after.value = wire_read_u64(reader);
     ret->turn = wire_read_u64(reader);
+}
+
+/* A tally is one number, which takes one byte for a lone operation within a partition. */
+enum { TALLY_SPANNING_SHIFT = 16, TALLY_TRANSACTION_SHIFT = 32 };
+
+void wire_pack_tally(struct kv_buffer *packer, struct wire_tally tally)
+{
+    wire_pack_uint(packer, tally.operations | (uint64_t)tally.spanning << TALLY_SPANNING_SHIFT |
+                               (uint64_t)tally.is_transaction << TALLY_TRANSACTION_SHIFT);
+}
+
+struct wire_tally wire_read_tally(struct wire_reader *reader)
+{
+    const uint64_t number = wire_read_uint(reader, (UINT64_C(2) << TALLY_TRANSACTION_SHIFT) - 1);
+    return (struct wire_tally){.operations = (uint16_t)number,
+                               .spanning = (uint16_t)(number >> TALLY_SPANNING_SHIFT),
+                               .is_transaction = number >> TALLY_TRANSACTION_SHIFT != 0};
 }
 
 void wire_pack_reply(struct kv_buffer *packer, const struct wire_reply *message)

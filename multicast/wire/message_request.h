@@ -28,6 +28,23 @@ static inline bool wire_confirmers_any(struct wire_confirmers confirmers)
     return memcmp(&confirmers, &(struct wire_confirmers){0}, sizeof confirmers) != 0;
 }
 
+/* A tally is what the answer to a request adds to the node's counts of operations. It decides no
+ * result, and never enters a log. [counting.md] */
+struct wire_tally {
+    uint16_t operations;
+    uint16_t spanning;   /* operations that ask several partitions; an earlier request may have
+                            counted them among its `operations` */
+    bool is_transaction; /* The operations are TXNs, whichever command the request has. */
+    bool is_guessed;     /* The frame's level has no tallies, so this is one command's own. */
+};
+
+/* Return whether the groups include several partitions. The oracle is none. */
+static inline bool wire_spans_partitions(kv_group_set groups)
+{
+    const uint64_t partitions = kv_group_set_without(groups, KV_GROUP_ORACLE).bits;
+    return (partitions & (partitions - 1)) != 0;
+}
+
 struct wire_request {
     kv_message_id id;
     enum wire_request_mode mode;
@@ -38,7 +55,8 @@ struct wire_request {
     struct wire_confirmers confirmers; /* only a READ has them  */
     kv_clock after; /* [watches.md, OW7] the highest clock that its client has been answered with */
     uint64_t turn;  /* [turns.md, TU6] the turn of its transaction; 0: none */
-    kv_slice body;  /* a command: partition/command/command.h */
+    struct wire_tally tally;
+    kv_slice body; /* a command: partition/command/command.h */
 };
 
 /* An outcome says what became of a request. Only ANSWERED is a verdict (placement rule X2). The

@@ -116,6 +116,17 @@ for command in status "node list" "partition list" "cluster status" "where count
     check_fields $command
 done
 
+say "the nodes count its commands, and its top reads their counts"
+spanning_mputs() {
+    for url in $(status_of '.nodes[].monitor'); do curl --noproxy '*' -sS "$url/metrics"; done |
+        awk '$1 == "kv_operations_spanning_total{command=\"mput\"}" { sum += $2 } END { print sum + 0 }'
+}
+before="$(spanning_mputs)"
+read -ra pairs < <(printf 'counted%s 1 ' {1..30})
+expect 0 "${bins[old]}/kvctl" mput "${pairs[@]}" --timeout 20s
+same "spanning MPUTs" $((before + 1)) "$(spanning_mputs)"
+expect 0 "${bins[old]}/kvctl" top --count 1 --interval 200ms --timeout 20s
+
 say "it reads and changes a cluster map that has labels and preferences, and they stay"
 expect 0 kvctl node label 1 db1 --zone east
 expect 0 kvctl leader prefer east 2

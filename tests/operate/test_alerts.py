@@ -62,7 +62,8 @@ class Alerts(Case):
         # The others may be right about the machine of the test.
         until(lambda: self.query("sum(kv_ready) == 3") and self.query('ALERTS{alertname!~"KvSlow.*|KvDiskLow|KvFrequent.*|KvRequests.*|KvAccess.*"}') == [])
         for panel in json.loads((EXAMPLES / "dashboard.json").read_text())["panels"]:
-            until(lambda: self.query(panel["targets"][0]["expr"].replace("$job", "kv").replace("$__rate_interval", "1m")), panel["title"])
+            for target in panel["targets"]:
+                until(lambda: self.query(target["expr"].replace("$job", "kv").replace("$__rate_interval", "1m")), panel["title"])
 
         kvctl("backup", self.work / "backup.kvb")
         self.fires("KvBackupOld")

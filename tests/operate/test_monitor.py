@@ -154,6 +154,7 @@ class Monitor(Case):
         self.assertIn("secret too", kvctl("top", "--interval", "1ms").stdout + kvctl("slow").stdout)
         for command in ("top", "slow", "log debug", "doctor", "upgrade", "trace secret", "trace put k v"):
             self.assertEqual(kvctl(*command.split(), "--identity", key, code=7).stdout, "")
+        self.assertIsNotNone(ask("rebalance", "status", "--identity", key)["rate"], "it names no key, so any user gets it")
         kvctl("log", "warn")
         self.assertRegex(kvctl("audit").stdout, r"admin\s+log")
 

@@ -296,6 +296,15 @@ static kv_status conclude(struct gate_caller *caller, const kv_op *op, struct ga
     return status;
 }
 
+/* [counting.md, OC5] A request counts with the first operation on its own keys. */
+static bool takes_count(struct gate_caller *caller, const kv_op *op)
+{
+    const bool counts =
+        !caller->is_counted && !caller->base.is_at_receipt && op->code != KV_OP_LOCKS;
+    caller->is_counted |= counts;
+    return counts;
+}
+
 /* A read that waits for a lock or a leader would keep a reservation from other keys. So it makes
  * one when it knows the size. Without room it drops the value, waits for room, and reads again. */
 static kv_status execute(struct request_caller *base, const kv_op *op, kv_result **ret)
@@ -314,6 +323,7 @@ static kv_status execute(struct request_caller *base, const kv_op *op, kv_result
         job->pays = pays;
         job->rows_wanted = caller->rows_wanted;
         job->yields = yields(caller, op);
+        job->counts = takes_count(caller, op);
         if (!run(caller, &job)) {
             gate_job_destroy(&job);
             return KV_BUSY;

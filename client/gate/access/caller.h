@@ -35,6 +35,7 @@ struct gate_caller {
     bool has_waiting_call; /* as `withdraws`, but it goes on while the gateway drains */
     bool pays_for_results; /* each read reserves memory when its result is back */
     bool has_written; /* the request may have written, so it must no longer be refused for load */
+    bool is_counted;  /* the nodes have counted the request as an operation (kv_counting.h) */
     bool abandoned;   /* every further operation is KV_CLOSED */
     uint32_t rows_wanted;    /* by a listing, as in kv_submit_page */
     size_t page_room_bytes;  /* a listing that pays reserves this if it must read again */

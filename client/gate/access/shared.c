@@ -310,8 +310,8 @@ static kv_status open_client(struct gate_shared *shared, struct gate_job *job)
     return status;
 }
 
-/* KV_OK: the job's runner has taken it, or its window holds it. KV_BUSY: that client is full. */
-kv_status gate_job_send(const struct gate_job *job, kv_client *client, kv_done done, void *context)
+static kv_status submit_op(const struct gate_job *job, kv_client *client, kv_done done,
+                           void *context)
 {
     if (gate_is_listing(job->op)) {
         return kv_submit_page(client, job->op, job->rows_wanted,
@@ -322,6 +322,16 @@ kv_status gate_job_send(const struct gate_job *job, kv_client *client, kv_done d
                : kv_submit_read(client, job->op, /* shared */ false, done, context);
 }
 
+kv_status gate_job_send(const struct gate_job *job, kv_client *client, kv_done done, void *context)
+{
+    const struct kv_counting before =
+        kv_count_as(client, job->counts ? KV_COUNT_ONE : KV_COUNT_NONE);
+    const kv_status status = submit_op(job, client, done, context);
+    kv_count_as_before(client, before);
+    return status;
+}
+
+/* KV_OK: the job's runner has taken it, or its window holds it. KV_BUSY: that client is full. */
 static kv_status offer(struct gate_job *job, uint64_t now_us)
 {
     kv_client *client = job->runner->client;

@@ -71,6 +71,7 @@ struct gate_job {
     bool frees;           /* the operation renews or ends a lock or lease */
     bool pays;            /* a large value or a page needs a reservation before it is copied */
     bool yields;          /* in overload it waits for its window [gate.md, GT56] */
+    bool counts;          /* the nodes count it as an operation (kv_counting.h) */
     uint32_t rows_wanted; /* by a listing, as in kv_submit_page */
 
     /* When it is done. */

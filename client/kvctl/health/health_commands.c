@@ -9,7 +9,8 @@ static const struct kvctl_command commands[] = {
     {"top", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(INTERVAL), KVCTL_WITH(COUNT)),
      KVCTL_INSPECT_TOP, kvctl_run_inspect,
      "show live rates, latencies, locks and the heaviest keys",
-     "Shows the data of the status page, and the keys and users with the most work. "
+     "Shows the data of the status page, the keys and users with the most work, and the "
+     "procedures, tags and prefixes with the most commands that span partitions. "
      "Refreshes until interrupted in a terminal; otherwise prints once.\n"
      "\n"
      "  kvctl top\n",

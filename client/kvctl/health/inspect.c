@@ -56,9 +56,13 @@ static void print_view(json_t *view)
 {
     const json_t *problems = json_object_get(view, "problems");
     json_t *tables = json_object_get(view, "tables");
-    printf("cluster %s: %.0f commands/s, median %.2f ms, p99 %.2f ms, lag %.0f\n",
+    printf("cluster %s: %.0f commands/s, median %.2f ms, p99 %.2f ms, lag %.0f",
            survey_word(view, "cluster"), survey_number(view, "rate"), survey_number(view, "p50_ms"),
            survey_number(view, "p99_ms"), survey_number(view, "lag"));
+    if (json_is_number(json_object_get(view, "spanning_share"))) {
+        printf(", %.1f %% span partitions", 100 * survey_number(view, "spanning_share"));
+    }
+    putchar('\n');
     for (size_t i = 0; i < json_array_size(problems); i++) {
         printf("! %s\n", json_string_value(json_array_get(problems, i)));
     }

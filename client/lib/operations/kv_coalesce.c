@@ -115,6 +115,8 @@ static void join(kv_client *client, struct kv_coalesced *coalesced, struct kv_ca
     kv_buffer_append(&coalesced->members, &member, sizeof member);
     kv_buffer_append(&coalesced->bytes, value.data, value.size);
     coalesced->count++;
+    client_tally_add(&coalesced->call.tally, call->tally);
+    call->tally = (struct client_tally){0}; /* [RU5] The call may be sent again by itself. */
     coalesced->earliest = kv_instant_min(coalesced->earliest, kept.deadline);
     coalesced->latest.us = MAX(coalesced->latest.us, kept.deadline.us);
     if (command->op != WIRE_OP_GET) {
@@ -220,6 +222,7 @@ void kv_coalesce_send(kv_client *client, struct kv_call *first)
         tell_core(client, CLIENT_EVENT_SUBMIT,
                   (struct client_submit){.command = client->coalesce.command,
                                          .deadline = coalesced->earliest,
+                                         .tally = coalesced->call.tally,
                                          .policy = CLIENT_POLICY_EXCHANGE,
                                          .is_accepted = true,
                                          .context = &coalesced->call});

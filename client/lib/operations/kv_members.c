@@ -202,6 +202,15 @@ static void answer_transactions(kv_client *client, const struct kv_members *memb
     }
 }
 
+struct client_tally kv_members_tally(const struct kv_members *members)
+{
+    struct client_tally sum = members->of[0].call->tally;
+    for (uint32_t m = 1; m < members->count; m++) {
+        client_tally_add(&sum, members->of[m].call->tally);
+    }
+    return sum;
+}
+
 void kv_members_answer(kv_client *client, const struct kv_members *members,
                        const struct client_completion *completion)
 {

@@ -48,6 +48,9 @@ void kv_members_single(const struct kv_members *members, uint32_t member, struct
 void kv_members_merge(const struct kv_members *members, uint8_t room[WIRE_BUNDLE_ITEMS_MAX],
                       struct wire_command *ret);
 
+/* [counting.md, OC4] Return the sum of the members' tallies. */
+struct client_tally kv_members_tally(const struct kv_members *members);
+
 /* [BU3] Call each member back with its part of the answer. */
 void kv_members_answer(kv_client *client, const struct kv_members *members,
                        const struct client_completion *completion);

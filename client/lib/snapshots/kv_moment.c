@@ -26,7 +26,9 @@ static kv_status submit_first(struct kv_moment *moment, const kv_op *op, kv_done
                                        .paging = {.rows_wanted = moment->rows_wanted,
                                                   .keeps_views = true,
                                                   .needs_views = moment->insists},
+                                       .is_uncounted = moment->has_begun,
                                        .moment = moment};
+    moment->has_begun = true;
     moment->from = op->from;
     moment->to = op->to;
     return kv_submit_variant(moment->client, &own, variant, done, context);
@@ -51,7 +53,8 @@ kv_status kv_moment_submit(struct kv_moment *moment, const kv_op *op, kv_done do
     const struct kv_sending sending = {.deadline_us = op->deadline_us,
                                        .aim = &aim,
                                        .counts = op->code == KV_OP_COUNT,
-                                       .continues = true};
+                                       .continues = true,
+                                       .is_uncounted = true};
     kv_snapshot_narrow(moment->snapshot);
     client->command->number |= op->number == KV_SCAN_WITH_VERSIONS ? WIRE_SCAN_VERSIONS : 0;
     return kv_submit_command(client, sending, done, context);

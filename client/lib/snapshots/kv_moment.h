@@ -26,7 +26,7 @@ struct kv_moment {
     const char *advice; /* ends the error about a lost snapshot */
 
     kv_snapshot *snapshot; /* NULL: none has been needed so far */
-    bool insists;
+    bool insists, has_begun;
     kv_bytes from, to; /* borrowed from the first read, until it has ended */
 };
 

@@ -6,13 +6,15 @@
 
 #include "multicast/node/base/node_internal.h"
 
-void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
-                     kv_instant arrived, struct admit_waited waited)
+void node_meter_take(struct node *node, struct node_timing *timing,
+                     const struct wire_request *request, kv_instant arrived,
+                     struct admit_waited waited)
 {
     if (node->settings.observer != NULL && timing->taken.us == 0) {
         timing->taken = arrived;
         timing->sync_us = node->meter.sync_us;
-        node->settings.observer->label(node->settings.observer, body, &timing->label);
+        node->settings.observer->label(node->settings.observer, request->body, &timing->label);
+        timing->label.tally = request->tally;
         timing->queue_us = waited.us;
         timing->label.queue_reason = (uint8_t)waited.reason;
     }
@@ -28,6 +30,7 @@ void node_meter_work(struct node *node, const struct node_begun *request)
     meter->work += request->work;
     if (meter->work > meter->sample_after && node->settings.observer != NULL) {
         struct node_begun sample = *request;
+        sample.own_work = request->work;
         sample.work = meter->work;
         meter->work = 0;
         meter->sample_until = kv_instant_add(node->now, NODE_SAMPLE_PAUSE_US);

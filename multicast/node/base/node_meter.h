@@ -29,8 +29,9 @@ struct node_timing {
 };
 
 /* Note that a request is taken. One that is sent again keeps its first time. */
-void node_meter_take(struct node *node, struct node_timing *timing, kv_slice body,
-                     kv_instant arrived, struct admit_waited waited);
+void node_meter_take(struct node *node, struct node_timing *timing,
+                     const struct wire_request *request, kv_instant arrived,
+                     struct admit_waited waited);
 
 /* Count the work of a request that has been begun. */
 void node_meter_work(struct node *node, const struct node_begun *request);

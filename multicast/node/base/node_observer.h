@@ -45,13 +45,13 @@ enum node_phase {
 
 /* A label holds what the observer needs to know of a request when it is answered. */
 struct node_label {
-    uint32_t name;     /* a hash of the name of what the request runs; 0: nothing */
-    uint16_t key_size; /* size of the whole key */
+    uint32_t name;           /* a hash of the name of what the request runs; 0: nothing */
+    uint16_t key_size;       /* size of the whole key */
+    struct wire_tally tally; /* The node sets this to the request's. */
     uint8_t kind;
     uint8_t count;        /* the request stands for so many operations */
     bool patient;         /* the request has asked to wait, so waiting does not make it slow */
     uint8_t queue_reason; /* The node sets this enum admit_reason, the main one of the wait. */
-    bool spans;           /* The node sets this if the request goes to several partitions. */
     bool is_for_oracle;   /* The node sets this if the request is ordered by the oracle alone. */
     uint8_t key[NODE_LABEL_KEY_BYTES];
 };
@@ -90,6 +90,8 @@ struct node_begun {
     kv_slice body;
     uint64_t work;
     const struct wire_homes *homes; /* the node's copy */
+    struct wire_tally tally;
+    uint64_t own_work; /* The meter sets this to the work of the request alone. */
 };
 
 /* This is the first field of the observer's own struct. All callbacks are required. */

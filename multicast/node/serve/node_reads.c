@@ -111,7 +111,7 @@ static inline void keep_request(struct node *node, struct node_read *read,
     read->arrived = arrived;
     read->budget_ms = request->budget_ms;
     read->timing = (struct node_timing){0};
-    node_meter_take(node, &read->timing, request->body, arrived, offer->waited);
+    node_meter_take(node, &read->timing, request, arrived, offer->waited);
     kv_buffer_clear(&read->body);
     kv_buffer_append(&read->body, request->body.data, request->body.size);
 }
@@ -212,7 +212,8 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     port->node->slices.answer_bytes_left -= (int64_t)answer->body.size;
     node_meter_work(port->node, &(struct node_begun){member->group, read->route.user,
                                                      kv_buffer_slice(&read->body), work,
-                                                     &port->node->map->homes});
+                                                     &port->node->map->homes,
+                                                     .tally = read->timing.label.tally});
     if (answer->body.size >= ADMIT_LARGE_REPLY_BYTES &&
         node_admission_refuses_reply(port->node, answer->body.size)) {
         node_answer_outcome(port->node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
@@ -309,6 +310,7 @@ static void queue_read(struct node *node, struct node_member *member, struct nod
     const struct wire_request request = {.id = read->id,
                                          .mode = WIRE_REQUEST_READ,
                                          .budget_ms = read->budget_ms,
+                                         .tally = read->timing.label.tally,
                                          .body = kv_buffer_slice(&read->body)};
     if (read->recalled) {
         node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);

@@ -10,7 +10,8 @@
  * answers:
  *
  *   {"ask":"report", "slow":ROWS}                  histograms, slow commands, settings, clock
- *   {"ask":"report", "load":true}                  also the queue, and heavy keys, tags and users
+ *   {"ask":"report", "load":true}                  also the queue, heavy keys, tags and users, and
+ *                                                  the names of what spans partitions
  *   {"ask":"report", "errors":true}                also the last error of each procedure
  *   {"ask":"work"}                                 SLOT, WORK, SAMPLES of each slot of weigh.h
  *                                                  that has had any since the start

@@ -152,7 +152,8 @@ static void write_commands(const struct monitor *monitor, FILE *out)
     static const char whole[] = "kv_command_duration_seconds";
     static const char phases[] = "kv_command_phase_seconds";
     char labels[LABELS_BYTES];
-    write_head(out, whole, "histogram", "Time from receiving a command to answering it.");
+    write_head(out, whole, "histogram",
+               "Time from receiving a request to answering it; an operation may take several.");
     for (uint32_t kind = 0; kind < MONITOR_KINDS; kind++) {
         if (latency_count(&monitor->kinds[kind].whole) > 0) {
             snprintf(labels, sizeof labels, "command=\"%s\"", wire_op_name((enum wire_op)kind));
@@ -168,6 +169,21 @@ static void write_commands(const struct monitor *monitor, FILE *out)
             write_latency(out, phases, labels, &monitor->kinds[kind].phases[i]);
         }
     }
+}
+
+static void write_operations(const struct monitor *monitor, FILE *out)
+{
+#define WRITE(name, field, help)                                                                   \
+    write_head(out, name, "counter", help);                                                        \
+    for (uint32_t kind = 0; kind < MONITOR_KINDS; kind++) {                                        \
+        if (monitor_kind_is_used(&monitor->kinds[kind])) {                                         \
+            fprintf(out, "%s{command=\"%s\"} %" PRIu64 "\n", name,                                 \
+                    wire_op_name((enum wire_op)kind), (uint64_t)monitor->kinds[kind].field);       \
+        }                                                                                          \
+    }
+    WRITE("kv_operations_total", operations, "Operations of clients; each counts at one node.")
+    WRITE("kv_operations_spanning_total", spanning, "Operations that asked several partitions.")
+#undef WRITE
 }
 
 static void write_turned_away(const struct monitor *monitor, FILE *out)
@@ -410,5 +426,6 @@ void monitor_write_metrics(const struct monitor *monitor, const struct monitor_s
     write_head(out, "kv_log_sync_seconds", "histogram", "Time to write and sync one log batch.");
     write_latency(out, "kv_log_sync_seconds", "", &monitor->sync);
     write_commands(monitor, out);
+    write_operations(monitor, out);
     write_procedures(&monitor->procedures, out);
 }

@@ -176,8 +176,8 @@ mutate(partition/kv/kv_views.c
   "if (view != NULL && PLANTED(VIEW_IS_RESET)) { kv_map_clear(view->kept[KV_VIEW_ROWS]); view->bytes = 0; } if (view != NULL && kv_view_is_unchanged(view, range) &&")
 
 mutate(client/lib/kv_snapshot.c
-  ".stale_ok = !leader}"
-  ".stale_ok = !leader || PLANTED(NO_READ_INDEX)}")
+  ".stale_ok = !leader;"
+  ".stale_ok = !leader || PLANTED(NO_READ_INDEX);")
 mutate(oracle/kvd/replica/read.c
   "application->command.number != WIRE_VIEW_CLOSE"
   "application->command.number != WIRE_VIEW_CLOSE && (!PLANTED(NO_READ_INDEX) || application->command.number == WIRE_VIEW_RESUME || application->oracle.ops != NULL)")

@@ -83,8 +83,9 @@ static void get(const struct wire_homes *homes, const char *key, uint64_t work)
     command.keys[command.key_count++] = kv_slice_of_text(key);
     wire_command_encode(&command, &body);
     monitor->now = node->now;
-    (void)monitor_sample(&monitor->observer,
-                         &(struct node_begun){{1}, 0, kv_buffer_slice(&body), work, homes});
+    (void)monitor_sample(
+        &monitor->observer,
+        &(struct node_begun){{1}, 0, kv_buffer_slice(&body), work, .homes = homes});
     kv_buffer_close(&body);
 }
 
@@ -102,6 +103,84 @@ CASE(the_keys_of_a_tag_add_up_in_its_row_and_its_bucket)
     assert_string_equal(survey_word(json_array_get(rows, 0), "tag"), "{acme}");
     assert_int_equal((int)survey_number(json_array_get(rows, 0), "percent_of_group"), 60);
     assert_int_equal(monitor->heavy.slots[wire_bucket_of(kv_slice_of_text("{acme}"))].work, 600);
+    json_decref(rows);
+}
+
+/* An MPUT of this key spans partitions, and the sample stands for so many of them. */
+static void span(const char *key, uint64_t operations)
+{
+    static struct wire_command command;
+    struct wire_homes homes;
+    struct kv_buffer body = {0};
+    wire_homes_found(&homes, 1);
+    wire_command_begin(&command, WIRE_OP_MPUT);
+    command.keys[command.key_count++] = kv_slice_of_text(key);
+    command.values[command.value_count++] = kv_slice_of_text("");
+    wire_command_encode(&command, &body);
+    monitor->now = node->now;
+    (void)monitor_sample(&monitor->observer, &(struct node_begun){{1},
+                                                                  0,
+                                                                  kv_buffer_slice(&body),
+                                                                  operations * LIGHT_WORK,
+                                                                  &homes,
+                                                                  {1, .spanning = 1},
+                                                                  LIGHT_WORK});
+    kv_buffer_close(&body);
+}
+
+static void span_many(const char *front, const char *end, int count)
+{
+    for (int i = 0; i < count; i++) {
+        char key[64];
+        snprintf(key, sizeof key, "%s%d%s", front, i, end);
+        span(key, 1);
+    }
+}
+
+/* Each expected row is "BY NAME PERCENT;". */
+static void assert_spanning_rows(const char *expected)
+{
+    char text[512] = "";
+    json_t *rows = monitor_spanning_rows(monitor);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        snprintf(text + strlen(text), sizeof text - strlen(text), "%s %s %.0f;",
+                 survey_word(row, "by"), survey_word(row, "name"),
+                 100 * survey_number(row, "share"));
+    }
+    json_decref(rows);
+    assert_string_equal(text, expected);
+}
+
+CASE(spanning_commands_are_named_by_their_longest_frequent_prefix_or_their_tag)
+{
+    (void)state;
+    span_many("fs/inode/", "/size", 70);
+    span_many("fs/name/", "", 50);
+    span_many("fs/rare/", "", 10);
+    span_many("{shop7}item/", "", 40);
+    span_many("{shop", "}cart", 6);
+    span_many("user", "", 16);
+    span("plain", 8);
+    assert_spanning_rows("prefix fs/inode/ 35;prefix fs/name/ 25;tag {shop7} 20;prefix user 8;"
+                         "prefix fs/ 5;prefix  4;prefix {shop 3;");
+}
+
+CASE(the_names_of_spanning_commands_are_few_and_recent)
+{
+    (void)state;
+    span("old/1", 1000000);
+    node->now.us += MONITOR_HEAVY_US + 1;
+    span("new/1", 1);
+    assert_spanning_rows("prefix new/ 100;");
+    for (int i = 0; i < 3 * MONITOR_SAMPLES_MAX; i++) {
+        char key[KV_KEY_BYTES_MAX + 1] = "";
+        memset(key, '/', KV_KEY_BYTES_MAX);
+        key[0] = (char)('A' + i % 50);
+        span(key, 1);
+    }
+    json_t *rows = monitor_spanning_rows(monitor);
+    assert_int_equal(json_array_size(rows), 10);
     json_decref(rows);
 }
 

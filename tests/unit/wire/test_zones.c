@@ -240,4 +240,28 @@ CASE(a_ping_has_a_load_from_its_level_on)
     }
 }
 
+CASE(a_request_has_a_tally_from_its_level_on_and_before_that_counts_as_its_command)
+{
+    static struct wire_message sent = {.kind = WIRE_MESSAGE_REQUEST, .group = {1}};
+    static struct wire_message received;
+    sent.as.request = (struct wire_request){.mode = WIRE_REQUEST_ORDERED,
+                                            .destinations = {0b110},
+                                            .tally = {UINT16_MAX, 300, .is_transaction = true}};
+    for (int level = WIRE_LEVEL_GREETING; level <= WIRE_VERSION; level++) {
+        struct wire_frame_writer writer = {0};
+        struct wire_frame_reader reader = {0};
+        wire_frame_begin(&writer, (kv_cluster_id){1}, KV_NODE_NONE, (kv_node_id){2});
+        wire_frame_set_level(&writer, (struct wire_level){.number = (uint16_t)level});
+        assert_int_equal(wire_frame_add(&writer, &sent), STATUS_OK);
+        assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
+        assert_int_equal(wire_frame_next(&reader, &received), STATUS_OK);
+        const struct wire_tally guessed = {1, .spanning = 1, .is_guessed = true};
+        assert_memory_equal(&received.as.request.tally,
+                            level >= WIRE_LEVEL_TALLIES ? &sent.as.request.tally : &guessed,
+                            sizeof guessed);
+        wire_frame_reader_close(&reader);
+        wire_frame_writer_close(&writer);
+    }
+}
+
 CASES_MAIN(NULL, NULL)

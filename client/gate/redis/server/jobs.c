@@ -40,6 +40,13 @@ static uint32_t threads_of(const struct pool *pool)
     return pool == &pool->jobs->pools[SERVER_POOL_ROUND] ? 1 : THREADS;
 }
 
+kv_status server_job_take_client(struct server_job *job)
+{
+    const kv_status status = gate_account_take(job->account, &job->client);
+    (void)kv_count_as(job->client, KV_COUNT_ONE);
+    return status;
+}
+
 uint64_t server_job_left_ms(const struct server_job *job)
 {
     const uint64_t spent_ms = (kv_now_us() - job->arrived_us) / 1000;

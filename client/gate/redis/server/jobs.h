@@ -35,6 +35,10 @@ void server_jobs_add(struct server_jobs *jobs, struct gate_task *task, enum serv
 /* On a job's thread: what is left of the gateway's timeout since its arrival; at least 1. */
 uint64_t server_job_left_ms(const struct server_job *job);
 
+/* On a job's thread: set job->client, whose commands then count as one operation. Statuses of
+ * gate_account_take. */
+kv_status server_job_take_client(struct server_job *job);
+
 /* Work that is no command. Its `finish` is always called, and has to end the task, if there is
  * one. */
 void server_jobs_start(struct server_jobs *jobs, struct server_job job);

@@ -76,7 +76,7 @@ static kv_status prepare(struct server_job *job, kv_op *op)
         return KV_CLOSED;
     }
     const bool is_first = job->client == NULL;
-    const kv_status status = is_first ? gate_account_take(job->account, &job->client) : KV_OK;
+    const kv_status status = is_first ? server_job_take_client(job) : KV_OK;
     op->deadline_us = op->deadline_us != 0 ? op->deadline_us : job->deadline_us;
     if (is_first && op->deadline_us == 0) {
         op->deadline_us = kv_now_us() + 1000 * server_job_left_ms(job);

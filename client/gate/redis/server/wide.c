@@ -62,7 +62,7 @@ static void run_wide_mget(struct redis_call *call)
 {
     struct server_job *job = call->context;
     kv_snapshot *snapshot = NULL;
-    kv_status status = gate_account_take(job->account, &job->client);
+    kv_status status = server_job_take_client(job);
     if (status == KV_OK) {
         status = open_snapshot(call, job->client, &snapshot);
     }
@@ -102,7 +102,7 @@ static void run_wide_delete(struct redis_call *call)
 {
     struct server_job *job = call->context;
     int64_t deleted = 0;
-    kv_status status = gate_account_take(job->account, &job->client);
+    kv_status status = server_job_take_client(job);
     for (uint32_t at = 0; at < redis_key_count(call) && status == KV_OK; at += KV_BATCH_KEYS_MAX) {
         status = job->gate->stopping ? KV_CLOSED : delete_part(call, at, &deleted);
     }

@@ -95,7 +95,7 @@ function picture(view) {
   /** @type {Group[]} */
   const groups = view.placement.map((group, i) => ({ ...group, keys: view.tables.groups[i].keys }));
   const nodes = view.tables.nodes;
-  const bars = [['keys', 'keys'], ['used_bytes', 'checkpoint'], ['per_second', 'commands/s']]
+  const bars = [['keys', 'keys'], ['used_bytes', 'checkpoint on disk'], ['per_second', 'requests/s']]
     .filter(([field]) => groups.some((group) => group[field] !== undefined));
   const moving = groups.reduce((sum, group) => sum + (group.buckets_leaving ?? 0), 0);
   const head = () => element('tr', element('th', 'node'),
