@@ -245,6 +245,7 @@ static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_r
     if (code == KV_OP_TXN && status == KV_OK) {
         json_object_set_new(json, "guards_held", json_boolean(kv_result_number(result) != 0));
         json_object_set_new(json, "rows", rows_json(true, result, encoding));
+        json_object_set_new(json, "partitions", json_integer(kv_result_partitions(result)));
     }
     if (code == KV_OP_CREATE || code == KV_OP_DELETE || code == KV_OP_MOVE) {
         json_object_set_new(json, "verdicts", verdicts_json(result));

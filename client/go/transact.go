@@ -90,10 +90,19 @@ type Tx struct {
 	ignoresLocks  bool // Some reads have not been checked against locks.
 	hasMetLock    bool
 	isUnconfirmed bool
+
+	committed Commit
 }
 
 // Transact runs a function and commits its writes, and repeats that on a conflict.
 func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) error) error {
+	_, err := c.TransactDetailed(ctx, scope, function)
+	return err
+}
+
+// TransactDetailed is Transact, and also returns the commit's timestamp and partitions.
+func (c *Client) TransactDetailed(ctx context.Context, scope Scope,
+	function func(*Tx) error) (Commit, error) {
 	p := &plan{client: c, ctx: ctx, scope: scope}
 	if scope.Leader != nil {
 		p.fences = append(p.fences, WithLeader(scope.Leader))
@@ -110,7 +119,7 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 			writes: map[string]write{}}
 		done, err := tx.attempt(function)
 		if done || err != nil && !hasCode(err, errRerun.Code) {
-			return err
+			return tx.committed, err
 		}
 		if !tx.isConflict() {
 			continue
@@ -120,7 +129,7 @@ func (c *Client) Transact(ctx context.Context, scope Scope, function func(*Tx) e
 		isLast := !time.Now().Before(p.turns.end)
 		e := tx.explain(isLast)
 		if isLast {
-			return e
+			return Commit{}, e
 		}
 		p.cause = e
 		c.warn(began, e.Code, e.Text)
@@ -234,6 +243,9 @@ func (tx *Tx) commit() (bool, error) {
 		r.headers, tx.turns.name = params{"Kv-Turn": tx.turns.name}, ""
 	}
 	answer, err := tx.client.txn(tx.ctx, r, txn, options)
+	if answer.Held && len(tx.writes) > 0 {
+		tx.committed = answer.Commit
+	}
 	return answer.Held, err
 }
 

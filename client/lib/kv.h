@@ -627,6 +627,14 @@ kv_status kv_tx_execute(kv_tx *tx, const kv_op *op, kv_result **ret);
 /* All of the writes or none. KV_LOCKED: a key is locked. A transaction that only reads needs no commit. */
 kv_status kv_tx_commit(kv_tx *tx);
 
+/* A commit's kv_result_timestamp and kv_result_partitions. Both are 0 until a transaction has
+ * committed, and stay 0 if it wrote nothing. */
+typedef struct kv_tx_details {
+    uint64_t timestamp;
+    uint32_t partitions;
+} kv_tx_details;
+kv_tx_details kv_tx_details_of(const kv_tx *tx);
+
 /* Discards what is not committed. NULL inside is fine; sets it to NULL. */
 void kv_tx_free(kv_tx **tx);
 
@@ -635,6 +643,9 @@ void kv_tx_free(kv_tx **tx);
  * body must bear being repeated. KV_IN_DOUBT is never retried. */
 kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
                       uint64_t timeout_ms);
+/* The same, and *ret is kv_tx_details_of of the last attempt. `ret` may be NULL. */
+kv_status kv_transact_detailed(kv_client *client, kv_status (*body)(kv_tx *tx, void *context),
+                               void *context, uint64_t timeout_ms, kv_tx_details *ret);
 
 /* The partition that a key is in, as far as this client knows; 0 if it has not heard from the cluster yet. */
 uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key);

@@ -47,7 +47,8 @@
 struct request_outcome {
     kv_status status;
     struct request_key_state state; /* a transaction sets only `met`: its guards held */
-    json_t *answer;                 /* may be NULL; whoever gets the outcome frees it */
+    uint64_t timestamp; /* A repeat has that of the first request's transaction, or 0. */
+    json_t *answer;     /* may be NULL; whoever gets the outcome frees it */
 };
 
 /* A settlement ends a claim by storing its outcome or, if there is none, by withdrawing it. */

@@ -150,6 +150,7 @@ static void block_on_keys(void)
     BLOCKS(kv_session_open(client, 0, &open.token));
     BLOCKS(kv_session_close(client, open.token));
     BLOCKS(kv_transact(client, rewrite, NULL, 0));
+    BLOCKS(kv_transact_detailed(client, rewrite, NULL, 0, NULL));
     BLOCKS(kv_tx_execute(open.tx, &get, NULL));
     BLOCKS(kv_tx_commit(open.tx));
     BLOCKS(kv_snapshot_open(client, key, key, 0, &snapshot));
@@ -290,6 +291,67 @@ static void a_transaction_under_a_lock_is_fenced(void **state)
     kv_tx_free(&open.tx);
     OK(kv_incr(client, key, 0, &value));
     assert_int_equal(value, 7);
+}
+
+/* Rewrite the keys, up to an empty one. A rival spoils the first attempt. */
+struct copy {
+    kv_bytes keys[3];
+    bool writes, has_met_rival;
+};
+
+static kv_status rewrite_all(kv_tx *tx, void *context)
+{
+    struct copy *copy = context;
+    for (const kv_bytes *each = copy->keys; each->size > 0; each++) {
+        OK(kv_tx_execute(tx, &(kv_op){KV_OP_GET, .key = *each}, NULL));
+    }
+    if (!copy->has_met_rival) {
+        copy->has_met_rival = true;
+        OK(kv_put(other, copy->keys[0], key));
+    }
+    for (const kv_bytes *each = copy->keys; each->size > 0 && copy->writes; each++) {
+        OK(kv_tx_execute(tx, &(kv_op){KV_OP_PUT, .key = *each, .value = key}, NULL));
+    }
+    return KV_OK;
+}
+
+/* A key's version begins with the timestamp of its last write. */
+static uint64_t written_at(kv_bytes name)
+{
+    kv_result *result = NULL;
+    uint64_t timestamp = 0;
+    OK(kv_txn(other, NULL, 0, &(kv_step){KV_STEP_STAT, .key = name}, 1, NULL, 0, &result));
+    for (size_t i = 0; i < sizeof timestamp; i++) {
+        timestamp = timestamp << 8 | ((const uint8_t *)kv_result_version(result, 0).data)[i];
+    }
+    kv_result_free(result);
+    return timestamp;
+}
+
+static void a_transaction_tells_the_timestamp_and_partitions_of_its_commit(void **state)
+{
+    (void)state;
+    const kv_bytes first = TEXT("told-1"), second = TEXT("told-2");
+    kv_tx_details details;
+    OK(kv_create(client, first, key, 1));
+    OK(kv_create(client, second, key, 2));
+    for (uint32_t count = 1; count <= 2; count++) {
+        struct copy copy = {{first, count == 2 ? second : (kv_bytes){0}}, .writes = true};
+        OK(kv_transact_detailed(client, rewrite_all, &copy, 0, &details));
+        assert_int_equal(details.partitions, count);
+        assert_int_equal(details.timestamp, written_at(first));
+    }
+    OK(kv_transact_detailed(client, rewrite_all, &(struct copy){.keys = {first}}, 0, &details));
+    assert_true(details.timestamp == 0 && details.partitions == 0);
+
+    for (int meets_rival = 0; meets_rival <= 1; meets_rival++) {
+        OK(kv_tx_begin(client, &open.tx));
+        OK(rewrite_all(open.tx, &(struct copy){{second}, true, .has_met_rival = !meets_rival}));
+        assert_int_equal(kv_tx_details_of(open.tx).timestamp, 0);
+        assert_int_equal(kv_tx_commit(open.tx), meets_rival ? KV_CONFLICT : KV_OK);
+        assert_int_equal(kv_tx_details_of(open.tx).timestamp, meets_rival ? 0 : written_at(second));
+        kv_tx_free(&open.tx);
+    }
 }
 
 static void a_submitted_lease_is_held_until_it_is_closed(void **state)
@@ -625,6 +687,7 @@ int main(int count, char **words)
         TEST(a_wrong_argument_is_named),
         TEST(a_failure_beside_a_lock_names_the_lock),
         TEST(a_transaction_under_a_lock_is_fenced),
+        TEST(a_transaction_tells_the_timestamp_and_partitions_of_its_commit),
         TEST(a_submitted_lease_is_held_until_it_is_closed),
         TEST(a_cancelled_request_for_a_lock_holds_nothing),
         TEST(cancelling_ends_one_operation_at_once_and_no_other),

@@ -48,6 +48,15 @@ static bool await_next(struct tx_attempts *attempts)
 kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
                       uint64_t timeout_ms)
 {
+    return kv_transact_detailed(client, body, context, timeout_ms, NULL);
+}
+
+kv_status kv_transact_detailed(kv_client *client, kv_status (*body)(kv_tx *tx, void *context),
+                               void *context, uint64_t timeout_ms, kv_tx_details *ret)
+{
+    if (ret != NULL) {
+        *ret = (kv_tx_details){0};
+    }
     KV_CLAIM(claim, client);
     if (!claim.is_held || !kv_may_block(client) ||
         !kv_require(client, body != NULL, "the transaction's body is NULL")) {
@@ -75,6 +84,9 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
         status = kv_tx_conclude(attempts.tx, status, &failure);
         if (status == KV_OK) {
             kv_tx_note_commit(&attempts);
+        }
+        if (ret != NULL) {
+            *ret = kv_tx_details_of(attempts.tx);
         }
         if (!is_transient(failure)) {
             return status;

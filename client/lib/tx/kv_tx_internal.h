@@ -51,6 +51,7 @@ struct kv_tx {
     kv_status failure; /* the first one, which every later call returns */
     char error[KV_ERROR_BYTES_MAX];
     bool ended;
+    kv_tx_details commit;
     uint32_t key_count, range_count;
     uint32_t guards, writes; /* keys and ranges */
     size_t read_bytes, written_bytes;

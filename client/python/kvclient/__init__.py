@@ -19,7 +19,7 @@ from ._errors import (
     Unavailable,
 )
 from ._holds import Leadership, Lease, Lock
-from ._operations import Result
+from ._operations import Commit, Result
 from ._reads import Entry
 from ._transact import Transaction
 from ._watch import Change, Event
@@ -30,6 +30,7 @@ __all__ = [
     "AsyncTransaction",
     "Change",
     "Client",
+    "Commit",
     "Conflict",
     "Denied",
     "Entry",

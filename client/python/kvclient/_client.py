@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from ._forms import awaited, held, listed, streamed
 from ._holds import Leadership, Lock
-from ._operations import Operations
+from ._operations import Commit, Operations
 from ._transact import Transaction
 from ._waits import Signal, block
 from ._wire import Data
@@ -57,6 +57,20 @@ class Client(Operations):
         timeout: float | None = None,
     ) -> T:
         """Run a function that reads within `prefix`, and commit it; repeat on a conflict."""
+        return self.transact_detailed(
+            function, prefix=prefix, lock=lock, leader=leader, timeout=timeout
+        ).value
+
+    def transact_detailed(
+        self,
+        function: Callable[[Transaction], T],
+        *,
+        prefix: Data = "",
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
+        timeout: float | None = None,
+    ) -> Commit[T]:
+        """As `transact`, but also return the commit's timestamp and partitions."""
 
         async def run(tx: Transaction) -> T:
             value = function(tx)
@@ -123,6 +137,21 @@ class AsyncClient:
         timeout: float | None = None,
     ) -> T:
         """Run an async function, and commit its writes; repeat on a conflict."""
+        commit = await self.transact_detailed(
+            function, prefix=prefix, lock=lock, leader=leader, timeout=timeout
+        )
+        return commit.value
+
+    async def transact_detailed(
+        self,
+        function: Callable[[AsyncTransaction], Awaitable[T]],
+        *,
+        prefix: Data = "",
+        lock: Lock | None = None,
+        leader: Leadership | None = None,
+        timeout: float | None = None,
+    ) -> Commit[T]:
+        """As `transact`, but also return the commit's timestamp and partitions."""
 
         async def run(attempt: Transaction) -> T:
             task, done = asyncio.ensure_future(function(AsyncTransaction(attempt))), Signal()

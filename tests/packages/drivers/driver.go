@@ -241,6 +241,27 @@ func (c command) runIn(tx *kv.Tx) any {
 	return nil
 }
 
+// The driver must also compile with packages before 0.14.
+func (c command) details(ctx context.Context) (any, error) {
+	raise := func(tx *kv.Tx) error {
+		for _, key := range c.Keys {
+			command{Op: "incr", Key: key, By: "1"}.runIn(tx)
+		}
+		return nil
+	}
+	results := reflect.ValueOf(client).MethodByName("TransactDetailed").Call(
+		[]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(kv.Scope{}), reflect.ValueOf(raise)})
+	if err, failed := results[1].Interface().(error); failed {
+		return nil, err
+	}
+	later, err := client.Txn(ctx, kv.Txn{Then: []kv.Step{kv.StepIncr("details", 1)}})
+	var both [][]any
+	for _, each := range []reflect.Value{results[0], reflect.ValueOf(later)} {
+		both = append(both, []any{each.FieldByName("Timestamp").Uint(), each.FieldByName("Partitions").Int()})
+	}
+	return both, err
+}
+
 func (c command) script(ctx context.Context) (any, error) {
 	var last *kv.Tx
 	runs := 0
@@ -391,6 +412,8 @@ func (c command) run(ctx context.Context) (result any, err error) {
 		return nil, client.Move(ctx, raw(c.Key), c.Partition)
 	case "where":
 		return client.Where(ctx, raw(c.Key))
+	case "details":
+		return c.details(ctx)
 	case "script":
 		return c.script(ctx)
 	case "spawn":

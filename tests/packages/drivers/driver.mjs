@@ -102,7 +102,14 @@ async function script({ lines, prefix }, options) {
   return results;
 }
 
+async function details({ keys }) {
+  const commit = await client.transactDetailed((tx) => keys.map((key) => tx.incr(key)));
+  if (commit.value.length !== keys.length) throw new Error('the value is lost');
+  return [commit, await client.txn([['incr', 'details', 1]])].map((each) => [Number(each.timestamp ?? 0), each.partitions ?? 0]);
+}
+
 const COMMANDS = {
+  details,
   script,
   spawn: ({ lines }) => lines.forEach(async (line) => say({ spawned: await execute(line), id: line.id })),
   mget: async ({ keys }, options) => (await client.mget(keys, options)).map(entry),

@@ -117,6 +117,16 @@ def transact(function, **options):
     return got(client.transact(function if ASYNC else lambda tx: finish(function(tx)), **options))
 
 
+async def details(keys):
+    """Return the details of a transaction that increments the keys, and those of a later `txn`."""
+    async def raise_keys(tx):
+        return [tx.incr(key) for key in keys]
+
+    commit = await got(client.transact_detailed(raise_keys if ASYNC else lambda tx: finish(raise_keys(tx))))
+    assert len(commit.value) == len(keys)
+    return [[each.timestamp or 0, each.partitions or 0] for each in (commit, await got(client.txn([("incr", "details", 1)])))]
+
+
 async def add(tx, keys, amounts):
     for key, amount in zip(keys, amounts):
         total = int(await got(tx.get(key)) or 0) + amount
@@ -221,6 +231,7 @@ COMMANDS = {
     "script": script,
     "spawn": spawn,
     "txn": txn,
+    "details": details,
     "add": lambda keys, amounts, **fields: transact(lambda tx: add(tx, keys, amounts), **fields),
     "call": lambda value: client.call("{tag}", "procedure", value),
     "wait_call": lambda key, procedure, wait: client.call(key.decode(), procedure, wait=wait),

@@ -45,6 +45,7 @@ EXEMPT = {
     r"call( borrow(_read)?|_borrowing)": "The test BesideBorrowingCalls makes such calls.",
     r"call_json( (wait|borrow(_read)?))?|call(_json)? read_only|call_with|(load|drop|show)_program|list_programs":
         "They need a Lua program. test_programs.py calls them.",
+    r"transact_detailed( (prefix|lock|leader))?": "Each `transact` is this call without its details, which a scenario checks.",
     r"shutdown": "It would end the client. A scenario calls it beside all kinds of work.",
     r"client( (user|password|tls))?": "A default cluster has no users. The secure scenario has them.",
     r"client (gateways|timeout|attempt_timeout|connections|on_retry|logger)": "They are set once for a client, and not for a call.",

@@ -108,7 +108,8 @@ static void placement_and_transactions_have_their_answers(void **state)
                    "[\"get\",\"a\"],[\"incr\",\"b\",-5],[\"get\",\"z\"]],\"policy\":\"borrow\"}\n",
                    "{\"id\":6,\"op\":\"txn\",\"status\":\"ok\",\"result\":true,"
                    "\"guards_held\":true,\"rows\":[[\"a\",\"1\"],[\"b\",\"-5\"],[\"z\",null]],"
-                   "\"group\":1,\"index\":3,\"timestamp\":\"9007199254740996\"}\n");
+                   "\"partitions\":1,\"group\":1,\"index\":3,"
+                   "\"timestamp\":\"9007199254740996\"}\n");
     assert_int_equal(fake.policy_seen, KV_POLICY_BORROW);
     assert_answers("{\"id\":7,\"op\":\"delete\",\"keys\":[\"a\",\"b\"]}\n",
                    "{\"id\":7,\"op\":\"delete\",\"status\":\"ok\",\"result\":true,\"verdicts\":["

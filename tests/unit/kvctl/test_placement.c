@@ -259,7 +259,7 @@ static void a_transaction_tells_its_branch_and_its_rows(void **state)
                "");
     assert_run(run_with(text, "txn", "-o", "json"), 0,
                "{\"op\":\"txn\",\"status\":\"ok\",\"result\":true,\"guards_held\":false,"
-               "\"rows\":[[\"n\",\"5\"]],\"group\":1,\"index\":6,"
+               "\"rows\":[[\"n\",\"5\"]],\"partitions\":1,\"group\":1,\"index\":6,"
                "\"timestamp\":\"9007199254740999\"}\n",
                "");
     char path[] = "/tmp/kvctl-test-XXXXXX";
