@@ -24,6 +24,7 @@ export const OPERATIONS = {
   txn: [...CALL, ...LIFETIMES, 'guards', 'otherwise', 'lock', 'leader'],
   step: ['ttl', 'lease'],
   transact: [...CALL, 'prefix', 'lock', 'leader'],
+  transactDetailed: [...CALL, 'prefix', 'lock', 'leader'],
   call: [...CALL, 'wait', 'borrow', 'borrowRead', 'readOnly'],
   callJson: [...CALL, 'wait', 'borrow', 'borrowRead', 'readOnly'],
   loadProgram: CALL,
