@@ -2,12 +2,13 @@
 import collections
 import contextlib
 import json
+import os
 import re
 import subprocess
 import time
 import urllib.request
 
-from rig import TIMED, Wire, kvctl, pack, program, until
+from rig import TIMED, Wire, kvctl, pack, partition_count, program, until
 from test_calls import CallCase
 
 A, B = "{a}key", "{b}key"
@@ -47,6 +48,15 @@ class Counting(CallCase):
         before = self.counts()
         yield
         self.assertEqual(self.gain(before), expected)
+
+    def pipe(self, text):
+        """Only a client that has the cluster's map makes bundles, so the lines wait for a first answer."""
+        words = [program("kvctl"), "pipe", "--timeout=60s"]
+        with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env={**os.environ, "KV_BUNDLE_TRANSACTIONS": "1"}) as pipe:
+            print(lines({"op": "get", "key": A}), end="", file=pipe.stdin, flush=True)
+            pipe.stdout.readline()
+            pipe.communicate(text)
+        self.assertEqual(pipe.returncode, 0)
 
     def bench(self, *options):
         words = [program("kvbench"), "run", "--records=500", "--value-bytes=10", "--no-load", "--timeout=60s", "-o", "json", *map(str, options)]
@@ -105,16 +115,18 @@ class Fronts(Counting):
         with self.counted(get=(1, 0), put=(1, 0), mget=(1, 1), mput=(1, 1)):
             for words in ["get", moved], ["put", moved, 1], ["mget", stays, moved], ["mput", stays, 1, moved, 1]:
                 kvctl(*words, "--timeout=60s")
-        with self.subTest("the members of a refused bundle"), self.counted(put=(len(homes["1"]), 0)):
-            kvctl("pipe", "--timeout=60s", input=lines(*({"op": "put", "key": key, "value": "1"} for key in homes["1"][::-1])))
+        with self.subTest("the members of a refused bundle"), self.counted(get=(1, 0), put=(len(homes["1"]), 0)):
+            self.pipe(lines(*({"op": "put", "key": key, "value": "1"} for key in homes["1"][::-1])))
 
     def test_a_pipe_counts_each_line_once(self):
         operations = [operation for i in range(200) for operation in (
             {"op": "mput", "pairs": {f"{{a}}m{i}": "1", f"{{{'ab'[i % 2]}}}n{i}": "1"}},
             {"op": "txn", "ops": [["incr", f"{{a}}t{i}", 1], ["incr", f"{{b}}t{i}", 1]]},
             {"op": "put", "key": f"piped{i}", "value": "1"})]
-        with self.counted(mput=(200, 100), txn=(200, 200), put=(200, 0), scan=(1, 1)):
-            kvctl("pipe", "--timeout=60s", input=lines(*operations, {"op": "scan", "from": "listed", "to": "listee", "limit": LISTED}))
+        delivered = partition_count("delivered")
+        with self.counted(get=(1, 0), mput=(200, 100), txn=(200, 200), put=(200, 0), scan=(1, 1)):
+            self.pipe(lines(*operations, {"op": "scan", "from": "listed", "to": "listee", "limit": LISTED}))
+        self.assertLess(partition_count("delivered") - delivered, len(operations), "some have shared a bundle")
         before = self.counts()
         kvctl("pipe", "--timeout=60s", input=lines({"op": "incr", "key": "busy"}, {"op": "get", "key": "busy"}) * 100)
         self.assertEqual([sum(column) for column in zip(*self.gain(before).values())], [200, 0], "coalesced operations")
