@@ -281,6 +281,11 @@ static enum status add_direct(struct node_outbox *outbox, const struct wire_mess
         *frame = (struct wire_frame_writer){0};
     }
 
+    if (may_leave && (message->kind == WIRE_MESSAGE_FIX || message->kind == WIRE_MESSAGE_SIGNAL)) {
+        outbox->tells_group[peer.value] = true;
+        outbox->told_count += !outbox->is_told[peer.value];
+        outbox->is_told[peer.value] = true;
+    }
     if (!after_sync && (frame->count == 0 || !can_wait(message->kind))) {
         outbox->due[peer.value] =
             kv_instant_add(outbox->now, can_wait(message->kind) ? outbox->patience_us : 0);
@@ -428,25 +433,45 @@ bool node_outbox_take_local(struct node_outbox *outbox, bool synced, struct wire
     return true;
 }
 
+static void send_frames(struct node_outbox *outbox, kv_node_id peer, bool synced)
+{
+    if (kv_instant_reached(outbox->due[peer.value], outbox->now)) {
+        send_to_peer(outbox, peer, &outbox->at_once[peer.value]);
+    }
+    if (synced) {
+        send_to_peer(outbox, peer, &outbox->held[peer.value]);
+        send_to_peer(outbox, peer, &outbox->after_sync[peer.value]);
+    }
+}
+
+/* [multicast.md, rule 54] Followers and clients get their frames before other groups do. */
 void node_outbox_send(struct node_outbox *outbox, bool synced)
 {
-    for (uint32_t i = 1; i <= outbox->peer_last; i++) {
-        kv_node_id peer = {(uint16_t)i};
-        if (kv_node_equal(peer, outbox->self)) {
-            continue;
-        }
-        if (kv_instant_reached(outbox->due[i], outbox->now)) {
-            send_to_peer(outbox, peer, &outbox->at_once[i]);
-        }
-        if (synced) {
-            send_to_peer(outbox, peer, &outbox->held[i]);
-            send_to_peer(outbox, peer, &outbox->after_sync[i]);
+    bool tells_any = false;
+    for (uint16_t i = 1; i <= outbox->peer_last; i++) {
+        tells_any |= outbox->tells_group[i];
+        if (i != outbox->self.value && !outbox->tells_group[i]) {
+            send_frames(outbox, (kv_node_id){i}, synced);
         }
     }
     for (uint32_t i = 0; i < outbox->route_count; i++) {
         send_to_route(outbox, &outbox->routes[i]);
     }
     outbox->route_count = 0;
+    for (uint16_t i = 1; tells_any && i <= outbox->peer_last; i++) {
+        if (outbox->tells_group[i]) {
+            outbox->tells_group[i] = false;
+            send_frames(outbox, (kv_node_id){i}, synced);
+        }
+    }
+}
+
+void node_outbox_forget_told(struct node_outbox *outbox)
+{
+    if (outbox->told_count > 0) {
+        memset(outbox->is_told, 0, sizeof outbox->is_told);
+        outbox->told_count = 0;
+    }
 }
 
 bool node_outbox_hold(struct node_outbox *outbox)

@@ -40,12 +40,16 @@ struct node_outbox {
     bool stamped[KV_NODES_MAX + 1];   /* peers whose frames carry it */
     bool muted[KV_NODES_MAX + 1];     /* peers whose frames are dropped (node_bootstrap.h) */
     kv_node_id via[KV_NODES_MAX + 1]; /* the node that relays to a peer, or none (node_mesh.h) */
-    struct wire_frame_writer inner;   /* of a RELAY */
+    /* The peers that have been sent a FIX or a SIGNAL since node_outbox_forget_told. */
+    bool is_told[KV_NODES_MAX + 1];
+    uint32_t told_count;
+    struct wire_frame_writer inner; /* of a RELAY */
     kv_instant now;
     uint64_t
         patience_us; /* what nobody waits for leaves with the next frame, or this late (multicast rule 40) */
-    kv_instant due[KV_NODES_MAX + 1];                   /* of at_once */
-    uint32_t peer_last;                                 /* highest node id added to so far */
+    kv_instant due[KV_NODES_MAX + 1];   /* of at_once */
+    bool tells_group[KV_NODES_MAX + 1]; /* at_once has a FIX or a SIGNAL [multicast.md, rule 54] */
+    uint32_t peer_last;                 /* highest node id added to so far */
     struct wire_frame_writer at_once[KV_NODES_MAX + 1]; /* by node id */
     struct wire_frame_writer after_sync[KV_NODES_MAX + 1];
     struct wire_frame_writer held[KV_NODES_MAX + 1]; /* for the sync that runs; they are older */
@@ -103,6 +107,9 @@ bool node_outbox_take_local(struct node_outbox *outbox, bool synced, struct wire
 
 /* Send what may leave at once; with `synced` also what waited. */
 void node_outbox_send(struct node_outbox *outbox, bool synced);
+
+/* Count `told_count` from 0 again. */
+void node_outbox_forget_told(struct node_outbox *outbox);
 
 /* A sync begins that the node does not wait for: what waits so far is held for it, until it is
  * released. False: the last one's frame to this node has not been taken yet; nothing has changed. */

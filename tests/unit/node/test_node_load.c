@@ -2,6 +2,7 @@
 /* A node is busy only under batched writes, and reading only if reads dominate. A busy leader lets
  * a few entries wait briefly for its next batch. */
 /* Tests NG1 of node_gather.h. */
+#include "multicast/base/limits.h"
 #include "multicast/node/base/node_gather.h"
 #include "multicast/node/base/node_load.h"
 #include "tests/support/cases.h"
@@ -108,6 +109,34 @@ CASE(the_expected_batch_follows_a_falling_load)
         assert_false(waits(1, size, size, true));
         assert_false(waits(1, size, size, true));
     }
+}
+
+static uint64_t spaced_until(uint64_t now_us, uint32_t told, bool may_space)
+{
+    node_gather_step(&gather, &(struct node_gather_turn){.now = {now_us},
+                                                         .unsynced = 1,
+                                                         .batch_min = NODE_BATCH_RECORDS,
+                                                         .may_space = may_space,
+                                                         .told = told});
+    return gather.until.us;
+}
+
+/* [multicast.md, rule 55] A busy leader keeps its rounds apart. */
+CASE(rounds_lie_further_apart_the_more_nodes_they_tell_but_within_a_limit)
+{
+    uint64_t spaces_us[3];
+    for (uint32_t i = 0; i < 3; i++) {
+        gather = (struct node_gather){0};
+        assert_int_equal(spaced_until(1, (uint32_t[]){1, 2, KV_NODES_MAX}[i], true), 0);
+        const uint64_t until_us = spaced_until(2, 0, true);
+        assert_int_equal(spaced_until(until_us - 1, KV_NODES_MAX, true), until_us);
+        assert_int_equal(spaced_until(until_us, 0, true), 0);
+        assert_int_equal(spaced_until(until_us, 1, true), 0); /* The last round told no node. */
+        assert_int_equal(spaced_until(until_us, 0, false), 0);
+        spaces_us[i] = until_us - 1;
+    }
+    assert_int_equal(spaces_us[1], 2 * spaces_us[0]);
+    assert_in_range(spaces_us[2], spaces_us[1], NODE_GATHER_US_MAX);
 }
 
 CASES_MAIN(NULL, NULL)

@@ -21,8 +21,7 @@ void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer,
                                  enum net_priority priority, kv_slice frame)
 {
     (void)server;
-    (void)peer;
-    priorities[strlen(priorities)] = priority == NET_BULK ? 'B' : 'p';
+    priorities[strlen(priorities)] = priority == NET_BULK ? 'B' : peer.value == 3 ? '3' : 'p';
     waiting += frame.size;
 }
 
@@ -220,6 +219,26 @@ CASE(large_messages_to_the_node_itself_all_arrive_in_their_order)
     assert_int_equal(arrived, COUNT);
     wire_frame_writer_close(&frame);
     wire_frame_reader_close(&reader);
+}
+
+/* [multicast.md, rules 54 and 55] Frames to other groups leave last, and space the rounds. */
+CASE(another_group_gets_its_frame_last_and_is_counted_once)
+{
+    const struct wire_message signal = {
+        .kind = WIRE_MESSAGE_SIGNAL, .to = {2}, .as.signal = {.id.sequence = 1, .verdict = 1}};
+    const struct wire_message heartbeat = {
+        .kind = WIRE_MESSAGE_APPEND, .group = {1}, .to = {3}, .as.append.term = {1}};
+    for (uint32_t round = 0; round < 2; round++) {
+        assert_int_equal(node_outbox_add(&outbox, &signal, false), STATUS_OK);
+        assert_int_equal(node_outbox_add(&outbox, &heartbeat, false), STATUS_OK);
+        assert_sent("3p");
+        assert_int_equal(outbox.told_count, 1);
+    }
+    node_outbox_forget_told(&outbox);
+    append(1, SMALL);
+    assert_int_equal(node_outbox_add(&outbox, &heartbeat, false), STATUS_OK);
+    assert_sent("p3");
+    assert_int_equal(outbox.told_count, 0);
 }
 
 CASES_MAIN(begin, end)
