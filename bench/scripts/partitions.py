@@ -11,7 +11,7 @@ import harness
 class Load(NamedTuple):
     partitions: int
     options: str
-    bundles: bool = False
+    is_single: bool = False  # The cluster's feature level is too low for bundles of such commands.
 
 
 def by_partitions(partitions: int, options: str) -> tuple[Load, Load]:
@@ -25,7 +25,7 @@ def by_share(percent: int, clients: int) -> tuple[Load, Load]:
 
 def by_bundles(workload: str) -> tuple[Load, Load]:
     options = f"-w {workload} -c 64 --multi 100"
-    return Load(2, options, bundles=True), Load(2, options)
+    return Load(2, options), Load(2, options, is_single=True)
 
 
 # Each row has a load, and the one that it is compared with.
@@ -48,21 +48,24 @@ def rows(options: Namespace, case: dict[str, tuple[Load, Load]]) -> Iterator[lis
         return ["run", "-n", options.records, *load.options.split()]
 
     def measure(load: Load) -> tuple[float, float]:
-        kv = clusters[load.partitions]
+        kv = clusters[load.partitions, load.is_single]
         before = sum(map(harness.cpu_seconds, kv.pids()))
-        run = kv.kvbench(*words(load), "--no-load", "--warmup", 0, "--seconds", options.seconds,
-                         KV_BUNDLE_TRANSACTIONS=str(int(load.bundles)))["run"]
+        run = kv.kvbench(*words(load), "--no-load", "--warmup", 0, "--seconds",
+                         options.seconds)["run"]
         used = sum(map(harness.cpu_seconds, kv.pids())) - before
         return run["throughput"], used / run["operations"]
 
     with contextlib.ExitStack() as stack:
-        clusters = {count: stack.enter_context(harness.cluster(options.bin, "--partitions", count))
-                    for count in {load.partitions for loads in case.values() for load in loads}}
-        for count, kv in clusters.items():
+        clusters = {}
+        for count, is_single in {(load.partitions, load.is_single)
+                                 for loads in case.values() for load in loads}:
+            level = {"KV_LEVEL_MAX": "53"} if is_single else {}
+            kv = stack.enter_context(harness.cluster(options.bin, "--partitions", count, **level))
             kv.spread_leaders(count)
+            clusters[count, is_single] = kv
         for name, loads in case.items():
             for load in loads:
-                clusters[load.partitions].kvbench(*words(load), "--load-only")
+                clusters[load.partitions, load.is_single].kvbench(*words(load), "--load-only")
             own, other = (list(zip(*runs)) for runs in
                           harness.interleaved(options.rounds, loads, measure).values())
             yield [name, own[0], *map(harness.ratios, own, other)]

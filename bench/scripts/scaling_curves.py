@@ -14,13 +14,13 @@ def simulate(options: Namespace, partitions: int, share: int, ms: int) -> list[f
     load = (f"apart=1 keys=2 partitions={partitions} clients={256 * partitions} span={share} "
             f"connections={partitions} records={2000 * partitions} warm=40 ms={ms} {COSTS}")
     words = harness.run(options.bin / "kvsim-scale", *load.split(),
-                        *["bundle=1"] * options.bundles).split()
+                        *["level=53"] * options.single).split()
     return [float(words[words.index(name) + 1]) / 1000 for name in ("rate", "p50_us", "p99_us")]
 
 
 def main() -> None:
     parser = harness.parser(__doc__, partitions=[2, 4, 8, 16], shares=[0, 1, 10, 100], ms=80)
-    parser.add_argument("--bundles", action="store_true", help="use bundle_transactions")
+    parser.add_argument("--single", action="store_true", help="send each command by itself")
     parser.add_argument("--picture", type=harness.picture, metavar="FILE.svg")
     options = parser.parse_args()
     one = simulate(options, 1, 0, 5 * options.ms)

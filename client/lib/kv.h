@@ -129,7 +129,7 @@ typedef struct kv_client_options {
     bool keyless;
     bool (*is_interrupted)(void *interrupt_context); /* true ends waits and operations */
     void *interrupt_context;
-    bool bundle_transactions; /* pipelined MPUTs and TXNs may share a command, and a watch event */
+    bool bundle_transactions; /* ignored: pipelined MPUTs and TXNs are always bundled */
 } kv_client_options;
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;

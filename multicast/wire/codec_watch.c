@@ -9,6 +9,9 @@
 #define CHANGE_FIELDS   6
 #define PREVIOUS_FIELDS 3
 
+/* A change's member is added to its kind, times this. */
+#define MEMBER_FACTOR 8
+
 /* Elements of struct wire_barrier. */
 #define BARRIER_FIELDS 3
 
@@ -127,7 +130,8 @@ void wire_changes_append(struct kv_buffer *changes, const struct wire_change *ch
     wire_pack_array(changes,
                     CHANGE_FIELDS + (change->previous.known ? PREVIOUS_FIELDS : 0U) + tail);
     wire_pack_uint(changes, change->index);
-    wire_pack_choice(changes, change->kind, WIRE_CHANGE_PUT, WIRE_CHANGE_RANGE);
+    KV_ASSERT(change->kind >= WIRE_CHANGE_PUT && change->kind <= WIRE_CHANGE_RANGE);
+    wire_pack_uint(changes, change->kind + MEMBER_FACTOR * (unsigned)change->member);
     wire_pack_timestamp(changes, change->version);
     wire_pack_bytes(changes, change->key);
     wire_pack_bytes(changes, change->value);
@@ -150,7 +154,12 @@ static void read_change(struct wire_reader *reader, struct wire_change *ret)
     const uint32_t more = fields - CHANGE_FIELDS - (ret->previous.known ? PREVIOUS_FIELDS : 0);
     wire_reader_require(reader, more <= 2);
     ret->index = wire_read_u64(reader);
-    ret->kind = wire_read_choice(reader, WIRE_CHANGE_PUT, WIRE_CHANGE_RANGE);
+    const uint64_t sum =
+        wire_read_uint(reader, WIRE_CHANGE_RANGE + MEMBER_FACTOR * WIRE_CHANGE_MEMBERS_MAX);
+    const uint64_t kind = sum % MEMBER_FACTOR;
+    wire_reader_require(reader, kind >= WIRE_CHANGE_PUT && kind <= WIRE_CHANGE_RANGE);
+    ret->kind = (enum wire_change_kind)kind;
+    ret->member = (uint8_t)(sum / MEMBER_FACTOR);
     ret->version = wire_read_timestamp(reader);
     ret->key = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
     ret->value = wire_read_bytes(reader, KV_VALUE_BYTES_MAX);

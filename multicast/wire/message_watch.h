@@ -41,7 +41,10 @@ enum {
     /* With RECORDED: a put tells when its value expires [history.md, H16]. */
     WIRE_WATCH_EXPIRIES = 8,
     /* With RECORDED, for admins: also the receipts of calls [mirror.md, MI15]. */
-    WIRE_WATCH_RECEIPTS = 16
+    WIRE_WATCH_RECEIPTS = 16,
+    /* With WHOLE: a change names its member of a bundle [bundles.md, BU13]. No request has this
+     * bit. The node adds it for a client that speaks WIRE_LEVEL_MEMBERS. */
+    WIRE_WATCH_MEMBERS = 32
 };
 
 #define WIRE_WATCH_WHOLE_PLACES 65536
@@ -56,6 +59,12 @@ static inline kv_timestamp wire_version_replaced(kv_timestamp command)
 static inline uint64_t wire_watch_places(unsigned wants)
 {
     return (wants & WIRE_WATCH_WHOLE) != 0 ? WIRE_WATCH_WHOLE_PLACES : WIRE_WATCH_PLACES;
+}
+
+/* Return the member that a change shows to such a watcher. */
+static inline uint8_t wire_watch_member(unsigned wants, uint8_t member)
+{
+    return (wants & WIRE_WATCH_MEMBERS) != 0 ? member : 0;
 }
 
 struct wire_watch_request {
@@ -106,6 +115,9 @@ struct wire_previous {
 /* The value expires with a lease, and so has no expiry time. */
 #define WIRE_CHANGE_LEASED UINT64_MAX
 
+/* The members of a bundle are numbered from 1 to this. */
+#define WIRE_CHANGE_MEMBERS_MAX 64
+
 struct wire_change {
     uint64_t index;
     enum wire_change_kind kind;
@@ -115,6 +127,7 @@ struct wire_change {
     struct wire_previous previous;
     bool in_order;      /* WHOLE: all commands with lower timestamps have lower indexes */
     uint64_t expiry_ms; /* EXPIRIES: Unix time, 0 for none, or WIRE_CHANGE_LEASED */
+    uint8_t member; /* MEMBERS: the part of a bundle that made it; 0: the command is one whole */
 };
 
 /* Append a change to a list of changes. */

@@ -1,1 +1,1 @@
-kv_core(kv_command answer_codec.c borrowing.c call.c command.c command_codec.c footprint.c frozen.c guard.c kv_number.c lifetime.c op_row.c past.c range.c receipt.c rights.c scope.c room.c trim.c turn.c weigh.c LIBS kv_wire)
+kv_core(kv_command answer_codec.c borrowing.c bundle.c call.c command.c command_codec.c footprint.c frozen.c guard.c kv_number.c lifetime.c op_row.c past.c range.c receipt.c rights.c scope.c room.c span.c trim.c turn.c weigh.c LIBS kv_wire)

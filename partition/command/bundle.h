@@ -58,6 +58,38 @@ static inline enum wire_branch wire_bundle_branch(const struct wire_command *bun
     return (wire_bundle_bit(bundle, key) & failed) != 0 ? WIRE_BRANCH_ELSE : WIRE_BRANCH_THEN;
 }
 
+/* [BU13] Return the member that has this key, counted from 1, or 0 if the command names none. */
+static inline uint8_t wire_command_member(const struct wire_command *command, uint32_t key)
+{
+    if (!command->members.are_named) {
+        return 0;
+    }
+    const bool is_wide = wire_form_has_wide_members(command->form);
+    return (uint8_t)(1 + (is_wide ? command->members.of_key.data[key] : key));
+}
+
+/* Return as how many transactions watches and histories show the command. */
+static inline uint32_t wire_command_named_count(const struct wire_command *command)
+{
+    return command->members.are_named ? wire_bundle_count(command) : 1;
+}
+
+/* [BU11] A trimmed bundle of MPUTs has lost keys. If it names its members, `members.of_key` then
+ * ends with the span of each (span.h), in this many bytes, high byte first. */
+#define WIRE_BUNDLE_SPAN_BYTES 2
+
+static inline bool wire_bundle_carries_spans(const struct wire_command *bundle)
+{
+    return bundle->members.are_named && bundle->form == WIRE_BUNDLE_MPUTS &&
+           bundle->trimmed_for.value != 0;
+}
+
+/* Return whether a bundle keeps the limits above, and has only what a bundle may have. */
+bool wire_bundle_fits(const struct wire_command *bundle);
+
+/* Return whether `members` of a bundle of MPUTs or TXNs agrees with its keys. */
+bool wire_bundle_members_fit(const struct wire_command *bundle);
+
 /* Zero is a command that is no bundle. */
 struct wire_bundle_label {
     enum wire_form form;

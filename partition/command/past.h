@@ -4,7 +4,8 @@
  * Its keys are a range, and then the question. The first row of the answer has the facts, and then
  * one entry for each further row. Such a row has a changed key and its old value. A boolean for
  * each entry follows them all, and says whether it is a single write [H18]. Then comes each entry's
- * span [H19]. Older nodes leave those out.
+ * span [H19], and then its member of a bundle [bundles.md, BU13]. Older nodes leave those
+ * out.
  *
  * Times are Unix microseconds, and positions are those that clients see. Pure. */
 #ifndef PARTITION_COMMAND_PAST_H

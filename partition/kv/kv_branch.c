@@ -3,6 +3,7 @@
  * machine's maps change only when a key's outcome is applied. */
 #include <sys/param.h>
 
+#include "partition/command/bundle.h"
 #include "partition/kv/kv_internal.h"
 
 /* [watches.md, OW15] A state that a separate step has replaced. It lies in the arena. */
@@ -207,10 +208,12 @@ void kv_branch_apply(struct kv_machine *machine, uint32_t i)
     if (!pending->known || !pending->changed) {
         return;
     }
+    machine->changes.member = wire_command_member(&machine->command, i);
     for (const struct kv_replaced *each = pending->replaced; each != NULL; each = each->next) {
         machine->changes.is_replaced = true;
         apply_state(machine, key, &each->state);
         machine->changes.is_replaced = false;
     }
     apply_state(machine, key, &pending->state);
+    machine->changes.member = 0;
 }

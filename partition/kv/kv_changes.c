@@ -22,7 +22,8 @@ struct change_record {
     uint16_t key_size;
     uint16_t group;
     uint16_t place;        /* among those of its command */
-    uint8_t kind;          /* enum wire_change_kind */
+    uint8_t member;        /* as in wire_change */
+    uint8_t kind : 3;      /* enum wire_change_kind */
     bool inside : 1;       /* a struct change_link stands in front of its key */
     bool has_previous : 1; /* a struct change_previous and its value follow the value */
     bool in_order : 1;
@@ -361,7 +362,8 @@ static inline void add(struct kv_changes *changes, uint64_t position, kv_timesta
                                      .key_size = (uint16_t)key.size,
                                      .group = version.group.value,
                                      .place = (uint16_t)slot->count,
-                                     .kind = kind,
+                                     .member = changes->member,
+                                     .kind = kind & 7U,
                                      .inside = changes->inside,
                                      .has_previous = previous != NULL,
                                      .in_order = changes->in_order,
@@ -446,6 +448,7 @@ static struct wire_change change_of(const struct kv_changes *changes,
         .key = kv_slice_of(at, record->key_size),
         .value = kv_slice_of(at + record->key_size, record->value_size),
         .in_order = indexed->in_order && (wants & WIRE_WATCH_WHOLE) != 0,
+        .member = wire_watch_member(wants, record->member),
     };
     if (record->is_replaced && (wants & WIRE_WATCH_WHOLE) == 0) {
         change.version = wire_version_replaced(change.version);

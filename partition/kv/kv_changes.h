@@ -39,7 +39,8 @@
 #define KV_CHANGES_LOOK 4096
 
 /* The previous values of one command take at most so much of the ring. Otherwise a small command
- * that deletes large values would give a gap to every watcher of the partition. */
+ * that deletes large values would give a gap to every watcher of the partition. A bundle that names
+ * its members has this much for each of them. */
 #define KV_CHANGES_PREVIOUS_BYTES_MAX (KV_CHANGES_BYTES / 4)
 
 struct kv_changes_slot {
@@ -64,6 +65,7 @@ struct kv_changes {
     uint64_t lowest;  /* least one; 0: there is none yet */
     bool inside; /* set by the caller: the command whose changes are added runs inside a lock */
     bool is_replaced; /* set by the caller: a later step changes the key again [watches.md, OW15] */
+    uint8_t member;   /* set by the caller, as in wire_change */
     bool expires;     /* set by the caller: a key that is removed has expired */
     /* The caller sets this if the command may have waited for a lock, as it could before level 21.
      * Its timestamp then is not its place in a serial order [watches.md, OW1]. */

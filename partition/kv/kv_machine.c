@@ -65,7 +65,8 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
          (command->is_read_only && context->level < REPLAY_LEVEL_RESULTS))) {
         return false;
     }
-    if (context->level < WIRE_LEVEL_LIFETIMES && wire_command_needs_lifetimes(command)) {
+    if ((context->level < WIRE_LEVEL_LIFETIMES && wire_command_needs_lifetimes(command)) ||
+        (context->level < WIRE_LEVEL_MEMBERS && command->members.are_named)) {
         return false;
     }
     if (context->read) {

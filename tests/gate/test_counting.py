@@ -2,7 +2,6 @@
 import collections
 import contextlib
 import json
-import os
 import re
 import subprocess
 import time
@@ -52,7 +51,7 @@ class Counting(CallCase):
     def pipe(self, text):
         """Only a client that has the cluster's map makes bundles, so the lines wait for a first answer."""
         words = [program("kvctl"), "pipe", "--timeout=60s"]
-        with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env={**os.environ, "KV_BUNDLE_TRANSACTIONS": "1"}) as pipe:
+        with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as pipe:
             print(lines({"op": "get", "key": A}), end="", file=pipe.stdin, flush=True)
             pipe.stdout.readline()
             pipe.communicate(text)

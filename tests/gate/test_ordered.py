@@ -53,6 +53,23 @@ class Ordered(WebCase):
                                                         {"event": "put", "key": "big/00007", "value": "kept"}])
             self.assertEqual(pairs(next(changes)), {"big/last": "1"})
 
+    def test_each_member_of_a_bundle_is_an_event_with_its_own_token(self):
+        def keys(transactions):
+            return sorted(map(sorted, transactions))
+
+        live, resume = self.both("prefix=member/")
+        written = [{f"member/{i}/{c}": "v" * 200 for c in "ab"[:1 + (i >= 400)]} for i in range(1200)]
+        pipe(*({"op": "put", "key": key, "value": value} for each in written[:400] for key, value in each.items()),
+             *({"op": "mput", "pairs": each} for each in written[400:800]),
+             *({"op": "txn", "ops": [["put", *pair] for pair in each.items()]} for each in written[800:]))
+        given = list(itertools.islice(live, len(written)))
+        self.assertEqual(keys(map(pairs, given)), keys(written))
+        self.assertLess(len({event["etag"] for event in given}), 0.9 * len(written))  # Only the first ones precede the cluster map.
+        self.assertEqual(keys(map(pairs, itertools.islice(resume(), len(written)))), keys(written))
+        within = next(i for i in range(600, len(given)) if given[i]["etag"] == given[i + 1]["etag"])
+        rest = events(self.watch(f"ordered=true&prefix=member/&from={given[within]['id']}"))
+        self.assertEqual(keys(map(pairs, itertools.islice(rest, len(given) - within - 1))), keys(map(pairs, given[within + 1:])))
+
     def test_a_backlog_of_all_partitions_is_no_gap(self):
         token = json.loads(kvctl("watch", "user", "--ordered", "--timeout=1s", "-o", "json", check=False).splitlines()[0])["positions"]
         subprocess.run([program("kvbench"), "run", "-w", "put", "--no-load", "-c", "256", "--operations", "36000", "--value-bytes", "900"],

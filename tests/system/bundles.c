@@ -30,6 +30,7 @@ static struct outcome {
 
 static const char *endpoints;
 static kv_client *client;
+static bool refuses_locks; /* Transactions have `no_wait`. */
 
 static kv_bytes text(const char *words)
 {
@@ -83,12 +84,13 @@ static kv_status submit(kv_op_code code, unsigned i, uint64_t deadline_us)
 {
     const kv_bytes key = text(outcomes[i].key);
     outcomes[i].calls = 0;
-    if (code == KV_OP_PUT && getenv("KV_BUNDLE_TRANSACTIONS") != NULL) { /* Half of these span. */
+    if (code == KV_OP_PUT && getenv("AS_TRANSACTIONS") != NULL) { /* Half of these span. */
         char second[64];
         (void)snprintf(second, sizeof second, "a/second/%s", outcomes[i].key);
         const kv_step steps[] = {{KV_STEP_PUT, .key = key, .value = key},
                                  {KV_STEP_PUT, .key = text(second)}};
-        const kv_op txn = {KV_OP_TXN, .steps = steps, .step_count = 2, .deadline_us = deadline_us};
+        const kv_op txn = {KV_OP_TXN, .steps = steps, .step_count = 2, .deadline_us = deadline_us,
+                           .no_wait = refuses_locks};
         return kv_submit(client, &txn, on_done, &outcomes[i]);
     }
     return kv_submit(client,
@@ -182,6 +184,21 @@ static void only_the_locked_key_waits(void)
             break;
         }
     }
+    kv_client_close(&holder);
+}
+
+static void only_the_locked_transaction_fails_without_a_wait(void)
+{
+    kv_client *holder = open_client(0);
+    kv_token token;
+    CHECK(setenv("AS_TRANSACTIONS", "1", true) == 0);
+    refuses_locks = true;
+    name_keys("a/refused");
+    const kv_bytes key = text(outcomes[50].key);
+    CHECK(kv_lock(holder, &key, 1, &(kv_lock_options){.ttl_ms = PATIENCE_MS}, &token) == KV_OK);
+    run_all(KV_OP_PUT, 50);
+    CHECK(outcomes[50].calls == 1 && outcomes[50].status == KV_LOCKED);
+    CHECK(counter("\"bundles\":") > 0 && kv_unlock(holder, token) == KV_OK);
     kv_client_close(&holder);
 }
 
@@ -352,6 +369,7 @@ static void lone_gets_have_confirmers(void)
     X(each_caller_gets_its_own_result)                                                             \
     X(a_watch_shows_each_write_in_order)                                                           \
     X(only_the_locked_key_waits)                                                                   \
+    X(only_the_locked_transaction_fails_without_a_wait)                                            \
     X(a_moved_key_is_found)                                                                        \
     X(another_key_does_not_change_the_order_of_writes)                                             \
     X(each_key_of_a_waiting_transaction_keeps_its_order)                                           \

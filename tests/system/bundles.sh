@@ -28,7 +28,7 @@ for name in $(bundles); do
 done
 
 say "transfers count singly, although they share commands"
-KV_BUNDLE_TRANSACTIONS=1 expect 0 kvbench run -w transfer -n 1000 --clients 64 --operations 1000
+expect 0 kvbench run -w transfer -n 1000 --clients 64 --operations 1000
 await 20 at_least 1000 '^kv_command_duration_seconds_count.*"txn"'
 same "the sum of the balances" 1000000000000 "$(kvctl scan --prefix user --all | awk '{ sum += $2 } END { printf "%.0f", sum }')"
 
@@ -57,8 +57,8 @@ for name in only_the_forbidden_key_is_refused lone_gets_have_confirmers; do
     say "with a user's rights, ${name//_/ }"
     expect 0 bundles "$endpoints" "$name"
 done
-for name in $(bundles | grep -E '^(each|only|a_moved|the_limit|closing)'); do
+for name in $(bundles | grep -E '^(each|only_the_(locked_key|forbidden)|a_moved|the_limit|closing)'); do
     say "as transactions, ${name//_/ }"
-    KV_BUNDLE_TRANSACTIONS=1 expect 0 bundles "$endpoints" "$name"
+    AS_TRANSACTIONS=1 expect 0 bundles "$endpoints" "$name"
 done
 done_

@@ -16,6 +16,7 @@
 struct transaction {
     uint64_t clock;
     uint16_t group, span;
+    uint8_t member; /* The members of a bundle share their timestamp. */
     bool is_cut;
 };
 
@@ -30,7 +31,10 @@ static int compare_transactions(const void *left, const void *right)
 {
     const struct transaction *a = left;
     const struct transaction *b = right;
-    return a->clock != b->clock ? compare_numbers(&a->clock, &b->clock) : a->group - b->group;
+    if (a->clock != b->clock) {
+        return compare_numbers(&a->clock, &b->clock);
+    }
+    return a->group != b->group ? a->group - b->group : a->member - b->member;
 }
 
 bool undo_is_internal(kv_slice key)
@@ -54,7 +58,7 @@ static bool is_back(const struct undo_cuts *cuts, kv_slice key)
 static struct transaction transaction_of(const struct kv_visited *change)
 {
     return (struct transaction){change->version.clock.value, change->version.group.value,
-                                (uint16_t)change->span, .is_cut = false};
+                                (uint16_t)change->span, change->member, .is_cut = false};
 }
 
 static struct transaction *find(const struct undo_cuts *cuts, const struct transaction *sought)

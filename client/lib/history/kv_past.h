@@ -96,6 +96,7 @@ struct kv_visited {
     kv_timestamp version;
     bool is_single; /* no part of a transaction, although others may have its version [H18] */
     uint32_t span; /* All keys that its command changes share this many of the key's bytes [H19]. */
+    uint8_t member; /* With `version`, this names the transaction [bundles.md, BU13]. */
 };
 
 /* Call `visit` for each change of the range that is still recorded, one partition after another.

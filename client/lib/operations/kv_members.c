@@ -63,6 +63,7 @@ void kv_members_add(struct kv_members *members, const struct client_submit *want
         .first_step = (uint16_t)members->step_count,
         .form = (uint8_t)command->form,
         .key_count = (uint8_t)command->key_count,
+        .no_wait = command->no_wait,
         .lists = {(uint8_t)command->guard_count, (uint8_t)command->branch_count[WIRE_BRANCH_THEN],
                   (uint8_t)command->branch_count[WIRE_BRANCH_ELSE]}};
     members->key_count += command->key_count;
@@ -117,6 +118,7 @@ void kv_members_single(const struct kv_members *members, uint32_t member, struct
     KV_ASSERT(member < members->count);
     wire_command_begin(ret, wire_bundle_member_op(members->form));
     ret->form = members->of[member].form;
+    ret->no_wait = members->of[member].no_wait;
     copy_members(members, &members->of[member], 1, ret);
 }
 
@@ -158,8 +160,8 @@ static void sort_keys(const struct kv_members *members, uint8_t *member_of,
     kv_free(sorted);
 }
 
-void kv_members_merge(const struct kv_members *members, uint8_t room[WIRE_BUNDLE_ITEMS_MAX],
-                      struct wire_command *ret)
+void kv_members_merge(const struct kv_members *members, bool names,
+                      uint8_t room[WIRE_BUNDLE_ITEMS_MAX], struct wire_command *ret)
 {
     static const uint8_t ops[] = {
 #define X(NAME, OP, ...) [WIRE_##NAME] = WIRE_OP_##OP,
@@ -170,11 +172,13 @@ void kv_members_merge(const struct kv_members *members, uint8_t room[WIRE_BUNDLE
     wire_command_begin(ret, (enum wire_op)ops[members->form]);
     ret->form = members->form;
     ret->no_wait = true;
+    ret->members.are_named = names;
     copy_members(members, members->of, members->count, ret);
     if (wire_form_has_wide_members(members->form)) {
+        KV_ASSERT(names);
         sort_keys(members, room, ret);
         ret->members.count = members->count;
-        ret->members.of_key = kv_slice_of(room, ret->op == WIRE_OP_TXN ? ret->key_count : 0);
+        ret->members.of_key = kv_slice_of(room, ret->key_count);
     }
 }
 

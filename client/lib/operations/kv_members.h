@@ -28,6 +28,7 @@ struct kv_members {
         kv_instant deadline;
         uint16_t first_key, first_step;
         uint8_t form, key_count, lists[KV_MEMBERS_LISTS];
+        bool no_wait;
     } of[WIRE_BUNDLE_MEMBERS_MAX];
     struct kv_member_key {
         struct kv_stored key, value;
@@ -38,15 +39,16 @@ struct kv_members {
 void kv_members_init(struct kv_members *members, enum wire_form form, struct kv_member_key *keys);
 void kv_members_close(struct kv_members *members);
 
-/* The command must fit, and must have no step with two values. */
+/* The command must fit, and must have no step that is separate or has two values. */
 void kv_members_add(struct kv_members *members, const struct client_submit *wanted);
 
 /* Make the command that a member was added with. */
 void kv_members_single(const struct kv_members *members, uint32_t member, struct wire_command *ret);
 
-/* Make the bundle's command, which also borrows from `room`. */
-void kv_members_merge(const struct kv_members *members, uint8_t room[WIRE_BUNDLE_ITEMS_MAX],
-                      struct wire_command *ret);
+/* Make the bundle's command, which also borrows from `room`. With `names`, watches and histories
+ * show each member by itself [BU13]. */
+void kv_members_merge(const struct kv_members *members, bool names,
+                      uint8_t room[WIRE_BUNDLE_ITEMS_MAX], struct wire_command *ret);
 
 /* [counting.md, OC4] Return the sum of the members' tallies. */
 struct client_tally kv_members_tally(const struct kv_members *members);

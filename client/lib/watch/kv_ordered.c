@@ -166,6 +166,7 @@ static void drive_round(kv_ordered *ordered)
         ordered->round_us = now_us;
         ordered->need = MERGE_NEEDS_ANSWERS;
     }
+    kv_bundles_follow_level(ordered->client);
     if (ordered->need == MERGE_NEEDS_PARTITIONS) {
         client_ask_map(ordered->client->core, RETRY_US);
     }

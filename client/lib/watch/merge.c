@@ -43,6 +43,7 @@ void merge_init(struct merge *merge, const struct token *start)
         merge->sources[i].read = start->of[i].first;
         merge->sources[i].given_end = start->of[i].given_end;
         merge->sources[i].given = start->of[i].given;
+        merge->sources[i].given_member = start->of[i].given_member;
     }
 }
 
@@ -63,13 +64,26 @@ void merge_close(struct merge *merge)
 
 /* ---- Events ---- */
 
-/* A command comes after those that have passed it, and so mostly belongs at the end. */
-static void insert(struct merge_source *source, struct merge_part *part)
+/* [OW1, OW16] Compare a part with the transaction of this version and member. */
+static int compare(const struct merge_part *part, kv_timestamp version, uint8_t member)
+{
+    const int order = kv_timestamp_compare(part->version, version);
+    return order != 0 ? order : part->member - member;
+}
+
+/* Return the last part that does not come after the change's, or NULL. A command comes after those
+ * that have passed it, and so mostly belongs at the end. */
+static struct merge_part *last_up_to(struct merge_source *source, const struct wire_change *change)
 {
     struct merge_part *before = TAILQ_LAST(&source->by_version, merge_parts);
-    while (before != NULL && kv_timestamp_compare(before->version, part->version) > 0) {
+    while (before != NULL && compare(before, change->version, change->member) > 0) {
         before = TAILQ_PREV(before, merge_parts, by_version);
     }
+    return before;
+}
+
+static void insert(struct merge_source *source, struct merge_part *before, struct merge_part *part)
+{
     if (before == NULL) {
         TAILQ_INSERT_HEAD(&source->by_version, part, by_version);
     } else {
@@ -85,16 +99,23 @@ void merge_on_change(struct merge *merge, uint32_t group, const struct wire_chan
     if (change->in_order) {
         source->whole = change->version;
     }
-    if (kv_timestamp_compare(change->version, source->given) <= 0) {
-        /* [OW4] The token covers it. A partition's transactions are given in timestamp order. */
-        merge->phase = position < source->given_end ? merge->phase : MERGE_DISORDERED;
+    const int order = kv_timestamp_compare(change->version, source->given);
+    const bool is_divided = order == 0 && source->given_member != 0;
+    if (is_divided ? change->member <= source->given_member : order <= 0) {
+        /* [OW4] The token covers it. A partition's transactions are given in timestamp order.
+         * [OW16] Without its member, the change may be one that the token does not cover. */
+        const bool is_covered =
+            position < source->given_end && !(is_divided && change->member == 0);
+        merge->phase = is_covered ? merge->phase : MERGE_DISORDERED;
         return;
     }
-    struct merge_part *part = TAILQ_LAST(&source->by_position, merge_parts);
-    if (part == NULL || part->position != position) {
+    struct merge_part *before = last_up_to(source, change);
+    struct merge_part *part = before;
+    if (part == NULL || part->position != position || part->member != change->member) {
         part = kv_alloc(sizeof *part);
-        *part = (struct merge_part){group, position, change->version, .round = merge->begun};
-        insert(source, part);
+        *part = (struct merge_part){group, position, change->version, change->member,
+                                    .round = merge->begun};
+        insert(source, before, part);
         /* Most commands have one change, for which a buffer would begin too large. */
         const size_t bytes = CHANGE_OVERHEAD_BYTES + change->key.size + change->value.size +
                              change->previous.value.size;
@@ -201,18 +222,22 @@ static const struct merge_part *lowest_of(const struct merge *merge)
     for (uint32_t i = 0; i < merge->count; i++) {
         const struct merge_part *first = TAILQ_FIRST(&merge->sources[i].by_version);
         if (first != NULL &&
-            (lowest == NULL || kv_timestamp_compare(first->version, lowest->version) < 0)) {
+            (lowest == NULL || compare(first, lowest->version, lowest->member) < 0)) {
             lowest = first;
         }
     }
     return lowest;
 }
 
-/* Return the source's part of the lowest transaction, which has this version, or NULL. */
-static struct merge_part *part_of(const struct merge_source *source, kv_timestamp version)
+/* Return the source's first part of the lowest transaction, or NULL. The member 0 stands for all of
+ * a command [OW16]. */
+static struct merge_part *part_of(const struct merge_source *source, kv_timestamp version,
+                                  uint8_t member)
 {
     struct merge_part *first = TAILQ_FIRST(&source->by_version);
-    return first != NULL && kv_timestamp_compare(first->version, version) == 0 ? first : NULL;
+    const bool belongs = first != NULL && kv_timestamp_compare(first->version, version) == 0 &&
+                         (member == 0 || first->member == member);
+    return belongs ? first : NULL;
 }
 
 /* [OW3] Return whether the source can bring nothing more that belongs to this part or before it. */
@@ -238,7 +263,7 @@ static enum merge_need need_of_lowest(const struct merge *merge)
     bool is_settled = true;
     for (const struct merge_source *source = merge->sources; source < merge->sources + merge->count;
          source++) {
-        const struct merge_part *part = part_of(source, lowest->version);
+        const struct merge_part *part = part_of(source, lowest->version, lowest->member);
         /* [OW3] A round must have begun after the change. */
         has_round = has_round || (part != NULL && part->round < merge->ended);
         if (!is_past(source, lowest)) {
@@ -274,16 +299,17 @@ void merge_take(struct merge *merge)
     const struct merge_part *lowest = lowest_of(merge);
     KV_ASSERT(lowest != NULL);
     const kv_timestamp version = lowest->version;
+    const uint8_t member = lowest->member;
     free_parts(&merge->taken);
     for (struct merge_source *source = merge->sources; source < merge->sources + merge->count;
          source++) {
-        struct merge_part *part = part_of(source, version);
-        if (part != NULL) {
+        for (struct merge_part *part; (part = part_of(source, version, member)) != NULL;) {
             TAILQ_REMOVE(&source->by_version, part, by_version);
             TAILQ_REMOVE(&source->by_position, part, by_position);
             TAILQ_INSERT_TAIL(&merge->taken, part, by_position);
             merge->held_bytes -= bytes_of(part);
             source->given = version;
+            source->given_member = member;
             source->given_end = MAX(source->given_end, part->position + 1);
         }
     }
@@ -298,6 +324,7 @@ void merge_token(const struct merge *merge, struct token *ret)
         if (source->given_end > ret->of[i].first) {
             ret->of[i].given_end = source->given_end;
             ret->of[i].given = source->given;
+            ret->of[i].given_member = source->given_member;
         }
     }
 }

@@ -14,8 +14,13 @@
  * OW6 A watch must begin between transactions. One that begins from a snapshot or a token does. One
  *     that begins "now" may have only a part of its first transactions, so it drops transactions
  *     until it holds nothing of its first round.
+ * OW16 Each member of a bundle is a transaction [bundles.md, BU13]. Members share a timestamp and
+ *     no key, so they are given by their numbers, and a token may lie between two of them. While
+ *     the feature level rises, some of a bundle's changes may come without their members. That
+ *     bundle is given whole.
  *
- * Tests. tests/unit/client/test_merge.c, tests/sim/node/ordered_copy.c */
+ * Tests. tests/unit/client/test_merge.c, tests/sim/node/ordered_copy.c;
+ * tests/sim/history/members.c for OW16 */
 #ifndef CLIENT_LIB_WATCH_MERGE_H
 #define CLIENT_LIB_WATCH_MERGE_H
 
@@ -30,11 +35,12 @@
 /* Beyond this, it takes only the changes that the next transaction needs. */
 #define MERGE_AHEAD_BYTES_MAX ((size_t)4 * 1024 * 1024)
 
-/* A part has the changes of one command in one partition. */
+/* A part has the changes of one transaction in one partition. */
 struct merge_part {
     uint32_t group;
     uint64_t position;
     kv_timestamp version;
+    uint8_t member;           /* as in wire_change */
     struct kv_buffer changes; /* for wire_changes_take */
 
     /* Private. */
@@ -54,11 +60,12 @@ struct merge_answer {
 /* A source has what the merge knows of one partition. Private. */
 struct merge_source {
     struct merge_parts by_position, by_version;
-    uint64_t read;      /* all changes before this position have arrived */
-    kv_timestamp whole; /* and so have all with timestamps below this one */
-    uint64_t given_end; /* the position after the last one that was given */
-    kv_timestamp given; /* the version of the last transaction that was given */
-    uint64_t answered;  /* the round of `answer` */
+    uint64_t read;        /* all changes before this position have arrived */
+    kv_timestamp whole;   /* and so have all with timestamps below this one */
+    uint64_t given_end;   /* the position after the last one that was given */
+    kv_timestamp given;   /* the version of the last transaction that was given */
+    uint8_t given_member; /* and its member */
+    uint64_t answered;    /* the round of `answer` */
     struct merge_answer answer;
     struct merge_answer ended; /* the answer in the last round that has ended */
     uint64_t dropped_end;      /* [OW6] the first round's changes are dropped */

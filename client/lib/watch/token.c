@@ -41,9 +41,13 @@ void token_append_exceptions(const struct token *token, struct kv_buffer *ret)
     for (uint32_t i = 0; i < token->count; i++) {
         const struct token_place *place = &token->of[i];
         if (place->given_end != 0) {
-            const int size =
+            int size =
                 snprintf(piece, sizeof piece, "~%u:%" PRIu64 ":%" PRIu64 ".%u", i + 1,
                          place->given_end, place->given.clock.value, place->given.group.value);
+            if (place->given_member != 0) {
+                size +=
+                    snprintf(piece + size, sizeof piece - (size_t)size, ".%u", place->given_member);
+            }
             kv_buffer_append(ret, piece, (size_t)size);
         }
     }
@@ -79,6 +83,9 @@ static bool take_places(const char *text, struct token *ret)
             return false;
         }
         place->given.group.value = (uint16_t)proposer;
+        uint64_t member = 0;
+        (void)take_number(&text, '.', WIRE_CHANGE_MEMBERS_MAX, &member);
+        place->given_member = (uint8_t)member;
         if (place->given_end <= place->first) { /* A gateway's watcher was ahead of its feed. */
             *place = (struct token_place){.first = place->first};
         }

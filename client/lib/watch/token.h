@@ -3,8 +3,9 @@
  *
  * The text is "t", four hex digits that stand for the prefix, "-", and GROUP:POSITION for each
  * partition, with commas. An *exception* "~GROUP:END:CLOCK.GROUP" follows for each partition in
- * which a command has been given before one that was delivered earlier. Users store tokens, so
- * later versions must read this form. */
+ * which a command has been given before one that was delivered earlier, or in which only
+ * some members of a bundle have been given. ".MEMBER" ends it if that command is a bundle. Users
+ * store tokens, so later versions must read this form. */
 #ifndef CLIENT_LIB_WATCH_TOKEN_H
 #define CLIENT_LIB_WATCH_TOKEN_H
 
@@ -13,10 +14,12 @@
 #include "multicast/base/limits.h"
 
 /* A token covers a partition's commands before `first`. If `given_end` is not 0, it also covers
- * those before that position whose timestamps are at most `given`. */
+ * those before that position whose timestamps are at most `given`. Of the command with that very
+ * timestamp, it covers the members up to `given_member`, or all if that is 0. */
 struct token_place {
     uint64_t first, given_end;
     kv_timestamp given;
+    uint8_t given_member;
 };
 
 struct token {

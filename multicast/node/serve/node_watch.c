@@ -182,6 +182,9 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
     watch->wants = node_guard_is_admin(node, route)
                        ? request->wants
                        : request->wants & ~(unsigned)WIRE_WATCH_RECEIPTS;
+    if ((request->wants & WIRE_WATCH_WHOLE) != 0 && route->version >= WIRE_LEVEL_MEMBERS) {
+        watch->wants |= WIRE_WATCH_MEMBERS;
+    }
     watch->awaited = request->awaited;
     watch->bytes = request->bytes < WIRE_WATCH_BYTES_MAX ? request->bytes : WIRE_WATCH_BYTES_MAX;
     watch->until = kv_instant_add(

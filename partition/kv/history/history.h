@@ -24,13 +24,15 @@
 #define PARTITION_KV_HISTORY_HISTORY_H
 
 #include "multicast/base/little_endian.h"
+#include "multicast/wire/message_watch.h"
 #include "multicast/wire/reader.h"
 #include "partition/engine/machine.h"
 
 /* Each prefix may also have a stopped track, whose rows are being deleted. */
 #define HISTORY_TRACKS_MAX (2 * WIRE_KEPT_PREFIXES_MAX)
 
-/* [H8] One command records at most this many bytes of old values in a track. */
+/* [H8] One command, or each named member of a bundle, records at most this many bytes of old
+ * values in a track. */
 #define HISTORY_OLD_BYTES_MAX (UINT64_C(32) * 1024 * 1024)
 
 /* A saved machine has this bit in its form if it has ever had a setting. */
@@ -60,8 +62,8 @@ struct kv_tracks {
     /* The rest is not replicated. */
     uint32_t place;    /* The machine counts all changes of the command that executes. */
     uint32_t receipts; /* Recorded receipts of calls are counted apart. */
-    bool has_span;     /* `span` is known for that command. */
-    uint32_t span;
+    bool has_span;     /* `spans` is known for that command. */
+    uint16_t spans[1 + WIRE_CHANGE_MEMBERS_MAX]; /* by member, as in wire_change */
     kv_instant drive_at;
     uint32_t trimmed; /* the slot that the leader has checked last */
     bool lacks_space; /* The driver sets this [H7]. */

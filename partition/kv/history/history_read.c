@@ -90,11 +90,16 @@ static void read_changes(const struct kv_machine *machine, const struct history_
         const bool in_order = track->end == HISTORY_ENDLESS &&
                               kv_timestamp_compare(record.version, watch->finished) <= 0 &&
                               kv_timestamp_compare(record.version, mark.timestamp) <= 0;
-        const struct wire_change change = {
-            record.index,   (enum wire_change_kind)record.kind,
-            record.version, record.key,
-            record.value,   wants_previous ? previous_of(&record) : (struct wire_previous){0},
-            in_order,       expiry_of(&record, watch->wants)};
+        const struct wire_change change = {record.index,
+                                           (enum wire_change_kind)record.kind,
+                                           record.version,
+                                           record.key,
+                                           record.value,
+                                           wants_previous ? previous_of(&record)
+                                                          : (struct wire_previous){0},
+                                           in_order,
+                                           expiry_of(&record, watch->wants),
+                                           wire_watch_member(watch->wants, record.member)};
         wire_changes_append(ret_bytes, &change);
         ret->count++;
     }
@@ -159,7 +164,7 @@ static bool continues(const struct history_record *record, const struct wire_row
 
 /* These follow the facts of an answer, in this order (past.h). */
 struct columns {
-    struct kv_buffer entries, singles, spans;
+    struct kv_buffer entries, singles, spans, members;
 };
 
 /* Return the index at which the next answer goes on, or 0. A command's changes of one key give one
@@ -194,6 +199,7 @@ static uint64_t add_changes(struct history_walk *walk, struct wire_range range, 
                 (struct wire_past_entry){record.version, record.old_version, record.old_life, 0};
             wire_pack_bool(&ret_columns->singles, record.is_single);
             wire_pack_uint(&ret_columns->spans, record.span);
+            wire_pack_uint(&ret_columns->members, record.member);
             ret->rows[ret->row_count++] = (struct wire_row){
                 .key = record.key, .value = record.old, .present = record.has_old};
         }
@@ -239,8 +245,10 @@ void history_read_past(struct kv_machine *machine, struct wire_answer *ret)
     kv_buffer_append(head, columns.entries.data, columns.entries.size);
     kv_buffer_append(head, columns.singles.data, columns.singles.size);
     kv_buffer_append(head, columns.spans.data, columns.spans.size);
+    kv_buffer_append(head, columns.members.data, columns.members.size);
     kv_buffer_close(&columns.entries);
     kv_buffer_close(&columns.singles);
     kv_buffer_close(&columns.spans);
+    kv_buffer_close(&columns.members);
     ret->rows[0] = (struct wire_row){.value = kv_buffer_slice(head), .present = true};
 }

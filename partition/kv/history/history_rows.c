@@ -3,15 +3,16 @@
  *
  *   kind  serial - timestamp  key  life  old version  old life  has old  nil, or both values
  *
- * A single write [H18] then has a true. A record with a span [H19] has a false, and that span. */
+ * A single write [H18] then has a true. A record with a span [H19] has a false, and that span.
+ * The change of a bundle's member [bundles.md, BU13] has the boolean, a span and the member. */
 #include "partition/kv/history/history_rows.h"
 
 #include <endian.h>
 #include <sys/param.h>
 
 #include "partition/calls/calls_batch.h"
-#include "partition/command/receipt.h"
-#include "partition/command/rights.h"
+#include "partition/command/bundle.h"
+#include "partition/command/span.h"
 #include "partition/store/store_fetch.h"
 
 #define NAME_BYTES (sizeof(struct history_name) - 1)
@@ -109,6 +110,9 @@ bool history_walk_next(struct history_walk *walk, struct history_record *ret)
     ret->is_single = wire_reader_rest(&reader) > 0 && wire_read_bool(&reader);
     ret->span = wire_reader_rest(&reader) > 0 ? (uint32_t)wire_read_uint(&reader, WIRE_PAST_NO_SPAN)
                                               : WIRE_PAST_NO_SPAN;
+    ret->member = wire_reader_rest(&reader) > 0
+                      ? (uint8_t)wire_read_uint(&reader, WIRE_BUNDLE_MEMBERS_MAX)
+                      : 0;
     for (uint32_t i = 0; ret->is_large && i < 2; i++) {
         if (!next_row(walk, &ret->parts[i])) {
             return false; /* The store is damaged, and says so. */
@@ -162,7 +166,11 @@ void history_put(struct kv_machine *machine, struct history_track *track,
         wire_pack_bytes(bytes, record->value);
         wire_pack_bytes(bytes, record->old);
     }
-    if (record->is_single) {
+    if (record->member != 0) {
+        wire_pack_bool(bytes, record->is_single);
+        wire_pack_uint(bytes, record->span < record->key.size ? record->span : WIRE_PAST_NO_SPAN);
+        wire_pack_uint(bytes, record->member);
+    } else if (record->is_single) {
         wire_pack_bool(bytes, true);
     } else if (record->span < record->key.size) {
         wire_pack_bool(bytes, false);
@@ -288,93 +296,32 @@ static bool is_single(const struct kv_machine *machine)
 
 /* ---- Spans [H19] ---- */
 
-struct span {
-    bool has_keys;
-    kv_slice prefix;
-};
-
-static size_t common_size(kv_slice a, kv_slice b)
-{
-    size_t size = 0;
-    while (size < a.size && size < b.size && a.data[size] == b.data[size]) {
-        size++;
-    }
-    return size;
-}
-
-static void span_add_prefix(struct span *span, kv_slice prefix)
-{
-    prefix.size = span->has_keys ? common_size(span->prefix, prefix) : prefix.size;
-    *span = (struct span){true, prefix};
-}
-
-/* Among a gateway's keys, only those of its Redis databases are a user's. */
-static void span_add_key(struct span *span, kv_slice key)
-{
-    static const char databases[] = WIRE_GATE_PREFIX "D";
-    const size_t shared = common_size(key, kv_slice_of(databases, sizeof databases - 1));
-    if (shared != sizeof WIRE_GATE_PREFIX - 1 && !wire_is_receipt(key)) {
-        span_add_prefix(span, key);
-    }
-}
-
-static void span_add_range(struct span *span, struct wire_range range)
-{
-    uint8_t room[KV_KEY_BYTES_MAX];
-    kv_slice prefix = kv_slice_of(range.from.data, MIN(range.from.size, KV_KEY_BYTES_MAX));
-    prefix.size = MIN(prefix.size, common_size(range.from, range.to) + 1);
-    while (prefix.size > 0 && !wire_range_is_within(range, wire_range_of_prefix(prefix, room))) {
-        prefix.size--;
-    }
-    span_add_prefix(span, prefix);
-}
-
-static void set_span(struct kv_machine *machine, struct span span)
-{
-    machine->history.has_span = true;
-    machine->history.span = span.has_keys ? (uint32_t)span.prefix.size : WIRE_PAST_NO_SPAN;
-}
-
 void history_span_calls(struct kv_machine *machine, struct wire_reader rows)
 {
-    struct span span = {0};
+    struct wire_span span = {0};
     struct calls_change row;
     while (calls_outcome_next_row(&rows, &row)) {
-        span_add_key(&span, row.key);
+        wire_span_add_key(&span, row.key);
     }
-    set_span(machine, span);
-}
-
-/* Other commands with several keys, such as an expiry, are not atomic. */
-static void span_command(struct kv_machine *machine)
-{
-    const struct wire_command *command = &machine->command;
-    const bool is_atomic = command->op == WIRE_OP_TXN || command->op == WIRE_OP_MPUT;
-    struct span span = {0};
-    for (uint32_t i = 0; is_atomic && i < command->key_count; i++) {
-        if (wire_command_use(command, i) != WIRE_USE_READ) {
-            span_add_key(&span, command->keys[i]);
-        }
-    }
-    for (uint32_t i = 0; is_atomic && i < command->ranges.count; i++) {
-        if (command->ranges.of[i].use != WIRE_RANGE_GUARD) {
-            span_add_range(&span, command->ranges.of[i].range);
-        }
-    }
-    set_span(machine, span);
+    machine->history.has_span = true;
+    machine->history.spans[0] = (uint16_t)wire_span_size(span);
 }
 
 static uint32_t span_of(struct kv_machine *machine)
 {
-    const struct kv_tracks *history = &machine->history;
+    struct kv_tracks *history = &machine->history;
+    const uint32_t member = machine->changes.member;
     if (history->spans_from == 0 || machine->context.own_position < history->spans_from ||
         is_single(machine)) {
         return WIRE_PAST_NO_SPAN;
     }
-    if (!history->has_span) {
-        span_command(machine);
+    if (!history->has_span && member != 0) {
+        wire_spans_of_members(&machine->command, history->spans + 1);
+    } else if (!history->has_span) {
+        history->spans[0] = (uint16_t)wire_span_of_command(&machine->command);
     }
-    return history->span;
+    history->has_span = true;
+    return history->spans[member];
 }
 
 /* ---- Records ---- */
@@ -394,7 +341,8 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
             track->old_position = context->own_position;
             track->old_bytes = 0;
         }
-        const bool has_old = track->old_bytes + old->value.size <= HISTORY_OLD_BYTES_MAX;
+        const bool has_old = track->old_bytes + old->value.size <=
+                             HISTORY_OLD_BYTES_MAX * wire_command_named_count(&machine->command);
         if (has_old) {
             track->old_bytes += old->value.size;
             kv_read_value(machine, key, old);
@@ -417,6 +365,7 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
                                              .has_old = has_old,
                                              .is_single = is_single(machine),
                                              .span = span_of(machine),
+                                             .member = machine->changes.member,
                                              .key = key,
                                              .value = value != NULL ? *value : (kv_slice){0},
                                              .old = has_old ? old->value : (kv_slice){0}});

@@ -17,7 +17,7 @@
  * H19 Any other record has its command's *span*: the length of the longest prefix of all keys that
  *     the command may change, in any partition and in either branch. Receipts and the pages of
  *     collections do not count. So undo learns of changes that no history has. Spans begin at a
- *     position too.
+ *     position too. A named member of a bundle has its own span.
  *
  * Tests. tests/sim/history/historian.c; tests/unit/kv/test_history.c and
  * tests/system/undo_safety.sh for H18; tests/packages/promises/undo.py for H19 */
@@ -45,6 +45,7 @@ struct history_record {
     bool has_old;   /* false: the old value was left out [H8] */
     bool is_single; /* [H18] the command only carries writes of one key each */
     uint32_t span;  /* [H19] WIRE_PAST_NO_SPAN: it has none, or none that reaches beyond its key */
+    uint8_t member; /* as in wire_change */
     kv_slice key, value, old;
     uint64_t bytes; /* the size of all its rows */
     bool is_large;  /* The values are in `parts` until history_read_values. */

@@ -10,6 +10,8 @@
 #include "client/lib/kv_cursor.h"
 #include "client/lib/watch/merge.h"
 #include "multicast/base/assert.h"
+#include "client/lib/admin/kv_inspect.h"
+#include "multicast/wire/level.h"
 #include "partition/command/past.h"
 #include "partition/kv/kv_bonds.h"
 #include "partition/kv/kv_changes.h"
@@ -25,6 +27,8 @@ struct change {
     uint64_t date_ms;
     uint64_t seen_at; /* when the first replica executed it */
     bool is_interim;  /* A later step has given the key another value [watches.md, OW15]. */
+    uint8_t member;   /* as in wire_change */
+    uint32_t event;   /* in a listing, the number of its transaction */
 };
 
 struct changes {
@@ -80,12 +84,21 @@ static void add(struct changes *changes, kv_slice key, kv_timestamp version, con
         .seen_at = os.now};
 }
 
+static void add_executed(const struct kv_changes *changes, kv_slice key, kv_timestamp version,
+                         const kv_slice *value)
+{
+    add(&model.changes, key, version, value);
+    if (world.with_history) {
+        model.changes.of[model.changes.count - 1].member = changes->member;
+    }
+}
+
 OS_WRAP(kv_changes_add, void,
         (struct kv_changes * changes, uint64_t position, kv_timestamp version, kv_slice key,
          const kv_slice *value),
         (changes, position, version, key, value))
 {
-    add(&model.changes, key, version, value);
+    add_executed(changes, key, version, value);
     __real_kv_changes_add(changes, position, version, key, value);
 }
 
@@ -94,7 +107,7 @@ OS_WRAP(kv_changes_add_with, void,
          const kv_slice *value, const struct wire_previous *previous),
         (changes, position, version, key, value, previous))
 {
-    add(&model.changes, key, version, value);
+    add_executed(changes, key, version, value);
     __real_kv_changes_add_with(changes, position, version, key, value, previous);
 }
 
@@ -308,11 +321,41 @@ static void compare_listing(uint64_t at_us, uint64_t began)
     os_count(COUNT_PAST_LISTINGS);
 }
 
+static int compare_transactions(const void *left, const void *right)
+{
+    const struct change *a = left;
+    const struct change *b = right;
+    const int order = kv_timestamp_compare(a->version, b->version);
+    return order != 0 ? order : a->member - b->member;
+}
+
+/* [bundles.md, BU13] Two changes share an event exactly if one member has made both. */
+static void compare_events(uint64_t at_us)
+{
+    struct change *found = historian.found.of;
+    for (size_t i = 0; i < historian.found.count; i++) {
+        const struct change *known =
+            bsearch(&found[i], model.changes.of, model.changes.count, sizeof *known, compare);
+        found[i].member = known != NULL ? known->member : 0;
+    }
+    if (historian.found.count > 0) {
+        qsort(found, historian.found.count, sizeof *found, compare_transactions);
+    }
+    for (size_t i = 1; i < historian.found.count; i++) {
+        if ((found[i - 1].event == found[i].event) !=
+            (compare_transactions(&found[i - 1], &found[i]) == 0)) {
+            fail("the listing has joined or divided transactions", at_us, &found[i]);
+        }
+    }
+}
+
 static void check_listing(kv_client *client, uint64_t at_us)
 {
     const uint64_t began = os.now;
     kv_ordered *watch = NULL;
     kv_commit commit = {.count = 1};
+    const bool sees_members = kv_client_level(client) >= WIRE_LEVEL_MEMBERS;
+    uint32_t event = 0;
     memset(historian.whole, 0, sizeof historian.whole);
     (void)kv_ordered_open_since(client, format_bytes(historian.range.from), at_us,
                                 KV_ORDERED_HISTORY, &watch);
@@ -322,9 +365,14 @@ static void check_listing(kv_client *client, uint64_t at_us)
             add(&historian.found, format_slice(commit.changes[i].key),
                 (kv_timestamp){{commit.version}, {(uint16_t)commit.version_group}},
                 commit.changes[i].kind == KV_COMMIT_PUT ? &value : NULL);
+            historian.found.of[historian.found.count - 1].event = event;
         }
+        event++;
         if (commit.count == 0 && !commit.gap && prepare_check()) {
             compare_listing(at_us, began);
+            if (sees_members) {
+                compare_events(at_us);
+            }
         }
     }
     kv_ordered_close(&watch);

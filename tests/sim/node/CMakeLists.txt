@@ -3,7 +3,7 @@ set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c clocks.c fau
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_actions.c operator_isolation.c operator_loans.c operator_planner.c operator_zones.c outage.c pages.c pipeline.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c ordered.c ordered_copy.c os_sockets.c bft_hosts.c bft_operator.c)
-list(APPEND sources aging.c attempts.c contenders.c drawn.c steps.c values.c programs.c programs_host.c scripts.c provoked.c provoked_bundles.c provoked_feed.c provoked_freeze.c provoked_placement.c provoked_sessions.c ../history/historian.c)
+list(APPEND sources aging.c attempts.c contenders.c drawn.c steps.c values.c programs.c programs_host.c scripts.c provoked.c provoked_bundles.c provoked_feed.c provoked_freeze.c provoked_placement.c provoked_sessions.c ../history/historian.c ../history/members.c)
 list(APPEND sources mixes.c mix_calls.c mix_commands.c mix_features.c mix_listings.c mix_model.c)
 foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
   list(APPEND sources ../gate/${name}.c)

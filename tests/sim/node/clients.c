@@ -39,9 +39,7 @@ static bool finishing;
 
 static kv_client *open_client(const char *addresses, uint64_t timeout_ms)
 {
-    const kv_client_options options = {.struct_size = sizeof options,
-                                       .timeout_ms = timeout_ms,
-                                       .bundle_transactions = world.with_bundles};
+    const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = timeout_ms};
     kv_client *client = NULL;
     if (kv_client_open(world.bft ? BFT_SERVICE_FILE : addresses, &options, &client) != KV_OK) {
         os_fail("client", "no client can be opened for '%s'", addresses);

@@ -112,6 +112,7 @@ enum count_scope {
     X(REPLACED_PROGRAMS, WITH_CALLS, "loads that have replaced the Lua program")                   \
     X(TAKEN_LOANS, WITH_CALLS, "outcomes of borrowing calls that a replica took from the log")     \
     X(ORDERED_EVENTS, ORDERED, "transactions after which a copy was checked")                      \
+    X(ORDERED_MEMBERS, ORDERED, "events that followed another member of their bundle")             \
     X(ORDERED_RANGES, ORDERED, "deleted ranges that a copy has applied")                           \
     X(ORDERED_EXCEPTIONS, ORDERED, "tokens that cover a command which was delivered later")        \
     X(OUTVOTED_CLOCKS, CLOCKS, "slips that the other clocks have outvoted")                        \

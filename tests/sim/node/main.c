@@ -661,7 +661,7 @@ int main(int argc, char **argv)
         {"slices", "let every node execute in slices of one entry", &slices_all, NULL},
         {"with-splits", "let buckets move in parts, except in bft and provoked", &with_splits,
          NULL},
-        {"with-bundles", "let clients bundle MPUTs and transactions", &world.with_bundles, NULL},
+        {"with-bundles", "let clients pipeline MPUTs and transactions", &world.with_bundles, NULL},
         {"with-history", "keep a history, and compare it with a model", &world.with_history, NULL},
         {"with-tags", "give the keys tags that move, in transactions, backups and splits",
          &world.with_tags, NULL},

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "partition/command/call.h"
+#include "tests/sim/history/members.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/procedures.h"
@@ -249,6 +250,7 @@ void ordered_run(void)
     for (uint32_t i = 0; i < ORDERED_WRITERS; i++) {
         clients[i] = spawn(i, write_all);
     }
+    members_begin(run.think_us);
     faults_set(rages ? FAULTS_RAGE : FAULTS_CALM);
     const uint32_t writes = (uint32_t)os_between(100, 400);
     const uint64_t until = os.now + RUN_US_MAX;
@@ -266,6 +268,7 @@ void ordered_run(void)
     for (uint32_t i = 0; i < ORDERED_WRITERS; i++) {
         (void)os_join(clients[i]);
     }
+    members_end();
     splits_end();
     ordered.finishing = true;
     (void)os_join(clients[ORDERED_WRITERS]);

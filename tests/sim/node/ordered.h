@@ -6,7 +6,8 @@
  * all policies and while keys move. In half of the seeds the follower resumes after every event.
  * After each event the accounts must balance, no effect may precede its cause, and versions and
  * previous values must follow the copy. Each writer's steps must be in order, unless the seed's
- * clocks are far apart. Another client keeps opening watches at "now". */
+ * clocks are far apart. Another client keeps opening watches at "now". Two more check the members
+ * of bundles (../history/members.h). */
 #ifndef TESTS_SIM_NODE_ORDERED_H
 #define TESTS_SIM_NODE_ORDERED_H
 

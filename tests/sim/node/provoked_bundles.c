@@ -90,12 +90,10 @@ static void await_all_but(kv_client *client, uint32_t left, const char *obstacle
     }
 }
 
-static kv_client *open_client(bool bundles)
+static kv_client *open_client(void)
 {
     kv_bytes values[KEYS];
-    world.with_bundles = bundles;
     kv_client *client = clients_open(TIMEOUT_MS);
-    world.with_bundles = false;
     for (uint32_t i = 0; i < KEYS; i++) {
         values[i] = kv_bytes_of("70", 2);
     }
@@ -114,11 +112,14 @@ static void run(kv_client *other, enum obstacle obstacle, bool bundles,
         [OBSTACLE_TEXT] = {KV_OP_MPUT, .keys = hindered, .count = HINDERED, .values = hindered},
         [OBSTACLE_MOVE] = {KV_OP_MOVE, .keys = hindered, .count = HINDERED,
                            .partition = bundles ? 2 : 1}};
-    kv_client *client = open_client(bundles);
+    kv_client *client = open_client();
     kv_result *result = NULL;
     provoked_expect_ok(other, kv_execute(other, &hindrances[obstacle], &result));
     for (uint32_t i = 0; i < OPERATIONS; i++) {
         submit(client, &operations[i]);
+        if (!bundles) {
+            (void)kv_client_run(client, 0); /* The only operation of an iteration leaves alone. */
+        }
     }
     if (obstacle == OBSTACLE_LOCK) {
         await_all_but(client, HINDERED, "a locked key");
@@ -153,7 +154,7 @@ static void compare(kv_client *other, enum obstacle obstacle)
     }
     for (uint32_t i = 3; i < PAIRS; i += 2) {
         if (single[i].timestamp == single[1].timestamp) {
-            os_fail("bundles", "two commands share a timestamp, and so an event, unasked");
+            os_fail("bundles", "two commands that left alone share a timestamp");
         }
         if (bundled[i].timestamp == bundled[1].timestamp) {
             os_count(COUNT_SPANNING_MEMBERS);
@@ -204,7 +205,7 @@ static void pass_stuck_key(kv_client *other)
 {
     static struct operation operations[PAIRS];
     const uint64_t far = outage_machines_of((kv_group_id){2});
-    kv_client *client = open_client(/* bundles */ true);
+    kv_client *client = open_client();
     (void)kv_client_keep_order(client, false); /* Both stand for unrelated callers. */
     (void)kv_client_keep_order(other, false);
     for (uint32_t tries = 1; !meet_stuck_key(client, other, far, operations); tries++) {

@@ -117,7 +117,7 @@ extern struct world {
     bool with_splits;       /* the option of splits.h, in any profile */
     bool with_tags;     /* the keys of transactions.h have one or two tags, as splits.h describes */
     bool with_calls;    /* those keys have up to three tags, and calls borrow and list them */
-    bool with_bundles;  /* new clients set the option bundle_transactions */
+    bool with_bundles;  /* clients also pipeline MPUTs and TXNs */
     bool with_actions;  /* every plan has the task of operator_actions.c */
     bool with_history;  /* the option of ../history/historian.h */
     bool ordered;       /* that of ordered.h, which uses its worlds */

@@ -125,6 +125,8 @@ static int operate(void *unused)
     if (meter_instructions == 0) {
         os_fail("build", "instructions are counted only with gcc on x86-64, without sanitizers");
     }
+    static char level[32];
+    (void)snprintf(level, sizeof level, "KV_LEVEL_MAX=%u", (unsigned)scale.level);
     for (uint32_t i = 1; i <= nodes; i++) {
         char line[256];
         disk_put_bytes(machines[i].disk, "cluster.yaml", file);
@@ -135,7 +137,11 @@ static int operate(void *unused)
                        i, scale.isolation ? "" : " --isolation off",
                        scale.calls ? " --procedures " PROCEDURES_DIRECTORY : "");
         struct os_process *node = os_exec(&machines[i], "node", kvd_main, line);
-        node->environment[0] = scale.spread ? "KV_SPREAD_LEADERS=1" : NULL;
+        const char **variable = node->environment;
+        if (scale.spread) {
+            *variable++ = "KV_SPREAD_LEADERS=1";
+        }
+        *variable = scale.level != 0 ? level : NULL;
         os_sleep(100);
     }
     const bool is_brief =

@@ -16,18 +16,30 @@ budget() {
     expect "thousand instructions for $1" "$2" ">= 0.97 * $3 && value <= 1.03 * $3"
 }
 
-one="$(measure rate apart=1 keys=2 clients=256 records=2000 span=0 ms=1000)"
+# At this level, each MPUT and TXN leaves by itself, as it does from a client that does not pipeline.
+single=level=53
+
+one="$(measure rate apart=1 keys=2 clients=256 records=2000 span=0 ms=1000 $single)"
 for target in 1:0.82 10:0.68; do
-    four="$(measure rate apart=1 keys=2 partitions=4 clients=1024 connections=4 records=8000 "span=${target%:*}")"
+    four="$(measure rate apart=1 keys=2 partitions=4 clients=1024 connections=4 records=8000 $single "span=${target%:*}")"
     expect "share of linear on four partitions, ${target%:*} % spanning" "$four / 4 / $one" ">= ${target#*:}"
     expect "commands a second there" "$four" ">= 4 * 48000 * ${target#*:}"
 done
 
 for target in 10:340000 100:170000; do
     [ "${2:-}" = all ] || break
-    eight="$(measure rate apart=1 keys=2 partitions=8 clients=2048 connections=8 records=16000 bundle=1 "span=${target%:*}")"
+    eight="$(measure rate apart=1 keys=2 partitions=8 clients=2048 connections=8 records=16000 "span=${target%:*}")"
     expect "bundled commands a second on eight partitions, ${target%:*} % spanning" "$eight" ">= ${target#*:}"
 done
+
+# Bundles slow down neither a light load nor contended transfers between distant nodes.
+distant=(apart=1 keys=2 partitions=2 latency=1000 sync=500 warm=300 ms=300)
+light=("${distant[@]}" span=0 steady=1 rate=2000)
+expect "latency of a light load between zones, with bundles to without" \
+    "$(measure p50_us "${light[@]}") / $(measure p50_us "${light[@]}" $single)" "<= 1.05"
+contended=("${distant[@]}" span=100 bank=1 ordered=0 records=30 connections=2)
+expect "contended transfers between zones, with bundles to without" \
+    "$(measure rate "${contended[@]}") / $(measure rate "${contended[@]}" $single)" ">= 0.93"
 
 if [ "${2:-}" = all ]; then
     tenants=(apart=1 partitions=8 clients=4096 connections=8 tenants=300)
@@ -47,13 +59,13 @@ one="$(measure rate keys=10 get=1)"
 four="$(measure rate keys=10 get=1 partitions=4)"
 expect "MGET of ten keys, four partitions to one" "$four / $one" ">= 0.8"
 
-two="$(measure user partitions=2 keys=2 span=100 ms=500)"
+two="$(measure user partitions=2 keys=2 span=100 ms=500 $single)"
 budget "two keys on two partitions" "$two" 142.1
-budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500)" 170.8
-budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500)" 456.3
-budget "two keys on two partitions, bundled" "$(mean user partitions=2 keys=2 span=100 bundle=1)" 26.1
-budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1 bundle=1)" 61.4
-budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10 bundle=1)" 196.1
+budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500 $single)" 170.8
+budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500 $single)" 456.3
+budget "two keys on two partitions, bundled" "$(mean user partitions=2 keys=2 span=100)" 27.0
+budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1)" 61.4
+budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10)" 196.1
 # With ps=10000, each instruction counts ten times.
 budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 75.0
 budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 159.4
@@ -67,6 +79,6 @@ budget "that call, if it borrows from another partition" \
 busy_tags() { measure user calls=1 "tags=$1" "clients=$1" connections=4 records=10 warm=1000 ms=600; }
 expect "instructions for a call with 3,000 busy tags, to 30" "$(busy_tags 3000) / $(busy_tags 30)" "<= 1.3"
 
-again="$(measure user partitions=2 keys=2 span=100 ms=500)"
+again="$(measure user partitions=2 keys=2 span=100 ms=500 $single)"
 expect "difference between two runs" "$two - $again" "== 0"
 exit "$missed"

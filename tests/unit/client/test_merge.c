@@ -66,6 +66,80 @@ CASE(a_token_covers_what_was_given_out_of_delivery_order)
     merge_close(&merge);
 }
 
+static void arrive_member(uint32_t group, uint64_t place, uint8_t member)
+{
+    merge_on_change(&merge, group,
+                    &(struct wire_change){.index = 5 * WIRE_WATCH_WHOLE_PLACES + place,
+                                          .kind = WIRE_CHANGE_PUT,
+                                          .version = {{10}, {1}},
+                                          .key = prefix,
+                                          .member = member});
+}
+
+/* Partition 1 has changes of the members 2, 1 and 3, and partition 2 those of these two. */
+static void arrive_bundle(uint8_t first, uint8_t second)
+{
+    arrive_member(1, 0, 2);
+    arrive_member(1, 1, 1);
+    arrive_member(1, 2, 3);
+    arrive_member(2, 0, first);
+    arrive_member(2, 1, second);
+    merge_begin_round(&merge);
+    for (uint32_t group = 1; group <= 2; group++) {
+        merge_on_read(&merge, group, 6);
+        merge_on_answer(&merge, group, (struct merge_answer){6, {{10}, {1}}, 2});
+    }
+}
+
+static uint32_t take_changes(void)
+{
+    const struct merge_part *part;
+    struct wire_change change;
+    uint32_t count = 0;
+    assert_int_equal(take(), 10);
+    TAILQ_FOREACH(part, &merge.taken, by_position)
+    {
+        for (kv_slice rest = kv_buffer_slice(&part->changes); wire_changes_take(&rest, &change);) {
+            count++;
+        }
+    }
+    return count;
+}
+
+/* [OW16] Each member of a bundle is a transaction. */
+CASE(a_token_resumes_between_the_members_of_a_bundle)
+{
+    static const uint32_t changes[] = {2, 1, 2};
+    merge_init(&merge, &(struct token){2, {{.first = 5}, {.first = 5}}});
+    for (uint8_t member = 1; member <= 3; member++) {
+        arrive_bundle(3, 1);
+        assert_int_equal(take_changes(), changes[member - 1]);
+        assert_int_equal(TAILQ_FIRST(&merge.taken)->member, member);
+        if (member == 3) {
+            assert_int_equal(merge_step(&merge), MERGE_NEEDS_CHANGES);
+        }
+        resume_by_text();
+    }
+    merge_close(&merge);
+}
+
+CASE(a_bundle_is_given_whole_if_a_partition_has_not_named_its_members)
+{
+    merge_init(&merge, &(struct token){2, {{.first = 5}, {.first = 5}}});
+    arrive_bundle(0, 0);
+    assert_int_equal(take_changes(), 5);
+    assert_int_equal(merge_step(&merge), MERGE_NEEDS_CHANGES);
+    merge_close(&merge);
+}
+
+CASE(a_token_within_a_bundle_loses_no_change_that_lacks_its_member)
+{
+    merge_init(&merge, &(struct token){1, {{5, 6, {{10}, {1}}, .given_member = 1}}});
+    arrive_member(1, 0, 0);
+    assert_int_equal(merge.phase, MERGE_DISORDERED);
+    merge_close(&merge);
+}
+
 CASE(a_round_waits_for_a_partition_that_an_answer_names)
 {
     merge_init(&merge, &(struct token){1, {{.first = 1}}});
@@ -111,6 +185,8 @@ CASE(no_malformed_token_is_read)
                                         "-1:1~1:2",
                                         "-1:1~2:2:3.1",
                                         "-1:1~1:2:3.64",
+                                        "-1:1~1:2:3.1.",
+                                        "-1:1~1:2:3.1.65",
                                         "-1:281474976710656",
                                         "-1:99999999999999999999999"};
     struct kv_buffer text = {0};
