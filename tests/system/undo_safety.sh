@@ -75,13 +75,14 @@ undo_shared log/piped deleted
 say "each member of a bundle is a transaction of its own"
 for op in '{op: "mput", pairs: {($a): $v, ($b): $v}}' '{op: "txn", ops: [["put", $a, $v], ["put", $b, $v]]}'; do
     # The values are so large that each group drops the other's. Only odd members leave the history.
-    seq 200 | jq -c '"log/m\(.)/a" as $a | "\(["log", "out"][. % 2])/m\(.)/b" as $b | ("x" * 200) as $v | '"$op" >"$work/puts"
+    # The first lines leave alone, because the client has no cluster map yet.
+    seq 1500 | jq -c '"log/m\(.)/a" as $a | "\(["log", "out"][. % 2])/m\(.)/b" as $b | ("x" * 200) as $v | '"$op" >"$work/puts"
     expect 0 kvctl put log/mark ''
     since="$(last_change log/mark)"
     expect 0 kvctl pipe --timeout 60s <"$work/puts"
     expect 0 kvctl history --prefix log/m --since "$since"
     for odd in 1 0; do
-        member="$(awk -F '\t' -v odd=$odd '$3 ~ /a$/ && seen[$1]++ && substr($3, 6) % 2 == odd { key = $3 } END { print key }' <<<"$out")"
+        member="$(awk -F '\t' -v odd=$odd '$3 ~ /a$/ && seen[$1]++ > 2 && substr($3, 6) % 2 == odd { key = $3 } END { print key }' <<<"$out")"
         [ -n "$member" ] || complain "no two transactions share a command"
         members[odd]="${member%a}"
     done
@@ -89,6 +90,8 @@ for op in '{op: "mput", pairs: {($a): $v, ($b): $v}}' '{op: "txn", ops: [["put",
     has "its other key" "whose change of '${members[0]}b' stays" "$err"
     expect 4 kvctl undo --prefix "${members[1]}" --since "$since" --yes
     has "its key without a history" "may also have written outside" "$err"
+    expect 0 kvctl undo --prefix log/ --since "$since" --dry-run --no-whole
+    has "each odd member" "750 transactions would" "$err"
     expect 0 kvctl undo --prefix "${members[0]}" --since "$since" --yes
     has "the outcome" "undone: 2 of 2" "$out"
     expect 0 kvctl delete --prefix log/m
