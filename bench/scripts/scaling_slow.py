@@ -42,27 +42,29 @@ def keep_cores_busy(servers: harness.Servers) -> None:
 
 
 def main() -> None:
-    options = harness.parser(__doc__, rounds=3, partitions=8, commands=20000,
-                             shares=[0, 1, 10]).parse_args()
+    parser = harness.parser(__doc__, rounds=3, partitions=8, commands=20000, shares=[0, 1, 10])
+    parser.add_argument("--single", action="store_true", help="send each command by itself")
+    options = parser.parse_args()
+    level = {"KV_LEVEL_MAX": "53"} if options.single else {}
     slowdown = 3 * (options.partitions + 1)  # The partitions' nodes then use at most one real core.
 
-    def measure(share: int) -> tuple[float, float, float]:
+    def measure(share: int) -> tuple[float, float, float, float]:
         before = many.busy_seconds()
         processes = (start_sample(single, 0, options.commands),
                      start_sample(many, share, options.commands))
         baseline, run = (finish_run(process)["run"] for process in processes)
-        return (run["throughput"] / options.partitions / baseline["throughput"],
+        return (run["throughput"], run["throughput"] / options.partitions / baseline["throughput"],
                 1e6 * sum(many.busiest_since(before)[1:]) / run["operations"],
                 run["all"]["p99_us"] / 1000)
 
-    with (Cluster(options.bin, 1) as single, Cluster(options.bin, options.partitions) as many,
-          harness.Servers() as loops):
+    with (Cluster(options.bin, 1, **level) as single,
+          Cluster(options.bin, options.partitions, **level) as many, harness.Servers() as loops):
         for cluster in single, many:
             finish_run(start_run(cluster, "--load-only"))
             cluster.slow_down(cpu_factor=slowdown, clock_factor=slowdown)
         keep_cores_busy(loops)
         results = harness.interleaved(options.rounds, options.shares, measure)
-    harness.table(["spanning", "of linear", "leaders' CPU, us", "p99, ms"],
+    harness.table(["spanning", "commands/s", "of linear", "leaders' CPU, us", "p99, ms"],
                   ([f"{share} %", *zip(*samples)] for share, samples in results.items()))
 
 

@@ -18,7 +18,7 @@ CONTROL_BYTES = 4096
 class Cluster(contextlib.ExitStack):
     """The cluster runs at full speed until slow_down. Leaving it ends all of its processes."""
 
-    def __init__(self, programs: pathlib.Path, partitions: int) -> None:
+    def __init__(self, programs: pathlib.Path, partitions: int, **environment: str) -> None:
         super().__init__()
         self.programs = programs.resolve()
         self.groups = [range(REPLICAS * group + 1, REPLICAS * (group + 1) + 1) for group in range(partitions + 1)]
@@ -30,7 +30,8 @@ class Cluster(contextlib.ExitStack):
             with open(self.directory / "control", "w+b") as file:
                 file.truncate(CONTROL_BYTES)
                 self.control = memoryview(mmap.mmap(file.fileno(), CONTROL_BYTES)).cast("q")
-            self.environment = {"LD_PRELOAD": str(library), "KV_SLOW_FILE": file.name, "KVD_PROCEDURES": str(self.programs / "procedures")}
+            self.environment = {"LD_PRELOAD": str(library), "KV_SLOW_FILE": file.name, "KVD_PROCEDURES": str(self.programs / "procedures"),
+                                **environment}
             self._start_nodes()
         except BaseException:
             self.close()
