@@ -43,16 +43,23 @@ static void client_check_attempt(const struct client *client,
         KV_ASSERT(leg->state != CLIENT_LEG_HELD || operation->list == &client->held);
     }
     KV_ASSERT(operation->leg_count >= 1);
-    KV_ASSERT(legs.bits ==
-              (oracle ? kv_group_set_of(KV_GROUP_ORACLE).bits : operation->destinations.bits));
+    const enum status status = wire_command_decode(client_body_of(operation), scratch);
+    KV_ASSERT(status == STATUS_OK);
+    /* [BC1] A call that borrows is a TXN, and goes only to the partition of its tag. */
+    KV_ASSERT(scratch->op == operation->op ||
+              (operation->op == WIRE_OP_CALL && wire_command_borrows(scratch)));
+    KV_ASSERT(legs.bits == (operation->borrows ? kv_group_set_of(operation->source).bits
+                            : oracle           ? kv_group_set_of(KV_GROUP_ORACLE).bits
+                                               : operation->destinations.bits));
     KV_ASSERT((operation->session != NULL || operation->role == CLIENT_ROLE_OPEN) ==
               client_is_ordered(operation));
     KV_ASSERT(operation->id.attempt <= KV_ATTEMPT_LAST);
-    const enum status status = wire_command_decode(client_body_of(operation), scratch);
-    KV_ASSERT(status == STATUS_OK && scratch->op == operation->op);
+    /* No log takes these, so they need not fit one. */
+    const bool is_only_read =
+        !client_is_ordered(operation) &&
+        (operation->never_ordered || scratch->view.id != 0 || !wire_op_is_on_keys(scratch->op));
     KV_ASSERT(
-        wire_op_reads_everything(scratch->op) || operation->gather != NULL ||
-        (operation->never_ordered && !client_is_ordered(operation)) ||
+        wire_op_reads_everything(scratch->op) || operation->gather != NULL || is_only_read ||
         wire_command_fits(scratch, operation->destinations, /*execution*/ false, client->founded));
 }
 

@@ -101,6 +101,9 @@ const struct engine_run *engine_tag_first_joint(const struct engine_batch *batch
  * has those that it must not use; they are borrowed until the next step. */
 bool engine_tag_can_pass(const struct engine_batch *batch, uint32_t most, struct wire_spared *ret);
 
+/* Assert that the counts and lists of batches agree with the tags' lines. */
+void engine_tag_check(const struct engine *engine);
+
 /* ---- engine_batch.c ---- */
 
 enum engine_round engine_batch_round(const struct engine_batch *batch);

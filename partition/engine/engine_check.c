@@ -116,6 +116,7 @@ void engine_check(const struct engine *engine)
     const struct engine_run *run;
     uint32_t waiting = 0, done = 0, held = 0, expected = 0, gated = 0, put_off = 0;
     uint32_t open[ENGINE_OPENS] = {0};
+    uint32_t bringing = 0;
     uint64_t position = 0;
     engine_check_sessions(engine);
     engine_queue_check(engine);
@@ -129,6 +130,7 @@ void engine_check(const struct engine *engine)
         KV_ASSERT(run->open == engine_open_of(run));
         open[run->open]++;
         put_off += run->is_put_off ? 1 : 0;
+        bringing += run->brings;
         waiting++;
     }
     TAILQ_FOREACH(run, &engine->done, link)
@@ -146,8 +148,9 @@ void engine_check(const struct engine *engine)
         held++;
     }
     engine_lock_check(engine);
+    engine_tag_check(engine);
     engine_slice_check(engine, put_off);
-    KV_ASSERT(gated == engine->gated_count);
+    KV_ASSERT(gated == engine->gated_count && bringing == engine->bringing_count);
     KV_ASSERT(open[ENGINE_OPEN_JOINT] == engine->open[ENGINE_OPEN_JOINT]);
     KV_ASSERT(open[ENGINE_OPEN_TURNED] == engine->open[ENGINE_OPEN_TURNED]);
     KV_ASSERT(waiting == engine->waiting_count && expected == engine->expected_count);
