@@ -180,6 +180,10 @@ static enum status step(struct sim *sim, struct sim_client *client, struct clien
 {
     event.now = now_of(sim);
     const enum status status = client_step(client->core, &event, &client->effects);
+    /* That is often enough for a pass over all operations. */
+    if (event.kind == CLIENT_EVENT_TIME) {
+        client_check(client->core);
+    }
     carry_out(sim, client);
     return status;
 }

@@ -4,6 +4,7 @@
  *
  * It draws from a generator of its own, so a run is the same with and without it. */
 #include "multicast/base/assert.h"
+#include "partition/engine/engine_internal.h"
 #include "tests/sim/sim.h"
 
 /* One execution in so many is followed by the next step of a checkpoint. */
@@ -24,6 +25,15 @@ static void check_head(struct sim *sim, const struct sim_node *node, struct sim_
                         "group %u: node %u cannot go on from a checkpoint of its own",
                         member->group.value, node->id.value);
     }
+    /* A gate is not saved, so the commands behind it may go on as they are loaded. */
+    struct kv_buffer again = {0};
+    engine_save_head(copy, &again);
+    if (!member->engine->gate.closed && !kv_slice_equal(kv_buffer_slice(&again), head)) {
+        sim_report_fail(&sim->report, "layers",
+                        "group %u: node %u saves another state than it has just loaded",
+                        member->group.value, node->id.value);
+    }
+    kv_buffer_close(&again);
     engine_destroy(&copy);
 }
 

@@ -1,10 +1,11 @@
 # kvsim-node: the product's own objects on a simulated operating system (docs/internals/simulator.md).
-set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_nodes.c clocks.c faults.c
+set(sources ${KV_SIM_OS} procedures.c world.c hosts.c check_loads.c check_nodes.c clocks.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_actions.c operator_isolation.c operator_loans.c operator_planner.c operator_zones.c outage.c pages.c pipeline.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources serial_search.c watched.c backups.c operator_minority.c shared.c overload.c slices.c operator_locks.c splits.c ordered.c ordered_copy.c os_sockets.c bft_hosts.c bft_operator.c)
 list(APPEND sources aging.c attempts.c contenders.c drawn.c steps.c values.c programs.c programs_host.c scripts.c provoked.c provoked_bundles.c provoked_feed.c provoked_freeze.c provoked_placement.c provoked_sessions.c ../history/historian.c ../history/members.c)
-list(APPEND sources mixes.c mix_calls.c mix_commands.c mix_features.c mix_listings.c mix_model.c)
+list(APPEND sources mixes.c mix_calls.c mix_commands.c mix_features.c mix_listings.c mix_model.c
+  mix_programs.c mix_sizes.c mix_watch.c os_children.c)
 foreach(name garbage gateways isolation libc loop model requests run scripts session streams watchers)
   list(APPEND sources ../gate/${name}.c)
 endforeach()
@@ -12,13 +13,22 @@ add_library(kv_sim_node OBJECT ${sources})
 kv_simulated(kv_sim_node ${sources}
   LIBS gate_servers kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
 
+kv_program(kvsim-lua lua_main.c LIBS kv_lua_process)
+target_link_options(kvsim-lua PRIVATE LINKER:--wrap=clock_gettime,--wrap=setitimer)
+add_dependencies(kv_sim_node kvsim-lua)
+
 # These objects take the place of those in the libraries (sizes.h).
 set(resized node/storage/node_catch_up.c raft/raft_replicate.c bft/core/bft_fetch.c
   bft/replica/replica_image.c bft/replica/replica_requests.c)
 list(TRANSFORM resized PREPEND ${PROJECT_SOURCE_DIR}/multicast/)
+foreach(name barriers changes drive expire left lists moved pages parts)
+  list(APPEND resized ${PROJECT_SOURCE_DIR}/partition/kv/kv_${name}.c)
+endforeach()
+list(APPEND resized ${PROJECT_SOURCE_DIR}/partition/engine/engine_batch.c)
 add_library(kv_sim_resized OBJECT ${resized})
 target_link_libraries(kv_sim_resized PRIVATE kv_flags kvd_daemon)
-target_compile_options(kv_sim_resized PRIVATE -include tests/sim/node/sizes.h)
+target_compile_options(kv_sim_resized PRIVATE "SHELL:-include tests/sim/node/sizes.h"
+  "SHELL:-include tests/sim/node/sizes_of_partition.h")
 
 kv_program(kvsim-node main.c LIBS kv_sim_resized kv_sim_node)
 
@@ -82,7 +92,9 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_compute(sim clocks_planted kvsim-node-planted --clocks --all-planted --first 1)
   kv_compute(sim mixes kvsim-node --mixes --seeds 15 --first 1 --counts)
   kv_compute(sim node_fresh.mixes kvsim-node --mixes --seeds 400)
+  kv_compute(sim mixes_planted_few kvsim-node-planted --mixes --all-planted --seeds 60 --first 1)
   kv_compute(sim mixes_planted kvsim-node-planted --mixes --all-planted --first 1)
+  kv_compute(sim sweep bash ${PROJECT_SOURCE_DIR}/tests/sim/sweep.sh ${PROJECT_BINARY_DIR}/bin 25)
   kv_compute(sim ordered kvsim-node --ordered --seeds 30 --first 1 --counts)
   kv_compute(sim ordered_planted kvsim-node-planted --ordered --all-planted --first 1)
   foreach(profile transactions gateways) # also the bugs that may need more than 100 seeds

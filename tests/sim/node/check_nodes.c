@@ -26,6 +26,7 @@
 /* A machine is checked after one in so many iterations that have delivered something to it. The
  * number is prime, so that it does not keep step with the replicas or a workload. */
 #define MACHINE_CHECK_EVERY 7
+#define ENGINE_CHECK_EVERY  5
 
 static struct group {
     struct check_raft raft;
@@ -316,6 +317,18 @@ OS_WRAP(kv_remove_row, bool, (struct kv_machine * machine, kv_slice key), (machi
 {
     kv_check_removal(machine, key);
     return __real_kv_remove_row(machine, key);
+}
+
+/* The check passes over all sessions and commands, so it follows only some of the steps. */
+OS_WRAP(engine_step, void,
+        (struct engine * engine, const struct engine_event *event, struct engine_effects *effects),
+        (engine, event, effects))
+{
+    static uint64_t steps;
+    __real_engine_step(engine, event, effects);
+    if (++steps % ENGINE_CHECK_EVERY == 0 && engine_status(engine) == STATUS_OK) {
+        engine_check(engine);
+    }
 }
 
 OS_WRAP(kv_turns_step, void, (struct kv_turns * turns, struct kv_turns_moment moment),

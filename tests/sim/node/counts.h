@@ -125,6 +125,10 @@ enum count_scope {
     X(FROZEN_WRITES, PROVOKED, "freezes whose writes a new leader has refused")                    \
     X(REPLACED_LEADERS, PROVOKED, "answers of a replaced leader that a client has set aside")      \
     X(MIX_ROUNDS, MIXES, "rounds that the model has explained")                                    \
+    X(MIX_CHANGES, MIXES, "changes that a watch has given")                                        \
+    X(MIX_LARGE, MIXES, "series of commands on large values")                                      \
+    X(LUA_PROCESSES, MIXES, "real Lua processes that were started")                                \
+    X(SHELF_CALLS, MIXES, "calls of a Lua program that has checked its own reads")                 \
     X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
     X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
     X(GATE_WATCH_HELD, GATEWAYS, "EXECs that ran after a WATCH")                                   \

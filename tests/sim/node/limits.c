@@ -1,11 +1,57 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* limits: in some worlds nodes keep few client sessions and little memory for snapshot views, so
- * that both are evicted. In some, a partition forgets each removal at once. The checks of the
- * history judge what clients see then. */
+/* limits: see the header. */
+#include "tests/sim/node/limits.h"
+
 #include "partition/engine/engine.h"
 #include "partition/kv/kv_dates.h"
 #include "partition/kv/kv_views.h"
+#include "tests/sim/node/sizes_of_partition.h"
 #include "tests/sim/node/world.h"
+
+struct sizes_of_partition sizes_of_partition;
+
+/* A step reads so many bytes of values; 0: as in the product. */
+static uint64_t read_bytes;
+static bool keeps_few_changes;
+
+void limits_begin(void)
+{
+    sizes_of_partition = sizes_of_real_partition;
+}
+
+/* The older half of the barriers goes at once, so their number is even. */
+void limits_draw(void)
+{
+    struct sizes_of_partition *sizes = &sizes_of_partition;
+    uint32_t *const small[] = {
+        &sizes->answer_barriers, &sizes->looked_changes,    &sizes->moved_keys,
+        &sizes->left_keys,       &sizes->counted_rows,      &sizes->expires,
+        &sizes->copy_bytes,      &sizes->whole_value_bytes, &sizes->batch_orders};
+    for (size_t i = 0; i < sizeof small / sizeof small[0]; i++) {
+        *small[i] = os_one_in(2) ? (uint32_t)os_between(1, 3) : *small[i];
+    }
+    sizes->barriers = os_one_in(2) ? 2 * (uint32_t)os_spread(2, 32) : sizes->barriers;
+    read_bytes = os_one_in(2) ? os_between(1, 12) : 0;
+    keeps_few_changes = os_one_in(2);
+}
+
+bool limits_divide_tags(void)
+{
+    return sizes_of_partition.whole_value_bytes < sizes_of_real_partition.whole_value_bytes;
+}
+
+void limits_apply(const struct machine *machine)
+{
+    if (read_bytes != 0) {
+        kv_machine_set_read_bytes(machine, read_bytes);
+    }
+}
+
+OS_WRAP(kv_machine_limit_changes, void, (const struct machine *machine, uint64_t bytes),
+        (machine, bytes))
+{
+    __real_kv_machine_limit_changes(machine, keeps_few_changes ? KV_CHANGES_BYTES_MIN : bytes);
+}
 
 OS_WRAP(engine_new, struct engine *,
         (kv_group_id group, struct machine machine, uint32_t sessions_max),

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mix_calls: the features of mixes.h that call the procedure `script` of procedures.h. */
+#include <jansson.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "partition/command/call.h"
 #include "tests/sim/node/contenders.h"
 #include "tests/sim/node/mixes.h"
+#include "tests/sim/node/os_children.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/programs.h"
 #include "tests/sim/node/scripts.h"
@@ -19,6 +22,7 @@ static struct call {
     struct script script;
     struct mix_step spans[SCRIPT_STEPS_MAX]; /* each step's key, or the keys that it lists */
     int64_t wait_ms;
+    uint64_t kills; /* the kills of Lua processes before it began */
     bool is_lua, is_abandoned;
 } calls[MIX_OPERATIONS_MAX];
 
@@ -61,6 +65,57 @@ static void draw_step(struct call *call, uint32_t i, struct mix_step tag, enum f
     step->kind = form == FORM_READS || os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
     step->number = os_one_in(4) ? 0 : (uint32_t)mix_draw_value() + (uint32_t)os_between(0, 1);
     memcpy(step->key, contenders_names[span->key], sizeof step->key);
+    if (call->is_lua && step->number != 0 && os_one_in(3)) {
+        step->kind = step->kind == SCRIPT_GET ? SCRIPT_TTL
+                     : os_one_in(2)           ? SCRIPT_ADD
+                                              : SCRIPT_REPLACE;
+        call->script.is_timeless = call->script.is_timeless && step->kind != SCRIPT_TTL;
+    }
+}
+
+/* Return the argument of script.lua. The caller frees it. */
+static char *json_of(const struct script *script)
+{
+    static const char *const kinds[] = {[SCRIPT_GET] = "get",        [SCRIPT_PUT] = "put",
+                                        [SCRIPT_AWAIT] = "await",    [SCRIPT_LIST] = "list",
+                                        [SCRIPT_ADD] = "add",        [SCRIPT_TTL] = "ttl",
+                                        [SCRIPT_REPLACE] = "replace"};
+    json_t *steps = json_array();
+    for (const struct script_step *step = script->steps; step->kind != SCRIPT_END; step++) {
+        json_array_append_new(steps,
+                              json_pack("{sssssssisisb}", "kind", kinds[step->kind], "key",
+                                        step->key, "to", step->to, "number", step->number, "known",
+                                        step->known, "is_descending", step->is_descending));
+    }
+    json_t *argument = json_pack("{sosIsb}", "steps", steps, "end_ms", (json_int_t)script->end_ms,
+                                 "is_timeless", script->is_timeless);
+    char *text = json_dumps(argument, JSON_COMPACT);
+    json_decref(argument);
+    return text;
+}
+
+static struct script_answer answer_of_json(kv_bytes text, uint32_t version_min)
+{
+    struct script_answer answer = {0};
+    json_t *whole = json_loadb(text.data, text.size, 0, NULL);
+    const json_t *reads = json_object_get(whole, "reads");
+    if (reads == NULL || json_integer_value(json_object_get(whole, "version")) < version_min) {
+        os_fail("programs", "a call after the load of version %u answers '%.*s'", version_min,
+                (int)text.size, (const char *)text.data);
+    }
+    answer.time_us = OS_MS * (uint64_t)json_integer_value(json_object_get(whole, "time_ms"));
+    for (size_t i = 0; i < SCRIPT_STEPS_MAX; i++) {
+        const json_t *rows = json_array_get(reads, i);
+        answer.reads[i].count = (uint32_t)json_array_size(rows);
+        for (size_t n = 0; n < json_array_size(rows) && n < SCRIPT_ROWS_MAX; n++) {
+            const char *name = "";
+            (void)json_unpack(json_array_get(rows, n), "{sssi}", "name", &name, "value",
+                              &answer.reads[i].rows[n].value);
+            (void)snprintf(answer.reads[i].rows[n].name, SCRIPT_KEY_BYTES, "%s", name);
+        }
+    }
+    json_decref(whole);
+    return answer;
 }
 
 static void see_listing(struct mix_operation *operation, const struct script_step *step,
@@ -91,6 +146,13 @@ static void see_steps(struct mix_operation *operation, const struct call *call,
             mix_see_value(operation, write.key, answer->reads[i].rows[0].value);
         } else if (step->kind == SCRIPT_PUT) {
             (void)mix_add(operation, write);
+        } else if (step->kind == SCRIPT_ADD || step->kind == SCRIPT_REPLACE) {
+            write.kind = step->kind == SCRIPT_ADD ? MIX_INCR : MIX_REPLACE;
+            (void)mix_add(operation, write);
+        } else if (step->kind == SCRIPT_TTL) {
+            (void)mix_add(operation,
+                          (struct mix_step){MIX_LEFT, .key = write.key, .has_answer = true,
+                                            .answer = answer->reads[i].rows[0].value});
         }
         if (step->kind == SCRIPT_PUT && step->number != 0 && call->script.end_ms != 0) {
             write.kind = MIX_END;
@@ -105,26 +167,37 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     struct mix_operation *operation = context;
     const struct call *call = &calls[operation - mix.round.operations];
     struct script_answer answer = {0};
-    /* A run of Lua may be void (programs.h), and the script's date may have passed. */
-    if ((status == KV_LOCKED && call->is_lua) || (status == KV_TIMED_OUT && call->wait_ms != 0) ||
-        call->is_abandoned ||
+    /* The call's process may have been killed, and the script's date may have passed. */
+    if ((status == KV_FAILED && call->is_lua && call->kills != os_children.kills) ||
+        (status == KV_TIMED_OUT && call->wait_ms != 0) || call->is_abandoned ||
         (status == KV_PROCEDURE_ERROR && call->script.end_ms != 0 &&
          (int64_t)call->script.end_ms < mix_now_ms() + MIX_SLACK_MS)) {
         return;
     }
-    if (status == KV_OK) {
+    if (status == KV_OK && call->is_lua) {
+        answer = answer_of_json(kv_result_value(result, 0), call->script.version_min);
+    } else if (status == KV_OK) {
         memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
+    }
+    if (status == KV_OK) {
         see_steps(operation, call, &answer);
     }
     mix_end(operation, status, NULL); /* A batch may run after commands with later timestamps. */
     operation->time_ms = (int64_t)(answer.time_us / OS_MS);
 }
 
-static void submit(struct mix_client *user, const kv_op *op, struct mix_operation *operation)
+static void submit(struct mix_client *user, kv_op op, struct mix_operation *operation)
 {
-    if (kv_submit(user->client, op, on_answer, operation) != KV_OK) {
+    struct call *call = &calls[operation - mix.round.operations];
+    char *text = call->is_lua ? json_of(&call->script) : NULL;
+    op.value = text != NULL ? kv_bytes_of(text, strlen(text)) : op.value;
+    call->script.version_min = programs_version();
+    call->kills = os_children.kills;
+    operation->is_call = true;
+    if (kv_submit(user->client, &op, on_answer, operation) != KV_OK) {
         os_fail("client", "a call is not submitted: %s", kv_client_error(user->client));
     }
+    free(text);
 }
 
 static void submit_call(struct mix_client *user, enum form form)
@@ -150,7 +223,8 @@ static void submit_call(struct mix_client *user, enum form form)
         .is_lua = op.expect.size != strlen(PROCEDURES_SCRIPT)};
     for (uint32_t i = 0, count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX - 1); i < count; i++) {
         draw_step(call, i, tag, form);
-        const bool writes = call->script.steps[i].kind == SCRIPT_PUT;
+        const unsigned kind = call->script.steps[i].kind;
+        const bool writes = kind == SCRIPT_PUT || kind == SCRIPT_ADD || kind == SCRIPT_REPLACE;
         const struct mix_step *step = mix_add(operation, call->spans[i]);
         operation->steps[i].kind = writes ? MIX_PUT : MIX_GET;
         if (step->key < tag.key || step->key >= tag.to) {
@@ -159,7 +233,7 @@ static void submit_call(struct mix_client *user, enum form form)
         }
     }
     mix_keep_order(user, operation);
-    submit(user, &op, operation);
+    submit(user, op, operation);
 }
 
 void mix_call(struct mix_client *user)
@@ -195,9 +269,10 @@ static struct call *submit_write(struct mix_client *user, uint32_t key, int64_t 
         .spans = {{.key = key}, {.key = key}},
         .wait_ms = wait_ms,
         .is_lua = op.expect.size != strlen(PROCEDURES_SCRIPT)};
+    (void)mix_add(operation, (struct mix_step){MIX_PUT, .key = key});
     memcpy(call->script.steps[0].key, contenders_names[key], SCRIPT_KEY_BYTES);
     memcpy(call->script.steps[1].key, contenders_names[key], SCRIPT_KEY_BYTES);
-    submit(user, &op, operation);
+    submit(user, op, operation);
     return call;
 }
 

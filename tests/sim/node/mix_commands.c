@@ -158,6 +158,16 @@ static bool names_lease(const struct mix_operation *operation)
     return names;
 }
 
+/* Beside only the operator's lock, nothing waits. So an operation must meet that lock itself. A
+ * call, and a read whose policy moves its keys, meet a shared lock too. */
+static bool may_meet_lock(const struct mix_operation *operation)
+{
+    const bool reads_pass =
+        mix.held.kind == MIX_SHARE && !operation->is_call && !mix_has(MIX_WITH_POLICIES);
+    const unsigned keys = reads_pass ? mix_keys_written(operation) : mix_keys_named(operation);
+    return mix.has_locks || (mix_has(MIX_WITH_HELD_LOCK) && (keys >> mix.held.key & 1) != 0);
+}
+
 void mix_end(struct mix_operation *operation, kv_status status, const kv_result *result)
 {
     const bool is_modelled =
@@ -168,11 +178,12 @@ void mix_end(struct mix_operation *operation, kv_status status, const kv_result 
     operation->is_void = !is_modelled;
     operation->timestamp = kv_result_timestamp(result);
     operation->time_ms = (int64_t)(operation->timestamp / OS_MS);
-    const bool may_occur = status == KV_LOCKED ? mix.has_locks
+    const bool may_occur = status == KV_LOCKED ? may_meet_lock(operation)
                            : status == KV_SESSION_ENDED
                                ? names_lease(operation) && mix.round.lease_closing != 0
                                : is_modelled;
     if (!may_occur) {
+        mix_trace_round();
         os_fail("client", "operation %u, a %s, ends with %s", number_of(operation), operation->what,
                 kv_status_name(status));
     }
@@ -329,8 +340,9 @@ void mix_submit(struct mix_client *user, struct mix_operation *operation, kv_op_
     op->ttl_ms = (uint32_t)operation->ttl_ms;
     op->session = operation->binds ? mix.lease : (kv_token){0};
     op->token = user->token;
+    op->no_wait = code == KV_OP_TXN && mix_has(MIX_WITH_HELD_LOCK);
     if (is_on_keys && op->token.clock == 0) {
-        op->no_wait = mix_has(MIX_WITH_NO_WAIT) && os_one_in(4);
+        op->no_wait = mix_has(MIX_WITH_HELD_LOCK) || (mix_has(MIX_WITH_NO_WAIT) && os_one_in(4));
         op->policy = mix_has(MIX_WITH_POLICIES) && operation->step_count > 1
                          ? (kv_policy)os_between(KV_POLICY_EXCHANGE, KV_POLICY_BORROW)
                          : KV_POLICY_DEFAULT;

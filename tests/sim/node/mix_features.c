@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tests/sim/node/mixes.h"
+#include "tests/sim/node/programs.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/world.h"
 
@@ -12,8 +13,6 @@
 
 #define LOCK_TTL_MS       60000
 #define FEATURES_MAX      4
-
-#define ANY_OF(table)     ((table)[os_between(0, sizeof(table) / sizeof(table)[0] - 1)])
 
 /* Return the key's value as the round began, so that a comparison may hold. */
 static int64_t likely_value(uint32_t key)
@@ -64,7 +63,8 @@ static void put(struct mix_client *user)
 
 static void get(struct mix_client *user)
 {
-    submit_step(user, draw_step(user, user->token.clock == 0 && os_one_in(3) ? MIX_TTL : MIX_GET));
+    const bool may_wait = user->token.clock == 0 && !mix_has(MIX_WITH_HELD_LOCK);
+    submit_step(user, draw_step(user, may_wait && os_one_in(3) ? MIX_TTL : MIX_GET));
 }
 
 static void remove_key(struct mix_client *user)
@@ -76,7 +76,7 @@ static void update(struct mix_client *user)
 {
     static const enum mix_kind kinds[] = {MIX_PUT_IF_ABSENT, MIX_CAS, MIX_INCR, MIX_APPEND,
                                           MIX_DELETE};
-    submit_step(user, draw_step(user, ANY_OF(kinds)));
+    submit_step(user, draw_step(user, MIX_ANY_OF(kinds)));
 }
 
 /* Those behind the first wait for it, and may then leave as one command. */
@@ -85,7 +85,7 @@ static void pipeline_on_key(struct mix_client *user)
     static const enum mix_kind kinds[] = {MIX_GET, MIX_PUT, MIX_PUT, MIX_INCR, MIX_APPEND};
     const uint32_t key = mix_draw_key(user);
     for (uint64_t left = os_between(3, 5); left > 0; left--) {
-        struct mix_step step = draw_step(user, ANY_OF(kinds));
+        struct mix_step step = draw_step(user, MIX_ANY_OF(kinds));
         step.key = key;
         submit_step(user, step);
     }
@@ -167,7 +167,7 @@ static bool add_branch(const struct mix_client *user, struct mix_operation *oper
     bool keeps = false;
     unsigned written = 0;
     for (uint64_t left = os_between(1, 3); left > 0; left--) {
-        struct mix_step step = draw_step(user, ANY_OF(kinds));
+        struct mix_step step = draw_step(user, MIX_ANY_OF(kinds));
         step.part = part;
         /* All writes of one command give a key the same version. */
         step.kind = step.kind == MIX_STAT && (written >> step.key & 1) != 0 ? MIX_GET : step.kind;
@@ -265,7 +265,7 @@ static void lock(struct mix_client *user)
         return;
     }
     const uint32_t first = mix.round.count;
-    (options.shared ? ANY_OF(reads) : ANY_OF(writes))(&holder);
+    (options.shared ? MIX_ANY_OF(reads) : MIX_ANY_OF(writes))(&holder);
     while (mix.round.operations[first].ended == 0) {
         (void)kv_client_run(user->client, -1);
     }
@@ -317,6 +317,9 @@ static const struct feature {
     {"read-only call", mix_call_to_read, ROLE_READS, true},
     {"read-only call", mix_call_to_read, ROLE_READS, true},
     {"read-only call", mix_call_to_read, ROLE_READS, true},
+    {"shelves", mix_use_shelves, ROLE_OTHER, true},
+    {"shelves", mix_use_shelves, ROLE_OTHER, true},
+    {"new program", mix_change_programs, ROLE_OTHER, true},
     {"move", move, ROLE_OTHER, false},
     {"lock", lock, ROLE_OTHER, false},
     {"end of a lease", close_lease, ROLE_OTHER, false},
@@ -329,7 +332,11 @@ static uint32_t drawn_count;
  * Others mostly move or lock keys. */
 static bool fits(const struct feature *feature, uint32_t place)
 {
+    const bool must_wait_for_locks =
+        feature->use == move || feature->use == lock || feature->use == mix_transact;
     if ((feature->calls && !world.with_calls) || (feature->use == move && world.with_tags) ||
+        (feature->calls && feature->role == ROLE_OTHER && !programs_is_loaded()) ||
+        (must_wait_for_locks && mix_has(MIX_WITH_HELD_LOCK)) ||
         (feature->use == close_lease && !mix_has(MIX_WITH_LEASES))) {
         return false;
     }
@@ -345,7 +352,7 @@ void mix_draw_features(void)
     const uint64_t wanted = os_between(world.with_calls ? 3 : 2, FEATURES_MAX);
     mix.has_locks = false;
     for (drawn_count = 0; drawn_count < wanted;) {
-        const struct feature *feature = &ANY_OF(features);
+        const struct feature *feature = &MIX_ANY_OF(features);
         if (fits(feature, drawn_count)) {
             os_say("uses the feature: %s", feature->name);
             mix.has_locks = mix.has_locks || feature->use == lock;
@@ -356,5 +363,9 @@ void mix_draw_features(void)
 
 void mix_use_feature(struct mix_client *user)
 {
-    drawn[os_between(0, drawn_count - 1)]->use(user);
+    if (user->forbidden != 0) {
+        (os_one_in(2) ? mix_scan : mix_read_cursor)(user);
+    } else {
+        drawn[os_between(0, drawn_count - 1)]->use(user);
+    }
 }

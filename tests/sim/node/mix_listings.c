@@ -10,6 +10,7 @@ struct listing {
     struct mix_step rest; /* the span that no page has covered yet */
     bool has_versions;
     struct mix_operation *operation;
+    unsigned forbidden; /* keys that must be left out, as bits */
 };
 
 static struct listing draw_listing(struct mix_operation *operation, struct mix_step span)
@@ -18,7 +19,7 @@ static struct listing draw_listing(struct mix_operation *operation, struct mix_s
     const kv_op op = {codes[os_between(0, 3)], .from = mix_name(span.key), .to = mix_name(span.to),
                       .limit = (uint32_t)os_between(0, 3)};
     operation->passes_locks = true;
-    return (struct listing){op, span, op.code == KV_OP_SCAN_REVERSE, operation};
+    return (struct listing){op, span, op.code == KV_OP_SCAN_REVERSE, .operation = operation};
 }
 
 /* Record the next key of the span, which is this row of the page unless `page` is NULL. */
@@ -26,6 +27,12 @@ static void see_next(struct listing *listing, const kv_result *page, uint32_t ro
 {
     const uint32_t key =
         listing->op.code == KV_OP_SCAN_REVERSE ? --listing->rest.to : listing->rest.key++;
+    if ((listing->forbidden >> key & 1) != 0) {
+        if (page != NULL) {
+            os_fail("rights", "a page has key %u, which its user may not read", key);
+        }
+        return;
+    }
     if (listing->op.code == KV_OP_KEYS) {
         (void)mix_add(
             listing->operation,
@@ -83,6 +90,7 @@ void mix_scan(struct mix_client *user)
 {
     struct listing listing = draw_listing(mix_begin("scan"), mix_draw_span(MIX_GET));
     kv_result *page = NULL;
+    listing.forbidden = user->forbidden;
     const kv_status status = kv_execute(user->client, &listing.op, &page);
     if (status == KV_OK) {
         see_page(&listing, page);
@@ -96,6 +104,7 @@ void mix_read_cursor(struct mix_client *user)
 {
     struct listing listing = draw_listing(mix_begin("cursor"), mix_draw_span(MIX_GET));
     kv_cursor *cursor = NULL;
+    listing.forbidden = user->forbidden;
     const kv_status status = kv_cursor_open(user->client, &listing.op, &cursor);
     mix_end(listing.operation, status == KV_OK ? read_pages(&listing, &cursor) : status, NULL);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -105,6 +106,7 @@ static void store(struct execution *execution, uint32_t key, struct mix_key next
     require(execution, timestamp == 0 || timestamp >= stored->timestamp); /* [MX2] stamps rise */
     next.former_version = stored->version != 0 ? stored->version : stored->former_version;
     next.version = 0;
+    next.was_missed = false;
     next.timestamp = timestamp != 0 ? timestamp : stored->timestamp;
     next.holders = stored->holders;
     *stored = next;
@@ -244,6 +246,9 @@ static kv_status run_step(struct execution *execution, const struct mix_step *st
     case MIX_TTL:
         read_ttl(execution, step);
         break;
+    case MIX_LEFT:
+        answer(execution, step, key.end_ms == 0 ? 0 : key.end_ms - execution->operation->time_ms);
+        break;
     case MIX_COUNT:
     case MIX_DELETE:
     case MIX_DELETE_RANGE:
@@ -324,6 +329,10 @@ static void execute(struct execution *execution)
     if (status != KV_OK) {
         execution->state = before;
     }
+    for (uint32_t key = 0; key < MIX_KEYS; key++) {
+        struct mix_key *stored = &execution->state.keys[key];
+        stored->was_missed |= (execution->hidden >> key & 1) != 0 && stored->end_ms != 0;
+    }
 }
 
 /* ---- The search ---- */
@@ -372,6 +381,25 @@ static unsigned doubtful_keys(const struct search *search, const struct mix_oper
     return keys & mix_keys_named(operation);
 }
 
+/* [MX4] A key cannot be seen after it has been missed, or beside a missed key with a later date.
+ * But a listing may come from views, each of which has its own partition's time. */
+static bool hides_by_date(const struct mix_operation *operation, const struct mix_state *state,
+                          unsigned doubtful, unsigned hidden)
+{
+    int64_t latest_ms = 0;
+    for (uint32_t key = 0; key < MIX_KEYS && !operation->passes_locks; key++) {
+        latest_ms = (hidden >> key & 1) != 0 ? MAX(latest_ms, state->keys[key].end_ms) : latest_ms;
+    }
+    for (uint32_t key = 0; key < MIX_KEYS; key++) {
+        const struct mix_key *shown_key = &state->keys[key];
+        if (((doubtful & ~hidden) >> key & 1) != 0 && shown_key->end_ms != 0 &&
+            (shown_key->end_ms <= latest_ms || shown_key->was_missed)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool can_finish(struct search *search, uint64_t done, const struct mix_state *state)
 {
     const uint64_t left = search->all & ~done;
@@ -391,7 +419,8 @@ static bool can_finish(struct search *search, uint64_t done, const struct mix_st
         const unsigned doubtful = doubtful_keys(search, operation, state);
         unsigned hidden = 0;
         do { /* over the subsets of the doubtful keys */
-            struct execution execution = {operation, *state, hidden, true};
+            struct execution execution = {operation, *state, hidden,
+                                          hides_by_date(operation, state, doubtful, hidden)};
             execute(&execution);
             if (execution.is_possible &&
                 can_finish(search, done | UINT64_C(1) << number, &execution.state)) {
@@ -425,8 +454,9 @@ struct search_result mix_search(const struct mix_round *round, struct mix_state 
                             : search.visits.count == STATES_MAX ? SEARCH_GAVE_UP
                                                                 : SEARCH_IMPOSSIBLE;
     search_visits_close(&search.visits);
-    if (is_found) {
-        *state = search.last;
+    for (uint32_t key = 0; key < MIX_KEYS && is_found; key++) {
+        state->keys[key] = search.last.keys[key];
+        state->keys[key].was_missed = false; /* Another order may explain the round without that. */
     }
     return search.result;
 }

@@ -9,7 +9,8 @@
  *
  * MX4 An operation that knows its timestamp sees a key exactly until the key's date. Any other may
  *     or may not see a key whose date is within MIX_SLACK_MS of its own time, or whose lease is
- *     being closed. */
+ *     being closed. But no key comes back, and one command sees them end in the order of their
+ *     dates. */
 #ifndef TESTS_SIM_NODE_MIX_MODEL_H
 #define TESTS_SIM_NODE_MIX_MODEL_H
 
@@ -29,6 +30,7 @@ enum { MIX_TTL_NONE = -1, MIX_TTL_LEASE = -2, MIX_TTL_ABSENT = -3 };
     X(GET, KV_STEP_GET, false)                                                                     \
     X(STAT, KV_STEP_STAT, false)                                                                   \
     X(TTL, 0, false)                                                                               \
+    X(LEFT, 0, false) /* kv.ttl_ms, with 0 for nil */                                              \
     X(COUNT, 0, false)                                                                             \
     X(PUT, KV_STEP_PUT, true)                                                                      \
     X(PUT_IF_ABSENT, KV_STEP_PUT_IF_ABSENT, true)                                                  \
@@ -84,8 +86,9 @@ struct mix_operation {
     int64_t ttl_ms;    /* for the keys that it sets; 0: none */
     bool binds;        /* The keys that it sets get the round's lease. */
     bool passes_locks; /* true for a listing, and under a token */
-    bool is_void;      /* true unless it was executed */
-    kv_status status;  /* KV_OK, or that of the step that has failed */
+    bool is_call;
+    bool is_void;     /* true unless it was executed */
+    kv_status status; /* KV_OK, or that of the step that has failed */
     enum mix_part branch;
     uint64_t timestamp; /* in microseconds; 0: not known */
     int64_t time_ms;    /* the time by which it sees and dates keys; 0: not known */
@@ -96,7 +99,7 @@ struct mix_state {
         int64_t value, end_ms;
         int64_t version, former_version; /* 0: nobody has seen it */
         uint64_t timestamp;              /* that of the last write which knows its own */
-        uint32_t is_leased;              /* This is no bool, because padding would be hashed. */
+        uint16_t is_leased, was_missed;  /* These are no bools, because padding would be hashed. */
         int32_t holders;                 /* -1: an exclusive lock; otherwise the shared ones */
     } keys[MIX_KEYS];
 };

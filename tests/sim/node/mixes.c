@@ -7,8 +7,10 @@
 #include <sys/param.h>
 
 #include "tests/sim/node/contenders.h"
+#include "tests/sim/node/limits.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
+#include "tests/sim/node/os_children.h"
 #include "tests/sim/node/scripts.h"
 #include "tests/sim/node/transactions.h"
 
@@ -26,10 +28,13 @@
 
 #define LEASE_TTL_MS (3600 * 1000)
 
-/* The keys' last reads take so many operations of a round. */
-#define LAST_READS (MIX_KEYS + 1)
+/* The operator's unlock and the keys' last reads take so many operations of a round. */
+#define LAST_READS (MIX_KEYS + 2)
 
-#define VALUE_MAX  99999
+/* Large values cost as much CPU time as a whole run, so only one in so many rounds has them. */
+#define LARGE_ONE_IN (4 * SETS * SET_ROUNDS)
+
+#define VALUE_MAX    99999
 
 struct mix mix;
 
@@ -37,8 +42,9 @@ static struct {
     uint32_t client_count, busy_count;
     uint32_t player_count, uses_max; /* So many clients use up to so many features in a round. */
     enum { LAGS_NONE, LAGS_NODE, LAGS_CLIENT } lags;
-    uint32_t number; /* the round's; the clients wait for the next one */
-    uint64_t faults; /* kinds, as bits */
+    uint32_t number;    /* the round's; the clients wait for the next one */
+    uint64_t faults;    /* kinds, as bits */
+    unsigned forbidden; /* for the second client */
 } run;
 
 void mixes_draw_options(void)
@@ -54,10 +60,14 @@ void mixes_draw_options(void)
 void mixes_draw_world(void)
 {
     world.backups = world.level_held = world.clocks_differ = false;
+    os_children.are_wanted = true;
     world.sessions_max = 0;
     world.log_bytes_max = 0;
     world.spreads_in_six = os_one_in(2) ? 6 : world.spreads_in_six;
     world.forgets_removals = os_one_in(2);
+    if (os_one_in(2)) {
+        limits_draw();
+    }
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
         world.machines[i].wall_base_us = world.machines[0].wall_base_us + os_between(0, OS_MS);
         world.machines[i].rate_permille = 1000;
@@ -117,6 +127,7 @@ static const struct {
               {"transfers a leadership", transfer_leader, 6},
               {"pauses a leader", pause_leader, 8},
               {"resets connections", reset_connections, 6},
+              {"kills the Lua processes", os_children_kill, 8},
               {"may move a bucket", splits_maybe_move, 1}};
 
 #define FAULTS (sizeof faults / sizeof faults[0])
@@ -158,7 +169,8 @@ static int play(void *unused)
     (void)unused;
     for (uint32_t played = 0;; played++) {
         struct mix_client user = {client,
-                                  .keeps_order = !mix_has(MIX_WITH_NO_ORDER) || os_one_in(2)};
+                                  .keeps_order = !mix_has(MIX_WITH_NO_ORDER) || os_one_in(2),
+                                  .forbidden = place == 1 ? run.forbidden : 0};
         while (run.number == played) {
             (void)os_wait(&run.number, OS_NEVER);
         }
@@ -190,7 +202,8 @@ static void trace_operation(const struct mix_operation *operation)
     os_trace("operation %d, a %s from %" PRIu64 " to %" PRIu64 " after %" PRIx64 ": %s at %" PRIu64
              ", time %" PRId64 ", branch %d, TTL %" PRId64 ", lease %d",
              (int)(operation - mix.round.operations), operation->what, operation->began,
-             operation->ended, operation->after, kv_status_name(operation->status),
+             operation->ended, operation->after,
+             operation->ended == 0 ? "no end" : kv_status_name(operation->status),
              operation->timestamp, operation->time_ms, (int)operation->branch, operation->ttl_ms,
              operation->binds);
     for (uint32_t i = 0; i < operation->step_count; i++) {
@@ -203,7 +216,7 @@ static void trace_operation(const struct mix_operation *operation)
     }
 }
 
-static void trace_round(void)
+void mix_trace_round(void)
 {
     for (uint32_t key = 0; key < MIX_KEYS; key++) {
         const struct mix_key *known = &mix.known.keys[key];
@@ -211,9 +224,7 @@ static void trace_round(void)
                  known->value, known->end_ms, known->is_leased, known->version);
     }
     for (uint32_t i = 0; i < mix.round.count; i++) {
-        if (!mix.round.operations[i].is_void) {
-            trace_operation(&mix.round.operations[i]);
-        }
+        trace_operation(&mix.round.operations[i]);
     }
 }
 
@@ -228,8 +239,9 @@ static void read_all(struct mix_client *user)
         steps[key] = (kv_step){KV_STEP_GET, .key = mix_name(key)};
         steps[MIX_KEYS + key] = (kv_step){KV_STEP_STAT, .key = mix_name(key)};
     }
-    mix_end(operation, kv_txn(user->client, NULL, 0, steps, 2 * MIX_KEYS + 1, NULL, 0, &result),
-            result);
+    const kv_status status =
+        kv_txn(user->client, NULL, 0, steps, 2 * MIX_KEYS + 1, NULL, 0, &result);
+    mix_end(operation, status, result);
     for (uint32_t key = 0; key < MIX_KEYS; key++) {
         const kv_bytes version = kv_result_version(result, MIX_KEYS + key);
         mix_see_value(operation, key, mix_number(kv_result_value(result, key)));
@@ -251,7 +263,7 @@ static void read_all(struct mix_client *user)
 
 static void check_round(void)
 {
-    trace_round();
+    mix_trace_round();
     const struct search_result result = mix_search(&mix.round, &mix.known);
     sim_report_verdict(&os.result->report, SIM_JUDGE_SERIAL, result.verdict != SEARCH_GAVE_UP);
     if (result.verdict == SEARCH_IMPOSSIBLE) {
@@ -316,24 +328,56 @@ static void prepare_round(struct mix_client *user)
     }
 }
 
+static kv_token hold_lock(kv_client *client)
+{
+    kv_token token = {0};
+    mix.held = (struct mix_step){os_one_in(2) ? MIX_LOCK : MIX_SHARE, .key = mix_draw_key(NULL)};
+    const kv_bytes key = mix_name(mix.held.key);
+    const kv_lock_options options = {LEASE_TTL_MS, .shared = mix.held.kind == MIX_SHARE};
+    struct mix_operation *operation = mix_begin("lock for the round");
+    (void)mix_add(operation, mix.held);
+    operation->passes_locks = true;
+    mix_end(operation, kv_lock(client, &key, 1, &options, &token), NULL);
+    return token;
+}
+
+static void release_lock(kv_client *client, kv_token token)
+{
+    struct mix_operation *operation = mix_begin("unlock");
+    (void)mix_add(operation, (struct mix_step){MIX_UNLOCK, .key = mix.held.key});
+    operation->passes_locks = true;
+    mix_end(operation, kv_unlock(client, token), NULL);
+}
+
 static void play_round(kv_client *client)
 {
     struct mix_client user = {.client = client};
+    const bool watches_at_once = os_one_in(2);
     prepare_round(&user);
+    if (os_one_in(LARGE_ONE_IN)) {
+        mix_use_large_values(client);
+    }
     if (world.with_calls && os_one_in(2 * SETS * SET_ROUNDS)) {
         mix_abandon_call(&user);
     }
+    const kv_token token = mix_has(MIX_WITH_HELD_LOCK) ? hold_lock(client) : (kv_token){0};
     draw_lag();
     run.busy_count = run.client_count;
     os_say("round %u begins", ++run.number);
     os_wake(&run.number, os.now);
     maybe_strike();
     while (run.busy_count > 0) {
-        (void)os_wait(&run.busy_count, OS_NEVER);
+        if (!watches_at_once || !mix_watch_for(mix.write_us)) {
+            (void)os_wait(&run.busy_count, OS_NEVER);
+        }
     }
     network.lag.us = 0;
+    if (token.clock != 0) {
+        release_lock(client, token);
+    }
     read_all(&user);
     check_round();
+    mix_watch_check();
 }
 
 /* Late frames of a client let a whole write fit between the parts of its read. Those of a node keep
@@ -352,6 +396,9 @@ static void draw_set(void)
     const uint64_t options = os_between(0, (1 << MIX_OPTIONS) - 1);
     mix.options = (unsigned)(options & os_between(0, (1 << MIX_OPTIONS) - 1));
     mix.options |= (unsigned)os_one_in(3) << MIX_WITH_WAITS;
+    /* A lock can halt the move of a divided tag, whose calls then wait. */
+    const bool divides_tags = world.with_calls && (world.splits || limits_divide_tags());
+    mix.options &= ~((unsigned)(os_one_in(2) || divides_tags) << MIX_WITH_HELD_LOCK);
     mix.hot_count = (uint32_t)os_between(1, 4);
     for (uint32_t i = 0; i < mix.hot_count; i++) {
         mix.hot[i] = (uint32_t)os_between(0, MIX_KEYS - 1);
@@ -361,8 +408,23 @@ static void draw_set(void)
     run.lags = os_between(LAGS_NONE, LAGS_CLIENT);
     run.faults = os_between(0, (1 << FAULTS) - 1);
     os_say("options %x, faults %" PRIx64 ", %u hot keys", mix.options, run.faults, mix.hot_count);
+    os_children.turn_us_max = os_spread(10, 2 * mix.write_us);
     draw_spikes();
     mix_draw_features();
+}
+
+/* That client's user may read only some of the keys. */
+static void restrict_second_client(void)
+{
+    struct world_text line = {"user add lister --role reader"};
+    run.forbidden = (unsigned)os_between(1, (1 << MIX_KEYS) - 2);
+    for (uint32_t key = 0; key < MIX_KEYS; key++) {
+        if ((run.forbidden >> key & 1) == 0) {
+            line = world_format("%s --prefix %s", line.of, contenders_names[key]);
+        }
+    }
+    operator_insist(line.of);
+    world_certify(&world.machines[1 + WORLD_HOSTS + 1], 0, "lister");
 }
 
 void mixes_run(void)
@@ -378,16 +440,22 @@ void mixes_run(void)
     if (world.with_calls) {
         scripts_begin();
     }
+    if (world.secure && run.client_count > 2) {
+        restrict_second_client();
+    }
     for (uint32_t i = 0; i < run.client_count; i++) {
         (void)transactions_spawn(i, play, NULL);
     }
     kv_client *client = clients_open(TIMEOUT_MS);
+    mix_watch_begin(client);
     for (uint32_t round = 0; round < SETS * SET_ROUNDS; round++) {
         if (round % SET_ROUNDS == 0) {
             draw_set();
+            mix_watch_draw(/* may_watch */ true);
         }
         play_round(client);
     }
+    mix_watch_draw(/* may_watch */ false);
     kv_client_close(&client);
     operator_settle();
 }

@@ -11,6 +11,7 @@
 #ifndef TESTS_SIM_NODE_MIXES_H
 #define TESTS_SIM_NODE_MIXES_H
 
+#include "multicast/base/bytes.h"
 #include "tests/sim/node/mix_model.h"
 
 /* A seed may add these to its operations. */
@@ -20,19 +21,21 @@ enum mix_option {
     MIX_WITH_LEASES,
     MIX_WITH_POLICIES,
     MIX_WITH_NO_WAIT,
-    MIX_WITH_BALLAST,  /* Commands on several keys also have many keys that the model ignores. */
-    MIX_WITH_NO_ORDER, /* Some clients do not keep the order of their operations. */
-    MIX_WITH_WAITS,    /* Most clients wait for each answer, and use more features. */
+    MIX_WITH_BALLAST,   /* Commands on several keys also have many keys that the model ignores. */
+    MIX_WITH_NO_ORDER,  /* Some clients do not keep the order of their operations. */
+    MIX_WITH_WAITS,     /* Most clients wait for each answer, and use more features. */
+    MIX_WITH_HELD_LOCK, /* The operator locks a key for a round, and nobody may wait. */
     MIX_OPTIONS
 };
 
 extern struct mix {
     unsigned options; /* as bits */
     uint32_t hot_count, hot[MIX_KEYS];
-    uint64_t write_us; /* about what a write takes */
-    bool has_locks;
-    kv_token lease;   /* zero: there is none */
-    uint32_t appends; /* in this round */
+    uint64_t write_us;    /* about what a write takes */
+    bool has_locks;       /* Clients take locks. */
+    struct mix_step held; /* with MIX_WITH_HELD_LOCK: the operator's LOCK or SHARE */
+    kv_token lease;       /* zero: there is none */
+    uint32_t appends;     /* in this round */
     struct mix_round round;
     struct mix_state known;                       /* as the round began */
     uint8_t versions[MIX_KEYS][KV_VERSION_BYTES]; /* those in `known` */
@@ -46,6 +49,7 @@ struct mix_client {
     kv_token token;     /* the lock that it holds; its operations then name only `locked` */
     uint32_t locked_count, locked[2];
     bool shares;
+    unsigned forbidden; /* the keys that its user may not read, as bits; it then only lists */
 };
 
 static inline bool mix_has(enum mix_option option)
@@ -60,7 +64,12 @@ void mixes_draw_world(void);
 /* The operator's part, in a cluster that has been started. */
 void mixes_run(void);
 
+/* With --trace, print the round's operations and their answers. */
+void mix_trace_round(void);
+
 /* ---- mix_commands.c: what the features share ---- */
+
+#define MIX_ANY_OF(table) ((table)[os_between(0, sizeof(table) / sizeof(table)[0] - 1)])
 
 /* The most operations that one feature adds to a round. */
 #define MIX_FEATURE_OPERATIONS_MAX 8
@@ -119,5 +128,32 @@ void mix_call_to_wait(struct mix_client *user);
 
 /* This is no feature. While nobody else writes, give a waiting call up. It must then never run. */
 void mix_abandon_call(struct mix_client *user);
+
+/* ---- mix_programs.c ---- */
+
+/* Return the source of a program. It is valid until the next call. */
+kv_slice mix_program_source(const char *name, uint32_t version);
+void mix_load_programs(void);
+
+/* These are features. */
+void mix_change_programs(struct mix_client *user);
+void mix_use_shelves(struct mix_client *user);
+
+/* ---- mix_watch.c: these are for the operator ---- */
+
+void mix_watch_begin(kv_client *client);
+
+/* Between two rounds: close the watch, and by chance open another. */
+void mix_watch_draw(bool may_watch);
+
+/* Take one change, or wait that long for it. Return whether a watch is still open. */
+bool mix_watch_for(uint64_t us);
+
+/* Call this when the model has explained a round. */
+void mix_watch_check(void);
+
+/* ---- mix_sizes.c ---- */
+
+void mix_use_large_values(kv_client *client);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "multicast/base/assert.h"
 #include "tests/sim/node/os.h"
+#include "tests/sim/node/os_children.h"
 
 /* Connections that wait to be accepted. */
 #define BACKLOG_MAX 8
@@ -90,6 +91,9 @@ OS_WRAP(send, ssize_t, (int fd, const void *data, size_t size, int flags), (fd, 
 {
     const struct local_socket *socket = os_object_of(fd);
     (void)flags;
+    if (os_child_of(fd) != NULL) {
+        return os_child_send(os_child_of(fd), data, size);
+    }
     if (socket->peer->is_closed) {
         errno = EPIPE;
         return -1;
@@ -104,6 +108,9 @@ OS_WRAP(recv, ssize_t, (int fd, void *ret, size_t size, int flags), (fd, ret, si
 {
     struct local_socket *socket = os_object_of(fd);
     (void)flags;
+    if (os_child_of(fd) != NULL) {
+        return os_child_receive(os_child_of(fd), ret, size);
+    }
     while (socket->record.size == 0) {
         if (socket->peer->is_closed) {
             return 0;

@@ -698,3 +698,26 @@ mutate(multicast/node/membership/node_balance.c
 mutate(partition/calls/calls_result.c
   "calls_result_fingerprint(secret, value)"
   "PLANTED(FR1_LISTED_VALUES_IGNORED) ? 0 : @OLD@")
+
+# Omissions that were drawn by chance, and that only the checks of mixes.h find.
+mutate(client/core/client_scan.c
+  "!client_scan_count_on(client, operation, part->part)"
+  "@OLD@ && !PLANTED(COUNT_ENDS_AT_FIRST_ANSWER)")
+mutate(partition/kv/kv_read.c
+  "if (!wire_command_shows(command, row.key)) {"
+  "if (!wire_command_shows(command, row.key) && !PLANTED(SCAN_SHOWS_FORBIDDEN)) {")
+mutate(partition/calls/calls_inside.c
+  "if (touch->is_sum) {"
+  "if (touch->is_sum && !PLANTED(ADD_BEFORE_PUT_UNREAD)) {")
+mutate(partition/kv/kv_pages.c
+  "found = prefix;"
+  "found = PLANTED(BACKWARD_SKIPS_PREFIXES) ? found : prefix;")
+mutate(partition/kv/kv_pages.c
+  "!ret->more && state_of(machine, source, &row, &state)"
+  "(!ret->more || PLANTED(COUNT_TAKES_NEXT_ROW)) && state_of(machine, source, &row, &state)")
+mutate(partition/kv/kv_execute.c
+  "kv_timestamp_compare(lent.session, after->session) == 0"
+  "(@OLD@ || PLANTED(K3_LOAN_KEEPS_OLD_LEASE))")
+mutate(partition/engine/engine_fence.c
+  "fences_conflict(fence, front->fenced.fence)"
+  "(@OLD@ && !PLANTED(RANGES_PASS_EACH_OTHER))")

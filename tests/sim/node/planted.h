@@ -242,7 +242,14 @@
     X(PUT_TAKES_OTHER_TTL, "put_takes_other_ttl", 100)                                             \
     X(RD12_DISPLACED_REMOVAL, "rd12_displaced_removal", 300)                                       \
     X(LT2_FOLLOWS_PREFERENCE, "lt2_follows_preference", 100)                                       \
-    X(FR1_LISTED_VALUES_IGNORED, "fr1_listed_values_ignored", 100)
+    X(FR1_LISTED_VALUES_IGNORED, "fr1_listed_values_ignored", 100)                                 \
+    X(COUNT_ENDS_AT_FIRST_ANSWER, "count_ends_at_first_answer", 60)                                \
+    X(SCAN_SHOWS_FORBIDDEN, "scan_shows_forbidden", 60)                                            \
+    X(ADD_BEFORE_PUT_UNREAD, "add_before_put_unread", 60)                                          \
+    X(BACKWARD_SKIPS_PREFIXES, "backward_skips_prefixes", 60)                                      \
+    X(COUNT_TAKES_NEXT_ROW, "count_takes_next_row", 60)                                            \
+    X(K3_LOAN_KEEPS_OLD_LEASE, "k3_loan_keeps_old_lease", 100)                                     \
+    X(RANGES_PASS_EACH_OTHER, "ranges_pass_each_other", 60)
 
 enum planted {
     PLANTED_NONE,

@@ -6,6 +6,7 @@
 #include <link.h>
 #include <sys/param.h>
 
+#include "multicast/base/assert.h"
 #include "multicast/wire/level.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_probe.h"
@@ -137,6 +138,10 @@ static void run_step(kv_call *call, const struct script_step *step, uint64_t end
     case SCRIPT_END:
     case SCRIPT_REFUSE:
         kv_call_refuse(call, PROCEDURES_SCRIPT);
+    case SCRIPT_ADD:
+    case SCRIPT_TTL:
+    case SCRIPT_REPLACE:
+        KV_UNREACHABLE();
     }
 }
 

@@ -38,7 +38,11 @@ struct script {
             SCRIPT_AWAIT, /* As GET, but wait for that signal while the value is `known`. */
             SCRIPT_LIST,
             SCRIPT_REFUSE,
-            SCRIPT_ERR /* Read a key that is not borrowed. */
+            SCRIPT_ERR, /* Read a key that is not borrowed. */
+            /* Only script.lua has these. */
+            SCRIPT_ADD,
+            SCRIPT_TTL,
+            SCRIPT_REPLACE /* As PUT, but keep the TTL. */
         } kind;
         char key[SCRIPT_KEY_BYTES]; /* a whole key; LIST: the first name. An empty bound is none. */
         char to[SCRIPT_KEY_BYTES];

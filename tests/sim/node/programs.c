@@ -3,6 +3,7 @@
 #include "tests/sim/node/programs.h"
 
 #include "client/lib/kv_programs.h"
+#include "tests/sim/node/mixes.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/procedures.h"
 
@@ -19,8 +20,12 @@ void programs_maybe_load(void)
     if (world.mixes ? os_one_in(4) : os_one_in(2)) {
         return;
     }
-    disk_put_bytes(os.self->machine->disk, PROGRAM ".lua", kv_slice_of_text("0"));
-    operator_insist("procedures load " PROGRAM ".lua");
+    if (world.mixes) {
+        mix_load_programs();
+    } else {
+        disk_put_bytes(os.self->machine->disk, PROGRAM ".lua", kv_slice_of_text("0"));
+        operator_insist("procedures load " PROGRAM ".lua");
+    }
     run.phase = PHASE_LOADED;
 }
 
@@ -54,10 +59,12 @@ void programs_maybe_replace(kv_client *client)
     if (run.phase != PHASE_LOADED || !os_one_in(REPLACE_ONE_IN)) {
         return;
     }
-    const struct world_text source = world_format("%u", ++run.version);
+    const struct world_text number = world_format("%u", ++run.version);
+    const kv_slice source =
+        world.mixes ? mix_program_source(PROGRAM, run.version) : kv_slice_of_text(number.of);
     bool is_confirmed = true;
     run.phase = PHASE_REPLACING;
-    if (kv_program_load(client, PROGRAM, kv_bytes_of(source.of, strlen(source.of)), on_unconfirmed,
+    if (kv_program_load(client, PROGRAM, kv_bytes_of(source.data, source.size), on_unconfirmed,
                         &is_confirmed) == KV_OK) {
         os_count(COUNT_REPLACED_PROGRAMS);
         run.confirmed = is_confirmed ? run.version : run.confirmed;

@@ -7,7 +7,9 @@
  *
  * Its source is a number, which rises whenever it is replaced. The check `programs` requires that
  * no call which begins after a load runs an earlier version, and that no node goes back to an
- * earlier table. */
+ * earlier table.
+ *
+ * The profile `mixes` has a real program of that name instead, which real processes run. */
 #ifndef KV_SIM_NODE_PROGRAMS_H
 #define KV_SIM_NODE_PROGRAMS_H
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* programs_host: the nodes' side of programs.h, which stands in for their Lua processes. */
+/* programs_host: the nodes' side of programs.h, which stands in for their Lua processes unless a
+ * run wants real ones. */
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_scripts.h"
 #include "tests/sim/node/counts.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/os.h"
+#include "tests/sim/node/os_children.h"
 #include "tests/support/text_number.h"
 
 #define VOID_ONE_IN 8
@@ -24,6 +26,10 @@ static void check_version(struct calls_task *task, kv_slice source)
 
 OS_WRAP(calls_scripts_run, void, (struct calls_task * task, kv_slice name), (task, name))
 {
+    if (os_children.are_wanted) {
+        __real_calls_scripts_run(task, name);
+        return;
+    }
     const struct wire_program *program =
         wire_programs_find(task->attempt->setting->table, wire_program_of(name));
     const bool is_try = name.data[name.size - 1] == '?';
@@ -71,6 +77,9 @@ OS_WRAP(calls_scripts_check, void,
         (struct calls_programs * programs, struct wire_program program, struct calls_check *ret),
         (programs, program, ret))
 {
-    (void)programs, (void)program;
+    if (os_children.are_wanted) {
+        __real_calls_scripts_check(programs, program, ret);
+        return;
+    }
     *ret = (struct calls_check){CALLS_CHECK_GOOD, PROCEDURES_COUNT " " PROCEDURES_SCRIPT};
 }

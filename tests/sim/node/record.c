@@ -15,6 +15,9 @@
 
 #define PENDING_MAX 512
 
+/* The client's checker passes over all its operations, so it follows only some of the steps. */
+#define CLIENT_CHECK_EVERY 5
+
 static struct history history;
 
 /* By machine: a machine has one such process at a time. */
@@ -240,14 +243,40 @@ static void on_undo(const struct wire_command *command)
     }
 }
 
+/* A read has no effect, so it is never in doubt. A later operation may take a read's slot. */
+static void check_reads(const struct client_event *event, const struct client_effects *effects,
+                        uint32_t first)
+{
+    enum { SLOTS = 509 };
+    static const void *reads[SLOTS];
+    if (event->kind == CLIENT_EVENT_SUBMIT) {
+        const enum wire_op op = event->submit.command->op;
+        const bool is_read = op == WIRE_OP_GET || op == WIRE_OP_MGET || op == WIRE_OP_SCAN;
+        reads[(uintptr_t)event->submit.context % SLOTS] = is_read ? event->submit.context : NULL;
+    }
+    for (uint32_t i = first; i < effects->count; i++) {
+        const struct client_effect *effect = &effects->effects[i];
+        const struct client_completion *end = &effect->as.complete;
+        if (effect->kind == CLIENT_EFFECT_COMPLETE && end->result == CLIENT_IN_DOUBT &&
+            end->context != NULL && reads[(uintptr_t)end->context % SLOTS] == end->context) {
+            os_fail("client", "a read ends in doubt: %s", end->why);
+        }
+    }
+}
+
 OS_WRAP(client_step, enum status,
         (struct client * client, const struct client_event *event, struct client_effects *effects),
         (client, event, effects))
 {
+    static uint64_t steps;
     const uint32_t before = effects->count;
     const bool is_message = event->kind == CLIENT_EVENT_MESSAGE;
     const uint64_t one_trip = is_message ? client_counters(client).one_trip_reads : 0;
     const enum status status = __real_client_step(client, event, effects);
+    if (++steps % CLIENT_CHECK_EVERY == 0) {
+        client_check(client);
+    }
+    check_reads(event, effects, before);
     if (is_message && client_counters(client).one_trip_reads > one_trip) {
         os_count(COUNT_ONE_TRIP_READS);
     }

@@ -485,12 +485,16 @@ static void on_impostor(void *unused, kv_status status, kv_result *result)
     }
 }
 
-/* [RC2] Send the call with a lower number, or with another argument. */
+/* [RC2] Send the call with a lower number, or with another loan, declared row or argument. */
 static void send_impostor(kv_client *client, struct call *call)
 {
     struct slot slot = call->slot;
     if (slot.number > 0 && os_one_in(2)) {
         slot.number--;
+    } else if (call->borrows && call->op.step_count > 0 && os_one_in(2)) {
+        call->borrowed[0].key = kv_bytes_of("{impostor}", strlen("{impostor}"));
+    } else if (call->op.count > 0 && os_one_in(2)) {
+        call->declared[0] = kv_bytes_of("impostor", strlen("impostor"));
     } else {
         call->script.sleep_us++;
     }

@@ -11,6 +11,7 @@
 #include "oracle/kvd/replica/application_internal.h"
 #include "partition/kv/kv_machine.h"
 #include "partition/placement/placement_splits.h"
+#include "tests/sim/node/limits.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/procedures.h"
@@ -72,6 +73,7 @@ OS_WRAP(kv_machine_new, struct machine, (kv_group_id group, uint32_t partitions)
     if (copy_rows != 0) {
         kv_machine_set_copy_rows(&machine, copy_rows);
     }
+    limits_apply(&machine);
     return machine;
 }
 

@@ -12,6 +12,7 @@
 #include "tests/sim/history/historian.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/clocks.h"
+#include "tests/sim/node/limits.h"
 #include "tests/sim/node/mixes.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/overload.h"
@@ -337,6 +338,7 @@ void world_run(void)
     overload_draw();
     draw_loans();
     world.cold_one_in = os_one_in(3) ? (uint32_t)os_between(2, 8) : 0;
+    limits_begin();
     adapt_to_profile();
     aging_draw_world();
     os_run(&world.machines[0], begin, NULL);
