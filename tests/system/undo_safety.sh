@@ -73,6 +73,7 @@ undo_shared log/piped put
 expect 0 kvctl delete --prefix log/piped
 undo_shared log/piped deleted
 say "each member of a bundle is a transaction of its own"
+# shellcheck disable=SC2016 # These are programs for jq.
 for op in '{op: "mput", pairs: {($a): $v, ($b): $v}}' '{op: "txn", ops: [["put", $a, $v], ["put", $b, $v]]}'; do
     # The values are so large that each group drops the other's. Only odd members leave the history.
     # The first lines leave alone, because the client has no cluster map yet.

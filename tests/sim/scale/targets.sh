@@ -42,10 +42,10 @@ expect "contended transfers between zones, with bundles to without" \
     "$(measure rate "${contended[@]}") / $(measure rate "${contended[@]}" $single)" ">= 0.93"
 
 if [ "${2:-}" = all ]; then
-    mixed=("${distant[@]}" span=10 partitions=4 clients=1024 connections=4 records=8000 warm=400
+    partly=("${distant[@]}" span=10 partitions=4 clients=1024 connections=4 records=8000 warm=400
         ps=300 write=40 send=25 receive=12)
     expect "the same if 10 % of them span partitions" \
-        "$(measure rate "${mixed[@]}") / $(measure rate "${mixed[@]}" $single)" ">= 0.93"
+        "$(measure rate "${partly[@]}") / $(measure rate "${partly[@]}" $single)" ">= 0.93"
     tenants=(apart=1 partitions=8 clients=4096 connections=8 tenants=300)
     expect "unequal tenants on eight partitions, after 'partition even' to before" \
         "$(measure rate "${tenants[@]}" even=1) / $(measure rate "${tenants[@]}")" ">= 1.25"
