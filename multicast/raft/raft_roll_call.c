@@ -99,7 +99,7 @@ static bool raft_has_heard_all(const struct raft *raft)
 }
 
 /* The tag of the second round depends on all answers of the first, so an answer that repeats it was
- * given after them. Earlier versions answer it like any other call. */
+ * given after them. */
 wire_tag raft_second_round_tag(const struct raft *raft)
 {
     const struct wire_roll *heard = &raft->caller.heard;

@@ -65,7 +65,7 @@ static bool read_keys(struct wire_reader *reader, struct placement_sample *ret)
     return true;
 }
 
-/* A number that is missing reads as 0, so a sample of an older node stands for one command. */
+/* A number that is missing reads as 0, and a sample then stands for one command. */
 struct placement_hint placement_hint_open(kv_slice bytes)
 {
     struct placement_hint hint = {.keys = wire_reader_of(bytes)};

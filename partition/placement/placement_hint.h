@@ -3,7 +3,7 @@
  * to the oracle's planner. [docs/internals/protocol/elastic.md, W1] Pure; not replicated.
  *
  * A hint has an array of keys for each sample. Two numbers follow: all commands of the period, and
- * the retries. Older nodes neither send nor read those. */
+ * the retries. */
 #ifndef PARTITION_PLACEMENT_PLACEMENT_HINT_H
 #define PARTITION_PLACEMENT_PLACEMENT_HINT_H
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# sweep.sh BIN PERCENT [FIRST_SEED]: runs both simulators with all their profiles. A whole sweep
+# sweep.sh BIN PERCENT [FIRST_SEED]: runs both simulators with most of their profiles. A whole sweep
 # takes five to eight minutes of CPU time, and PERCENT scales it. The seeds are fresh by default.
 # docs/internals/simulator.md says how many omissions in the code a sweep finds.
 set -euo pipefail

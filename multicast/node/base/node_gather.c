@@ -13,8 +13,8 @@
 /* The peak loses one such part in each round, so that it follows a falling load. */
 #define PEAK_PARTS 32
 
-/* [rule 55] Rounds lie this far apart for each node of another group that they send to. With a
- * longer limit, the leaders of many partitions are idle for a part of their time. */
+/* [multicast.md, rule 55] Rounds lie this far apart for each node of another group that they send
+ * to. With a longer limit, the leaders of many partitions are idle for a part of their time. */
 #define SPACE_US_PER_NODE 150
 #define SPACE_US_MAX      1200
 static_assert(SPACE_US_MAX <= NODE_GATHER_US_MAX, "NG1");

@@ -3,8 +3,7 @@
  * verdicts of node_compare.h. */
 #include "multicast/node/membership/membership_internal.h"
 
-/* On the wire, the highest bits of a position name its series. An older node has no such position,
- * and so ignores the sample. */
+/* On the wire, the highest bits of a position name its series. */
 #define SERIES_SHIFT  60
 #define POSITION_MASK ((UINT64_C(1) << SERIES_SHIFT) - 1)
 

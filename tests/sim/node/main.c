@@ -663,7 +663,7 @@ int main(int argc, char **argv)
          NULL},
         {"with-bundles", "let clients pipeline MPUTs and transactions", &world.with_bundles, NULL},
         {"with-history", "keep a history, and compare it with a model", &world.with_history, NULL},
-        {"with-tags", "give the keys tags that move, in transactions, backups and splits",
+        {"with-tags", "give the keys tags that move, in transactions, backups, splits and mixes",
          &world.with_tags, NULL},
         {"with-calls", "as --with-tags, and calls borrow and list those keys", &world.with_calls,
          NULL},

@@ -177,6 +177,9 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     if (status == KV_OK && call->is_lua) {
         answer = answer_of_json(kv_result_value(result, 0), call->script.version_min);
     } else if (status == KV_OK) {
+        if (kv_result_value(result, 0).size != sizeof answer) {
+            os_fail("mix", "a call's answer has %zu bytes", kv_result_value(result, 0).size);
+        }
         memcpy(&answer, kv_result_value(result, 0).data, sizeof answer);
     }
     if (status == KV_OK) {

@@ -132,6 +132,9 @@ static void list(kv_client *client, uint32_t key)
     for (; key < KEYS && kv_cursor_status(cursor) == KV_OK; key++) {
         expect_value(NULL, 0, key);
     }
+    if (kv_cursor_status(cursor) != KV_SNAPSHOT_TOO_OLD) {
+        expect(client, "a listing", kv_cursor_status(cursor), KV_OK);
+    }
     kv_cursor_close(&cursor);
 }
 

@@ -3,8 +3,8 @@
  *
  * The check `watch` requires that the copy reaches the values and versions of each round's last
  * reads, that it has passed through every value that was written and through no more values than
- * there were writes, and that a change's previous value is the copy's. After a gap, nothing is
- * required until the next watch. */
+ * there were writes, and that a change's previous value is the copy's. A gap needs a cause,
+ * and then nothing is required until the next watch. */
 #include <endian.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,7 +20,8 @@ static struct {
     kv_watch *plain;
     kv_ordered *ordered;
     bool can_have_previous, has_previous;
-    bool keys_may_end; /* A key has had a date or a lease. */
+    bool keys_may_end;   /* A key may have a date or a lease while this watch is open. */
+    bool has_ended_keys; /* The last set of features gave those, and their ends may be late. */
     struct copy {
         bool is_known;
         int64_t value;
@@ -131,6 +132,9 @@ bool mix_watch_for(uint64_t us)
         take_commit(&commit);
     }
     if (change.kind == KV_CHANGE_GAP || commit.gap) {
+        if (!mix.may_lose_changes) {
+            os_fail("watch", "a watch has a gap, although every replica has all changes");
+        }
         os_say("its watch has a gap");
         close_watch();
     }
@@ -177,8 +181,12 @@ void mix_watch_begin(kv_client *client)
 void mix_watch_draw(bool may_watch)
 {
     close_watch();
-    watcher.keys_may_end =
-        watcher.keys_may_end || mix_has(MIX_WITH_NEAR_DATES) || mix_has(MIX_WITH_LEASES);
+    const bool ends_keys = mix_has(MIX_WITH_NEAR_DATES) || mix_has(MIX_WITH_LEASES);
+    watcher.keys_may_end = ends_keys || watcher.has_ended_keys;
+    watcher.has_ended_keys = ends_keys;
+    for (const struct mix_key *key = mix.known.keys; key < mix.known.keys + MIX_KEYS; key++) {
+        watcher.keys_may_end = watcher.keys_may_end || key->end_ms != 0 || key->is_leased;
+    }
     if (!may_watch || os_one_in(2)) {
         return;
     }
@@ -250,7 +258,8 @@ static bool has_caught_up(uint32_t key)
         (copy->value == known->value &&
          (known->value == 0 || memcmp(copy->version, mix.versions[key], KV_VERSION_BYTES) == 0)) ||
         (may_end && copy->value == 0);
-    return (is_equal || !copy->is_known) && missing_value(copy) == 0;
+    /* An unknown copy was absent, dated or leased when the watch began, and may still be. */
+    return (is_equal || (!copy->is_known && may_end)) && missing_value(copy) == 0;
 }
 
 void mix_watch_check(void)

@@ -67,6 +67,7 @@ void mixes_draw_world(void)
     world.forgets_removals = os_one_in(2);
     if (os_one_in(2)) {
         limits_draw();
+        mix.may_lose_changes = true;
     }
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
         world.machines[i].wall_base_us = world.machines[0].wall_base_us + os_between(0, OS_MS);
@@ -85,6 +86,7 @@ static void kill_leader(void)
 {
     struct host *host = operator_leader_of(any_group());
     if (host != NULL) {
+        mix.may_lose_changes = true;
         host_kill(host);
     }
 }
@@ -93,6 +95,7 @@ static void kill_leader(void)
 static void restart_from_checkpoint(void)
 {
     (void)os_join(operator_kvctl("checkpoint --timeout 1s"));
+    mix.may_lose_changes = true;
     host_kill(hosts_any());
 }
 
@@ -458,4 +461,5 @@ void mixes_run(void)
     mix_watch_draw(/* may_watch */ false);
     kv_client_close(&client);
     operator_settle();
+    os_children_end();
 }

@@ -31,11 +31,12 @@ enum mix_option {
 extern struct mix {
     unsigned options; /* as bits */
     uint32_t hot_count, hot[MIX_KEYS];
-    uint64_t write_us;    /* about what a write takes */
-    bool has_locks;       /* Clients take locks. */
-    struct mix_step held; /* with MIX_WITH_HELD_LOCK: the operator's LOCK or SHARE */
-    kv_token lease;       /* zero: there is none */
-    uint32_t appends;     /* in this round */
+    uint64_t write_us;     /* about what a write takes */
+    bool has_locks;        /* Clients take locks. */
+    struct mix_step held;  /* with MIX_WITH_HELD_LOCK: the operator's LOCK or SHARE */
+    bool may_lose_changes; /* A node has restarted, or the limits are low. */
+    kv_token lease;        /* zero: there is none */
+    uint32_t appends;      /* in this round */
     struct mix_round round;
     struct mix_state known;                       /* as the round began */
     uint8_t versions[MIX_KEYS][KV_VERSION_BYTES]; /* those in `known` */

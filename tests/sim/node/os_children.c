@@ -194,3 +194,13 @@ void os_children_kill(void)
         }
     }
 }
+
+void os_children_end(void)
+{
+    os_children_kill();
+    for (struct os_child *child = children; child < children + CHILDREN_MAX; child++) {
+        if (child->is_open) {
+            (void)waitpid(child->pid, NULL, 0);
+        }
+    }
+}

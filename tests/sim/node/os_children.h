@@ -26,4 +26,7 @@ ssize_t os_child_receive(struct os_child *child, void *ret, size_t size);
 /* Kill all children, whether they are idle or in a call. */
 void os_children_kill(void);
 
+/* Kill them and wait for them, so that the run leaves no orphans. No call may follow. */
+void os_children_end(void);
+
 #endif
