@@ -15,7 +15,8 @@ bool wire_bundle_fits(const struct wire_command *bundle)
            wire_command_step_count(bundle) <= WIRE_BUNDLE_ITEMS_MAX && bundle->no_wait &&
            !bundle->exec && (may_span || (bundle->owner_count == 0 && bundle->home_count == 0)) &&
            bundle->policy == WIRE_POLICY_EXCHANGE && bundle->ttl_ms == 0 &&
-           !wire_command_has_leases(bundle);
+           !wire_command_has_leases(bundle) &&
+           (!bundle->members.is_refused || bundle->owner_count == 0);
 }
 
 bool wire_bundle_members_fit(const struct wire_command *bundle)

@@ -68,12 +68,6 @@ static inline uint8_t wire_command_member(const struct wire_command *command, ui
     return (uint8_t)(1 + (is_wide ? command->members.of_key.data[key] : key));
 }
 
-/* Return as how many transactions watches and histories show the command. */
-static inline uint32_t wire_command_named_count(const struct wire_command *command)
-{
-    return command->members.are_named ? wire_bundle_count(command) : 1;
-}
-
 /* [BU11] A trimmed bundle of MPUTs has lost keys. If it names its members, `members.of_key` then
  * ends with the span of each (span.h), in this many bytes, high byte first. */
 #define WIRE_BUNDLE_SPAN_BYTES 2

@@ -41,6 +41,10 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
     struct placement_tally *tally = &machine->tally;
     struct placement_branch met;
     placement_tally_begin(tally, command);
+    if (command->members.is_refused) { /* [bundles.md, BU15] The members come again singly. */
+        placement_answer_no(tally, WIRE_VERDICT_TOO_LARGE, ret);
+        return;
+    }
     for (uint32_t i = 0; i < command->key_count; i++) {
         struct kv_state state;
         if (kv_is_false_home(machine, i, &tally->keys[i].hint)) {

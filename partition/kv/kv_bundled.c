@@ -2,6 +2,8 @@
 /* kv_bundled: see the header. */
 #include "partition/kv/kv_bundled.h"
 
+#include <sys/param.h>
+
 static uint64_t failed_members(struct kv_machine *machine, const bool *mine)
 {
     const struct wire_command *command = &machine->command;
@@ -89,4 +91,52 @@ void kv_bundled_execute(struct kv_machine *machine, const bool *mine, struct wir
     for (uint32_t i = 0; i < command->key_count; i++) {
         kv_branch_apply(machine, i);
     }
+}
+
+/* ---- Heavy bundles ---- */
+
+static bool keeps_any_previous(const struct kv_machine *machine)
+{
+    return machine->history.count > 0 || (machine->kept != NULL && machine->kept->count > 0);
+}
+
+/* The command has no position yet, so history_covers cannot tell. */
+static bool will_keep_previous(const struct kv_machine *machine, kv_slice key)
+{
+    bool keeps = machine->kept != NULL && wire_kept_find(machine->kept, key) != NULL;
+    for (uint32_t i = 0; i < machine->history.count && !keeps; i++) {
+        const kv_slice prefix = wire_kept_slice(&machine->history.tracks[i].setting.prefix);
+        keeps = kv_slice_equal(kv_slice_of(key.data, MIN(key.size, prefix.size)), prefix);
+    }
+    return keeps;
+}
+
+bool kv_machine_may_find_heavy(const struct machine *machine, enum wire_form form)
+{
+    return form == WIRE_BUNDLE_TXNS || ((form == WIRE_BUNDLE_PUTS || form == WIRE_BUNDLE_MPUTS) &&
+                                        keeps_any_previous(machine->state));
+}
+
+bool kv_machine_is_heavy_bundle(const struct machine *machine)
+{
+    const struct kv_machine *kv = machine->state;
+    const struct wire_command *command = &kv->command;
+    if (!kv_machine_may_find_heavy(machine, command->form)) {
+        return false;
+    }
+    bool is_copied[WIRE_BUNDLE_ITEMS_MAX] = {false};
+    for (uint32_t s = 0; command->op == WIRE_OP_TXN && s < wire_command_step_count(command); s++) {
+        is_copied[command->steps[s].key] |= command->steps[s].kind == WIRE_STEP_APPEND;
+    }
+    const bool keeps_any = keeps_any_previous(kv);
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < command->key_count && bytes <= KV_BUNDLE_OLD_BYTES_MAX; i++) {
+        const bool is_here = command->owner_count == 0 || command->owners[i] == kv->group.value;
+        const bool is_kept = keeps_any && (wire_command_use(command, i) & WIRE_USE_WRITE) != 0 &&
+                             will_keep_previous(kv, command->keys[i]);
+        if (is_here && (is_copied[i] || is_kept)) {
+            bytes += kv_machine_value_bytes(machine, command->keys[i]);
+        }
+    }
+    return bytes > KV_BUNDLE_OLD_BYTES_MAX;
 }

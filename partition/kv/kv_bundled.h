@@ -8,6 +8,9 @@
 #include "partition/command/bundle.h"
 #include "partition/kv/kv_internal.h"
 
+/* [BU15] A bundle may copy or keep this much of the old values. One put may write as much. */
+#define KV_BUNDLE_OLD_BYTES_MAX KV_VALUE_BYTES_MAX
+
 /* Judge the guards on this partition's keys, for machine->own. Mark in `ret_then` those of its keys
  * whose members may still take the first branch. */
 void kv_bundled_vote(struct kv_machine *machine, bool ret_then[WIRE_BUNDLE_ITEMS_MAX]);

@@ -39,8 +39,7 @@
 #define KV_CHANGES_LOOK 4096
 
 /* The previous values of one command take at most so much of the ring. Otherwise a small command
- * that deletes large values would give a gap to every watcher of the partition. A bundle that names
- * its members has this much for each of them. */
+ * that deletes large values would give a gap to every watcher of the partition. */
 #define KV_CHANGES_PREVIOUS_BYTES_MAX (KV_CHANGES_BYTES / 4)
 
 struct kv_changes_slot {

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_places: which keys are here, which keys of this home are elsewhere, and where. [P1, P2] */
-#include "partition/command/bundle.h"
 #include "partition/kv/kv_internal.h"
 #include "partition/engine/old_logs.h"
 
@@ -175,8 +174,7 @@ static struct wire_previous previous_of(struct kv_machine *machine, kv_slice key
     if (!state.present) {
         return (struct wire_previous){.known = true};
     }
-    const size_t share = state.value.size / wire_command_named_count(&machine->command);
-    if (!kv_changes_take_previous(&machine->changes, machine->context.position, share)) {
+    if (!kv_changes_take_previous(&machine->changes, machine->context.position, state.value.size)) {
         return (struct wire_previous){.known = false};
     }
     kv_read_value(machine, key, &state);

@@ -89,6 +89,38 @@ class Connections(WebCase):
         self.check_rounds("redis", run)
 
 
+class Heavy(WebCase):
+    """[BU15] Sixty small writes on values of 400 KB would overrun the recent changes of a partition, as one command."""
+    cluster = ("--nodes", 1, "--partitions", 2)
+
+    def check(self, prefix, write):
+        def send(operations):
+            print(*map(json.dumps, operations), sep="\n", file=writer.stdin, flush=True)
+            answers = [json.loads(writer.stdout.readline()) for _ in operations]
+            self.assertEqual({answer["status"] for answer in answers}, {"ok"})
+            return len({answer["timestamp"] for answer in answers})
+
+        writer = self.enterContext(subprocess.Popen([program("kvctl"), "pipe", "--timeout=60s"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+        written = pairs(prefix)
+        for first, _ in written:
+            send([{"op": "put", "key": first, "value": "x" * 400000}])
+        # Two such values fit into a bundle, and two more in its other partition.
+        self.assertGreaterEqual(send([write(*pair) for pair in written]), COUNT / 4)
+        until(lambda: send([write(*pair) for pair in pairs(prefix + "small/")]) < COUNT / 4)
+
+    def test_appends_to_large_values_leave_singly(self):
+        self.check("append/", lambda first, _: {"op": "txn", "ops": [["append", first, "y"], ["append", first, "z"]]})
+
+    def test_mputs_whose_large_old_values_a_history_keeps_leave_singly(self):
+        """With so many keys, they all span both partitions."""
+        kvctl("keep-history", "history/", "--for", "1h")
+        self.check("history/", lambda first, second: {"op": "mput", "pairs": {first: "y"} | {f"{second}{i}": "z" for i in range(11)}})
+
+    def test_puts_whose_large_old_values_a_watch_may_want_leave_singly(self):
+        kvctl("watch", "keep-previous", "previous/")
+        self.check("previous/", lambda first, _: {"op": "put", "key": first, "value": "y"})
+
+
 class Upgrade(WebCase):
     @classmethod
     def setUpClass(cls):

@@ -341,8 +341,7 @@ void history_record(struct kv_machine *machine, kv_slice key, struct kv_state *o
             track->old_position = context->own_position;
             track->old_bytes = 0;
         }
-        const bool has_old = track->old_bytes + old->value.size <=
-                             HISTORY_OLD_BYTES_MAX * wire_command_named_count(&machine->command);
+        const bool has_old = track->old_bytes + old->value.size <= HISTORY_OLD_BYTES_MAX;
         if (has_old) {
             track->old_bytes += old->value.size;
             kv_read_value(machine, key, old);

@@ -21,7 +21,7 @@ add_dependencies(kv_sim_node kvsim-lua)
 set(resized node/storage/node_catch_up.c raft/raft_replicate.c bft/core/bft_fetch.c
   bft/replica/replica_image.c bft/replica/replica_requests.c)
 list(TRANSFORM resized PREPEND ${PROJECT_SOURCE_DIR}/multicast/)
-foreach(name barriers changes drive expire left lists moved pages parts)
+foreach(name barriers bundled changes drive expire left lists moved pages parts)
   list(APPEND resized ${PROJECT_SOURCE_DIR}/partition/kv/kv_${name}.c)
 endforeach()
 list(APPEND resized ${PROJECT_SOURCE_DIR}/partition/engine/engine_batch.c)

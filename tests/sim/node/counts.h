@@ -126,6 +126,7 @@ enum count_scope {
     X(REPLACED_LEADERS, PROVOKED, "answers of a replaced leader that a client has set aside")      \
     X(MIX_ROUNDS, MIXES, "rounds that the model has explained")                                    \
     X(MIX_CHANGES, MIXES, "changes that a watch has given")                                        \
+    X(HEAVY_BUNDLES, MIXES, "bundles that were refused or vetoed for their old values")            \
     X(MIX_LARGE, MIXES, "series of commands on large values")                                      \
     X(LUA_PROCESSES, MIXES, "real Lua processes that were started")                                \
     X(SHELF_CALLS, MIXES, "calls of a Lua program that has checked its own reads")                 \

@@ -23,10 +23,11 @@ void limits_begin(void)
 void limits_draw(void)
 {
     struct sizes_of_partition *sizes = &sizes_of_partition;
-    uint32_t *const small[] = {
-        &sizes->answer_barriers, &sizes->looked_changes,    &sizes->moved_keys,
-        &sizes->left_keys,       &sizes->counted_rows,      &sizes->expires,
-        &sizes->copy_bytes,      &sizes->whole_value_bytes, &sizes->batch_orders};
+    uint32_t *const small[] = {&sizes->answer_barriers, &sizes->looked_changes,
+                               &sizes->moved_keys,      &sizes->left_keys,
+                               &sizes->counted_rows,    &sizes->expires,
+                               &sizes->copy_bytes,      &sizes->whole_value_bytes,
+                               &sizes->batch_orders,    &sizes->bundle_old_bytes};
     for (size_t i = 0; i < sizeof small / sizeof small[0]; i++) {
         *small[i] = os_one_in(2) ? (uint32_t)os_between(1, 3) : *small[i];
     }
@@ -51,6 +52,15 @@ OS_WRAP(kv_machine_limit_changes, void, (const struct machine *machine, uint64_t
         (machine, bytes))
 {
     __real_kv_machine_limit_changes(machine, keeps_few_changes ? KV_CHANGES_BYTES_MIN : bytes);
+}
+
+OS_WRAP(kv_machine_is_heavy_bundle, bool, (const struct machine *machine), (machine))
+{
+    const bool is_heavy = __real_kv_machine_is_heavy_bundle(machine);
+    if (is_heavy) {
+        os_count(COUNT_HEAVY_BUNDLES);
+    }
+    return is_heavy;
 }
 
 OS_WRAP(engine_new, struct engine *,

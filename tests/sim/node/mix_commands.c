@@ -158,14 +158,21 @@ static bool names_lease(const struct mix_operation *operation)
     return names;
 }
 
-/* Beside only the operator's lock, nothing waits. So an operation must meet that lock itself. A
- * call, and a read whose policy moves its keys, meet a shared lock too. */
+/* Beside only the operator's lock, an operation must meet that lock itself. A call, and a read
+ * whose policy moves its keys, meet a shared lock too. [Q2] A call is also refused the other keys
+ * of a command that has met the lock, and is not yet finished. */
 static bool may_meet_lock(const struct mix_operation *operation)
 {
     const bool reads_pass =
         mix.held.kind == MIX_SHARE && !operation->is_call && !mix_has(MIX_WITH_POLICIES);
     const unsigned keys = reads_pass ? mix_keys_written(operation) : mix_keys_named(operation);
-    return mix.has_locks || (mix_has(MIX_WITH_HELD_LOCK) && (keys >> mix.held.key & 1) != 0);
+    unsigned blocked = 1u << mix.held.key;
+    for (uint32_t i = 0; i < mix.round.count && operation->is_call; i++) {
+        const unsigned named = mix_keys_named(&mix.round.operations[i]);
+        const bool meets = !mix.round.operations[i].is_call && (named >> mix.held.key & 1) != 0;
+        blocked |= meets && !mix.round.operations[i].passes_locks ? named : 0;
+    }
+    return mix.has_locks || (mix_has(MIX_WITH_HELD_LOCK) && (keys & blocked) != 0);
 }
 
 void mix_end(struct mix_operation *operation, kv_status status, const kv_result *result)

@@ -129,6 +129,23 @@ static void mput(struct mix_client *user)
     submit_several(user, /* writes */ true);
 }
 
+/* Those with the same partitions may leave as a bundle, since they share no key. */
+static void pipeline_of_pairs(struct mix_client *user)
+{
+    const bool is_txn = os_one_in(2);
+    uint32_t key = mix_draw_key(user);
+    get(user); /* An operation that is alone leaves at once. */
+    for (uint32_t pair = 0; pair < MIX_KEYS / 2; pair++) {
+        struct mix_operation *operation = mix_begin(is_txn ? "TXN of a pair" : "MPUT of a pair");
+        for (uint32_t i = 0; i < 2; i++) {
+            struct mix_step step = draw_step(user, is_txn && os_one_in(2) ? MIX_APPEND : MIX_PUT);
+            step.key = ++key % MIX_KEYS;
+            (void)mix_add(operation, step);
+        }
+        mix_submit(user, operation, is_txn ? KV_OP_TXN : KV_OP_MPUT);
+    }
+}
+
 static void mget(struct mix_client *user)
 {
     submit_several(user, /* writes */ false);
@@ -299,6 +316,7 @@ static const struct feature {
     {"pipeline on keys", pipeline_on_keys, ROLE_WRITES, false},
     {"mput", mput, ROLE_WRITES, false},
     {"mput", mput, ROLE_WRITES, false},
+    {"pipeline of pairs", pipeline_of_pairs, ROLE_WRITES, false},
     {"txn", txn, ROLE_WRITES, false},
     {"txn", txn, ROLE_WRITES, false},
     {"range delete", delete_range, ROLE_WRITES, false},

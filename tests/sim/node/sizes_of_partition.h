@@ -5,18 +5,18 @@
 
 #include "partition/engine/engine_batch.h"
 #include "partition/kv/kv_barriers.h"
-#include "partition/kv/kv_internal.h"
+#include "partition/kv/kv_bundled.h"
 
 /* No result may depend on these. */
 extern struct sizes_of_partition {
     uint32_t barriers, answer_barriers, looked_changes, moved_keys, left_keys, counted_rows,
-        expires, copy_bytes, whole_value_bytes, batch_orders;
+        expires, copy_bytes, whole_value_bytes, batch_orders, bundle_old_bytes;
 } sizes_of_partition;
 
 static const struct sizes_of_partition sizes_of_real_partition = {
-    KV_BARRIERS_MAX,      WIRE_WATCH_BARRIERS_MAX, KV_CHANGES_LOOK, KV_MOVED_MAX,
-    KV_LEFT_MAX,          KV_COUNT_ROWS_MAX,       KV_EXPIRES_MAX,  KV_COPY_BYTES_MAX,
-    KV_WHOLE_VALUE_BYTES, ENGINE_BATCH_ORDERS_MAX};
+    KV_BARRIERS_MAX,      WIRE_WATCH_BARRIERS_MAX, KV_CHANGES_LOOK,        KV_MOVED_MAX,
+    KV_LEFT_MAX,          KV_COUNT_ROWS_MAX,       KV_EXPIRES_MAX,         KV_COPY_BYTES_MAX,
+    KV_WHOLE_VALUE_BYTES, ENGINE_BATCH_ORDERS_MAX, KV_BUNDLE_OLD_BYTES_MAX};
 
 #undef KV_BARRIERS_MAX
 #define KV_BARRIERS_MAX sizes_of_partition.barriers
@@ -38,5 +38,7 @@ static const struct sizes_of_partition sizes_of_real_partition = {
 #define KV_WHOLE_VALUE_BYTES sizes_of_partition.whole_value_bytes
 #undef ENGINE_BATCH_ORDERS_MAX
 #define ENGINE_BATCH_ORDERS_MAX sizes_of_partition.batch_orders
+#undef KV_BUNDLE_OLD_BYTES_MAX
+#define KV_BUNDLE_OLD_BYTES_MAX sizes_of_partition.bundle_old_bytes
 
 #endif
