@@ -111,10 +111,12 @@ static bool will_keep_previous(const struct kv_machine *machine, kv_slice key)
     return keeps;
 }
 
+/* Bundles of puts stay whole. Sent singly, each put would keep its old value among the recent
+ * changes, and so push out those that other watchers need. */
 bool kv_machine_may_find_heavy(const struct machine *machine, enum wire_form form)
 {
-    return form == WIRE_BUNDLE_TXNS || ((form == WIRE_BUNDLE_PUTS || form == WIRE_BUNDLE_MPUTS) &&
-                                        keeps_any_previous(machine->state));
+    return form == WIRE_BUNDLE_TXNS ||
+           (form == WIRE_BUNDLE_MPUTS && keeps_any_previous(machine->state));
 }
 
 bool kv_machine_is_heavy_bundle(const struct machine *machine)
@@ -124,9 +126,11 @@ bool kv_machine_is_heavy_bundle(const struct machine *machine)
     if (!kv_machine_may_find_heavy(machine, command->form)) {
         return false;
     }
-    bool is_copied[WIRE_BUNDLE_ITEMS_MAX] = {false};
+    bool is_read[WIRE_BUNDLE_ITEMS_MAX] = {false};
     for (uint32_t s = 0; command->op == WIRE_OP_TXN && s < wire_command_step_count(command); s++) {
-        is_copied[command->steps[s].key] |= command->steps[s].kind == WIRE_STEP_APPEND;
+        const enum wire_step_kind kind = command->steps[s].kind;
+        is_read[command->steps[s].key] |=
+            kind == WIRE_STEP_APPEND || kind == WIRE_GUARD_LT || kind == WIRE_GUARD_GT;
     }
     const bool keeps_any = keeps_any_previous(kv);
     size_t bytes = 0;
@@ -134,7 +138,7 @@ bool kv_machine_is_heavy_bundle(const struct machine *machine)
         const bool is_here = command->owner_count == 0 || command->owners[i] == kv->group.value;
         const bool is_kept = keeps_any && (wire_command_use(command, i) & WIRE_USE_WRITE) != 0 &&
                              will_keep_previous(kv, command->keys[i]);
-        if (is_here && (is_copied[i] || is_kept)) {
+        if (is_here && (is_read[i] || is_kept)) {
             bytes += kv_machine_value_bytes(machine, command->keys[i]);
         }
     }

@@ -8,7 +8,7 @@
 #include "partition/command/bundle.h"
 #include "partition/kv/kv_internal.h"
 
-/* [BU15] A bundle may copy or keep this much of the old values. One put may write as much. */
+/* [BU15] A bundle may read or keep this much of the old values. One put may write as much. */
 #define KV_BUNDLE_OLD_BYTES_MAX KV_VALUE_BYTES_MAX
 
 /* Judge the guards on this partition's keys, for machine->own. Mark in `ret_then` those of its keys

@@ -116,9 +116,12 @@ class Heavy(WebCase):
         kvctl("keep-history", "history/", "--for", "1h")
         self.check("history/", lambda first, second: {"op": "mput", "pairs": {first: "y"} | {f"{second}{i}": "z" for i in range(11)}})
 
-    def test_puts_whose_large_old_values_a_watch_may_want_leave_singly(self):
+    def test_mputs_whose_large_old_values_a_watch_may_want_leave_singly(self):
         kvctl("watch", "keep-previous", "previous/")
-        self.check("previous/", lambda first, _: {"op": "put", "key": first, "value": "y"})
+        self.check("previous/", lambda first, _: {"op": "mput", "pairs": {first: "y"}})
+
+    def test_transactions_that_compare_large_values_leave_singly(self):
+        self.check("guard/", lambda first, _: {"op": "txn", "guards": [["lt", first, "a"]], "ops": [["put", first, "y"]]})
 
 
 class Upgrade(WebCase):

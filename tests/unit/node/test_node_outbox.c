@@ -21,7 +21,9 @@ void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer,
                                  enum net_priority priority, kv_slice frame)
 {
     (void)server;
-    priorities[strlen(priorities)] = priority == NET_BULK ? 'B' : peer.value == 3 ? '3' : 'p';
+    priorities[strlen(priorities)] = (char)(priority == NET_BULK ? 'B'
+                                            : peer.value == 3    ? '3'
+                                                                 : 'p');
     waiting += frame.size;
 }
 
