@@ -34,7 +34,7 @@
 {"clear_takes_named_keys", 6}, /* 4 of 4 */
 {"client_stays", 94}, /* 4 of 4 */
 {"compaction_swap_sync", 3}, /* 4 of 4 */
-{"count_ends_at_first_answer", 10}, /* 4 of 4 */
+{"count_ends_at_first_answer", 14}, /* 4 of 4 */
 {"count_takes_next_row", 1}, /* 4 of 4 */
 {"cut_awaits_no_done", 19}, /* 3 of 4 */
 {"divided_tag_read_alone", 1}, /* 4 of 4 */
@@ -49,7 +49,7 @@
 {"fences_ignore_fences", 2}, /* 3 of 4 */
 {"forgets_right_places", 1}, /* 4 of 4 */
 {"former_home_read_alone", 1}, /* 4 of 4 */
-{"fr1_listed_values_ignored", 77}, /* 0 of 4 */
+{"fr1_listed_values_ignored", 66}, /* 2 of 4 */
 {"fr1_range_unchecked", 61}, /* 2 of 4 */
 {"fr1_row_unchecked", 34}, /* 4 of 4 */
 {"ga3_exemption_forgotten", 1}, /* 4 of 4 */
@@ -87,7 +87,7 @@
 {"h6_since_stays", 2}, /* 4 of 4 */
 {"hw1_floor_stays", 1}, /* 2 of 4 */
 {"hw2_last_change_again", 8}, /* 0 of 4 */
-{"k3_loan_keeps_old_lease", 19}, /* 2 of 4 */
+{"k3_loan_keeps_old_lease", 95}, /* 3 of 4 */
 {"lag_ignored", 1}, /* 4 of 4 */
 {"layer_written_again", 351}, /* 0 of 4 */
 {"lease_not_renewed", 24}, /* 4 of 4 */
@@ -133,7 +133,7 @@
 {"part_leaves_unnoted", 1}, /* 4 of 4 */
 {"prune_ahead", 2}, /* 4 of 4 */
 {"prune_kept", 2}, /* 3 of 4 */
-{"put_takes_other_ttl", 8}, /* 4 of 4 */
+{"put_takes_other_ttl", 2}, /* 4 of 4 */
 {"q3_keep_ignores_batch", 6}, /* 4 of 4 */
 {"q3_reads_expired", 6}, /* 1 of 4 */
 {"q3_row_keeps_date", 3}, /* 4 of 4 */
@@ -141,10 +141,10 @@
 {"ra7_lists_ahead", 26}, /* 4 of 4 */
 {"ra7_lists_expired", 16}, /* 3 of 4 */
 {"ranges_pass_each_other", 12}, /* 4 of 4 */
-{"rd12_displaced_removal", 48}, /* 1 of 4 */
+{"rd12_displaced_removal", 48}, /* 0 of 4 */
 {"read_not_confirmed_again", 18}, /* 2 of 4 */
 {"read_once", 6}, /* 2 of 4 */
-{"read_only_call_passes", 29}, /* 0 of 4 */
+{"read_only_call_passes", 29}, /* 2 of 4 */
 {"reads_not_rechecked", 6}, /* 2 of 4 */
 {"refused_is_ordered", 56}, /* 2 of 4 */
 {"replay_skips_batch", 12}, /* 3 of 4 */

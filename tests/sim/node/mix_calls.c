@@ -65,7 +65,7 @@ static void draw_step(struct call *call, uint32_t i, struct mix_step tag, enum f
     step->kind = form == FORM_READS || os_one_in(2) ? SCRIPT_GET : SCRIPT_PUT;
     step->number = os_one_in(4) ? 0 : (uint32_t)mix_draw_value() + (uint32_t)os_between(0, 1);
     memcpy(step->key, contenders_names[span->key], sizeof step->key);
-    if (call->is_lua && step->number != 0 && os_one_in(3)) {
+    if (call->is_lua && step->number != 0 && os_one_in(form == FORM_READS ? 12 : 3)) {
         step->kind = step->kind == SCRIPT_GET ? SCRIPT_TTL
                      : os_one_in(2)           ? SCRIPT_ADD
                                               : SCRIPT_REPLACE;
@@ -203,6 +203,7 @@ static void submit(struct mix_client *user, kv_op op, struct mix_operation *oper
     free(text);
 }
 
+/* Only a read that does not ask for the time can do without the log, so most are of that kind. */
 static void submit_call(struct mix_client *user, enum form form)
 {
     struct mix_operation *operation = mix_begin("call");
@@ -221,7 +222,7 @@ static void submit_call(struct mix_client *user, enum form form)
     *call = (struct call){
         .script = {.sleep_us = (uint32_t)os_spread(1, 1000),
                    .pause_us = os_one_in(4) ? (uint32_t)os_spread(1, 2 * mix.write_us) : 0,
-                   .is_timeless = os_one_in(2),
+                   .is_timeless = os_one_in(2) || (form == FORM_READS && !os_one_in(4)),
                    .end_ms = ttl_ms != 0 ? (uint64_t)(mix_now_ms() + 2 * ttl_ms) : 0},
         .is_lua = op.expect.size != strlen(PROCEDURES_SCRIPT)};
     for (uint32_t i = 0, count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX - 1); i < count; i++) {

@@ -368,10 +368,11 @@ static bool fits(const struct feature *feature, uint32_t place)
 void mix_draw_features(void)
 {
     const uint64_t wanted = os_between(world.with_calls ? 3 : 2, FEATURES_MAX);
+    const bool reads_by_calls = programs_is_loaded() && os_one_in(2);
     mix.has_locks = false;
     for (drawn_count = 0; drawn_count < wanted;) {
         const struct feature *feature = &MIX_ANY_OF(features);
-        if (fits(feature, drawn_count)) {
+        if (fits(feature, drawn_count) && (feature->calls || drawn_count != 1 || !reads_by_calls)) {
             os_say("uses the feature: %s", feature->name);
             mix.has_locks = mix.has_locks || feature->use == lock;
             drawn[drawn_count++] = feature;

@@ -89,7 +89,7 @@ static void read_several(kv_client *client, uint32_t first)
 {
     kv_step steps[NAMED_MAX + 1] = {0};
     kv_bytes keys[NAMED_MAX];
-    uint32_t numbers[NAMED_MAX];
+    uint32_t numbers[NAMED_MAX] = {0};
     const uint32_t count = (uint32_t)os_between(2, NAMED_MAX);
     const bool is_one_key = os_one_in(2), writes = os_one_in(2);
     size_t bytes = 0;
