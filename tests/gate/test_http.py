@@ -185,7 +185,7 @@ class Http(Case):
         self.expect(413, "PUT", "/v1/keys/bad", iter([bytes(2**20), b"x"]))
         self.expect(413, "GET", "/v1/keys/" + "k" * 481)
         self.expect(400, "GET", "/v1/watch", Last_Event_ID="9:1")
-        self.assertEqual(self.expect(405, "POST", "/v1/keys/bad").headers["Allow"], "GET, HEAD, PUT, DELETE, OPTIONS")
+        self.assertEqual(self.expect(405, "POST", "/v1/keys/bad").headers["Allow"], "GET, PUT, DELETE")
         self.assertEqual(self.expect(204, "OPTIONS", "/v1/keys/bad").headers["Allow"], "GET, HEAD, PUT, DELETE, OPTIONS")
         self.expect(404, "GET", "/v1/keys/bad")
 
