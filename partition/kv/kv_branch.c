@@ -168,7 +168,9 @@ struct kv_machine_effect kv_machine_effect(const struct machine *machine)
 {
     const struct kv_machine *kv = machine->state;
     const struct wire_command *command = &kv->command;
-    struct kv_machine_effect effect = {0};
+    struct kv_machine_effect effect = {.is_heavy_bundle =
+                                           wire_form_has_wide_members(command->form) &&
+                                           kv_machine_is_heavy_bundle(machine)};
     if (!wire_op_is_access(command->op) || wire_op_row(command->op)->step == WIRE_STEP_PUT) {
         return effect;
     }

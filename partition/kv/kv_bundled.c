@@ -113,28 +113,27 @@ static bool will_keep_previous(const struct kv_machine *machine, kv_slice key)
 
 /* Bundles of puts stay whole. Sent singly, each put would keep its old value among the recent
  * changes, and so push out those that other watchers need. */
-bool kv_machine_may_find_heavy(const struct machine *machine, enum wire_form form)
-{
-    return form == WIRE_BUNDLE_TXNS ||
-           (form == WIRE_BUNDLE_MPUTS && keeps_any_previous(machine->state));
-}
-
 bool kv_machine_is_heavy_bundle(const struct machine *machine)
 {
     const struct kv_machine *kv = machine->state;
     const struct wire_command *command = &kv->command;
-    if (!kv_machine_may_find_heavy(machine, command->form)) {
+    if (!wire_form_has_wide_members(command->form)) {
         return false;
     }
+    const uint32_t steps = command->op == WIRE_OP_TXN ? wire_command_step_count(command) : 0;
     bool is_read[WIRE_BUNDLE_ITEMS_MAX] = {false};
-    for (uint32_t s = 0; command->op == WIRE_OP_TXN && s < wire_command_step_count(command); s++) {
+    bool reads_any = false;
+    for (uint32_t s = 0; s < steps; s++) {
         const enum wire_step_kind kind = command->steps[s].kind;
-        is_read[command->steps[s].key] |=
-            kind == WIRE_STEP_APPEND || kind == WIRE_GUARD_LT || kind == WIRE_GUARD_GT;
+        if (kind == WIRE_STEP_APPEND || kind == WIRE_GUARD_LT || kind == WIRE_GUARD_GT) {
+            reads_any = is_read[command->steps[s].key] = true;
+        }
     }
     const bool keeps_any = keeps_any_previous(kv);
     size_t bytes = 0;
-    for (uint32_t i = 0; i < command->key_count && bytes <= KV_BUNDLE_OLD_BYTES_MAX; i++) {
+    for (uint32_t i = 0;
+         (reads_any || keeps_any) && i < command->key_count && bytes <= KV_BUNDLE_OLD_BYTES_MAX;
+         i++) {
         const bool is_here = command->owner_count == 0 || command->owners[i] == kv->group.value;
         const bool is_kept = keeps_any && (wire_command_use(command, i) & WIRE_USE_WRITE) != 0 &&
                              will_keep_previous(kv, command->keys[i]);
