@@ -434,7 +434,7 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
 }
 
 /* A gateway looks for abandoned pages all the time, in ranges whose bounds are its prefix and one
- * letter (names.h). It also renews its lists of subscriptions.
+ * letter (names.h). It also renews its lists of subscriptions, and reads a key as a probe.
  * Under a light load those would hide the users' keys. */
 static bool is_housekeeping(const json_t *row)
 {
@@ -444,7 +444,7 @@ static bool is_housekeeping(const json_t *row)
         return false;
     }
     const char *name = key + strlen(prefix);
-    return strlen(name) <= 1 || name[0] == 'U';
+    return strlen(name) <= 1 || name[0] == 'U' || strcmp(name, "probe") == 0;
 }
 
 /* Put a row, which is taken, into rows that descend by this field, and keep only the first ones. */
