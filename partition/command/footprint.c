@@ -80,14 +80,16 @@ unsigned wire_command_all_duties(const struct wire_command *command, uint32_t i,
 bool wire_command_writes(const struct wire_command *command, uint32_t i, kv_group_id group,
                          kv_group_set destinations, uint32_t partitions)
 {
+    if (wire_command_use(command, i) != WIRE_USE_READ) {
+        return true;
+    }
     const unsigned duties = wire_command_duties(command, i, group, destinations, partitions);
-    const bool only_reads = wire_command_use(command, i) == WIRE_USE_READ;
     if (duties == WIRE_DUTY_OWNER) {
-        return !only_reads || (!wire_command_key_stays(command, i) &&
-                               parties_of(command, i, destinations, partitions).places);
+        return !wire_command_key_stays(command, i) &&
+               parties_of(command, i, destinations, partitions).places;
     }
     if (duties == WIRE_DUTY_TARGET && command->policy == WIRE_POLICY_BORROW) {
-        return !only_reads;
+        return false;
     }
     return true; /* P10 */
 }

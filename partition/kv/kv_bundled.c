@@ -95,9 +95,10 @@ void kv_bundled_execute(struct kv_machine *machine, const bool *mine, struct wir
 
 /* ---- Heavy bundles ---- */
 
-static bool keeps_any_previous(const struct kv_machine *machine)
+bool kv_machine_keeps_any_previous(const struct machine *machine)
 {
-    return machine->history.count > 0 || (machine->kept != NULL && machine->kept->count > 0);
+    const struct kv_machine *kv = machine->state;
+    return kv->history.count > 0 || (kv->kept != NULL && kv->kept->count > 0);
 }
 
 /* The command has no position yet, so history_covers cannot tell. */
@@ -129,7 +130,7 @@ bool kv_machine_is_heavy_bundle(const struct machine *machine)
             reads_any = is_read[command->steps[s].key] = true;
         }
     }
-    const bool keeps_any = keeps_any_previous(kv);
+    const bool keeps_any = kv_machine_keeps_any_previous(machine);
     size_t bytes = 0;
     for (uint32_t i = 0;
          (reads_any || keeps_any) && i < command->key_count && bytes <= KV_BUNDLE_OLD_BYTES_MAX;

@@ -13,6 +13,7 @@
 #include "oracle/core/oracle_internal.h"
 #include "oracle/kvd/replica/application_internal.h"
 #include "partition/command/footprint.h"
+#include "partition/kv/kv_bundled.h"
 #include "partition/store/store.h"
 
 /* With keys of about 260 bytes, so many make the largest command. */
@@ -290,6 +291,60 @@ static void a_proposed_revoke_frees_writes_only_if_it_has_one_partition(void **s
     partition.ops->destroy(partition.state);
 }
 
+/* Encode two transactions that append to keys of partition 1, and a third for partition 2. */
+static void encode_bundle_of_appends(void)
+{
+    static const uint8_t members[] = {0, 1, 2};
+    wire_command_begin(&command, WIRE_OP_TXN);
+    command.form = WIRE_BUNDLE_TXNS;
+    command.no_wait = true;
+    for (uint32_t i = 0; i < sizeof members; i++) {
+        command.keys[command.key_count++] = kv_slice_of(&"abc"[i], 1);
+        command.owners[command.owner_count++] = i < 2 ? 1 : 2;
+        command.steps[command.branch_count[WIRE_BRANCH_THEN]++] =
+            (struct wire_step){.kind = WIRE_STEP_APPEND, .key = i, .value = kv_slice_of_text("v")};
+    }
+    command.members.count = sizeof members;
+    command.members.of_key = kv_slice_of(members, sizeof members);
+    wire_command_mark_uses(&command);
+    encode();
+}
+
+static bool vetoes(const struct node_application *partition, uint64_t sequence)
+{
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_PROPOSE, kv_buffer_slice(&body));
+    entry->id = request_of(sequence).id;
+    entry->destinations = wire_command_destinations(&command, 2);
+    const bool is_vetoed = partition->vetoes(partition->state, entry);
+    wire_entry_drop(&entry);
+    return is_vetoed;
+}
+
+/* [BU15] A leader may hear of a bundle only from another group, or find it in its log. */
+static void a_heavy_bundle_is_vetoed_although_this_leader_never_admitted_it(void **state)
+{
+    static const uint8_t large[KV_BUNDLE_OLD_BYTES_MAX / 2 + 1];
+    struct machine_store stores[MACHINE_STORES_MAX];
+    (void)state;
+    config.partitions = 2;
+    const struct node_application partition = application_new((kv_group_id){1}, &context);
+    const struct machine *machine = &context.hosted[1]->partition;
+    assert_true(machine->ops->stores(machine->state, stores) >= 1);
+    raise_level();
+    (void)deliver_to(&partition, wire_level_id((kv_clock){1}), kv_group_set_up_to(1),
+                     kv_buffer_slice(&body));
+    encode_bundle_of_appends();
+    for (uint32_t i = 0; i < 2; i++) {
+        assert_false(vetoes(&partition, 1 + i));
+        store_put(stores[0].store, command.keys[i], kv_slice_of(large, sizeof large),
+                  (kv_timestamp){{1}, {1}});
+    }
+    assert_true(vetoes(&partition, 3));
+    assert_true(vetoes(&partition, 3)); /* The placing of its offer asks again. */
+    assert_true(vetoes(&partition, 1 + LIGHT_SLOTS));
+    partition.ops->destroy(partition.state);
+}
+
 static void the_refusal_of_a_frozen_write_shows_any_prefix_on_one_line(void **state)
 {
     static struct wire_freezes list;
@@ -320,6 +375,7 @@ int main(void)
         TEST(a_read_of_a_snapshot_without_room_for_its_user_is_forbidden),
         TEST(a_move_weighs_its_value_if_the_node_has_a_replica_of_the_source),
         TEST(a_proposed_revoke_frees_writes_only_if_it_has_one_partition),
+        TEST(a_heavy_bundle_is_vetoed_although_this_leader_never_admitted_it),
         TEST(the_refusal_of_a_frozen_write_shows_any_prefix_on_one_line),
 #undef TEST
     };
