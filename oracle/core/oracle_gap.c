@@ -220,19 +220,26 @@ static void recheck_waiters(struct oracle_wait_queue *queue)
     }
 }
 
+/* [LG7] A lock on other keys may be a stranger's, so it must not starve the fence. */
+static bool spares_other_lock(const struct oracle_gap *gap, const struct oracle_lease *lease)
+{
+    return gap->failures == 0 && lease->ttl_us >= GAP_US_MAX + ANSWER_US;
+}
+
 /* [LG7] Return for how long from now the locks let the gap go on. That is 0 if one on the fence has
  * used half of its TTL since its last renewal. A holder that has never renewed may never do so, so
- * its half includes what an extension adds. Any lock must also outlast the renewal after it. */
+ * its half includes what an extension adds. A lock must also outlast the renewal after it. */
 static uint64_t spare_us_of_locks(const struct oracle_machine *machine)
 {
+    const struct oracle_gap *gap = &machine->wait_queue.gap;
     uint64_t spare_us = GAP_US_MAX;
     for (const struct oracle_key *key = machine->wait_queue.keys; key != NULL; key = key->hh.next) {
-        const bool is_covered = covers(&machine->wait_queue.gap.fence, key->name);
+        const bool is_covered = covers(&gap->fence, key->name);
         for (const struct oracle_hold *hold = LIST_FIRST(&key->holds); hold != NULL;
              hold = LIST_NEXT(hold, link)) {
             const struct oracle_lease *lease = hold->lease;
             const uint64_t added_us = lease->renewals == 0 ? GAP_US_MAX : 0;
-            if (!lease->held) {
+            if (!lease->held || !(is_covered || spares_other_lock(gap, lease))) {
                 continue;
             }
             if (lease->left < MAX(is_covered ? lease->ttl_us / 2 + added_us : 0, ANSWER_US)) {

@@ -31,7 +31,8 @@
  *     the lock that opened the gap was never renewed, extensions add at most half of the TTL that
  *     it had left. There is none while a lock on the fence has used half of its TTL since its
  *     last renewal, or, if it was never renewed, would have by the extension's end. An extension
- *     ends earlier if it would leave any lock less than `ANSWER_US`, on whichever keys.
+ *     ends earlier if it would leave such a lock less than `ANSWER_US`. So it does for a lock on
+ *     other keys, but not after a gap in vain, nor if its TTL would not outlast the shortest gap.
  *
  * Invariants. LG4 A fence's record is marked if and only if exactly one lease has its mark.
  * Threads.    Pure; one thread at a time.

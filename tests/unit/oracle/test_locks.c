@@ -515,6 +515,36 @@ static void a_gap_closes_before_a_lock_on_other_keys_ends(void **state)
     assert_int_equal(outside->left, 1000000);
 }
 
+/* A stranger's lock on other keys is always about to end. Return how long the next gap lasts. */
+static uint32_t seconds_of_gap_beside_stranger(struct oracle_lease *stranger, uint64_t ttl_s)
+{
+    stranger->ttl_us = ttl_s * 1000000;
+    stranger->left = 500000;
+    (void)open_gap_after(10);
+    return seconds_of_gap();
+}
+
+/* [LG7] Such a lock would not outlast its holder's wait in any gap. */
+static void a_short_lock_on_other_keys_shortens_no_gap(void **state)
+{
+    (void)state;
+    assert_int_equal(seconds_of_gap_beside_stranger(lock(30000), /* ttl_s */ 1), 21);
+}
+
+/* [LG7] Locks on other keys cannot starve a fence. */
+static void a_lock_on_other_keys_shortens_only_the_first_gap(void **state)
+{
+    (void)state;
+    struct oracle_lease *stranger = lock(30000);
+    assert_int_equal(seconds_of_gap_beside_stranger(stranger, /* ttl_s */ 10), 2);
+    struct oracle_lease *oldest = stranger->hh.next;
+    pass_us(8000000);
+    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    assert_true(opens_gap(oldest));
+    oldest->since = oracle->leases.now;
+    assert_int_equal(seconds_of_gap(), 21);
+}
+
 static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
 {
     (void)state;
@@ -592,6 +622,8 @@ int main(void)
         TEST(a_gap_closes_before_a_renewed_lock_with_a_short_ttl_ends),
         TEST(a_gap_goes_on_beside_a_short_lock_that_is_renewed_in_time),
         TEST(a_gap_closes_before_a_lock_on_other_keys_ends),
+        TEST(a_short_lock_on_other_keys_shortens_no_gap),
+        TEST(a_lock_on_other_keys_shortens_only_the_first_gap),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
         TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),
