@@ -39,6 +39,16 @@ expect 0 put_all w 50
 await 30 watched 50
 kill "$watcher"
 
+say "a retirement that is taken back moves nothing that has not left"
+mapfile -t staying < <(kvctl where --prefix k | awk '$2 == 2 && $1 != "k1" { print $1 }' | head -n 30)
+token="$(kvctl lock "${staying[@]}" --ttl 1h)"
+expect 0 kvctl partition retire 2 --timeout 300s
+expect 0 kvctl partition add --yes --timeout 300s
+expect 0 kvctl unlock "$token"
+expect 0 kvctl partition even --by count --timeout 300s
+await 30 column_is buckets "[1366,1365,1365]"
+same "the keys that had not left" 2 "$(kvctl where "${staying[@]}" | cut -f2 | sort -u)"
+
 say "a partition retires, but for what is locked"
 expect 4 kvctl partition retire 1 2 3
 expect 2 kvctl partition retire 4

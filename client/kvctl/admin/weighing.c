@@ -249,6 +249,9 @@ enum kvctl_exit kvctl_spread(struct kvctl_elastic *elastic, struct wire_wanted *
             return code;
         }
     }
+    if (has_new_partitions) { /* An unfinished plan is abandoned, so begin where the data are. */
+        memcpy(wanted->homes.of, elastic->directory.homes.of, sizeof wanted->homes.of);
+    }
     const bool plans =
         weighs && weighing->phase == KVCTL_WEIGHED && elastic->options->by != BALANCE_BY_COUNT;
     const bool is_by_number = !plans || plan(elastic, wanted, has_new_partitions);
