@@ -263,7 +263,7 @@ def operation_rows(options: Namespace) -> Iterator[list[object]]:
         interface.repeat(load, 1 + times // 10)
         return interface.cost_us(lambda: interface.repeat(load, times)) / times
 
-    with harness.cluster(options.bin, "--partitions", 2, "--tags") as kv:
+    with harness.cluster(options.bin, "--partitions", 2) as kv:
         (kv.directory / "p.lua").write_text("function echo(argument) return argument end")
         kv.kvctl("procedures", "load", kv.directory / "p.lua")
         interfaces = {name: connect(kv, name) for name in options.interfaces}

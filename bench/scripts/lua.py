@@ -46,7 +46,7 @@ def main() -> None:
     parser.add_argument("--server", choices=["redis", "valkey"], default="redis")
     options = parser.parse_args()
     harness.need("redis-benchmark", "redis-tools")
-    with (harness.cluster(options.bin, "--partitions", 1, "--tags") as kv,
+    with (harness.cluster(options.bin, "--partitions", 1) as kv,
           harness.redis(options.server) as peer):
         bank, computed = harness.TOP / "docs/examples/bank.lua", kv.directory / "computed.lua"
         # In this copy, a row's name is no string of the argument.

@@ -78,7 +78,7 @@ def load(client: list[object], options: argparse.Namespace) -> None:
 def loaded_kv(system: str, options: argparse.Namespace) -> Iterator[list[object]]:
     """Yield the command that measures a new cluster."""
     nodes = options.other if system == "other" else options.bin
-    with harness.cluster(nodes, "--tags", "--partitions", options.warehouses) as kv:
+    with harness.cluster(nodes, "--partitions", options.warehouses) as kv:
         client = [options.bin / "kvbench", "tpcc", "--cluster", kv.directory / "cluster",
                   *["--" + system] * (system in CALLS)]
         load(client, options)

@@ -66,7 +66,7 @@ def rows(options: Namespace, port: int) -> Iterator[list[object]]:
 
 def main() -> None:
     options = harness.parser(__doc__, rounds=3, seconds=2).parse_args()
-    with harness.cluster(options.bin, "--partitions", 2, "--tags", "--zones=a,b,c",
+    with harness.cluster(options.bin, "--partitions", 2, "--zones=a,b,c",
                          "--delay=20ms") as kv:
         (kv.directory / "p.lua").write_text(PROGRAM, encoding="utf-8")
         kv.kvctl("procedures", "load", kv.directory / "p.lua")

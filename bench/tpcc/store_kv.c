@@ -475,7 +475,7 @@ static enum bench_end prepare(struct tpcc_tx *tx, int64_t warehouses, bool will_
                 kv_client_error(connection->client));
     } else if (!map->homes.tags) {
         fputs("kvbench: tpcc needs hash tags, which are off; run 'kvctl tags enable', which is "
-              "permanent, or start another cluster with 'kvctl cluster start --tags'\n",
+              "permanent, or start a new cluster with 'kvctl cluster start'\n",
               stderr);
     } else {
         if (will_load) {

@@ -114,7 +114,7 @@ static const struct task {
      "begin, snapshot, call, procedures"},
     {"Undo a mistake", {"undo"}, "keep-history, history, freeze"},
     {"Lock keys, and hold leases", {"lock", "locks", "session open"}, "unlock, session"},
-    {"Choose where keys live", {"create", "move", "where"}, "tags enable, rebalance, leader"},
+    {"Choose where keys live", {"create", "move", "where"}, "rebalance, leader, tags enable"},
     {"Try a cluster on this machine",
      {"demo", "cluster start", "cluster kill", "cluster destroy"},
      "cluster"},

@@ -71,7 +71,6 @@ run kvctl mget account:1 account:2 greeting visits
 run kvctl scan "" "" --limit 10
 
 step "A Lua program runs inside the store, atomically over two partitions"
-run kvctl tags enable --yes
 run kvctl move --tag '{bank}' --to 1
 run kvctl move --tag '{shop}' --to 2
 if run kvctl procedures load "$(dirname "$0")/bank.lua"; then

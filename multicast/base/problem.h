@@ -131,6 +131,8 @@ enum problem_flag {
     X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, NOTE,                                      \
       "an event loop is saturated while its machine has idle cores")                               \
     X(DEAD_GRANT, "dead_grant", ADVICE, DOCTOR, PLAIN, "a grant opens no procedure")               \
+    X(OLD_DEFAULTS, "old_defaults", ADVICE, DOCTOR, NOTE,                                          \
+      "the cluster lacks a setting that new clusters begin with")                                  \
     X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \
     X(SETTINGS, "settings", ADVICE, DOCTOR, PLAIN, "settings differ, or debug logging is on")
 

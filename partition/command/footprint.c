@@ -99,9 +99,9 @@ void wire_command_name_homes(struct wire_command *command, const struct wire_hom
 {
     bool named = command->target.value > partitions;
     for (uint32_t i = 0; i < command->key_count; i++) {
-        const uint32_t bucket = wire_bucket_of(command->keys[i]);
-        command->homes[i] =
-            homes->of[homes->tags ? wire_bucket_in(homes, command->keys[i]) : bucket];
+        const kv_slice key = command->keys[i];
+        const uint32_t bucket = wire_bucket_of(key);
+        command->homes[i] = homes->of[wire_has_tag(key) ? wire_bucket_in(homes, key) : bucket];
         named = named || command->homes[i] != 1 + bucket % partitions ||
                 (i < command->owner_count && command->owners[i] > partitions);
     }

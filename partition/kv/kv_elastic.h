@@ -13,6 +13,9 @@
 
 struct kv_machine;
 
+/* Enabling tags adds this to the digest of the homes. Any number but 0 would do. */
+#define KV_TAGS_DIGEST UINT64_C(0x7b746167737d)
+
 /* Bytes of values beyond which a COPY is full: a millisecond of the ordering thread. */
 #define KV_COPY_BYTES_MAX ((size_t)256 * 1024)
 

@@ -413,6 +413,16 @@ static void kv_machine_destroy(void *state)
     kv_free(machine);
 }
 
+/* A partition that is added later learns of hash tags at its birth. */
+static void kv_machine_found(void *state, kv_timestamp timestamp)
+{
+    struct kv_machine *machine = state;
+    (void)timestamp;
+    if (machine->group.value <= machine->partitions) {
+        kv_tags_begin(machine);
+    }
+}
+
 static const struct machine_ops kv_machine_ops = {
     .open = kv_machine_open,
     .full = kv_calls_full,
@@ -421,6 +431,7 @@ static const struct machine_ops kv_machine_ops = {
     .execute = kv_machine_execute,
     .read = kv_machine_read,
     .dispatch = kv_machine_dispatch,
+    .found = kv_machine_found,
     .tick = kv_machine_tick,
     .time_left = kv_machine_time_left,
     .decide = kv_machine_decide,

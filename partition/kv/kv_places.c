@@ -24,13 +24,20 @@ static struct wire_place hint_of_home(const struct kv_machine *machine, kv_slice
                                .version = {.clock = {must_cache_home(machine, key) ? 1 : 0}}};
 }
 
-bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret)
+/* Return true only if the key's home is the one that a command means when it names none. This
+ * spares most keys two hashes at every replica, while no bucket has moved. The key is not empty. */
+static bool has_first_home(const struct kv_machine *machine, kv_slice key)
+{
+    const uint64_t digest = machine->homes_digest;
+    const bool is_plain = digest == KV_TAGS_DIGEST && key.data[0] != '{';
+    return (is_plain || digest == 0) && machine->moves.splits.count == 0;
+}
+
+/* Inlined, this would make every key pay for its stack frame. */
+[[gnu::noinline]] static bool compare_homes(const struct kv_machine *machine, uint32_t i,
+                                            struct wire_place *ret)
 {
     const struct wire_command *command = &machine->command;
-    if (machine->homes_digest == 0 && command->home_count == 0 &&
-        machine->moves.splits.count == 0) {
-        return false;
-    }
     const kv_group_id home = kv_home_of(machine, command->keys[i]);
     const kv_group_id named = command->home_count > 0
                                   ? (kv_group_id){command->homes[i]}
@@ -48,6 +55,13 @@ bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_
     ret->key = i;
     const bool removes = (wire_command_use(command, i) & WIRE_USE_REMOVE) != 0;
     return (duties & WIRE_DUTY_HOME) != 0 || removes;
+}
+
+bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret)
+{
+    const struct wire_command *command = &machine->command;
+    return (command->home_count > 0 || !has_first_home(machine, command->keys[i])) &&
+           compare_homes(machine, i, ret);
 }
 
 static void keep_listed(struct kv_machine *machine, kv_slice key)

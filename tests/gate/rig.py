@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+import unittest.mock
 import urllib.request
 
 import redis
@@ -164,6 +165,7 @@ class Case(unittest.TestCase):
     cluster = ("--nodes", 1, "--partitions", 3)
     listeners = ("redis", "http", "zeromq")
     has_passwords = False  # If true, clients without a login go on as the admin.
+    begins_without_tags = False  # If true, the cluster has tags and splits off, as one that was upgraded from 0.13.
     gate_options = ""  # They apply to the cluster's own gateway too.
 
     @classmethod
@@ -172,7 +174,10 @@ class Case(unittest.TestCase):
         os.environ.update(KV_CLUSTER=cls.work + "/cluster", KV_ENDPOINTS="", HOME=cls.work, XDG_CONFIG_HOME=cls.work, no_proxy="*")
         os.environ["KVGATE_OPTIONS"] = cls.gate_options + (" --anonymous=admin" if cls.has_passwords else "")
         cls.addClassCleanup(kvctl, "cluster", "destroy")
-        cls.started = json.loads(kvctl("cluster", "start", "--timeout", "60s", "-o", "json", *cls.cluster))["gate"]
+        with unittest.mock.patch.dict(os.environ, {"KV_LEVEL_MAX": "49"} if cls.begins_without_tags else {}):
+            cls.started = json.loads(kvctl("cluster", "start", "--timeout", "60s", "-o", "json", *cls.cluster))["gate"]
+        if cls.begins_without_tags:
+            kvctl("upgrade", "--timeout", "60s")
         cls.gate = Gate("--timeout", "30s", listeners=cls.listeners)
         cls.addClassCleanup(cls.gate.close)
 

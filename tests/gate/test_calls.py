@@ -295,6 +295,7 @@ class Many(CallCase):
         body = json.dumps({"tag": "{a}", "procedure": "p.add", "argument": '"n"'})
         with ThreadPoolExecutor(32) as pool:
             list(pool.map(call_each, (range(first, 200000, 32) for first in range(32))))
+        kvctl("partition", "split", "off")
         move = "move", "--tag", "{a}", "--to", 2, "--timeout=2m"
         for words in move, ("doctor",):
             self.assertRegex(kvctl(*words, check=False, stderr=subprocess.STDOUT), r"(?s)too many receipts.*\{a\}.*split on.*once")

@@ -281,7 +281,6 @@ class ScriptCursors(FullCase):
 # These free many MiB in the background, so each has a disk of its own.
 class Calls(FullCase):
     def test_a_read_only_call_needs_no_space_and_one_that_writes_hears_of_the_disk(self):
-        kvctl("procedures", "tags")
         with tempfile.NamedTemporaryFile("w", suffix=".lua") as file:
             print("function get(name) return kv.get(name) end function now() return kv.now_ms() > 0 end", file=file)
             print("function slow() for _ = 1, 2e7 do end kv.put('y', 1) end", file=file, flush=True)

@@ -239,6 +239,8 @@ class Restored(WebCase):
 
 
 class FirstTag(WebCase):
+    begins_without_tags = True
+
     def test_the_refusal_names_the_command_that_enables_tags(self) -> None:
         path = "/v1/tags/%7Bacme%7D?to=2"
         text = self.expect(403, "PUT", path)["text"]

@@ -105,7 +105,6 @@ class Costs(SlotCase):
                 self.assertLess(self.ask(first + 2 * i, "PUT", f"/v1/keys/k{i}", 1)[0], 300)
                 self.assertEqual(self.incr(first + 2 * i + 1, f"{{tag{i}}}n")[0], 200)
 
-        kvctl("procedures", "tags")
         write_all(1)
         usage, before = kvctl("du"), ordered_commands()
         write_all(41)
@@ -186,7 +185,7 @@ class Bound(SlotCase):
 
 
 class Users(SlotCase):
-    cluster = (*SlotCase.cluster, "--secure")
+    cluster, begins_without_tags = (*SlotCase.cluster, "--secure"), True
 
     def test_slots_and_placement_keep_to_the_rights(self) -> None:
         add_user("ann", "writer", "--prefix", "a/")

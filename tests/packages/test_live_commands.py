@@ -72,7 +72,7 @@ class Settings(Beside):
 
 
 class Partitions(Beside):
-    pass
+    begins_without_tags = True  # A row enables them.
 
 
 class Nodes(Beside):
@@ -81,6 +81,7 @@ class Nodes(Beside):
 
 class Random(Case):
     cluster, listeners, maxDiff = ("--secure",), ("http",), None
+    begins_without_tags = True  # The operator enables them halfway.
 
     def test_no_rule_is_broken_whatever_the_operator_draws(self):
         kvctl("user", "add", actions.USER, "--role", "writer", f"--timeout={PATIENCE_S}s")

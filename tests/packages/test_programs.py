@@ -91,7 +91,7 @@ class Programs(WebCase):
 
 
 class Http(Programs):
-    has_passwords = True
+    has_passwords = begins_without_tags = True
 
     def test_an_admin_manages_programs(self) -> None:
         path, source = "/v1/programs/web", SOURCE.encode()
@@ -116,7 +116,6 @@ class Http(Programs):
 
 class Packages(Programs):
     def setUp(self) -> None:
-        kvctl("procedures", "tags")
         # The answer to each test's first load is lost.
         self.relay = self.enterContext(Relay(self.gate.http))
         self.addCleanup(self.relay.shutdown)

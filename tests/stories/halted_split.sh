@@ -16,7 +16,7 @@ low="$(head -n 1 "$work/names")" high="$(tail -n 1 "$work/names")"
 # A lock halts the split. False: the last part came first.
 halt_split() {
     local end=$((SECONDS + 120))
-    start --nodes 1 --partitions 2
+    start_without_tags --nodes 1 --partitions 2
     jq -Rc '{key: ., value: "1"}' "$work/names" >"$work/rows"
     expect 0 kvctl import "$work/rows" --timeout 60s
     expect 0 kvctl partition split; same "the setting at first" "split: off" "$out"
@@ -56,7 +56,7 @@ same "the splits" '["on",[]]' "$(splits)"
 say "a partition with a placed key does not rest"
 expect 0 kvctl cluster destroy
 rm -rf "$KV_CLUSTER"
-start --nodes 1 --partitions 2
+start_without_tags --nodes 1 --partitions 2
 expect 0 kvctl put placed 1
 other=$((3 - $(kvctl where -q placed)))
 expect 0 kvctl move placed --to "$other"

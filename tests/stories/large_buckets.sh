@@ -19,7 +19,7 @@ low="$(head -n 1 "$work/plain")" high="$(tail -n 2 "$work/plain" | head -n 1)"
 highest="$(tail -n 1 "$work/plain")"
 
 fill() {
-    start --nodes 3 --replicas 1 --partitions 2
+    start_without_tags --nodes 3 --replicas 1 --partitions 2
     use_procedures unruly
     for large in $(seq -f '{large%g}' 100); do is_at "$large" 1 && break; done
     seq -f "$large$long%g" 8000 | cat - "$work/plain" | jq -Rc '{key: ., value: .[-4:]}' >"$work/rows"

@@ -11,7 +11,7 @@ runs_version() { expect 0 kvctl call '{a}' app.version --timeout 60s; same "the 
 copies() { find "$KV_CLUSTER" -name PROGRAMS | wc -l; }
 
 # The oracle is at node 1 and the partition at node 2, so the table has to travel.
-start --secure --nodes 2 --partitions 1 --replicas 1
+start_without_tags --secure --nodes 2 --partitions 1 --replicas 1
 expect 0 kvctl user add ann --role writer
 expect 0 kvctl keygen user ann
 

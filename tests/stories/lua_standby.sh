@@ -28,7 +28,6 @@ expect 0 at whole mirror "$KV_CLUSTER" --once --timeout 60s
 same "the programs" "$(programs kvctl)" "$(programs at whole)"
 
 say "they run after a promotion"
-expect 0 at whole tags enable --yes
 expect 0 at whole promote
 expect 0 at whole call '{a}' replaced.answer --timeout 60s; same "the answer" 4 "$out"
 done_

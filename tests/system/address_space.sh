@@ -8,7 +8,6 @@ start --nodes 1 --partitions 4
 
 say "one checkpoint outgrows its first map of 64 MiB"
 head -c 1000000 /dev/urandom >"$work/value"
-expect 0 kvctl procedures tags --yes
 for round in 1 2; do
     for i in $(seq 45); do expect 0 kvctl put --read-files "{one}$round.$i" "@$work/value"; done
     expect 0 kvctl checkpoint --timeout 60s

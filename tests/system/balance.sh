@@ -65,7 +65,6 @@ adds_beside_a_plan() {
 
 rest_needs_tls
 start --secure --nodes 1 --partitions 3
-expect 0 kvctl procedures tags --yes
 
 say "without tagged keys nothing is weighed"
 expect 0 kvctl partition even --timeout 60s

@@ -14,7 +14,7 @@ refused() {
     has "the reason of ${*:3}" "$2" "$err"
     same "a refused call changes nothing" "$before" "$(balances)"
 }
-KV_SECURE=1 start --nodes 1 --partitions 3
+KV_SECURE=1 start_without_tags --nodes 1 --partitions 3
 expect 3 call '{a}' pay 'ann {b}bob 1' --borrow '{b}bob' # Tags are off.
 for file in borrowing lending examples; do use_procedures "$file"; done
 for place in a:1 b:2 c:1 d:3; do expect 0 kvctl move --tag "{${place%:*}}" --to "${place#*:}" --timeout 60s; done

@@ -126,6 +126,13 @@ start() {
     done_
 }
 
+# start_without_tags OPTION...: a cluster that began with hash tags and splits off, as those of
+# version 0.13 did, and has been upgraded.
+start_without_tags() {
+    KV_LEVEL_MAX=49 start "$@"
+    expect 0 kvctl upgrade --timeout 60s
+}
+
 # await SECONDS COMMAND...: until it succeeds. A long wait polls less often, because each poll starts
 # programs and so takes CPU time from the other tests.
 await() {

@@ -17,7 +17,7 @@ reads_only_home() {
     kvctl "$@" && [ "$(reads "$home")" = "$before" ]
 }
 
-start --nodes 1 --partitions 3
+start_without_tags --nodes 1 --partitions 3
 endpoints="$(status_of '[.nodes[].endpoint] | join(",")')"
 say "a placed key gives the same answers and changes as one at home"
 expect 0 placed "$endpoints" home

@@ -8,7 +8,7 @@ export KVD_OPTIONS=--unsafe-no-sync
 
 has_one_bucket() { [ "$(kvctl partition list -o json | jq '.result[0].buckets')" = 1 ]; }
 
-start --nodes 1 --partitions 3
+start_without_tags --nodes 1 --partitions 3
 # The key that is only a tag is in that tag's bucket, so its lock keeps the bucket where it is.
 for tag in $(seq -f '{t%g}' 100); do
     kvctl put "$tag" 1 -q && [ "$(kvctl where -q "$tag")" = 1 ] && break

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/lib.sh"
 
 keys="${1:-5000}"
-start --nodes "${2:-1}" --partitions 4
+start_without_tags --nodes "${2:-1}" --partitions 4
 seq "$keys" | awk '{ printf "{\"key\":\"{t%d}/%d\",\"value\":\"1\"}\n", $1 % 300, $1 }' >"$work/rows"
 expect 0 kvctl import "$work/rows" --format json --timeout 60s
 

@@ -15,7 +15,7 @@ fill() {
 }
 
 rest_needs_tls
-start --secure --nodes 1 --partitions 3
+start_without_tags --secure --nodes 1 --partitions 3
 
 say "a prefix of several pages moves, is listed, and goes home"
 fill shop/ 1200
@@ -89,7 +89,7 @@ same "its keys" 60 "$(kvctl scan --prefix '{acme}' | wc -l)"
 
 say "the next command sees a change for which nothing had to move"
 expect 0 kvctl cluster destroy --yes
-start --nodes 1 --partitions 1 # Without TLS, the next command comes soon enough.
+start_without_tags --nodes 1 --partitions 1 # Without TLS, the next command comes soon enough.
 for _ in $(seq 10); do
     kvctl move --tag '{acme}' --to 1 --yes >/dev/null 2>&1
     same "placed" $'{acme}\t1' "$(kvctl where --tags)"

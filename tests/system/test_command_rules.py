@@ -6,6 +6,7 @@ The rows come from kvctl's own table. A command that uses keys needs an example 
 import collections
 import itertools
 import json
+import os
 import pathlib
 import re
 import select
@@ -14,6 +15,7 @@ import subprocess
 import time
 import timeit
 import unittest
+import unittest.mock
 
 from local_kvctl import PATIENCE_S, at_terminal, must, run, set_up, start
 
@@ -89,7 +91,9 @@ def setUpModule():
     must("kvctl keep-history '{' --for 1h")
     must("kvctl freeze frozen/")
     must("kvctl user add ann --role writer --prefix ann/ && kvctl keygen user ann")
-    start("other")
+    with unittest.mock.patch.dict(os.environ, KV_LEVEL_MAX="49"):  # Without tags, `move --tag` has a question to ask.
+        start("other")
+    must("kvctl upgrade", KV_CLUSTER="other")
 
 
 def lock(keys):

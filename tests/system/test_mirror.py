@@ -76,8 +76,12 @@ class Cluster:
 
 
 class Case(unittest.TestCase):
-    def pair(self, kept: str = "''", options: str = "") -> tuple[Cluster, Cluster]:
-        source, target = Cluster(self, f"--partitions 2 {options}"), Cluster(self, f"--partitions 3 {options}")
+    def pair(self, kept: str = "''", options: str = "", have_tags: bool = True) -> tuple[Cluster, Cluster]:
+        held = {} if have_tags else {"KV_LEVEL_MAX": "49"}
+        source, target = Cluster(self, f"--partitions 2 {options}", **held), Cluster(self, f"--partitions 3 {options}", **held)
+        if held:
+            source("upgrade")
+            target("upgrade")
         source(f"keep-history {kept} --for 1h")
         return source, target
 
@@ -495,7 +499,7 @@ class Receipts(Logins):
     """
 
     def setUp(self) -> None:
-        self.source, self.target = self.pair()
+        self.source, self.target = self.pair(have_tags=False)
         pathlib.Path("p.lua").write_text(self.PROGRAM)
         self.source("procedures load p.lua --yes")
         self.source("user add ann --role writer --password --yes <<<secret")
@@ -831,7 +835,7 @@ class Surprises(Case):
         return {row["kind"]: verdicts[row["kind"]] for row in status["findings"] if "mirror" in row["kind"]}
 
     def test_changed_users_and_settings_are_shown_and_mended_after_the_loss_of_the_source(self) -> None:
-        source, target = self.pair()
+        source, target = self.pair(have_tags=False)
         for cluster in source, target:
             must(f"install -D -t {cluster}/procedures $KV_BIN/procedures/examples.so")
             for name in "ann", "bob", "eve":
@@ -1075,7 +1079,7 @@ class Surprises(Case):
             self.assertEqual(any("--password" in command for command in self.mends(target)), differs, number)
 
     def test_a_mirror_of_a_prefix_compares_only_what_concerns_it(self) -> None:
-        source, target = self.pair()
+        source, target = self.pair(have_tags=False)
         for line in "user add all --role reader", "user add b --role reader --prefix b/", "freeze b/", "freeze a/", "tags enable":
             source(line)
         source("user add a --role reader --prefix a/ --prefix c/")

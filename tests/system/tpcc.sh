@@ -30,7 +30,7 @@ repeat_request() {
     set_column "${rows[-1]% *}" 1 "${rows[0]#* }"
 }
 
-start --nodes 1 --partitions 2
+start_without_tags --nodes 1 --partitions 2
 
 say "it neither enables tags nor overwrites keys that are not its own"
 expect 5 kvbench tpcc "${small[@]}"

@@ -8,6 +8,7 @@
 #include "client/kvctl/cli/standby.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/health/inspect.h"
+#include "client/lib/admin/kv_directory.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "client/survey/latency.h"
 #include "client/survey/links.h"
@@ -455,6 +456,26 @@ static void check_health(struct doctor *doctor, const struct node_config *config
     health_close(&health);
 }
 
+/* An operator who has switched a setting off has decided, and is not asked again. */
+static void check_defaults(struct doctor *doctor, const kv_client *client)
+{
+    struct wire_directory *map = kv_alloc(sizeof *map);
+    const bool is_known = kv_client_cluster_id(client) != 0 && kv_directory_get_known(client, map);
+    doctor->check = "defaults";
+    if (is_known && !map->homes.tags) {
+        find(doctor, PROBLEM_OLD_DEFAULTS,
+             "run 'kvctl tags enable', which is permanent (docs/operations/upgrade.md)",
+             "hash tags are off; with them, keys that begin with the same {tag} share a partition, "
+             "so their transactions and scans need no other one");
+    }
+    if (is_known && map->wanted.splits == WIRE_SPLITS_UNSET) {
+        find(doctor, PROBLEM_OLD_DEFAULTS, "run 'kvctl partition split on'",
+             "splits are off; with them, a large bucket or tag can move to another partition, and "
+             "needs less memory for that");
+    }
+    kv_free(map);
+}
+
 static void check_nodes(struct doctor *doctor)
 {
     static const struct {
@@ -519,6 +540,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
     check_health(&doctor, inspect->target.config, inspect->client);
     check_answers(&doctor);
     check_nodes(&doctor);
+    check_defaults(&doctor, inspect->client);
     list_formats(&doctor);
     list_backup(&doctor);
     list_resources(&doctor);

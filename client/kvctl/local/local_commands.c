@@ -31,7 +31,7 @@ static const struct kvctl_command commands[] = {
      .has_table = true,
      KVCTL_TEXTS(KVCTL_TIMEOUT_TEXT("15s"),
                  {KVCTL_OPTION_TAGS, NULL,
-                  "enable hash tags for good: keys with one {tag} stay together"})},
+                  "enable hash tags for good in an older cluster; a new one has them"})},
     {"cluster run", "[NODE REDIS HTTP]", 0, 3, KVCTL_SET(KVCTL_WITH(DIR), KVCTL_WITH(KVD)), 0,
      kvctl_run_cluster_run, "run one node and a gateway in the foreground",
      "This is the command of the container image. The arguments are the addresses to listen on; "

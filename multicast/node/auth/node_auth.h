@@ -100,9 +100,9 @@ uint16_t node_guard_session_user(const struct node *node, const struct net_route
 bool node_guard_message(struct node *node, struct net_route *route, struct wire_message *message);
 
 /* Return the cluster map as the route's user may see it and its version can read it. That is either
- * `whole`, the encoded map, or a copy in *room. */
+ * `whole`, the encoded map, or a copy in *room. `adds_settings` gives it the founding settings. */
 kv_slice node_guard_map(const struct node *node, const struct net_route *route, kv_slice whole,
-                        struct kv_buffer *room);
+                        bool adds_settings, struct kv_buffer *room);
 
 /* Return whether the route's user may read all keys. */
 bool node_guard_sees_all(const struct node *node, const struct net_route *route);

@@ -5,7 +5,8 @@
  * 1. A node's own level is at least WIRE_LEVEL_BASE, even while its replicas replay an older log.
  * 2. A node that supports a higher level keeps telling the oracle's replicas so, by HELLO.
  * 3. The oracle's leader orders LEVEL when all nodes have just said so. The base needs no HELLO,
- *    so a lost node does not hold it back. A cluster without an id gets one from LEVEL.
+ *    so a lost node does not hold it back. A cluster without an id gets one from LEVEL. A new
+ *    cluster does wait for every HELLO, because its first level decides its settings (founding.h).
  * 4. A node takes the level from its replicas or from its peers, whoever is first, and writes it
  *    into its data directory.
  *

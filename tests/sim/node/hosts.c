@@ -347,9 +347,17 @@ static struct world_text draw_isolation(void)
                         (unsigned)os_spread(2, 250));
 }
 
+/* Return the host's $KV_LEVEL_MAX as an entry of the environment, or NULL. */
+static const char *level_limit(const struct host *host)
+{
+    static struct world_text base, without_tags;
+    base = world_format("KV_LEVEL_MAX=%u", (unsigned)WIRE_LEVEL_BASE);
+    without_tags = world_format("KV_LEVEL_MAX=%u", (unsigned)WIRE_LEVEL_FOUNDING - 1);
+    return host->level_held ? base.of : host->lacks_tags ? without_tags.of : NULL;
+}
+
 static void start(struct host *host)
 {
-    static struct world_text level;
     const struct world_text from =
         host->join.of[0] == '\0'
             ? world_format("--config " WORLD_FILE)
@@ -364,12 +372,11 @@ static void start(struct host *host)
     host->lacked_memory = false;
     host->kvd =
         os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
-    level = world_format("KV_LEVEL_MAX=%u", (unsigned)WIRE_LEVEL_BASE);
     const char **variable = host->kvd->environment;
     if (os_between(1, 6) <= world.spreads_in_six) {
         *variable++ = "KV_SPREAD_LEADERS=1";
     }
-    *variable = host->level_held ? level.of : NULL;
+    *variable = level_limit(host);
     host->starts++;
     host->kvd->owner = host;
     host->kvd->on_line = on_line;

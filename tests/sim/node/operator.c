@@ -234,7 +234,7 @@ void operator_raise_level(void)
     operator_insist("upgrade");
     EACH_HOST(host)
     {
-        host->level_held = false;
+        host->level_held = host->lacks_tags = false;
     }
 }
 
@@ -583,6 +583,19 @@ static void restart_from_checkpoints(void)
     operator_settle();
 }
 
+static void start_first_nodes(void)
+{
+    for (uint32_t i = 0; i < world.nodes; i++) {
+        world.hosts[i].level_held = world.level_held;
+        world.hosts[i].lacks_tags = world.without_tags;
+        host_enable(&world.hosts[i]);
+    }
+    if (world.without_tags) {
+        operator_await_health();
+        operator_raise_level();
+    }
+}
+
 int operator_run(void *unused)
 {
     const struct plan plan = draw_plan();
@@ -594,10 +607,7 @@ int operator_run(void *unused)
         disk_put(disk, WORLD_DATA, &(struct disk_file){.is_directory = true});
         disk_put_bytes(disk, WORLD_DATA "/" NODE_INIT_FILE, kv_slice_of_text(""));
     }
-    for (uint32_t i = 0; i < world.nodes; i++) {
-        world.hosts[i].level_held = world.level_held;
-        host_enable(&world.hosts[i]);
-    }
+    start_first_nodes();
     if (world.need == WORLD_NEEDS_LONE_REPLICA) {
         roll_back_lone_replica();
         os_finish();

@@ -194,10 +194,10 @@ static bool meets_need(void)
 
 static int begin(void *unused)
 {
-    os_say("%u nodes, %u replicas, %u partitions, level held %d, %u workers, secure %d, "
-           "procedures %d",
-           world.nodes, world.replicas, world.partitions, world.level_held, world.workers,
-           world.secure, world.procedures);
+    os_say("%u nodes, %u replicas, %u partitions, level held %d, without tags %d, %u workers, "
+           "secure %d, procedures %d",
+           world.nodes, world.replicas, world.partitions, world.level_held, world.without_tags,
+           world.workers, world.secure, world.procedures);
     os_say("segments of %" PRIu64 " bytes, checkpoints after %" PRIu64 " bytes or %" PRIu64
            " us, latency %" PRIu64 " us, syncs about %" PRIu64 " us",
            world.segment_bytes, world.checkpoint_bytes, world.checkpoint_us, network.latency_us,
@@ -279,6 +279,12 @@ static void adapt_to_profile(void)
     }
 }
 
+static void draw_founding(void)
+{
+    world.without_tags =
+        !world.level_held && !world.bft && world.need != WORLD_NEEDS_LONE_REPLICA && os_one_in(3);
+}
+
 void world_run(void)
 {
     static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5};
@@ -341,5 +347,6 @@ void world_run(void)
     limits_begin();
     adapt_to_profile();
     aging_draw_world();
+    draw_founding();
     os_run(&world.machines[0], begin, NULL);
 }

@@ -34,6 +34,7 @@ struct host {
     bool suspect;           /* the data are wrong by the operator's mistake */
     bool has_served;        /* from this disk */
     bool level_held;        /* kvd starts with $KV_LEVEL_MAX */
+    bool lacks_tags;        /* kvd holds the level just below WIRE_LEVEL_FOUNDING */
     struct world_text join; /* the argument of --join; empty: it starts with its cluster file */
     struct os_process *kvd; /* NULL: it does not run */
     struct node *open;      /* inside of that; NULL while it starts or reopens */
@@ -73,6 +74,7 @@ extern struct world {
     uint32_t nodes, replicas, partitions; /* as in the first cluster file */
     kv_group_set apart;                   /* groups to which it gives nodes of their own */
     bool level_held;                      /* The run begins at the previous release's level. */
+    bool without_tags;                    /* The cluster begins without tags and splits. */
     uint32_t drift_permille;              /* most that a monotonic clock is off */
     uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes, chunk_bytes;
     uint64_t log_bytes_max;  /* 0: the default */
