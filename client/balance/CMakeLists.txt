@@ -1,1 +1,1 @@
-kv_core(kv_balance balance.c balance_memory.c balance_room.c spread.c LIBS kv_command kv_wire kv_base)
+kv_core(kv_balance balance.c balance_memory.c balance_room.c spread.c stems.c LIBS kv_command kv_wire kv_base)
