@@ -121,7 +121,7 @@ static void expect(load *draw, const char *advised, const char *heavy)
     }
 }
 
-/* ---- Tests ST1 of stems.h: the patterns that save most ---- */
+/* ---- The patterns that save most ---- */
 
 static void tenant(unsigned id)
 {
@@ -283,7 +283,7 @@ CASE(a_sample_counts_by_its_weight)
     assert_true(advice.patterns[0].saved > 1);
 }
 
-/* ---- Tests ST2 of stems.h: no heavy stem is advised ---- */
+/* ---- No heavy stem is advised ---- */
 
 static void queues(void)
 {
