@@ -71,7 +71,7 @@ def watch_planner(options: Namespace, cluster: Cluster) -> Iterator[list[int]]:
     chirper = Chirper(options, cluster, "planned", options.localities[0])
     for begin in range(-BASELINE_S, options.plan_seconds, INTERVAL_S):
         if begin == 0:
-            cluster.kvctl("rebalance", "on")
+            cluster.kvctl("rebalance", "keys")
         before = cluster.busy_seconds()
         rate = chirper.rate(INTERVAL_S)
         load = cluster.busiest_since(before)[0] / INTERVAL_S
@@ -90,7 +90,7 @@ def over_time(options: Namespace) -> None:
     lines = "".join(" ".join(map(str, row)) + "\n" for row in rows)
     harness.plot(options.picture, "860,340", f"""$data << END\n{lines}END
         set title "IMITATED MACHINES: Chirper on {options.partitions[0]} partitions"
-        set xlabel "seconds since 'kvctl rebalance on'"; set key below
+        set xlabel "seconds since 'kvctl rebalance keys'"; set key below
         set ylabel "thousand operations/s"; set ytics nomirror
         set y2label "thousand keys"; set y2range [0:60]; set y2tics
         plot $data using 1:($2 / 1000) with linespoints linewidth 2 title "throughput", \\
@@ -105,7 +105,7 @@ def compare(options: Namespace, locality: int, count: int) -> dict[str, list[tup
 
     def measure(placement: str) -> tuple[int, int]:
         """The planner samples only in the runs on its keys, which are too short for a plan."""
-        cluster.kvctl("rebalance", "on" if placement == "planned" else "off")
+        cluster.kvctl("rebalance", "keys" if placement == "planned" else "off")
         chirper = Chirper(options, cluster, placement, locality)
         rate = chirper.rate(1)
         chirper.finish()
@@ -116,7 +116,7 @@ def compare(options: Namespace, locality: int, count: int) -> dict[str, list[tup
         if "move" in placements:
             settle("move", options.plan_seconds // 2)
         if count > 1:
-            cluster.kvctl("rebalance", "on")
+            cluster.kvctl("rebalance", "keys")
             settle("planned", options.plan_seconds)
         slow_down(cluster)
         samples = harness.interleaved(options.rounds, placements, measure)

@@ -116,35 +116,6 @@ static void set_weights(const struct balance_facts *facts, enum balance_by by,
 
 /* ---- What may move ---- */
 
-static bool has_zones_of(const struct wire_wanted *wanted, uint32_t group, uint32_t other)
-{
-    bool has_all = true;
-    for (uint32_t i = 0; i < wanted->voters[other].count; i++) {
-        const char *zone = wire_site_of(wanted, wanted->voters[other].members[i].node).zone;
-        bool has = false;
-        for (uint32_t j = 0; j < wanted->voters[group].count; j++) {
-            has |=
-                strcmp(zone, wire_site_of(wanted, wanted->voters[group].members[j].node).zone) == 0;
-        }
-        has_all &= has;
-    }
-    return has_all;
-}
-
-/* Return those of `groups` that have the zones and the leader preference of `group`. */
-static kv_group_set alike(const struct wire_wanted *wanted, uint32_t group, kv_group_set groups)
-{
-    for (kv_group_set left = groups; left.bits != 0;) {
-        const kv_group_id other = kv_group_set_take(&left);
-        if (!has_zones_of(wanted, group, other.value) ||
-            !has_zones_of(wanted, other.value, group) ||
-            strcmp(wanted->preferences.of[group], wanted->preferences.of[other.value]) != 0) {
-            groups = kv_group_set_without(groups, other);
-        }
-    }
-    return groups;
-}
-
 /* Return whether zones have narrowed any choice. [BA6] */
 static bool set_targets(enum balance_by by, kv_group_set before, const struct wire_wanted *next,
                         struct spread *spread)
@@ -156,7 +127,8 @@ static bool set_targets(enum balance_by by, kv_group_set before, const struct wi
     bool has_zones = false;
     for (kv_group_set left = all; left.bits != 0;) {
         const kv_group_id group = kv_group_set_take(&left);
-        const kv_group_set same = by == BALANCE_BY_DEFAULT ? alike(next, group.value, all) : all;
+        const kv_group_set same =
+            by == BALANCE_BY_DEFAULT ? wire_wanted_alike(next, group.value, all) : all;
         const bool stays = kv_group_set_has(spread->serving, group);
         spread->targets[group.value].bits = same.bits & (is_blind && stays ? added : all).bits;
         has_zones |= same.bits != all.bits;
@@ -176,7 +148,8 @@ static uint32_t set_stays(const struct wire_weights *weights, enum balance_by by
 {
     const bool is_asked = by != BALANCE_BY_DEFAULT;
     /* The planner and the gateway put keys without a tag beside others, and would do so again. */
-    const bool moves_untagged = spread->fills || (is_asked && next->rebalance != WIRE_REBALANCE_ON);
+    const bool moves_untagged =
+        spread->fills || (is_asked && next->rebalance != WIRE_REBALANCE_KEYS);
     const bool moves_large = (is_asked || spread->fills) && next->splits == WIRE_SPLITS_ON;
     uint32_t large_tags = 0;
     for (uint32_t i = 0; i < next->placed.count; i++) {

@@ -48,6 +48,10 @@ struct client_tally {
     bool is_part;             /* Other commands ask other partitions, so `spanning` applies. */
 };
 
+/* Return the key's bucket, or KV_BUCKETS if the key is known to be placed, or the map is unknown. */
+struct client;
+uint32_t client_bucket_at_home(const struct client *client, kv_slice key);
+
 static inline void client_tally_add(struct client_tally *sum, struct client_tally more)
 {
     sum->counts.operations += more.counts.operations;

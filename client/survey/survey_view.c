@@ -393,6 +393,17 @@ static json_t *verdict_of(const struct view *view, const struct health *health)
                                                            : "serving");
 }
 
+static json_t *last_plan_of(const kv_cluster_status *status)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const char *text = kv_cluster_status_node_note(status, i, NOTE_PLAN);
+        if (text[0] != '\0') {
+            return text_of(text);
+        }
+    }
+    return json_null();
+}
+
 static json_t *view_of(const struct survey *now, const struct survey *before, kv_client *client)
 {
     struct health health;
@@ -423,14 +434,15 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
     json_t *verdict = verdict_of(&view, &health);
     health_close(&health);
     return json_pack(
-        "{so si sI so so so sI sb so so so so so so so so}", "cluster",
+        "{so si sI so so so sI sb so so so so so so so so so}", "cluster",
         text_of(kv_cluster_status_name(now->status)), "level", kv_cluster_status_level(now->status),
         "time_ms", (json_int_t)(now->asked_us / 1000), "rate",
         before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
         quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag", (json_int_t)view.lag,
         "open", view.open, "verdict", verdict, "problems", view.problems, "advice", advice,
         "tables", tables, "last_backup_us", health_backup_json(now->status), "placement", placement,
-        "spanning_share", share_of(&view, "spanning"), "oracle_share", share_of(&view, "execs"));
+        "spanning_share", share_of(&view, "spanning"), "oracle_share", share_of(&view, "execs"),
+        "last_plan", last_plan_of(now->status));
 }
 
 /* A gateway looks for abandoned pages all the time, in ranges whose bounds are its prefix and one

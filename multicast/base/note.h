@@ -46,6 +46,8 @@
 #define NOTE_BACKUP_US     "backup_us"  /* the Unix time of the last backup */
 #define NOTE_FROZEN        "frozen"     /* the number of frozen prefixes, if there are any */
 #define NOTE_REBALANCE     "rebalance"  /* the eight numbers of oracle_rebalance */
+#define NOTE_PLANNER       "planner"    /* VERDICT and the four numbers of wire_plan_effect */
+#define NOTE_PLAN          "plan"       /* a text about the planner's last plan of buckets */
 #define NOTE_SPLITS        "splits"     /* COUNT MAP_VERSION MOVES */
 #define NOTE_SPLIT_TARGETS "splits.%u"  /* one character for each bucket from this one on */
 

@@ -9,10 +9,12 @@
  *     [kept prefix ...]                              if there ever was one; else nil, or nothing
  *     [tag, bucket, partition ...]                   if a tag was ever placed; else nil, or nothing
  *     histories                                      if one was ever kept; else nil, or nothing
- *     freezes                                        if a prefix was ever frozen
+ *     freezes                                        if a prefix was ever frozen; else nil, or nothing
+ *     rebalance  planning                            if buckets were ever planned
  *
  * A node's empty labels are left out from the end. Homes are a byte for each bucket; none if they
- * are those of the founding. A configuration is nil where it is not known. */
+ * are those of the founding. A configuration is nil where it is not known. The first `rebalance`
+ * is OFF in the modes of buckets, which programs of 0.13 do not know. */
 #include "multicast/wire/directory.h"
 
 #include <stddef.h>
@@ -111,7 +113,9 @@ void wire_directory_renew(struct wire_directory *directory)
 {
     const struct wire_procedures procedures = directory->wanted.procedures;
     const struct wire_preferences preferences = directory->wanted.preferences;
-    const bool rebalances = directory->wanted.rebalance == WIRE_REBALANCE_ON;
+    const enum wire_rebalance rebalance = directory->wanted.rebalance;
+    const bool rebalances = rebalance == WIRE_REBALANCE_KEYS || rebalance == WIRE_REBALANCE_BUCKETS;
+    const bool has_planning = wire_wanted_has_planning(&directory->wanted);
     const enum wire_splits splits = directory->wanted.splits;
     const struct wire_kept_prefixes kept = directory->wanted.kept;
     const struct wire_placed_tags placed = directory->wanted.placed;
@@ -122,9 +126,10 @@ void wire_directory_renew(struct wire_directory *directory)
     directory->wanted.placed = placed;
     directory->wanted.splits = splits;
     directory->wanted.kept = kept;
-    directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
+    directory->wanted.rebalance = rebalances ? rebalance : WIRE_REBALANCE_OFF;
+    directory->wanted.planning.present = has_planning;
     /* This makes it newer than the copies from a cluster file. */
-    directory->moves += rebalances || kept.present || histories.revision != 0 ||
+    directory->moves += rebalances || has_planning || kept.present || histories.revision != 0 ||
                         directory->wanted.freezes.revision != 0;
     directory->wanted.procedures = procedures;
     directory->wanted.preferences = preferences;
@@ -160,6 +165,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
         /* A backup carries these settings. */
         directory->wanted.procedures = other->wanted.procedures;
         directory->wanted.rebalance = other->wanted.rebalance;
+        directory->wanted.planning = other->wanted.planning;
         directory->wanted.splits = other->wanted.splits;
         directory->wanted.kept = other->wanted.kept;
         directory->wanted.histories = other->wanted.histories;
@@ -226,18 +232,25 @@ void wire_wanted_even(struct wire_wanted *wanted)
     for (uint32_t i = 0; i < wanted->placed.count; i++) {
         is_placed[wanted->placed.of[i].bucket] = true;
     }
+    bool has_empty = false;
     for (int left = kv_group_set_count(serving); left > 0; left--) {
         const int share = (buckets + left - 1) / left;
-        excess[kv_group_set_take(&serving).value] = -share;
+        const kv_group_id group = kv_group_set_take(&serving);
+        has_empty = has_empty || wire_homes_count(&wanted->homes, group) == 0;
+        excess[group.value] = -share;
         buckets -= share;
     }
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         excess[wanted->homes.of[bucket]]++;
     }
     uint8_t to = 0;
-    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+    /* [planner.md, PB8] The first of two passes spares the planner's buckets. A new partition
+     * needs its share of those too, because they are the busy ones. */
+    for (uint32_t i = has_empty ? KV_BUCKETS : 0; i < 2 * KV_BUCKETS; i++) {
+        const uint32_t bucket = i % KV_BUCKETS;
+        const bool is_spared = i < KV_BUCKETS && wire_planning_has(&wanted->planning, bucket);
         uint8_t *home = &wanted->homes.of[bucket];
-        if (excess[*home] > 0 && !is_placed[bucket]) {
+        if (excess[*home] > 0 && !is_placed[bucket] && !is_spared) {
             do {
                 to = (uint8_t)((to + 1) % KV_GROUPS_MAX);
             } while (excess[to] >= 0); /* the sum is 0, so some partition lacks one */
@@ -343,7 +356,7 @@ void wire_pack_histories(struct kv_buffer *packer, const struct wire_histories *
 static void pack_settings(const struct wire_directory *directory, struct kv_buffer *ret)
 {
     const struct wire_wanted *wanted = &directory->wanted;
-    const bool has_freezes = wanted->freezes.revision != 0;
+    const bool has_freezes = wanted->freezes.revision != 0 || wire_wanted_has_planning(wanted);
     const bool has_placed =
         wanted->placed.present || wanted->histories.revision != 0 || has_freezes;
     const bool has_splits =
@@ -378,8 +391,14 @@ static void pack_settings(const struct wire_directory *directory, struct kv_buff
     } else if (has_freezes) {
         wire_pack_nil(ret);
     }
-    if (has_freezes) {
+    if (wanted->freezes.revision != 0) {
         wire_pack_freezes(ret, &wanted->freezes);
+    } else if (has_freezes) {
+        wire_pack_nil(ret);
+    }
+    if (wire_wanted_has_planning(wanted)) {
+        wire_pack_uint(ret, wanted->rebalance);
+        wire_pack_planning(ret, &wanted->planning);
     }
 }
 
@@ -396,7 +415,8 @@ void wire_directory_encode(const struct wire_directory *directory, struct kv_buf
     wire_pack_uint(ret, wanted->version);
     wire_pack_text(ret, kv_slice_of_text(wanted->name));
     wire_pack_uint(ret, wanted->retired.bits);
-    wire_pack_uint(ret, wanted->rebalance);
+    wire_pack_uint(ret, wire_rebalance_is_of_keys(wanted->rebalance) ? wanted->rebalance
+                                                                     : WIRE_REBALANCE_OFF);
     pack_homes(ret, &wanted->homes, &first);
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
         nodes += wanted->nodes[id].state != WIRE_NODE_NONE;
@@ -538,9 +558,16 @@ static void read_after_splits(struct wire_reader *reader, struct wire_wanted *re
     if (!wire_read_nil(reader)) {
         wire_read_histories(reader, &ret->histories);
     }
-    if (ret->histories.revision == 0 || wire_reader_rest(reader) > 0) {
+    if (ret->histories.revision != 0 && wire_reader_rest(reader) == 0) {
+        return;
+    }
+    if (!wire_read_nil(reader)) {
         wire_read_freezes(reader, &ret->freezes);
         wire_reader_require(reader, ret->freezes.revision != 0);
+    }
+    if (ret->freezes.revision == 0 || wire_reader_rest(reader) > 0) {
+        ret->rebalance = wire_read_choice(reader, WIRE_REBALANCE_OFF, WIRE_REBALANCE_BUCKETS);
+        wire_read_planning(reader, &ret->planning);
     }
 }
 
@@ -588,7 +615,7 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
     wanted->version = wire_read_u64(&reader);
     read_name(&reader, wanted->name, sizeof wanted->name);
     wanted->retired.bits = wire_read_u64(&reader);
-    wanted->rebalance = wire_read_choice(&reader, WIRE_REBALANCE_OFF, WIRE_REBALANCE_ON);
+    wanted->rebalance = wire_read_choice(&reader, WIRE_REBALANCE_OFF, WIRE_REBALANCE_KEYS);
     read_homes(&reader, &wanted->homes);
     for (uint32_t left = wire_read_array(&reader, KV_NODES_MAX); left > 0; left--) {
         read_node(&reader, wanted);

@@ -16,6 +16,7 @@
 #include "multicast/turns/turns.h"
 #include "multicast/wire/freezes.h"
 #include "multicast/wire/message.h"
+#include "multicast/wire/planning.h"
 
 enum wire_node_state {
     WIRE_NODE_NONE, /* the id was never given */
@@ -25,7 +26,25 @@ enum wire_node_state {
     WIRE_NODE_PARKED   /* as LEAVING, but it keeps its id and may be IN again [N11] */
 };
 
-enum wire_rebalance { WIRE_REBALANCE_OFF, WIRE_REBALANCE_DRY, WIRE_REBALANCE_ON };
+/* The planner moves single keys [elastic.md, W1] or buckets [planner.md]. In a dry mode it only
+ * plans. */
+enum wire_rebalance {
+    WIRE_REBALANCE_OFF,
+    WIRE_REBALANCE_KEYS_DRY,
+    WIRE_REBALANCE_KEYS,
+    WIRE_REBALANCE_BUCKETS_DRY,
+    WIRE_REBALANCE_BUCKETS
+};
+
+static inline bool wire_rebalance_is_of_keys(enum wire_rebalance mode)
+{
+    return mode == WIRE_REBALANCE_KEYS_DRY || mode == WIRE_REBALANCE_KEYS;
+}
+
+static inline bool wire_rebalance_is_of_buckets(enum wire_rebalance mode)
+{
+    return mode == WIRE_REBALANCE_BUCKETS_DRY || mode == WIRE_REBALANCE_BUCKETS;
+}
 
 /* This setting says whether a bucket that is too large may migrate in parts [splits.md, SP6]. A map
  * in which it is unset leaves the oracle's setting as it is. */
@@ -152,6 +171,7 @@ struct wire_wanted {
     struct wire_kept_prefixes kept;
     struct wire_placed_tags placed;
     struct wire_histories histories;
+    struct wire_planning planning;
     struct wire_freezes freezes; /* This stays last: wire_directory_renew clears all before it. */
 };
 
@@ -166,6 +186,18 @@ struct wire_directory {
         struct wire_config config;
     } members[KV_GROUPS_MAX];
 };
+
+/* Return whether the planner of buckets needs samples. One partition leaves nothing to plan. */
+static inline bool wire_plans_buckets(const struct wire_directory *directory)
+{
+    return wire_rebalance_is_of_buckets(directory->wanted.rebalance) && directory->partitions > 1;
+}
+
+/* Return whether the map has a part that needs WIRE_LEVEL_BUCKETS. */
+static inline bool wire_wanted_has_planning(const struct wire_wanted *wanted)
+{
+    return wanted->planning.present || wire_rebalance_is_of_buckets(wanted->rebalance);
+}
 
 /* The homes that a store of so many partitions begins with. */
 void wire_homes_found(struct wire_homes *homes, uint32_t founded);
@@ -193,7 +225,8 @@ bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_
 bool wire_wanted_follow_tags(struct wire_wanted *wanted);
 
 /* Spread the wanted homes evenly over the partitions that are not retired, of which there is one at
- * least; as few as possible change, and none of a placed tag whose partition serves. */
+ * least; as few as possible change, and none of a placed tag whose partition serves. Unless a
+ * partition is empty, the buckets whose homes the planner has chosen go last. */
 void wire_wanted_even(struct wire_wanted *wanted);
 
 /* Append at most WIRE_DIRECTORY_BYTES_MAX. STATUS_CORRUPT: *ret is undefined. */

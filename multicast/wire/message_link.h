@@ -39,15 +39,25 @@ struct wire_load {
     bool is_saturated; /* the node should lead no more than its share of the groups */
 };
 
+/* A node's reason why the planner should begin nothing [planner.md, PB6]. A later one in this list
+ * takes precedence. */
+enum wire_hindrance {
+    WIRE_HINDRANCE_NONE,
+    WIRE_HINDRANCE_UNHEALTHY,
+    WIRE_HINDRANCE_LOW_SPACE,
+    WIRE_HINDRANCE_UPGRADE
+};
+
 /* A PING is not answered. The addressee's next PING echoes it. */
 struct wire_ping {
-    uint64_t started_us;          /* when the sender was started, by its clock */
-    uint64_t sent_us;             /* by the same clock */
-    uint64_t echo_us;             /* sent_us of the addressee's last PING; 0: none has arrived */
-    uint64_t held_us;             /* since that one arrived */
-    uint32_t longest_us;          /* the sender's longest round trip to a peer */
-    struct wire_node_set reached; /* peers that echo the sender's PINGs */
-    struct wire_node_set bad;     /* peers whose link has lately failed or lost packets */
+    uint64_t started_us;           /* when the sender was started, by its clock */
+    uint64_t sent_us;              /* by the same clock */
+    uint64_t echo_us;              /* sent_us of the addressee's last PING; 0: none has arrived */
+    uint64_t held_us;              /* since that one arrived */
+    uint32_t longest_us;           /* the sender's longest round trip to a peer */
+    enum wire_hindrance hindrance; /* zero in a frame below WIRE_LEVEL_BUCKETS */
+    struct wire_node_set reached;  /* peers that echo the sender's PINGs */
+    struct wire_node_set bad;      /* peers whose link has lately failed or lost packets */
 
     struct wire_load load; /* zero in a frame below WIRE_LEVEL_BASE */
     enum wire_stop stop;

@@ -36,6 +36,9 @@ struct wire_tally {
                             counted them among its `operations` */
     bool is_transaction; /* The operations are TXNs, whichever command the request has. */
     bool is_guessed;     /* The frame's level has no tallies, so this is one command's own. */
+    /* The buckets of one of the operations, if the body does not show them; else 0
+     * (placement_sample.h). */
+    uint64_t sample;
 };
 
 /* Return whether the groups include several partitions. The oracle is none. */

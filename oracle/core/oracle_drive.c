@@ -24,12 +24,19 @@
  * from its home. Each costs a row at the oracle and a forwarding entry at its home. */
 #define PLACED_MAX 1000000
 
-void oracle_drive_clear(struct oracle_drive *drive)
+static void forget_moves(struct oracle_drive *drive)
 {
     oracle_planner_clear(&drive->planner);
     kv_buffer_close(&drive->body);
     kv_buffer_close(&drive->next);
-    *drive = (struct oracle_drive){0};
+    *drive = (struct oracle_drive){.told = drive->told, .buckets = drive->buckets};
+}
+
+void oracle_drive_clear(struct oracle_drive *drive)
+{
+    forget_moves(drive);
+    oracle_buckets_destroy(&drive->buckets);
+    drive->told = (struct oracle_rebalance){0};
 }
 
 /* ---- One MOVE, in machine->dispatch ---- */
@@ -165,7 +172,8 @@ void oracle_drive_hear(void *state, kv_slice bytes)
 {
     struct oracle_machine *machine = state;
     struct oracle_planner *planner = &machine->drive.planner;
-    if (machine->directory.wanted.rebalance == WIRE_REBALANCE_OFF ||
+    oracle_buckets_hear(machine, bytes);
+    if (!wire_rebalance_is_of_keys(machine->directory.wanted.rebalance) ||
         planner->phase != ORACLE_PLANNER_SAMPLING) {
         return;
     }
@@ -257,7 +265,7 @@ static void begin_plan(struct oracle_machine *machine)
  * dropped if a partition was added or retired since it began [elastic.md, W4]. */
 static void continue_moves(struct oracle_machine *machine)
 {
-    if (machine->directory.wanted.rebalance == WIRE_REBALANCE_ON &&
+    if (machine->directory.wanted.rebalance == WIRE_REBALANCE_KEYS &&
         machine->drive.planner.serving.bits == serving_partitions(machine).bits) {
         find_planned(machine);
     } else {
@@ -293,36 +301,28 @@ static void rebalance(struct oracle_machine *machine)
 
 /* Discard the plan after `rebalance off`. The rest of the state stays, because the leader may still
  * be emptying retired partitions, and is still asked how many keys it has moved. */
-static void stop_planning(struct oracle_drive *drive)
+static void stop_planning(struct oracle_drive *drive, enum wire_rebalance mode)
 {
     oracle_planner_clear(&drive->planner);
     drive->phase = ORACLE_DRIVE_TRYING;
     drive->trial_until = (kv_instant){0};
-    drive->told = (struct oracle_rebalance){.moved = drive->told.moved,
-                                            .moved_again = drive->told.moved_again};
+    if (!wire_rebalance_is_of_buckets(mode)) {
+        drive->told = (struct oracle_rebalance){.moved = drive->told.moved,
+                                                .moved_again = drive->told.moved_again};
+    }
 }
 
-kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
-                        struct machine_maintenance *ret)
+static kv_instant drive_keys(struct oracle_machine *machine, kv_instant now,
+                             struct machine_maintenance *ret)
 {
-    struct oracle_machine *machine = state;
     struct oracle_drive *drive = &machine->drive;
-    /* [tags.md, TG7] The search for strays would find outdated rows. */
-    struct oracle_places *places = &machine->places;
-    struct kv_map_row outdated;
-    if (copy != NULL && placement_prune_find(&places->prune, &machine->directory.homes,
-                                             places->placed, &outdated)) {
-        return placement_prune_drive(&places->prune, KV_GROUP_ORACLE, now, &machine->dispatch, ret);
-    }
-    const bool plans = machine->directory.wanted.rebalance != WIRE_REBALANCE_OFF;
+    const bool plans = wire_rebalance_is_of_keys(machine->directory.wanted.rebalance);
     const bool strays = has_strays(machine);
     if (!plans) {
-        stop_planning(drive);
+        stop_planning(drive, machine->directory.wanted.rebalance);
     }
-    if (copy == NULL || (!plans && !strays)) {
-        const struct oracle_rebalance told = drive->told;
-        oracle_drive_clear(drive);
-        drive->told = copy == NULL ? drive->told : told;
+    if (!plans && !strays) {
+        forget_moves(drive);
         return KV_INSTANT_NEVER;
     }
     drive->now = now;
@@ -342,4 +342,23 @@ kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_insta
         find_strays(machine);
     }
     return machine->dispatch.key_count > 0 ? send_move(machine, ret) : drive->pace.until;
+}
+
+kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
+                        struct machine_maintenance *ret)
+{
+    struct oracle_machine *machine = state;
+    if (copy == NULL) {
+        oracle_drive_clear(&machine->drive);
+        return KV_INSTANT_NEVER;
+    }
+    /* [tags.md, TG7] The search for strays would find outdated rows. */
+    struct oracle_places *places = &machine->places;
+    struct kv_map_row outdated;
+    if (placement_prune_find(&places->prune, &machine->directory.homes, places->placed,
+                             &outdated)) {
+        return placement_prune_drive(&places->prune, KV_GROUP_ORACLE, now, &machine->dispatch, ret);
+    }
+    const kv_instant buckets_at = oracle_buckets_drive(machine, copy, now, ret);
+    return ret->body.size > 0 ? now : kv_instant_min(buckets_at, drive_keys(machine, now, ret));
 }

@@ -33,6 +33,7 @@ struct oracle_drive {
     enum oracle_drive_phase phase;
     uint32_t done; /* keys of the planner that have no target any more */
     struct oracle_rebalance told;
+    struct oracle_buckets *buckets; /* the planner of buckets; NULL if that has never been on */
 };
 
 /* oracle_directory.c: DIRECTORY, HANDOVER and BIRTH; slots of machine.h. */
@@ -54,6 +55,13 @@ void oracle_drive_clear(struct oracle_drive *drive);
 
 /* The MOVE that is open is the oracle's own, and has this answer. */
 void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer *answer);
+
+/* oracle_buckets.c. `copy` is the node's cluster map. The caller of the first function does nothing
+ * else in this step if *ret has a body. */
+kv_instant oracle_buckets_drive(struct oracle_machine *machine, const struct wire_directory *copy,
+                                kv_instant now, struct machine_maintenance *ret);
+void oracle_buckets_hear(struct oracle_machine *machine, kv_slice bytes);
+void oracle_buckets_destroy(struct oracle_buckets **buckets);
 
 /* oracle_tags.c: the vote on TAGS; and tags count from now on. */
 enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine);

@@ -138,6 +138,7 @@ struct oracle_machine {
         elastic_since; /* its first change; {0,0}: none, and the state has the form of before there was one */
     struct placement_splits splits;
     struct oracle_drive drive;
+    enum wire_hindrance hindrance; /* no part of the state */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct oracle_leases leases;
     struct oracle_wait_queue wait_queue;

@@ -67,7 +67,13 @@ struct oracle_rebalance {
     /* Of the last trial: commands that were looked at, those over several partitions without the plan and with it, and its keys. */
     uint64_t commands, crossing, crossing_after, planned;
     uint64_t retries; /* of that trial: attempts that were ordered with a wrong place */
+    /* Only the planner of buckets sets these two. `planned` then counts buckets. */
+    enum wire_plan_verdict verdict;
+    struct wire_plan_effect effect;
 };
 struct oracle_rebalance oracle_machine_rebalance(const struct machine *machine);
+
+/* [planner.md, PB6] Say what keeps the planner from beginning moves, as the nodes report it. */
+void oracle_machine_hinder(const struct machine *machine, enum wire_hindrance hindrance);
 
 #endif

@@ -675,6 +675,12 @@ uint8_t oracle_partitioner_target(const struct oracle_partitioner *partitioner, 
     return partitioner->rejected || place == partitioner->keys[key].vertex.owner ? 0 : place;
 }
 
+uint32_t oracle_partitioner_community(const struct oracle_partitioner *partitioner, uint32_t key)
+{
+    KV_ASSERT(partitioner->phase == PHASE_DONE && key < partitioner->key_count);
+    return partitioner->community_of[key];
+}
+
 bool oracle_partitioner_relieves(const struct oracle_partitioner *partitioner)
 {
     KV_ASSERT(partitioner->phase == PHASE_DONE);

@@ -60,6 +60,10 @@ bool oracle_partitioner_work(struct oracle_partitioner *partitioner, int64_t *bu
 /* Returns the partition to which a key should move, or 0 if it stays. The work must be done. */
 uint8_t oracle_partitioner_target(const struct oracle_partitioner *partitioner, uint32_t key);
 
+/* Returns a number below the count of keys that all keys of one community share. The work must be
+ * done. */
+uint32_t oracle_partitioner_community(const struct oracle_partitioner *partitioner, uint32_t key);
+
 /* Returns whether the result ends an overload that earlier plans caused. It must be done. */
 bool oracle_partitioner_relieves(const struct oracle_partitioner *partitioner);
 

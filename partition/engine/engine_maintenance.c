@@ -120,7 +120,7 @@ void engine_maybe_drive(struct engine *engine, const struct wire_directory *dire
         return;
     }
     kv_group_set groups = maintenance.destinations;
-    const kv_group_id first = groups.bits == 0 ? KV_GROUP_ORACLE : kv_group_set_take(&groups);
+    const kv_group_id first = groups.bits == 0 ? maintenance.hinted : kv_group_set_take(&groups);
     if (kv_group_equal(first, engine->group)) {
         engine_on_maintenance(engine, &maintenance);
     } else {

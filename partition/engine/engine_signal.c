@@ -376,7 +376,7 @@ static void engine_on_forward(struct engine *engine, const struct wire_message *
     if (kv_session_is_none(forward->id.session)) {
         engine_on_maintenance(engine,
                               &(struct machine_maintenance){forward->id.sequence, forward->body,
-                                                            forward->destinations});
+                                                            .destinations = forward->destinations});
         return;
     }
     if (!engine->leads || !kv_message_id_is_own(forward->id) ||

@@ -284,6 +284,8 @@ bool kv_bond_is_end(const struct kv_map_row *row)
     switch (name.size == 0 ? 0 : name.data[0]) {
     case KV_COPY_KIND:
         return name.size == KV_COPY_NAME_BYTES;
+    case KV_MARK_KIND:
+        return name.size == KV_MARK_NAME_BYTES && row->value.size == 0;
     case KIND_RECEIPTS:
         return name.size == 1 && row->value.size == sizeof(uint64_t);
     case KIND_ALIVE:

@@ -33,6 +33,9 @@ struct kv_bond {
 /* `ends` has the copies of rows that go ahead of their bucket, too (kv_handover.c). */
 enum { KV_COPY_KIND = 'C', KV_COPY_NAME_BYTES = 19 };
 
+/* The marks of keys that a user has placed are there as well (kv_marks.c). */
+enum { KV_MARK_KIND = 'M', KV_MARK_NAME_BYTES = 19 };
+
 struct kv_bonds {
     struct store *of_keys;
     struct store *ends;

@@ -34,6 +34,7 @@ void kv_drive_clear(struct kv_drive *drive)
     kv_lists_destroy(&drive->lists);
     kv_buffer_close(&drive->body);
     placement_sampler_close(&drive->sampler);
+    kv_reports_clear(&drive->reports);
     *drive = (struct kv_drive){0};
 }
 
@@ -59,6 +60,12 @@ static void on_part_moved(struct kv_machine *machine, uint32_t bucket, kv_slice 
     } else if (placement_divided_tag(&machine->homes, edge).size > 0) {
         drive->bucket = KV_BUCKETS;
     }
+}
+
+bool kv_drive_is_optional(const struct kv_machine *machine, uint32_t bucket)
+{
+    return wire_planning_has(&machine->drive.planning, bucket) &&
+           machine->moves.splits.of[bucket] == NULL;
 }
 
 bool kv_drive_shrink(struct kv_machine *machine)
@@ -279,6 +286,10 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
             /* [splits.md, SP6] The bucket has grown since the walk. */
             kv_lists_part(drive->lists, passage.bucket);
         }
+        drive->is_optional = kv_drive_is_optional(machine, passage.bucket);
+        if (drive->is_optional && (list->parted || list->overflows)) {
+            continue; /* [planner.md, PB5] The planner begins no split. */
+        }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
         if (list->overflows ||
             !fill_copy(machine, kv_lists_open(drive->lists, passage.bucket, machine), &versions)) {
@@ -375,13 +386,21 @@ static void learn(struct kv_drive *drive, const struct wire_directory *directory
         drive->moves = directory->moves;
         drive->homes = directory->homes;
     }
-    if (drive->sampler.is_on && directory->wanted.rebalance == WIRE_REBALANCE_OFF) {
+    if (drive->sampler.is_on && !wire_rebalance_is_of_keys(directory->wanted.rebalance)) {
         placement_sampler_close(&drive->sampler);
     }
     if (drive->splits != directory->wanted.splits) {
         drive->splits = directory->wanted.splits;
         kv_lists_destroy(&drive->lists); /* the lists were made for the other setting */
     }
+}
+
+static enum placement_pause pause_of(const struct kv_drive *drive)
+{
+    if (!drive->in_use) {
+        return PLACEMENT_PAUSE_NONE;
+    }
+    return drive->is_optional ? PLACEMENT_PAUSE_PLANNED : PLACEMENT_PAUSE_USUAL;
 }
 
 kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_instant now,
@@ -404,14 +423,17 @@ kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_inst
     if (drive->spares_disk && drive->version != version) {
         drive->pace.until = now; /* the operator may have removed the obstacle */
     }
+    if (drive->version != version) {
+        drive->planning = directory->wanted.planning;
+    }
     drive->version = version;
     learn(drive, directory);
-    const enum placement_pause pause = drive->in_use ? PLACEMENT_PAUSE_USUAL : PLACEMENT_PAUSE_NONE;
-    if (!drive->rests && !placement_pace_waits(&drive->pace, now, pause)) {
+    if (!drive->rests && !placement_pace_waits(&drive->pace, now, pause_of(drive))) {
         go_on(machine, directory, now, ret);
-    } else if (directory->wanted.rebalance != WIRE_REBALANCE_OFF &&
+    } else if (wire_rebalance_is_of_keys(directory->wanted.rebalance) &&
                kv_instant_reached(drive->hint_at, now)) {
         send_hint(drive, now, ret);
     }
-    return drive->rests ? KV_INSTANT_NEVER : drive->pace.until;
+    const kv_instant reports_at = kv_reports_drive(machine, directory, now, ret);
+    return drive->rests ? reports_at : kv_instant_min(reports_at, drive->pace.until);
 }

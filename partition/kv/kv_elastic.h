@@ -8,6 +8,7 @@
 #include "partition/kv/kv_left.h"
 #include "partition/kv/kv_lists.h"
 #include "partition/kv/kv_machine.h"
+#include "partition/kv/planner/kv_planner.h"
 #include "partition/placement/placement_hint.h"
 #include "partition/placement/placement_pace.h"
 
@@ -42,6 +43,9 @@ struct kv_drive {
     struct placement_sampler sampler;
     uint64_t reads; /* that the sampler could have seen */
     kv_instant hint_at;
+    struct kv_reports reports;
+    struct wire_planning planning; /* that of the cluster map in use */
+    bool is_optional;              /* The last maintenance command was for the planner. */
 };
 
 /* The migration state that both leaders and followers keep. */
@@ -49,6 +53,7 @@ struct kv_moves {
     struct placement_splits splits; /* those in which this group is P or Q; replicated */
     struct kv_list_limits limits;
     struct kv_machine_migration work;
+    enum kv_marks marks;
 };
 
 /* kv_handover.c: slots of machine.h for HANDOVER, COPY and BIRTH. */
@@ -70,6 +75,9 @@ void kv_drive_clear(struct kv_drive *drive);
 
 /* The HANDOVER that is open has executed, here where the bucket was. `edge`: of its decision. */
 void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict, kv_slice edge);
+
+/* [planner.md, PB5] Return whether only the planner wants the bucket to move. */
+bool kv_drive_is_optional(const struct kv_machine *machine, uint32_t bucket);
 
 /* Handle a HANDOVER whose decision would be too large. Returns whether a smaller part is tried. */
 bool kv_drive_shrink(struct kv_machine *machine);

@@ -138,6 +138,12 @@ static void execute_key(struct kv_machine *machine, uint32_t i)
     if ((duties & WIRE_DUTY_HOME) != 0) {
         follow_stub(machine, i, true);
     }
+    /* [planner.md, PB7] Any other MOVE of a key that stays here releases it. */
+    if (is_target(machine) && wire_form_marks(command->form)) {
+        kv_mark_set(machine, key);
+    } else if (is_target(machine)) {
+        kv_mark_remove(machine, key);
+    }
 }
 
 void kv_execute_keys(struct kv_machine *machine)

@@ -178,6 +178,17 @@ static bool read_item(struct wire_reader *reader, struct wire_passage passage, s
     return reader->status == STATUS_OK;
 }
 
+/* [planner.md, PB7] A user may have placed a key since the planner has looked at its bucket. */
+static bool has_placed_key(struct kv_machine *machine, uint32_t bucket, const struct kv_list *list)
+{
+    bool has = kv_marks_include(machine, bucket);
+    for (const struct kv_listed *listed = list->keys; listed != NULL && !has;
+         listed = listed->hh.next) {
+        has = kv_has_stub(machine, kv_listed_key(listed));
+    }
+    return has;
+}
+
 enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
 {
     struct kv_machine *machine = state;
@@ -199,6 +210,10 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
         return WIRE_VERDICT_TOO_LARGE;
     }
     const struct kv_list *list = kv_lists_open(lists, passage.bucket, machine);
+    if (kv_drive_is_optional(machine, passage.bucket) &&
+        (list->parted || has_placed_key(machine, passage.bucket, list))) {
+        return WIRE_VERDICT_STALE;
+    }
     const size_t bytes_max = list->parted ? (size_t)KV_SIGNAL_BYTES_MAX : lists->limits.whole_bytes;
     placement_pack_edge(ret, kv_buffer_slice(&list->part_end));
     for (const struct kv_listed *listed = list->keys; listed != NULL; listed = listed->hh.next) {

@@ -66,7 +66,8 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         return false;
     }
     if ((context->level < WIRE_LEVEL_LIFETIMES && wire_command_needs_lifetimes(command)) ||
-        (context->level < WIRE_LEVEL_MEMBERS && command->members.are_named)) {
+        (context->level < WIRE_LEVEL_MEMBERS && command->members.are_named) ||
+        (context->level < WIRE_LEVEL_BUCKETS && wire_form_marks(command->form))) {
         return false;
     }
     if (context->read) {
@@ -314,6 +315,7 @@ static void kv_machine_clear(struct kv_machine *machine)
     kv_drive_clear(&machine->drive);
     placement_prune_clear(&machine->prune);
     placement_splits_clear(&machine->moves.splits);
+    machine->moves.marks = KV_MARKS_UNKNOWN;
     wire_homes_found(&machine->homes, machine->partitions);
     machine->homes_digest = 0;
     machine->removed_unknown = true;
@@ -440,6 +442,7 @@ static const struct machine_ops kv_machine_ops = {
     .fetch_range = kv_fetch_range,
     .drive = kv_frozen_drive,
     .receipt = kv_drive_receipt,
+    .hear = kv_reports_hear,
     .digest = kv_machine_digest,
     .keys = kv_machine_keys,
     .stores = kv_machine_stores,

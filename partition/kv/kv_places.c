@@ -287,6 +287,7 @@ bool kv_drop_row(struct kv_machine *machine, kv_slice key)
         kv_result_note_removal(machine, key);
     }
     kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
+    kv_mark_remove(machine, key);
     note_removal_of(machine, key);
     return true;
 }

@@ -99,7 +99,7 @@ static void change(struct sim *sim, struct sim_node *node, struct sim_member *or
         kv_group_set_without(kv_group_set_of((kv_group_id){(uint16_t)(1 + below(sim, 8))}),
                              (kv_group_id){wanted->homes.of[0]});
     sim_calls_want(sim, &wanted->procedures);
-    wanted->rebalance = WIRE_REBALANCE_ON;
+    wanted->rebalance = WIRE_REBALANCE_KEYS;
     wanted->splits = sim->parameters.part_keys > 0 ? WIRE_SPLITS_ON : WIRE_SPLITS_UNSET;
     wire_command_begin_directory(command, &next, &sim->directory);
     wire_command_encode(command, &body);

@@ -25,7 +25,7 @@ for client in {0..49}; do
     requests+=("$to") answers+=("$from")
     expect 0 ask "$client" '["put","first","1"]'
 done
-expect 0 kvctl rebalance on
+expect 0 kvctl rebalance keys
 
 say "random pairs stay where they are"
 expect 0 kvbench counter --counters 1000 --multi 100 --seconds 12

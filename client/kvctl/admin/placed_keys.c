@@ -269,19 +269,15 @@ static bool is_moving(struct movement movement)
     return movement.status == KV_OK && movement.from != movement.to;
 }
 
-/* A named key is sent even if it is in its place, because the answer says whether it exists. */
-static bool goes_to(const struct job *job, uint32_t i, uint32_t partition)
-{
-    return job->movements[i].to == partition &&
-           (!has(job, KVCTL_OPTION_PREFIX) || job->movements[i].from != partition);
-}
-
+/* A key is sent even if it is in its place. The answer says whether it exists, and the planner must
+ * learn whether it may move. */
 static enum kvctl_exit move_to(struct job *job, uint32_t partition)
 {
     const struct kvctl_request *request = job->request;
     kv_op op = {KV_OP_MOVE, .keys = job->sent, .partition = partition};
+    op.number = has(job, KVCTL_OPTION_HOME) ? KV_MOVE_RELEASE : 0;
     for (uint32_t i = 0; i < request->op.count; i++) {
-        if (goes_to(job, i, partition)) {
+        if (job->movements[i].to == partition) {
             job->sent[op.count++] = request->keys[i];
         }
     }
@@ -295,7 +291,7 @@ static enum kvctl_exit move_to(struct job *job, uint32_t partition)
         return kvctl_request_fail(request, job->client, status, NULL);
     }
     for (uint32_t i = 0, next = 0; i < request->op.count; i++) {
-        if (goes_to(job, i, partition)) {
+        if (job->movements[i].to == partition) {
             job->movements[i].status = kv_result_place(job->moved, next++).status;
             job->count += is_moving(job->movements[i]);
         }

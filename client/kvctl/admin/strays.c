@@ -59,7 +59,8 @@ static kv_status bring_home(struct kvctl_strays *strays, const kv_bytes *keys, u
     kv_bytes moved[PAGE_KEYS];
     kv_status status = KV_OK;
     for (uint32_t home = 1; home <= strays->map->partitions && status == KV_OK; home++) {
-        kv_op move = {.code = KV_OP_MOVE, .keys = moved, .partition = home, .no_wait = true};
+        kv_op move = {KV_OP_MOVE, .keys = moved, .number = KV_MOVE_RELEASE, .partition = home,
+                      .no_wait = true};
         for (uint32_t i = 0; i < count; i++) {
             if (home_of(strays, keys[i]) == home) {
                 moved[move.count++] = keys[i];

@@ -3,6 +3,7 @@
 #include "client/lib/operations/kv_counting.h"
 
 #include "client/lib/kv_internal.h"
+#include "partition/placement/placement_sample.h"
 
 static bool applies(const kv_client *client, struct kv_counting counting)
 {
@@ -37,6 +38,12 @@ void kv_count_end_one(kv_client *client, struct kv_counting before)
     if (!applies(client, before)) {
         kv_count_as_before(client, before);
     }
+}
+
+uint64_t kv_count_sample_key(const kv_client *client, uint64_t sample, kv_slice key)
+{
+    const uint32_t bucket = client_bucket_at_home(client->core, key);
+    return bucket < KV_BUCKETS ? placement_sample_with(sample, bucket) : sample;
 }
 
 struct client_tally kv_count_take(kv_client *client)

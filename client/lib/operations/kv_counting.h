@@ -36,6 +36,9 @@ void kv_count_as_before(kv_client *client, struct kv_counting before);
 struct kv_counting kv_count_begin_one(kv_client *client);
 void kv_count_end_one(kv_client *client, struct kv_counting before);
 
+/* Return the sample (placement_sample.h) with this key's bucket, unless the key is placed. */
+uint64_t kv_count_sample_key(const kv_client *client, uint64_t sample, kv_slice key);
+
 /* Return the tally of client->command, which is about to be submitted. */
 struct client_tally kv_count_take(kv_client *client);
 

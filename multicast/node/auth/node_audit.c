@@ -10,6 +10,9 @@
 
 #define AUDIT_FILE "AUDIT"
 
+/* No user can have this name. */
+#define PLANNER "(planner)"
+
 /* This text ends a line until this node has answered the command, which another leader may do
  * instead. */
 #define UNKNOWN " (outcome not known)"
@@ -68,6 +71,15 @@ void node_audit_add(struct node *node, kv_slice user, const char *action)
         auth->last_entry = digest;
         auth->resend_until = kv_instant_add(node->now, RESEND_US);
         (void)append(node, user, action, "");
+    }
+}
+
+void node_audit_plan(struct node *node, const char *action)
+{
+    if (node->auth->keys == NULL) {
+        node_report(node, "planner: %s", action);
+    } else {
+        node_audit_add(node, kv_slice_of_text(PLANNER), action);
     }
 }
 

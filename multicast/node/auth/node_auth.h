@@ -126,6 +126,9 @@ kv_slice node_guard_refusal(const char *why, void *context);
 /* Record what the route's user has done, if the node has a certificate. */
 void node_guard_audit(struct node *node, const struct net_route *route, const char *action);
 
+/* Record what the planner has done. A node without a certificate only logs it. */
+void node_audit_plan(struct node *node, const char *action);
+
 /* A command has been answered. If it has an audit entry, that gets the outcome. */
 void node_audit_end(struct node *node, const struct node_member *member, kv_message_id id,
                     kv_slice answer);

@@ -20,9 +20,21 @@ void node_meter_take(struct node *node, struct node_timing *timing,
     }
 }
 
+static void show_to_planner(struct node *node, const struct node_begun *request)
+{
+    const struct node_application *application = &node_member_of(node, request->group)->application;
+    if (application->serve_ops != NULL) {
+        application->ops->step(application->state, /* port */ NULL,
+                               (struct node_event){.kind = NODE_EVENT_BEGUN, .as.begun = request});
+    }
+}
+
 void node_meter_work(struct node *node, const struct node_begun *request)
 {
     struct node_meter *meter = &node->meter;
+    if (wire_plans_buckets(node->map) && request->tally.operations > 0) {
+        show_to_planner(node, request);
+    }
     if (kv_instant_reached(meter->sample_until, node->now)) {
         meter->work = 0; /* or this request would stand for the work of a load that has ended */
         meter->sample_after = 0;

@@ -33,7 +33,8 @@ void node_meter_take(struct node *node, struct node_timing *timing,
                      const struct wire_request *request, kv_instant arrived,
                      struct admit_waited waited);
 
-/* Count the work of a request that has been begun. */
+/* Count the work of a request that has been begun. The planner sees it also without an
+ * observer. */
 void node_meter_work(struct node *node, const struct node_begun *request);
 
 /* Note that a step of an application begins. The next two functions note that the step delivers

@@ -252,6 +252,21 @@ struct wire_load node_mesh_load(const struct node_mesh *mesh, kv_node_id node)
                           : (struct wire_load){.busy = is_relayed ? WIRE_BUSY_MAX : 0};
 }
 
+enum wire_hindrance node_mesh_hindrance(const struct node_mesh *mesh,
+                                        const struct wire_node_set *peers)
+{
+    enum wire_hindrance gravest = mesh->own.hindrance;
+    for (kv_node_id id = {1}; id.value <= KV_NODES_MAX; id.value++) {
+        const struct wire_ping *report = report_of(mesh, id);
+        const enum wire_hindrance told =
+            report == NULL ? WIRE_HINDRANCE_UNHEALTHY : report->hindrance;
+        if (wire_node_set_has(peers, id) && told > gravest) {
+            gravest = told;
+        }
+    }
+    return gravest;
+}
+
 /* One node's view would not do: if its own network is at fault, all its peers look unwell. */
 bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node)
 {

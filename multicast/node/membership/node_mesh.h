@@ -113,6 +113,11 @@ const char *node_link_state_name(enum node_link_state state);
 /* Return the load of a node, which may be this one. A node that is down has none. */
 struct wire_load node_mesh_load(const struct node_mesh *mesh, kv_node_id node);
 
+/* Return the gravest hindrance of this node and these peers. A peer that is not reached counts as
+ * unhealthy. */
+enum wire_hindrance node_mesh_hindrance(const struct node_mesh *mesh,
+                                        const struct wire_node_set *peers);
+
 /* Return whether a node, which may be this one, is fit to lead: it is reached, and its links to at
  * least half of the nodes that report to this one are good. Return true while no PINGs are sent. */
 bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node);

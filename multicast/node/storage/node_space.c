@@ -6,6 +6,10 @@
 
 #include "multicast/node/storage/storage_internal.h"
 
+/* Space is scarce below this many reserves, and once a checkpoint has this much of its limit. */
+#define SCARCE_RESERVES 4
+#define SCARCE_PERCENT  90
+
 /* The disk is measured before its timer is due if this part of the reserve has gone to the log. */
 #define SPACE_LOOK_PART 16
 
@@ -104,6 +108,21 @@ bool node_space_takes_message(struct node *node, struct wire_message *message)
 bool node_space_is_low(const struct node *node)
 {
     return node->storage->space.is_low;
+}
+
+bool node_space_is_scarce(const struct node *node)
+{
+    const struct node_space *space = &node->storage->space;
+    const uint64_t state_bytes_max = node->settings.state_bytes_max;
+    bool is_scarce =
+        space->is_low ||
+        (!space->is_unknown && space->free_bytes < SCARCE_RESERVES * node->settings.reserve_bytes);
+    for (uint32_t i = 0; i < node->member_count && state_bytes_max != 0; i++) {
+        const struct node_compact *file = &node->members[i].storage->compact;
+        is_scarce = is_scarce ||
+                    file->file_bytes - file->free_bytes >= state_bytes_max / 100 * SCARCE_PERCENT;
+    }
+    return is_scarce;
 }
 
 bool node_port_refuses_writes(const struct node_port *port)

@@ -127,6 +127,9 @@ void node_storage_tick(struct node *node);
 bool node_space_is_low(const struct node *node);
 bool node_space_allows_frees(const struct node *node);
 
+/* Return whether the disk or a replica is so full that 'kvctl doctor' warns of it. */
+bool node_space_is_scarce(const struct node *node);
+
 /* Return whether NODE_RELIEF_HELPS still fits: on the disk, and in memory if checkpoints fail. */
 bool node_space_allows_help(const struct node *node);
 bool node_checkpoint_allows_help(const struct node *node, const struct node_member *member);

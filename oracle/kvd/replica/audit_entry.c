@@ -153,8 +153,10 @@ static void add_settings(const struct wire_wanted *was, const struct wire_wanted
                          char entry[NODE_AUDIT_ENTRY_BYTES])
 {
     static const char *const rebalances[] = {[WIRE_REBALANCE_OFF] = "rebalance off",
-                                             [WIRE_REBALANCE_DRY] = "rebalance plan",
-                                             [WIRE_REBALANCE_ON] = "rebalance on"};
+                                             [WIRE_REBALANCE_KEYS_DRY] = "rebalance plan",
+                                             [WIRE_REBALANCE_KEYS] = "rebalance keys",
+                                             [WIRE_REBALANCE_BUCKETS_DRY] = "rebalance plan",
+                                             [WIRE_REBALANCE_BUCKETS] = "rebalance on"};
     const bool freezes = was->freezes.revision != next->freezes.revision;
     const bool thaws = next->freezes.count < was->freezes.count;
     const bool holds = next->freezes.count == was->freezes.count &&

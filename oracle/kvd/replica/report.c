@@ -149,4 +149,8 @@ void application_notes(void *state, const struct order_silence *silence, struct 
                   told.trials, told.moved, told.moved_again, told.commands, told.crossing,
                   told.crossing_after, told.planned, told.retries);
     }
+    if (told.verdict != WIRE_PLAN_IDLE) {
+        node_note(ret, NOTE_PLANNER "=%u %u %u %u %u", (unsigned)told.verdict, told.effect.visits,
+                  told.effect.visits_after, told.effect.peak, told.effect.peak_after);
+    }
 }

@@ -67,6 +67,13 @@ void engine_obstacle_look(struct engine *engine, const struct engine_run *run)
     }
 }
 
+/* The planner withdraws a move that does not succeed, so no operator needs to hear of it. */
+static bool is_asked_for(const struct wire_directory *directory, uint32_t bucket)
+{
+    return directory->homes.of[bucket] != directory->wanted.homes.of[bucket] &&
+           !wire_planning_has(&directory->wanted.planning, bucket);
+}
+
 void engine_obstacle_review(struct engine *engine, const struct wire_directory *directory)
 {
     struct engine_obstacle *obstacle = &engine->obstacle;
@@ -74,7 +81,7 @@ void engine_obstacle_review(struct engine *engine, const struct wire_directory *
     const bool wanted =
         engine->leads && directory != NULL &&
         (bucket == KV_BUCKETS ? kv_group_set_has(directory->wanted.retired, engine->group)
-                              : directory->homes.of[bucket] != directory->wanted.homes.of[bucket]);
+                              : is_asked_for(directory, bucket));
     const bool queued =
         obstacle->kind == ENGINE_OBSTACLE_LOCK || obstacle->kind == ENGINE_OBSTACLE_COMMAND;
     if (!wanted || (queued && engine_queue_find(engine, key_of(obstacle)) == NULL)) {

@@ -43,6 +43,7 @@ enum count_scope {
     X(LEASED, BOTH, "keys bound to lease sessions")                                                \
     X(LEASE_EXPIRED, CLUSTER, "reads of a key whose lease had expired")                            \
     X(DATE_EXPIRED, CLUSTER, "reads of a key after its expiry date")                               \
+    X(BUCKET_PLANS, CLUSTER, "plans that move buckets")                                            \
     X(PLANNED_MOVES, CLUSTER, "keys moved by the planner")                                         \
     X(FREEZES, CLUSTER, "freezes in which the clients' keys were compared")                        \
     X(HOLDS, CLUSTER, "requests to hold the writes to tagged keys")                                \

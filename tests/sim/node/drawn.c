@@ -75,6 +75,7 @@ static const struct {
     const char *exemption; /* the reason why no seed must */
 } duties[ITEM_COUNT] = {
     [OP_CREATE] = {.scope = COUNT_IN_PROVOKED},
+    [FORM_CREATE_MARKS] = {.scope = COUNT_IN_PROVOKED},
     [FORM_BUNDLE_MPUTS] = {.scope = COUNT_IN_PROVOKED},
     [FORM_BUNDLE_TXNS] = {.scope = COUNT_IN_PROVOKED},
     [OPTION_VIEW_POSITION] = {.scope = COUNT_IN_PROVOKED},

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* operator_planner: automatic rebalancing is on while pairs of keys are used together, until the
- * planner moves keys. The history judges each key, and both keys of a pair must always be equal. */
+ * planner moves keys or buckets. The history judges each key, and both keys of a pair must always
+ * be equal. */
 #include <string.h>
 
 #include "oracle/core/oracle_planner.h"
@@ -12,6 +13,9 @@
 /* Enough for a trial to count (W3), and for the few trials that precede the moves. */
 #define ROUND_US   (ORACLE_TRIAL_US / 6)
 #define ROUNDS_MAX 36
+
+/* Buckets move only for a load that has lasted, and each pair needs its samples (PB3). */
+#define BUCKET_ROUNDS_MAX 66
 
 OS_WRAP(oracle_planner_moved, void,
         (const struct oracle_planner *planner, struct oracle_planned *planned, kv_group_id to,
@@ -54,23 +58,37 @@ static void use_pairs(kv_client *client, uint32_t task, bool writes)
     }
 }
 
+static uint64_t count_moves(bool of_buckets)
+{
+    return of_buckets ? hosts_map()->wanted.planning.plans : os.result->counts[COUNT_PLANNED_MOVES];
+}
+
 bool operator_rebalance(void)
 {
     static uint32_t task;
-    const uint64_t *moves = &os.result->counts[COUNT_PLANNED_MOVES];
-    const uint64_t moves_before = *moves;
     if (hosts_map()->partitions < 2) {
         return false;
     }
     task++;
-    operator_insist("rebalance on");
+    kv_client *client = clients_open(4000);
+    /* The planner of buckets needs its feature level. */
+    const bool of_buckets =
+        os_one_in(2) && os_join(operator_kvctl("rebalance on --timeout 5s")) == 0;
+    const uint64_t moves_before = count_moves(of_buckets);
+    if (!of_buckets) {
+        operator_insist("rebalance keys");
+    }
     /* A new leader of the oracle begins without counts, so faults would often prevent any plan. */
     faults_set(os_one_in(4) ? FAULTS_RAGE : FAULTS_CALM);
-    kv_client *client = clients_open(4000);
     record_process(os.self);
-    for (uint32_t round = 0; round < ROUNDS_MAX && *moves == moves_before; round++) {
+    for (uint32_t round = 0; round < (of_buckets ? BUCKET_ROUNDS_MAX : ROUNDS_MAX) &&
+                             count_moves(of_buckets) == moves_before;
+         round++) {
         use_pairs(client, task, /* writes */ true);
         os_sleep(ROUND_US);
+    }
+    if (of_buckets && count_moves(of_buckets) > moves_before) {
+        os_count(COUNT_BUCKET_PLANS);
     }
     faults_set(FAULTS_RAGE);
     use_pairs(client, task, /* writes */ true);

@@ -240,7 +240,7 @@ CASE(untagged_keys_are_weighed_only_on_request_and_not_beside_the_planner)
         facts.weights.of[bucket].tag_size = 0;
     }
     assert_int_equal(plan(BALANCE_BY_DEFAULT), BALANCE_UNTAGGED);
-    next.rebalance = WIRE_REBALANCE_ON;
+    next.rebalance = WIRE_REBALANCE_KEYS;
     assert_int_equal(plan(BALANCE_BY_SIZE), BALANCE_NO_GAIN);
     next.rebalance = WIRE_REBALANCE_OFF;
     assert_int_equal(plan(BALANCE_BY_SIZE), BALANCE_PLANNED);

@@ -269,7 +269,7 @@ void bench_welcome_grown(struct bench *bench, uint32_t partitions)
     bench_fill_welcome(&message, "bench", partitions, KV_SESSION_OUTSTANDING_MAX);
     wire_directory_found(&map, partitions);
     map.homes.tags = bench->has_tags;
-    map.wanted.rebalance = bench->rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
+    map.wanted.rebalance = bench->rebalances ? WIRE_REBALANCE_KEYS : WIRE_REBALANCE_OFF;
     wire_directory_encode(&map, &bytes);
     message.as.welcome.directory = kv_buffer_slice(&bytes);
     bench_message(bench, 0, 1, &message);

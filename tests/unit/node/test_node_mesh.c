@@ -94,6 +94,21 @@ static bool is_well(uint16_t judge, uint16_t node)
     return node_mesh_is_well(&net.of[judge], (kv_node_id){node});
 }
 
+/* [planner.md, PB6] One node's hindrance, or its silence, is enough. */
+CASE(the_gravest_hindrance_of_any_node_counts)
+{
+    const struct wire_node_set peers = {{0b110}};
+    begin();
+    assert_int_equal(node_mesh_hindrance(&net.of[1], &peers), WIRE_HINDRANCE_NONE);
+    net.stopped[3] = true;
+    run(5);
+    assert_int_equal(node_mesh_hindrance(&net.of[1], &peers), WIRE_HINDRANCE_UNHEALTHY);
+    net.of[1].own.hindrance = WIRE_HINDRANCE_LOW_SPACE;
+    assert_int_equal(node_mesh_hindrance(&net.of[1], &peers), WIRE_HINDRANCE_LOW_SPACE);
+    net.of[1].of[2].told.hindrance = WIRE_HINDRANCE_UPGRADE;
+    assert_int_equal(node_mesh_hindrance(&net.of[1], &peers), WIRE_HINDRANCE_UPGRADE);
+}
+
 CASE(round_trips_are_measured_without_common_clocks)
 {
     begin();

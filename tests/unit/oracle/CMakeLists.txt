@@ -4,6 +4,10 @@ kv_test(unit oracle_planner_model test_planner_model.c
   planner_model.c LIBS kv_oracle kv_service_model)
 set_tests_properties(unit.oracle_planner_model PROPERTIES TIMEOUT 1200) # 100,000 users
 kv_test(unit oracle_planner_drive test_planner_drive.c LIBS kv_oracle kv_machine)
+kv_test(unit oracle_buckets test_buckets.c LIBS kv_oracle)
+if(KV_TESTS)
+  kv_compute(unit oracle_buckets.main test_unit_oracle_buckets main_*)
+endif()
 kv_test(unit oracle_outdated test_outdated.c LIBS kv_support kv_oracle kv_machine)
 kv_test(unit oracle_locks test_locks.c LIBS kv_oracle -Wl,--wrap=wire_command_decode)
 kv_test(unit oracle_wait_queue_moves test_wait_queue_moves.c LIBS kv_oracle)

@@ -292,6 +292,24 @@ static void the_end_of_the_oldest_lock_opens_a_gap_for_a_starved_range(void **st
     assert_false(is_held(WIRE_OP_LOCK, "15"));
 }
 
+/* [planner.md, PB5] No lock waits for a move of the planner. */
+static void only_an_operators_move_of_a_bucket_gets_a_gap(void **state)
+{
+    static struct wire_answer answer;
+    const struct machine_vote locked = {.group = {1}, .verdict = WIRE_VERDICT_LOCKED};
+    const struct wire_passage passage = {wire_bucket_of(kv_slice_of_text("10000")), {1}, {2}};
+    struct oracle_lease *lease = lock(10000);
+    (void)state;
+    for (int is_planned = 1; is_planned >= 0; is_planned--) {
+        wire_planning_set(&oracle->directory.wanted.planning, passage.bucket, is_planned);
+        wire_command_begin_passage(&oracle->command, WIRE_OP_HANDOVER, passage);
+        for (int i = 0; i < 3; i++) {
+            (void)machine.ops->execute(oracle, &locked, 1, &answer);
+        }
+        assert_int_equal(opens_gap(lease), !is_planned);
+    }
+}
+
 static void a_fence_that_has_gone_or_a_new_leader_gets_no_gap(void **state)
 {
     (void)state;
@@ -608,6 +626,7 @@ int main(void)
         TEST(prefixes_select_rows_of_the_whole_list_in_its_order),
         TEST(locks_on_other_keys_are_not_read),
         TEST(the_end_of_the_oldest_lock_opens_a_gap_for_a_starved_range),
+        TEST(only_an_operators_move_of_a_bucket_gets_a_gap),
         TEST(a_fence_that_has_gone_or_a_new_leader_gets_no_gap),
         TEST(gaps_in_vain_end_and_get_rarer),
         TEST(a_waiter_is_dispatched_only_after_the_gap),

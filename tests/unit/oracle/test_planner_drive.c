@@ -97,7 +97,7 @@ static int setup(void **state)
     struct leader *leader = kv_alloc_zero(1, sizeof *leader);
     leader->machine = oracle_machine_new(PARTITIONS, 0);
     leader->oracle = leader->machine.state;
-    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_ON;
+    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_KEYS;
     kv_prng_init(&leader->prng, 1);
     *state = leader;
     return 0;
@@ -189,7 +189,7 @@ CASE(rebalance_off_drops_the_plan_while_a_partition_is_emptied)
     oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
     leader->moves = 0;
     iterate(leader);
-    oracle->directory.wanted.rebalance = WIRE_REBALANCE_ON;
+    oracle->directory.wanted.rebalance = WIRE_REBALANCE_KEYS;
     for (int i = 0; i < 10; i++) {
         iterate(leader);
     }
@@ -223,7 +223,7 @@ CASE(a_plan_that_is_only_shown_keeps_the_counts)
 {
     struct leader *leader = *state;
     const struct oracle_drive *drive = &leader->oracle->drive;
-    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_DRY;
+    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_KEYS_DRY;
     while (drive->told.trials < 12) {
         iterate_with_shops(leader);
         assert_false(drive->planner.outdated);

@@ -158,6 +158,7 @@ CASE(the_largest_map_fits_its_limit)
             .bucket = KV_BUCKETS - 1, .partition = 1, .size = WIRE_TAG_BYTES_MAX};
     }
     map.homes.of[0] = wanted->homes.of[0] = 2;
+    wanted->rebalance = WIRE_REBALANCE_BUCKETS;
     wanted->freezes.revision = UINT64_MAX;
     for (uint32_t i = 0; i < WIRE_FREEZES_MAX; i++) {
         const uint8_t prefix[WIRE_FREEZE_PREFIX_BYTES_MAX] = {(uint8_t)i};
@@ -165,6 +166,37 @@ CASE(the_largest_map_fits_its_limit)
                                      WIRE_FREEZE_ALL));
     }
     assert_in_range(recode(), 1, WIRE_DIRECTORY_BYTES_MAX - 1024 /* for its file's frame */);
+}
+
+/* [planner.md, PB1] `other` stands for a map from a kvctl of 0.13, which gets none of this part. */
+CASE(the_planner_of_buckets_survives_a_map_that_omits_it_and_a_restore)
+{
+    struct wire_wanted *wanted = begin();
+    wanted->rebalance = WIRE_REBALANCE_BUCKETS;
+    wanted->planning = (struct wire_planning){.present = true,
+                                              .revision = 3,
+                                              .plans = 2,
+                                              .moved = 5,
+                                              .last = {WIRE_PLAN_LOAD, .rows = 9}};
+    wire_planning_set(&wanted->planning, 7, true);
+    wire_planning_set(&wanted->planning, 8, true);
+    (void)recode();
+    assert_int_equal(other.wanted.rebalance, WIRE_REBALANCE_BUCKETS);
+    assert_true(other.wanted.planning.last.rows == 9 && other.wanted.planning.moved == 5);
+    for (enum wire_rebalance mode = WIRE_REBALANCE_OFF; mode <= WIRE_REBALANCE_KEYS; mode++) {
+        other.wanted = *wanted;
+        other.wanted.rebalance = mode;
+        other.wanted.planning = (struct wire_planning){0};
+        other.wanted.homes.of[8] = 2;
+        wire_wanted_inherit(&other.wanted, wanted);
+        assert_int_equal(other.wanted.rebalance,
+                         mode == WIRE_REBALANCE_KEYS ? mode : WIRE_REBALANCE_BUCKETS);
+        assert_int_equal(other.wanted.version, mode == WIRE_REBALANCE_KEYS_DRY);
+        assert_true(wire_planning_has(&other.wanted.planning, 7) &&
+                    !wire_planning_has(&other.wanted.planning, 8));
+    }
+    wire_directory_renew(&map);
+    assert_true(wanted->rebalance == WIRE_REBALANCE_BUCKETS && wanted->planning.plans == 0);
 }
 
 CASE(a_placed_tag_stays_until_its_partition_retires)
@@ -224,6 +256,7 @@ CASE(a_ping_has_a_load_from_its_level_on)
     static struct wire_message received;
     sent.kind = WIRE_MESSAGE_PING;
     sent.as.ping = (struct wire_ping){.load = {.busy = 750, .is_saturated = true}, .wall_us = 7};
+    sent.as.ping.hindrance = WIRE_HINDRANCE_UPGRADE;
     for (int level = WIRE_LEVEL_GREETING; level <= WIRE_VERSION; level++) {
         struct wire_frame_writer writer = {0};
         struct wire_frame_reader reader = {0};
@@ -233,6 +266,9 @@ CASE(a_ping_has_a_load_from_its_level_on)
         assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
         assert_int_equal(wire_frame_next(&reader, &received), STATUS_OK);
         assert_int_equal(received.as.ping.wall_us, 7);
+        assert_int_equal(received.as.ping.hindrance, level >= WIRE_LEVEL_BUCKETS
+                                                         ? WIRE_HINDRANCE_UPGRADE
+                                                         : WIRE_HINDRANCE_NONE);
         assert_int_equal(received.as.ping.load.busy, level >= WIRE_LEVEL_BASE ? 750 : 0);
         assert_int_equal(received.as.ping.load.is_saturated, level >= WIRE_LEVEL_BASE);
         wire_frame_reader_close(&reader);
@@ -244,9 +280,10 @@ CASE(a_request_has_a_tally_from_its_level_on_and_before_that_counts_as_its_comma
 {
     static struct wire_message sent = {.kind = WIRE_MESSAGE_REQUEST, .group = {1}};
     static struct wire_message received;
-    sent.as.request = (struct wire_request){.mode = WIRE_REQUEST_ORDERED,
-                                            .destinations = {0b110},
-                                            .tally = {UINT16_MAX, 300, .is_transaction = true}};
+    sent.as.request = (struct wire_request){
+        .mode = WIRE_REQUEST_ORDERED,
+        .destinations = {0b110},
+        .tally = {UINT16_MAX, 300, .is_transaction = true, .sample = UINT64_MAX}};
     for (int level = WIRE_LEVEL_GREETING; level <= WIRE_VERSION; level++) {
         struct wire_frame_writer writer = {0};
         struct wire_frame_reader reader = {0};
@@ -258,7 +295,9 @@ CASE(a_request_has_a_tally_from_its_level_on_and_before_that_counts_as_its_comma
         const struct wire_tally guessed = {1, .spanning = 1, .is_guessed = true};
         assert_memory_equal(&received.as.request.tally,
                             level >= WIRE_LEVEL_TALLIES ? &sent.as.request.tally : &guessed,
-                            sizeof guessed);
+                            offsetof(struct wire_tally, is_guessed) + sizeof(bool));
+        assert_true(received.as.request.tally.sample ==
+                    (level >= WIRE_LEVEL_BUCKETS ? UINT64_MAX : 0));
         wire_frame_reader_close(&reader);
         wire_frame_writer_close(&writer);
     }

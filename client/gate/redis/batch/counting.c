@@ -3,6 +3,8 @@
  * that share its batch. */
 #include "client/gate/redis/batch/counting.h"
 
+#include "partition/placement/placement_sample.h"
+
 /* A round does not know which of its scripts has found a key or listed a range. */
 static bool may_span(const struct gate_batch *batch, const struct gate_task *task)
 {
@@ -12,12 +14,31 @@ static bool may_span(const struct gate_batch *batch, const struct gate_task *tas
            (task->scripts && has_found);
 }
 
+static uint64_t sample_of(const struct gate_queue *queue, const struct gate_task *task)
+{
+    uint64_t sample = PLACEMENT_SAMPLE_EMPTY;
+    uint32_t seen = 0;
+    for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        for (uint32_t i = 0; i < redis_key_count(call) && seen < PLACEMENT_SAMPLE_KEYS_MAX; i++) {
+            sample = kv_count_sample_key(queue->client, sample, redis_key(call, i));
+            seen++;
+        }
+    }
+    return sample;
+}
+
 struct kv_counting gate_batch_take_count(struct gate_batch *batch)
 {
     struct wire_tally tally = {.is_transaction = batch->kind == GATE_ROUND};
+    /* [planner.md, PB2] The planner must not take the keys of several tasks for one operation's.
+     * The time is as good as a random number here. */
+    uint64_t before_sampled = batch->task_count > 1 ? batch->submitted_us % batch->task_count : 0;
     struct gate_task *task;
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
+        if (before_sampled-- == 0 && batch->task_count > 1 && batch->queue->client != NULL) {
+            tally.sample = sample_of(batch->queue, task);
+        }
         tally.operations += !task->is_counted;
         if (!task->is_counted_as_spanning && may_span(batch, task)) {
             tally.spanning++;

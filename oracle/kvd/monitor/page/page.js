@@ -116,6 +116,7 @@ function picture(view) {
     view.oracle_share === null ? '' : `the oracle runs ${shown('share', 100 * view.oracle_share)} %`,
     moving ? `buckets still to move: ${moving}` : '',
   ].filter(Boolean).join('; ');
+  setText('plan', view.last_plan ? `The planner's last ${view.last_plan}.` : '');
 }
 
 // The line breaks where there is no value.
