@@ -58,6 +58,7 @@ static inline void wire_founding_apply(struct wire_directory *directory)
 {
     directory->homes.tags = true;
     directory->wanted.splits = WIRE_SPLITS_ON;
+    directory->wanted.rebalance = WIRE_REBALANCE_BUCKETS;
     directory->moves++;
 }
 

@@ -211,10 +211,12 @@ class Shown(Counting):
         def status():
             return kvctl("rebalance", "status", "--timeout=60s")
 
-        says(r"^off: no commands ran in the last second; the planner takes no samples while it is off;", status)
+        says(r"^on: no commands ran in the last second; ", status)
+        kvctl("rebalance", "off", "--timeout=60s")
+        says(r"^off: no commands ran in the last second; the planner takes no samples while it is off$", status)
         bench = self.start_load("-w", "c", "--multi=100", "--seconds=600")
         says(r"^cluster .*, 100.0 % span partitions$(?s:.*)^mget +\d+ .* 100 +\d+$(?s:.*)^heavy_spanning\n.*\nmget +prefix +user +\d+ +100$", self.top)
-        says(r"^off: 100.0 % of all \d+ commands/s span partitions; the planner takes no samples while it is off;", status)
+        says(r"^off: 100.0 % of all \d+ commands/s span partitions; the planner takes no samples while it is off$", status)
         until(lambda: json.loads(kvctl("rebalance", "status", "-o", "json", "--timeout=60s"))["spanning_share"] == 1)
         bench.kill()
 

@@ -266,7 +266,8 @@ class Lasting(Secured):
 
     def test_the_audit_log_names_each_change(self):
         for words, entry in ((["freeze", "{z}"], "freeze"), (["freeze", "{z}", "--off"], "thaw"), (["keep-history", "z/", "--for=1h"], "keep-history"),
-                             (["procedures", "mode", "{z}", "order"], "procedures mode"), (["rebalance", "on"], "rebalance on"),
+                             (["procedures", "mode", "{z}", "order"], "procedures mode"), (["rebalance", "off"], "rebalance off"),
+                             (["rebalance", "keys"], "rebalance keys"), (["rebalance", "on"], "rebalance on"),
                              (["move", "--tag", "{z}", "--to", 2], "move --tag"), (["partition", "add"], "partition add")):
             before = len(json.loads(kvctl("audit", "-o", "json"))["audit"])
             kvctl(*words, "--timeout=60s")

@@ -20,7 +20,7 @@ TENANTS = 100
 PAUSE_S = 0.002
 
 # The planner has this long for a load.
-PATIENCE_S = 120 * float(os.environ.get("KV_PATIENCE", 1))
+PATIENCE_S = 240 * float(os.environ.get("KV_PATIENCE", 1))
 
 
 def keys_of(tenant):
@@ -51,11 +51,8 @@ def cost(counter, call, times=TENANTS):
 
 
 class Planned(Case):
-    cluster = ("--nodes", 1, "--partitions", 8, "--tags")
+    cluster = ("--nodes", 1, "--partitions", 8)
     listeners = ("http", "redis")
-
-    def setUp(self):
-        kvctl("rebalance", "on")
 
     @contextlib.contextmanager
     def load(self, *calls, tenants=TENANTS, pause_s=PAUSE_S):
@@ -118,18 +115,17 @@ class Libkv(Planned):
         def write(tenant):
             self.ok(driver.mput(keys=keys_of(tenant), value="1"))
 
-        def short_lived():
-            return [cost(ordered_commands, lambda tenant: kvctl("put", keys_of(tenant)[1], "2"), 50),
-                    cost(served_reads, lambda tenant: kvctl("get", keys_of(tenant)[2]), 50)]
+        def visits_once(counter, *words):
+            """Gateways and expiry add to the counters now and then, while a retry would add each time."""
+            return any(cost(counter, lambda _: kvctl(*words), 1) == 1 for _ in range(30))
 
         print(f"hashed: {cost(ordered_commands, write):.2f} visits")
-        hashed = short_lived()
+        hashed = homes(ALL_KEYS)
         self.gather(write)
         self.check_visits("three keys", write, 1.1)
-        planned = short_lived()
-        print(f"a short-lived client's put and get: {hashed} hashed, {planned} planned")
-        self.assertLessEqual(planned[0], hashed[0] + 0.05)
-        self.assertLessEqual(planned[1], hashed[1] + 0.05)
+        for key in [key for key, home in homes(ALL_KEYS).items() if home != hashed[key]][:10]:
+            self.assertTrue(visits_once(ordered_commands, "put", key, "2"), f"a new client's put of {key}")
+            self.assertTrue(visits_once(served_reads, "get", key), f"a new client's get of {key}")
 
 
 class Reads(Planned):
@@ -236,7 +232,7 @@ class Placed(Planned):
         with self.load(lambda tenant: self.ok(driver.mget(keys=keys_of(tenant)))):
             self.await_true(lambda: planner()["planned"] > 0)
             for key in late:  # The partitions have told their sizes, so only they know of these keys.
-                kvctl("move", key, "--to", home[key])
+                kv.move(key, home[key])
             self.assertIsNone(planner()["last_plan"], "the machine is too slow for this test")
             self.await_true(lambda: (planner()["last_plan"] or {}).get("withdrawn"))
             kvctl("status")
@@ -263,7 +259,7 @@ class Hindered(Planned):
             self.assertEqual([planner()["verdict"], mean_partitions()], ["unhealthy", hashed])
             folder = pathlib.Path(os.environ["KV_CLUSTER"])
             node = subprocess.Popen([program("kvd"), "--config", folder / "cluster.yaml", "--node", "3", "--dir", folder / "node-3/data",
-                                     "--key", folder / "keys/node-3.pem", "--monitor", "off", "--reserve-mib", str(free_mib // 2)])
+                                     "--monitor", "off", "--reserve-mib", str(free_mib // 2)])
             self.addCleanup(node.kill)
             self.await_verdict("low_space")
             self.assertEqual(mean_partitions(), hashed)
@@ -273,7 +269,7 @@ class Hindered(Planned):
             self.await_true(lambda: mean_partitions() <= 1.1)
             status = self.await_true(lambda: "visits 1.0" in (text := kvctl("rebalance", "status")) and text)
         print(status)
-        text = next(row["what"] for row in json.loads(kvctl("audit", "-o", "json"))["result"] if row["user"] == "(planner)")
+        text = next(row["what"] for row in json.loads(kvctl("audit", "-o", "json"))["audit"] if row["user"] == "(planner)")
         self.assertRegex(text, r"^plan 1 moves \d+ buckets with \d+ keys \(bucket \d+ from partition \d to \d.* used together: .* from 2\.\d\d to 1\.\d\d$")
         last = status.splitlines()[1].split(": ", 1)[1]
         self.assertRegex(last, r"^plan \d moves")

@@ -11,7 +11,7 @@ launch() { kvctl cluster restart "$@" -q --timeout 1ms 2>/dev/null; }
 told() { status_is "any(.findings[]; .kind == \"origin_differs\" and (.text | test(\"$1\")))"; }
 
 start
-expect 0 kvctl rebalance on
+expect 0 kvctl rebalance keys
 expect 0 kvctl put money 1000
 expect 0 kvctl backup "$work/one"
 expect 0 kvctl put money 5
@@ -50,7 +50,7 @@ launch 1
 await 60 status_is '.healthy and .id != null and .findings == []'
 lead "$(kvctl where money -o json | jq '.. | .partition? // empty')" --to 1
 expect 0 kvctl get money; same "its value" 5 "$out"
-expect 0 kvctl rebalance status -o json; has "the planner after a restore" '"on"' "$out"
+expect 0 kvctl rebalance status -o json; has "the planner after a restore" '"keys"' "$out"
 
 say "a node that was removed before a restore does not give new clients the old cluster's id"
 cp "$KV_CLUSTER/cluster.yaml" "$work/three.yaml"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A new cluster has hash tags and splits on from its first moment. Other clusters keep their settings.
+# A new cluster has hash tags, splits and the planner on from its first moment. Other clusters keep their settings.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/lib.sh"
 export KVD_OPTIONS=--unsafe-no-sync
@@ -8,9 +8,10 @@ read -ra keys <<<"$(seq -f '{t}%g' 20 | xargs)"
 homes() { kvctl where -q "${keys[@]}" "$@" | cut -f2 | sort -u | wc -l; }
 notes() { { kvctl doctor -o json || true; } | jq -r '.result[] | select(.kind == "old_defaults") | .verdict' | xargs; }
 
-# has_settings WHAT SPLIT HOMES NOTES
+# has_settings WHAT SPLIT_AND_PLANNER HOMES NOTES
 has_settings() {
     same "$1: splits" "split: $2" "$(kvctl partition split)"
+    same "$1: the planner" "$2" "$(kvctl rebalance status -o json | jq -r .rebalance)"
     same "$1: the homes of a tag's keys" "$3" "$(homes)"
     same "$1: the doctor's notes" "$4" "$(notes)"
 }
@@ -49,6 +50,7 @@ expect 0 kvctl cluster start --tags
 
 say "a restore keeps an operator's choice"
 expect 0 kvctl partition split off
+expect 0 kvctl rebalance off
 expect 0 kvctl backup "$work/new.backup"
 use copy
 expect 0 kvctl restore "$work/new.backup" --dir "$KV_CLUSTER"
@@ -59,13 +61,13 @@ say "a cluster that began at the last release's level keeps its settings"
 use old
 KV_LEVEL_MAX=49 start --nodes 1 --partitions 3
 expect 0 kvctl mput '{t}4' 4 '{t}5' 5 '{t}6' 6 '{t}7' 7
-has_settings "a held cluster" off 3 "note note"
+has_settings "a held cluster" off 3 "note note note"
 expect 0 kvctl upgrade
-has_settings "an upgraded cluster" off 3 "note note"
+has_settings "an upgraded cluster" off 3 "note note note"
 expect 0 kvctl backup "$work/old.backup"
 use copy
 expect 0 kvctl restore "$work/old.backup" --dir "$KV_CLUSTER"
-has_settings "a restored old cluster" off 3 "note note"
+has_settings "a restored old cluster" off 3 "note note note"
 
 say "keys are copied in both directions"
 for pair in "old cluster" "cluster copy"; do
@@ -89,6 +91,7 @@ use copy
 say "the doctor's advice ends its notes"
 expect 0 kvctl tags enable --yes
 expect 0 kvctl partition split on
+expect 0 kvctl rebalance on
 has_settings "a mended cluster" on 1 ""
 use cluster
 done_

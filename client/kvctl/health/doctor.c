@@ -473,6 +473,12 @@ static void check_defaults(struct doctor *doctor, const kv_client *client)
              "splits are off; with them, a large bucket or tag can move to another partition, and "
              "needs less memory for that");
     }
+    if (is_known && map->wanted.rebalance == WIRE_REBALANCE_OFF &&
+        !wire_wanted_has_planning(&map->wanted)) {
+        find(doctor, PROBLEM_OLD_DEFAULTS, "run 'kvctl rebalance on'",
+             "the planner is off; with it, keys that are used together come to share a partition, "
+             "and busy partitions are relieved");
+    }
     kv_free(map);
 }
 

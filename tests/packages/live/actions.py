@@ -183,4 +183,4 @@ class Operator:
         kvctl("leader", "transfer", self.random.choice([0, *self.partitions]))
 
     def rebalance(self):
-        kvctl("rebalance", self.random.choice(["on", "off"]))
+        kvctl("rebalance", self.random.choice(["on", "keys", "off"]))

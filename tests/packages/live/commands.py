@@ -57,11 +57,11 @@ GROUPS = {
         "kvctl upgrade",
         "kvctl put ${K}a 1; kvctl freeze $K; kvctl put ${K}a 2 || is 1 kvctl get ${K}a; kvctl freeze $K --off; is 2 kvctl incr ${K}a",
         "for node in 1 2 3; do kvctl node label $node host$node --zone zone$node; done; kvctl leader prefer zone2",
-        "kvctl leader prefer any; kvctl rebalance on",
+        "kvctl leader prefer any; kvctl rebalance keys",
         "kvctl user add ann --role writer --prefix live/; kvctl user password ann --yes <<<secret; kvctl user rotate ann; kvctl user remove ann",
         "kvctl cluster restart 2",
         "kvctl cluster stop; kvctl cluster start",
-        "kvctl rebalance off",
+        "kvctl rebalance off; kvctl rebalance on",
     ],
     "Partitions": [
         "kvctl partition split on; kvctl partition add 2 --yes",

@@ -152,7 +152,9 @@ static int operate(void *unused)
         meter_apply_quota();
     }
     os_sleep((uint64_t)scale.warm * OS_MS);
-    measure(scale.ms);
+    for (int64_t i = 0; i < scale.reports; i++) {
+        measure(scale.ms);
+    }
     if (scale.calm > 0) {
         load_rate = scale.calm;
         os_sleep((uint64_t)scale.calming * OS_MS);
@@ -225,6 +227,10 @@ int main(int count, char **words)
     }
     if (scale.rate > 0 && scale.split) {
         fprintf(stderr, "kvsim-scale: split=1 needs a closed loop; leave out rate\n");
+        return 2;
+    }
+    if (scale.families * scale.keys > scale.records) {
+        fprintf(stderr, "kvsim-scale: the families have more keys than there are; raise records\n");
         return 2;
     }
     nodes = REPLICAS * (uint32_t)(scale.apart ? scale.partitions + 1 : scale.sets);

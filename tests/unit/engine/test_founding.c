@@ -24,6 +24,8 @@ static void assert_settings(struct together *together, bool has)
         const struct oracle_machine *oracle = together->members[0][m].machine.state;
         assert_int_equal(oracle->directory.homes.tags, has);
         assert_int_equal(oracle->directory.wanted.splits, has ? WIRE_SPLITS_ON : WIRE_SPLITS_UNSET);
+        assert_int_equal(oracle->directory.wanted.rebalance,
+                         has ? WIRE_REBALANCE_BUCKETS : WIRE_REBALANCE_OFF);
         assert_int_equal(oracle->directory.moves, has);
         assert_int_equal(oracle->directory.wanted.version, 0);
         for (uint32_t g = 1; g <= TOGETHER_PARTITIONS; g++) {
