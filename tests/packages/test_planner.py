@@ -153,6 +153,53 @@ class Redis(Planned):
         self.check_visits("a put", lambda tenant: connection.set(keys_of(tenant)[1], "1"), 1.05)
 
 
+class Advice(Planned):
+    """Buckets cannot separate so many tenants, whose names a terminal would obey."""
+    cluster, has_passwords = (*Planned.cluster, "--secure"), True
+
+    def writing(self, *forms):
+        def write(first):
+            pipeline = connection.pipeline(transaction=False)
+            for number in range(first, first + 4):
+                pipeline.mset({form.format(number, number % 3): "1" for form in forms})
+            pipeline.execute()
+
+        connection = client(self.gate.redis)
+        return self.load(write, tenants=10 ** 6, pause_s=0.01)
+
+    def plan(self, *options):
+        return kvctl("rebalance", "plan", "--timeout=5m", *options)
+
+    def await_advice(self, has):
+        return self.await_true(lambda: (tags := json.loads(self.plan("-o", "json"))["tags"]) and has(tags) and tags)
+
+    def test_an_admin_is_told_which_keys_need_a_tag_and_then_they_span_nothing(self):
+        kvctl("user", "add", "ann", "--role", "reader", "--prefix", "ann/")
+        as_ann = "--identity", kvctl("keygen", "user", "ann")
+        with self.writing(*("shop\x1b[m:{0}:" + name for name in ("cart", "orders", "profile"))):
+            tags = self.await_advice(lambda tags: tags["patterns"])
+            print(text := self.plan())
+            refused = kvctl("rebalance", "plan", *as_ann, check=False, stderr=subprocess.STDOUT)
+        self.assertIn("requires the admin role", refused)
+        self.assertNotIn("shop", refused)
+        [pattern] = tags["patterns"]
+        self.assertEqual(pattern["pattern"], r"shop\x1b[m:*:...")
+        self.assertEqual(pattern["tagged"], pattern["example"].replace(pattern["stem"], "{" + pattern["stem"] + "}"))
+        self.assertAlmostEqual(tags["visits"], 2.64, delta=0.15)
+        self.assertAlmostEqual(tags["visits_after"], 1, delta=0.05)
+        self.assertRegex(text, r"give the keys shop\\x1b\[m:\*:\.\.\. a hash tag, as in \{shop\\x1b\[m:\d+\}:\w+ for")
+        self.assertNotIn("\x1b", text)
+
+        with self.writing("queue:{1}:job{0}", "queue:{1}:state{0}"):
+            # For five seconds, the samples still have the tenants too.
+            tags = self.await_advice(lambda tags: tags["too_heavy"] and tags["visits"] < 2)
+        self.assertRegex(tags["too_heavy"]["stem"], "^queue:[012]$")
+        self.assertEqual(tags["patterns"], [])
+
+        connection = client(self.gate.redis)
+        self.check_visits("tagged", lambda id: connection.mset({f"{{shop:{id}}}:{name}": "1" for name in ("cart", "orders", "profile")}), 1.05)
+
+
 class Python(Planned):
     language = "python"
 

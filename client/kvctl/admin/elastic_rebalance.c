@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "client/kvctl/admin/elastic.h"
+#include "client/kvctl/admin/tag_advice.h"
 #include "client/lib/admin/kv_inspect.h"
 #include "multicast/base/note.h"
 #include "multicast/wire/level.h"
@@ -27,6 +28,9 @@ enum { VERDICT, VISITS, VISITS_AFTER, PEAK, PEAK_AFTER, FIGURES };
 /* `plan` waits this long for the first samples of buckets, and this long for a verdict on them. */
 #define SAMPLES_US 5000000
 #define VERDICT_US 30000000
+
+/* `plan` looks for hash tags if buckets leave a multi-key command this many visits. */
+#define VISITS_LEFT_MIN 1.25
 
 /* `status` counts the nodes' operations for this long. */
 #define MEASURE_MS 1000
@@ -242,7 +246,19 @@ static void describe_last_plan(const struct wire_planning *planning, char ret[LI
     }
 }
 
-static void tell(const struct kvctl_elastic *elastic, struct traffic traffic)
+/* Other verdicts say that the planner has no samples, or is not done with them. */
+static bool buckets_fall_short(const struct kvctl_elastic *elastic, uint64_t planned)
+{
+    uint64_t f[FIGURES];
+    const enum wire_plan_verdict verdict = read_verdict(elastic, f);
+    const bool has_judged = verdict == WIRE_PLAN_NO_PATTERN || verdict == WIRE_PLAN_HELD ||
+                            verdict == WIRE_PLAN_HOT_BUCKET || verdict == WIRE_PLAN_WATCHING ||
+                            verdict == WIRE_PLAN_GAINS;
+    return wire_rebalance_is_of_buckets(elastic->directory.wanted.rebalance) && has_judged &&
+           figure_of(f[planned > 0 ? VISITS_AFTER : VISITS]) >= VISITS_LEFT_MIN;
+}
+
+static void tell(const struct kvctl_elastic *elastic, struct traffic traffic, bool advises)
 {
     const struct wire_wanted *wanted = &elastic->directory.wanted;
     const char *setting = settings[wanted->rebalance];
@@ -265,7 +281,17 @@ static void tell(const struct kvctl_elastic *elastic, struct traffic traffic)
     } else {
         describe_keys(n, wanted->rebalance == WIRE_REBALANCE_OFF, planner);
     }
-    kvctl_elastic_result(elastic, json, "%s: %s%s%s", setting, measured, planner, last);
+    struct kv_buffer advice = {0};
+    if (advises) {
+        json_object_set_new(json, "tags",
+                            buckets_fall_short(elastic, n[PLANNED])
+                                ? kvctl_tag_advice(elastic, &advice)
+                                : json_null());
+    }
+    kv_buffer_append(&advice, "", 1);
+    kvctl_elastic_result(elastic, json, "%s: %s%s%s%s", setting, measured, planner, last,
+                         (const char *)advice.data);
+    kv_buffer_close(&advice);
 }
 
 static enum kvctl_exit edit_setting(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
@@ -329,7 +355,7 @@ static enum kvctl_exit plan(struct kvctl_elastic *elastic)
         kvctl_elastic_ask(elastic);
     } while (code == KVCTL_EXIT_OK && !has_plan(elastic, kv_now_us() - began_us));
     if (code == KVCTL_EXIT_OK) {
-        tell(elastic, (struct traffic){0});
+        tell(elastic, (struct traffic){0}, /* advises */ true);
     }
     elastic->subject = WIRE_REBALANCE_OFF;
     kvctl_set_grace_ms(KVCTL_GRACE_MS); /* The sampling must end after an interrupt too. */
@@ -344,7 +370,7 @@ enum kvctl_exit kvctl_rebalance(struct kvctl_elastic *elastic)
         return plan(elastic);
     }
     if (strcmp(word, "status") == 0) {
-        tell(elastic, measure(elastic));
+        tell(elastic, measure(elastic), /* advises */ false);
         return KVCTL_EXIT_OK;
     }
     while (strcmp(settings[elastic->subject], word) != 0) {
@@ -359,7 +385,7 @@ enum kvctl_exit kvctl_rebalance(struct kvctl_elastic *elastic)
     const enum kvctl_exit code = kvctl_elastic_change(elastic, edit_setting);
     if (code == KVCTL_EXIT_OK) {
         kvctl_elastic_ask(elastic);
-        tell(elastic, (struct traffic){0});
+        tell(elastic, (struct traffic){0}, /* advises */ false);
     }
     return code;
 }

@@ -15,6 +15,8 @@
  *   {"ask":"report", "errors":true}                also the last error of each procedure
  *   {"ask":"work"}                                 SLOT, WORK, SAMPLES of each slot of weigh.h
  *                                                  that has had any since the start
+ *   {"ask":"together"}                             the last seconds' samples of writes with several
+ *                                                  keys: their names in hex, and their partitions
  *   {"ask":"log", "level":WORD, "slow_ms":N}       change what is given, and tell both
  *   {"ask":"trace", "key":HEX}                     begin to follow commands on this key for this
  *                                                  connection; without it, tell what was seen

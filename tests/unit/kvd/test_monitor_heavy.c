@@ -2,6 +2,7 @@
 /* The samples from which `kvctl top` estimates the heaviest keys and users. */
 #include "multicast/node/base/node_internal.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
+#include "partition/placement/placement_sample.h"
 #include "tests/support/cases.h"
 
 #define LIGHT_WORK 800
@@ -182,6 +183,60 @@ CASE(the_names_of_spanning_commands_are_few_and_recent)
     json_t *rows = monitor_spanning_rows(monitor);
     assert_int_equal(json_array_size(rows), 10);
     json_decref(rows);
+}
+
+/* Sample an MPUT of the keys a, b, c and a receipt. Return the first bytes of the keys that are
+ * kept, in ascending order. `members` makes it a bundle. */
+static const char *kept_together(struct wire_tally tally, const char *members)
+{
+    static struct wire_command command;
+    static char kept[4];
+    const kv_slice keys[] = {kv_slice_of("\0r", 2), kv_slice_of_text("a"), kv_slice_of_text("b"),
+                             kv_slice_of_text("c")};
+    struct wire_homes homes;
+    wire_homes_found(&homes, 1);
+    wire_command_begin(&command, WIRE_OP_MPUT);
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        command.keys[command.key_count++] = keys[i];
+    }
+    if (members != NULL) {
+        command.form = WIRE_BUNDLE_MPUTS;
+        command.members.of_key = kv_slice_of_text(members);
+    }
+    monitor->command = command;
+    monitor->now = node->now;
+    monitor->together.count = 0;
+    const struct node_begun begun = {.work = 1, .homes = &homes, .tally = tally, .own_work = 1};
+    monitor_sample_together(monitor, &begun, /* the key a */ 1);
+    json_t *answer = monitor_together(monitor);
+    const json_t *hex =
+        json_object_get(json_array_get(json_object_get(answer, "samples"), 0), "keys");
+    memset(kept, 0, sizeof kept);
+    assert_in_range(json_array_size(hex), 0, sizeof kept - 1);
+    for (size_t i = 0; i < json_array_size(hex); i++) {
+        kept[i] = (char)strtol(json_string_value(json_array_get(hex, i)), NULL, 16);
+    }
+    json_decref(answer);
+    return kept;
+}
+
+CASE(a_sample_of_names_has_the_keys_of_one_operation_and_no_receipt)
+{
+    uint64_t named = PLACEMENT_SAMPLE_EMPTY;
+    (void)state;
+    named = placement_sample_with(named, wire_bucket_of(kv_slice_of_text("b")));
+    named = placement_sample_with(named, wire_bucket_of(kv_slice_of_text("c")));
+    assert_string_equal(kept_together((struct wire_tally){.operations = 2}, "1121"), "ac");
+    assert_string_equal(kept_together((struct wire_tally){.operations = 2, .sample = named}, NULL),
+                        "bc");
+    assert_string_equal(kept_together((struct wire_tally){.operations = 2}, NULL), "");
+    assert_string_equal(kept_together((struct wire_tally){.operations = 0}, "1121"), "");
+    assert_string_equal(kept_together((struct wire_tally){.operations = 1}, NULL), "abc");
+
+    monitor->now.us += MONITOR_HEAVY_US + 1;
+    json_t *later = monitor_together(monitor);
+    assert_int_equal(json_array_size(json_object_get(later, "samples")), 0);
+    json_decref(later);
 }
 
 CASES_MAIN(setup, teardown)
