@@ -32,7 +32,7 @@ static void show_to_planner(struct node *node, const struct node_begun *request)
 void node_meter_work(struct node *node, const struct node_begun *request)
 {
     struct node_meter *meter = &node->meter;
-    if (wire_plans_buckets(node->map) && request->tally.operations > 0) {
+    if (request->tally.operations > 0 && wire_plans_buckets(node->map)) {
         show_to_planner(node, request);
     }
     if (kv_instant_reached(meter->sample_until, node->now)) {
