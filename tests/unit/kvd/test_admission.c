@@ -342,6 +342,10 @@ static void a_heavy_bundle_is_vetoed_although_this_leader_never_admitted_it(void
     assert_true(vetoes(&partition, 3));
     assert_true(vetoes(&partition, 3)); /* The placing of its offer asks again. */
     assert_true(vetoes(&partition, 1 + LIGHT_SLOTS));
+    struct wire_request again = request_of(2);
+    again.destinations = wire_command_destinations(&command, 2);
+    assert_true(partition.ops->admit(partition.state, &again, &(struct node_answer){0}).is_changed);
+    assert_true(vetoes(&partition, 2));
     partition.ops->destroy(partition.state);
 }
 
