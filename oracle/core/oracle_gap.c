@@ -163,6 +163,7 @@ static void on_refusal(struct oracle_machine *machine, const struct oracle_fence
 {
     struct oracle_gap *gap = &machine->wait_queue.gap;
     struct oracle_fence_record *record = &gap->records[fence->record];
+    record->has_failed = record->has_failed && is_recent(machine, record);
     record->refusals = is_recent(machine, record) ? MIN(record->refusals + 1, REFUSALS_MIN) : 1;
     record->refused_at = machine->leases.now;
     if (record->refusals < REFUSALS_MIN || record->is_marked) {
@@ -223,7 +224,7 @@ static void recheck_waiters(struct oracle_wait_queue *queue)
 /* [LG7] A lock on other keys may be a stranger's, so it must not starve the fence. */
 static bool spares_other_lock(const struct oracle_gap *gap, const struct oracle_lease *lease)
 {
-    return gap->failures == 0 && lease->ttl_us >= GAP_US_MAX + ANSWER_US;
+    return !gap->records[gap->fence.record].has_failed && lease->ttl_us >= GAP_US_MAX + ANSWER_US;
 }
 
 /* [LG7] Return for how long from now the locks let the gap go on. That is 0 if one on the fence has
@@ -275,6 +276,7 @@ static void close_gap(struct oracle_machine *machine, bool has_passed)
     struct oracle_gap *gap = &machine->wait_queue.gap;
     const uint64_t rest_us = REST_TIMES * (machine->leases.now - gap->opened_at);
     gap->is_open = false;
+    gap->records[gap->fence.record].has_failed = !has_passed;
     gap->next_at =
         machine->leases.now + MIN(has_passed ? rest_us : rest_us << gap->failures, REST_US_MAX);
     gap->failures = has_passed ? 0 : MIN(gap->failures + 1, FAILURES_MAX);
@@ -317,6 +319,7 @@ static void on_keys(struct oracle_machine *machine, const struct oracle_fence *f
         }
     } else if (verdict == WIRE_VERDICT_OK) {
         gap->records[fence->record].refusals = 0;
+        gap->records[fence->record].has_failed = false;
         if (is_open_for(gap, fence)) {
             close_gap(machine, /* has_passed */ true);
         }

@@ -27,12 +27,13 @@
  *     they have left, and that review counts as the gap's end in LG5. A waiter goes on if its
  *     deadline is less than a second after the gap's end. A try-lock states a deadline of at most
  *     3 s, so it waits at most 2 s.
- * LG7 A holder may wait in the gap for a second lock, and must not lose its first for that. So if
+ * LG7 A holder may wait in the gap for a second lock, and should not lose its first for that. So if
  *     the lock that opened the gap was never renewed, extensions add at most half of the TTL that
  *     it had left. There is none while a lock on the fence has used half of its TTL since its
  *     last renewal, or, if it was never renewed, would have by the extension's end. An extension
- *     ends earlier if it would leave such a lock less than `ANSWER_US`. So it does for a lock on
- *     other keys, but not after a gap in vain, nor if its TTL would not outlast the shortest gap.
+ *     ends earlier if it would leave such a lock less than `ANSWER_US`. A lock on other keys may
+ *     be a stranger's, which must not starve the fence. So it is spared only until this fence has
+ *     had a gap in vain, and only if its TTL would outlast the shortest gap.
  *
  * Invariants. LG4 A fence's record is marked if and only if exactly one lease has its mark.
  * Threads.    Pure; one thread at a time.
@@ -70,6 +71,7 @@ struct oracle_fence_record {
     uint64_t refused_at;
     uint32_t refusals; /* in a row */
     bool is_marked;    /* A lease has the fence as its `starved`. */
+    bool has_failed;   /* The fence has had a gap in vain, and has kept coming since. */
 };
 
 /* Zero-initialise it. */

@@ -556,11 +556,26 @@ static void a_lock_on_other_keys_shortens_only_the_first_gap(void **state)
     struct oracle_lease *stranger = lock(30000);
     assert_int_equal(seconds_of_gap_beside_stranger(stranger, /* ttl_s */ 10), 2);
     struct oracle_lease *oldest = stranger->hh.next;
-    pass_us(8000000);
-    delete_range("1", "2", WIRE_VERDICT_LOCKED, 3);
+    for (uint32_t second = 0; second < 8; second++) { /* The oracle rests after a gap. */
+        pass_us(1000000);
+        delete_range("1", "2", WIRE_VERDICT_LOCKED, 1);
+    }
     assert_true(opens_gap(oldest));
     oldest->since = oracle->leases.now;
     assert_int_equal(seconds_of_gap(), 21);
+}
+
+/* [LG7] The holder of that lock may be waiting in this fence's first gap. */
+static void a_gap_in_vain_of_another_fence_costs_no_lock_on_other_keys(void **state)
+{
+    (void)state;
+    struct oracle_lease *stranger = lock(30000);
+    struct oracle_lease *other = lock(50000);
+    delete_range("5", "6", WIRE_VERDICT_LOCKED, 3);
+    assert_true(opens_gap(other));
+    pass_us(2000000);
+    assert_false(has_gap());
+    assert_int_equal(seconds_of_gap_beside_stranger(stranger, /* ttl_s */ 10), 2);
 }
 
 static void a_long_gap_closes_soon_after_its_fence_has_gone(void **state)
@@ -643,6 +658,7 @@ int main(void)
         TEST(a_gap_closes_before_a_lock_on_other_keys_ends),
         TEST(a_short_lock_on_other_keys_shortens_no_gap),
         TEST(a_lock_on_other_keys_shortens_only_the_first_gap),
+        TEST(a_gap_in_vain_of_another_fence_costs_no_lock_on_other_keys),
         TEST(a_long_gap_closes_soon_after_its_fence_has_gone),
         TEST(a_gap_awaits_locks_that_made_it_strict_but_no_later_ones),
         TEST(an_extension_does_not_cut_short_the_wait_of_a_try_lock),
