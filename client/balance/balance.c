@@ -347,8 +347,11 @@ void balance_forecast(const struct balance_facts *facts, enum spread_measure mea
     } else if (has_load(facts, map)) {
         weigh_work(facts, &facts->trial, &map->homes, weights);
     }
-    *ret = (struct balance_forecast){
-        .peak_now = spread_peak(weights, balance_serving(&map->wanted), &map->homes)};
+    kv_group_set holding = balance_serving(&map->wanted); /* and those that are still draining */
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        holding.bits |= kv_group_set_of((kv_group_id){map->homes.of[bucket]}).bits;
+    }
+    *ret = (struct balance_forecast){.peak_now = spread_peak(weights, holding, &map->homes)};
     spread_sums(weights, &map->homes, ret->now);
     if (measure == SPREAD_SIZE) { /* A retired partition's other work is scans, and stays. */
         for (kv_group_set left = next->retired; left.bits != 0;) {

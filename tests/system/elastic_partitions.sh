@@ -67,6 +67,13 @@ done
 touch "$work/over" && wait "$scanner"
 same "no scan has missed a key" 900 "$(sort -u "$work/scans")"
 
+say "a draining partition is taken back before a resting one"
+token="$(kvctl lock "$(kvctl where --prefix k | awk '$2 == 3 && length($1) == 3 && $1 != "k50" { key = $1 } END { print key }')" --ttl 1h)"
+expect 0 kvctl partition retire 3 --timeout 300s
+expect 0 kvctl partition add --yes --timeout 300s
+expect 0 kvctl unlock "$token"
+same "states" '["resting","serving","serving"]' "$(column state)"
+
 say "a backup begins with these homes, also at a node that loses its disk"
 expect 0 kvctl backup "$work/backup"
 expect 0 kvctl cluster destroy -q
