@@ -269,15 +269,44 @@ static bool is_moving(struct movement movement)
     return movement.status == KV_OK && movement.from != movement.to;
 }
 
-/* A key is sent even if it is in its place. The answer says whether it exists, and the planner must
- * learn whether it may move. */
+/* A named key is sent even if it is in its place, because the answer says whether it exists. */
+static bool goes_to(const struct job *job, uint32_t i, uint32_t partition)
+{
+    return job->movements[i].to == partition &&
+           (!has(job, KVCTL_OPTION_PREFIX) || job->movements[i].from != partition);
+}
+
+/* [planner.md, PB7] The planner must also learn whether the keys may move that are in their place
+ * already. A lock on one of them does not fail the command. */
+static enum kvctl_exit mark_staying(struct job *job, uint32_t partition)
+{
+    const struct kvctl_request *request = job->request;
+    kv_op op = {KV_OP_MOVE, .keys = job->sent, .partition = partition, .no_wait = true};
+    op.number = has(job, KVCTL_OPTION_HOME) ? KV_MOVE_RELEASE : 0;
+    for (uint32_t i = 0; i < request->op.count; i++) {
+        if (job->movements[i].to == partition && !goes_to(job, i, partition)) {
+            job->sent[op.count++] = request->keys[i];
+        }
+    }
+    const kv_status status = op.count == 0 ? KV_OK : execute(job, &op, NULL);
+    if (status == KV_LOCKED) {
+        kvctl_warn(request->options,
+                   "move: a key that is in partition %u already is locked, so the planner has not "
+                   "learnt of this command for all keys there; repeat it when the lock has ended",
+                   partition);
+    }
+    return status == KV_OK || status == KV_LOCKED || status == KV_NOT_FOUND
+               ? KVCTL_EXIT_OK
+               : kvctl_request_fail(request, job->client, status, NULL);
+}
+
 static enum kvctl_exit move_to(struct job *job, uint32_t partition)
 {
     const struct kvctl_request *request = job->request;
     kv_op op = {KV_OP_MOVE, .keys = job->sent, .partition = partition};
     op.number = has(job, KVCTL_OPTION_HOME) ? KV_MOVE_RELEASE : 0;
     for (uint32_t i = 0; i < request->op.count; i++) {
-        if (job->movements[i].to == partition) {
+        if (goes_to(job, i, partition)) {
             job->sent[op.count++] = request->keys[i];
         }
     }
@@ -291,7 +320,7 @@ static enum kvctl_exit move_to(struct job *job, uint32_t partition)
         return kvctl_request_fail(request, job->client, status, NULL);
     }
     for (uint32_t i = 0, next = 0; i < request->op.count; i++) {
-        if (job->movements[i].to == partition) {
+        if (goes_to(job, i, partition)) {
             job->movements[i].status = kv_result_place(job->moved, next++).status;
             job->count += is_moving(job->movements[i]);
         }
@@ -304,6 +333,7 @@ static enum kvctl_exit carry_out(struct job *job)
     enum kvctl_exit code = KVCTL_EXIT_OK;
     for (uint32_t partition = 1; partition < KV_GROUPS_MAX && code == KVCTL_EXIT_OK; partition++) {
         code = move_to(job, partition);
+        code = code == KVCTL_EXIT_OK ? mark_staying(job, partition) : code;
     }
     return code;
 }
