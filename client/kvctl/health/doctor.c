@@ -475,7 +475,7 @@ static void check_defaults(struct doctor *doctor, const kv_client *client)
     }
     if (is_known && map->wanted.rebalance == WIRE_REBALANCE_OFF &&
         !wire_wanted_has_planning(&map->wanted)) {
-        find(doctor, PROBLEM_OLD_DEFAULTS, "run 'kvctl rebalance on'",
+        find(doctor, PROBLEM_OLD_DEFAULTS, "run 'kvctl rebalance on' once any upgrade is finished",
              "the planner is off; with it, keys that are used together come to share a partition, "
              "and busy partitions are relieved");
     }

@@ -29,7 +29,8 @@ struct node_level {
     struct wire_level wanted; /* the LEVEL that this node orders as the oracle's leader */
     uint32_t partitions; /* partitions that it goes to; other destinations need another id [X1] */
     kv_message_id id;    /* id of that LEVEL */
-    kv_instant quiet_until; /* The log has just named a peer that is too old. */
+    kv_instant quiet_until;  /* The log has just named a peer that is too old. */
+    bool has_named_founders; /* The log has named the nodes that the first start waits for. */
 };
 
 #endif
