@@ -39,7 +39,8 @@
 #define WALKED_ROWS_PER_VISIT 32
 
 /* No plan raises a load or a size above this multiple of the mean, which 'kvctl partition even'
- * takes for even. One that is higher already may rise by LOAD_SLACK, or by SIZE_SLACK_KIB. */
+ * takes for even. A load that is higher already may rise by LOAD_SLACK, and a small partition
+ * may exceed the mean size by SIZE_SLACK_KIB. */
 #define PEAK_MAX       1.15
 #define LOAD_SLACK     1.01
 #define SIZE_SLACK_KIB 1024
@@ -106,9 +107,10 @@ static void find_room(struct oracle_bucket_plan *plan)
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         kib[plan->facts.homes[bucket]] += plan->facts.sizes[bucket].kib;
     }
-    const double bound = PEAK_MAX * oracle_mean_load(kib, plan->facts.alike);
+    const double mean = oracle_mean_load(kib, plan->facts.alike);
+    const double bound = MAX(PEAK_MAX * mean, mean + SIZE_SLACK_KIB);
     for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
-        plan->room_kib[group] = MIN(MAX(bound - kib[group], SIZE_SLACK_KIB), GROWTH_KIB_MAX);
+        plan->room_kib[group] = MIN(MAX(bound - kib[group], 0), GROWTH_KIB_MAX);
     }
 }
 
@@ -154,7 +156,7 @@ static void pair_sample(struct oracle_bucket_plan *plan, struct oracle_sample sa
         const uint32_t a = placement_sample_bucket(sample.buckets, i);
         plan->vertices[a].samples += ORACLE_SAMPLE;
         plan->credits[a].operations += (double)sample.operations;
-        add_load(&plan->vertices[a], (double)sample.operations / count);
+        add_load(&plan->vertices[a], (double)sample.load / count);
         for (uint32_t j = i + 1; j < count; j++) {
             const uint32_t b = placement_sample_bucket(sample.buckets, j);
             plan->pairs[plan->pair_count++] =

@@ -110,7 +110,7 @@ static void use_sample(struct relief *relief, struct oracle_sample sample, uint3
                 is_tied = is_tied || plan->communities[other] == plan->communities[bucket];
             }
         }
-        relief->of[bucket].load[half] += (double)sample.operations / sharers;
+        relief->of[bucket].load[half] += (double)sample.load / sharers;
         relief->of[bucket].operations += (double)sample.operations;
         relief->of[bucket].tied += is_tied ? (double)sample.operations : 0;
     }

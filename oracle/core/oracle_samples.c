@@ -16,6 +16,7 @@ static void halve(struct oracle_period *period)
     for (size_t i = 0; i < period->count; i++) {
         period->samples[i] = period->samples[2 * i];
         period->samples[i].operations *= 2;
+        period->samples[i].load *= 2;
     }
 }
 
@@ -27,8 +28,9 @@ static void add_wide(struct oracle_period *period, struct placement_weighted wei
     }
     const uint64_t stride = UINT64_C(1) << period->halvings;
     if (period->offered++ % stride == 0) {
+        const float operations = (float)weighted.operations * (float)stride;
         period->samples[period->count++] =
-            (struct oracle_sample){weighted.sample, (float)weighted.operations * (float)stride};
+            (struct oracle_sample){weighted.sample, operations, operations * (float)weighted.work};
     }
 }
 
@@ -38,19 +40,36 @@ void oracle_samples_add(struct oracle_samples *samples, kv_group_id group,
     struct oracle_period *period = &samples->ring[samples->open];
     const uint32_t count = placement_sample_count(weighted.sample);
     KV_ASSERT(group.value < KV_GROUPS_MAX);
+    const float work = (float)weighted.operations * (float)weighted.work;
     period->all += weighted.operations;
+    period->work += (double)work;
     if (count == 0) {
-        period->placed[group.value] += (float)weighted.operations;
+        period->placed[group.value] += work;
     } else if (count == 1) {
-        period->lone[placement_sample_bucket(weighted.sample, 0)] += (float)weighted.operations;
+        period->lone[placement_sample_bucket(weighted.sample, 0)] += work;
     } else {
         add_wide(period, weighted);
+    }
+}
+
+static void scale_loads(struct oracle_period *period)
+{
+    const float unit = period->work > 0 ? (float)(period->work / period->all) : 1;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        period->lone[bucket] /= unit;
+    }
+    for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
+        period->placed[group] /= unit;
+    }
+    for (uint32_t i = 0; i < period->count; i++) {
+        period->samples[i].load /= unit;
     }
 }
 
 void oracle_samples_end_period(struct oracle_samples *samples, uint64_t us)
 {
     KV_ASSERT(us > 0);
+    scale_loads(&samples->ring[samples->open]);
     samples->ring[samples->open].seconds = (double)us / 1e6;
     samples->open = (samples->open + 1) % PLACES;
     samples->count = MIN(samples->count + 1, ORACLE_PERIODS);
@@ -65,11 +84,11 @@ const struct oracle_period *oracle_samples_period(const struct oracle_samples *s
 }
 
 /* Return the number of partitions. */
-static int add_visits(kv_group_set partitions, double operations, double loads[KV_GROUPS_MAX])
+static int add_visits(kv_group_set partitions, double load, double loads[KV_GROUPS_MAX])
 {
     int count = 0;
     for (; partitions.bits != 0; count++) {
-        loads[kv_group_set_take(&partitions).value] += operations;
+        loads[kv_group_set_take(&partitions).value] += load;
     }
     return count;
 }
@@ -89,8 +108,8 @@ static void tally_sample(struct oracle_sample sample, struct oracle_choice choic
         }
     }
     const double operations = sample.operations;
-    const int visits = add_visits(now, operations, tally->load);
-    const int visits_after = add_visits(after, operations, tally->load_after);
+    const int visits = add_visits(now, (double)sample.load, tally->load);
+    const int visits_after = add_visits(after, (double)sample.load, tally->load_after);
     const double saved = operations * (visits - visits_after);
     tally->operations += operations;
     tally->spanning += visits > 1 ? operations : 0;

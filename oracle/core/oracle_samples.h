@@ -4,7 +4,8 @@
  *
  * A sample names buckets and no partitions, so it stays true when buckets move. An operation is
  * *wide* if it has several buckets. It *visits* each partition that has one of them, and a
- * partition's *load* is its visits. */
+ * partition's *load* is the work of its visits, as 'kvctl partition even' weighs it. The unit of a
+ * load is the mean operation of its period. */
 #ifndef ORACLE_CORE_ORACLE_SAMPLES_H
 #define ORACLE_CORE_ORACLE_SAMPLES_H
 
@@ -19,13 +20,14 @@
 struct oracle_period {
     double seconds;              /* the period's length, once it has ended */
     double all, wide;            /* operations */
-    float lone[KV_BUCKETS];      /* operations on that bucket alone */
-    float placed[KV_GROUPS_MAX]; /* operations of that partition that no bucket would take along */
+    double work;                 /* Until the period has ended, loads have the unit of this sum. */
+    float lone[KV_BUCKETS];      /* the load of operations on that bucket alone */
+    float placed[KV_GROUPS_MAX]; /* the load of that partition that no bucket would take along */
     uint32_t offered, halvings;  /* One in 2^halvings of the samples that are offered is kept. */
     uint32_t count;
     struct oracle_sample {
         uint64_t buckets; /* placement_sample.h; at least two */
-        float operations;
+        float operations, load;
     } samples[ORACLE_PERIOD_SAMPLES_MAX];
 };
 

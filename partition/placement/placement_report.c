@@ -49,11 +49,12 @@ bool placement_report_next_sample(struct placement_report *report, struct placem
 {
     const uint64_t given = wire_read_uint(&report->items, UINT64_MAX);
     const uint32_t operations = (uint32_t)wire_read_uint(&report->items, UINT32_MAX);
+    const uint32_t work = (uint32_t)wire_read_uint(&report->items, UINT32_MAX);
     if (report->items.status != STATUS_OK) {
         return false;
     }
     /* A client may have made the sample. */
-    *ret = (struct placement_weighted){PLACEMENT_SAMPLE_EMPTY, operations};
+    *ret = (struct placement_weighted){PLACEMENT_SAMPLE_EMPTY, operations, MAX(work, 1)};
     for (uint32_t i = 0; i < placement_sample_count(given); i++) {
         ret->sample = placement_sample_with(ret->sample, placement_sample_bucket(given, i));
     }
@@ -92,11 +93,12 @@ static void set_distance(struct placement_picker *picker, uint64_t distance)
     picker->due_after = placement_picker_draw(picker) % (2 * picker->distance + 1);
 }
 
-void placement_picker_add(struct placement_picker *picker, uint64_t sample)
+void placement_picker_add(struct placement_picker *picker, uint64_t sample, uint32_t work)
 {
     if (picker->samples < SAMPLES_MAX) {
         wire_pack_uint(&picker->items, sample);
         wire_pack_uint(&picker->items, picker->passed);
+        wire_pack_uint(&picker->items, work);
         picker->samples++;
     }
     picker->operations += picker->passed;

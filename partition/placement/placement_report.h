@@ -22,6 +22,7 @@ enum placement_report_kind {
 struct placement_weighted {
     uint64_t sample;
     uint32_t operations; /* that the sample stands for */
+    uint32_t work;       /* of each, as admission counts it */
 };
 
 struct placement_size {
@@ -71,7 +72,7 @@ static inline bool placement_picker_is_due(struct placement_picker *picker, uint
 /* Return a number that looks random, to choose among the keys of a request. */
 uint32_t placement_picker_draw(struct placement_picker *picker);
 
-void placement_picker_add(struct placement_picker *picker, uint64_t sample);
+void placement_picker_add(struct placement_picker *picker, uint64_t sample, uint32_t work);
 
 /* Replace *ret by the report of the samples so far, or by nothing if there are none. Call it every
  * PLACEMENT_HINT_US. */

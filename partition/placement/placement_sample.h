@@ -33,6 +33,21 @@ static inline uint32_t placement_sample_bucket(uint64_t sample, uint32_t i)
     return (sample >> (PLACEMENT_SAMPLE_HEAD_BITS + i * PLACEMENT_BUCKET_BITS)) % KV_BUCKETS;
 }
 
+/* Return how many of an operation's keys a sampler looks at, at most. */
+static inline uint32_t placement_sample_tries(uint32_t key_count)
+{
+    return key_count <= PLACEMENT_SAMPLE_BUCKETS_MAX ? key_count : PLACEMENT_SAMPLE_KEYS_MAX;
+}
+
+/* Return the key of the i-th try. `drawn` must vary between samples. A long operation gives random
+ * keys, because neighbours would make it look like many short ones, which could be gathered apart. */
+static inline uint32_t placement_sample_key(uint64_t drawn, uint32_t i, uint32_t key_count)
+{
+    uint64_t mixed = (drawn * PLACEMENT_SAMPLE_KEYS_MAX + i) * UINT64_C(0x9e3779b97f4a7c15);
+    mixed = (mixed ^ mixed >> 32) * UINT64_C(0xbf58476d1ce4e5b9);
+    return key_count <= PLACEMENT_SAMPLE_BUCKETS_MAX ? i : (uint32_t)(mixed >> 32) % key_count;
+}
+
 static inline bool placement_sample_is_full(uint64_t sample)
 {
     return placement_sample_count(sample) == PLACEMENT_SAMPLE_BUCKETS_MAX;

@@ -68,17 +68,22 @@ static uint64_t sample_of(const struct kv_machine *machine, const struct wire_co
                          (wire_command_is_bundle(command) && !has_members(command));
     const uint32_t first = wire_op_is_of_calls(command->op) ? 0 : drawn % command->key_count;
     const uint8_t *members = has_members(command) ? command->members.of_key.data : NULL;
-    uint64_t sample = PLACEMENT_SAMPLE_EMPTY;
-    uint32_t seen = 0;
-    for (uint32_t i = 0; i < command->key_count && seen < (is_lone ? 1 : PLACEMENT_SAMPLE_KEYS_MAX);
-         i++) {
-        const uint32_t key = (first + i) % command->key_count;
-        if (members != NULL && members[key] != members[first]) {
-            continue;
+    uint32_t of_member[WIRE_BUNDLE_ITEMS_MAX];
+    uint32_t count = is_lone ? 1 : members != NULL ? 0 : command->key_count;
+    for (uint32_t key = 0;
+         !is_lone && members != NULL && key < MIN(command->key_count, WIRE_BUNDLE_ITEMS_MAX);
+         key++) {
+        if (members[key] == members[first]) {
+            of_member[count++] = key;
         }
+    }
+    uint64_t sample = PLACEMENT_SAMPLE_EMPTY;
+    for (uint32_t i = 0; i < placement_sample_tries(count) && !placement_sample_is_full(sample);
+         i++) {
+        const uint32_t tried = placement_sample_key(drawn, i, count);
+        const uint32_t key = is_lone ? first : members != NULL ? of_member[tried] : tried;
         const uint32_t bucket = wire_bucket_in(&machine->homes, command->keys[key]);
         const uint8_t home = machine->drive.homes.of[bucket];
-        seen++;
         if (wire_command_owner(command, key, kv_group_set_of(machine->group)).value == home) {
             sample = placement_sample_with(sample, bucket);
         }
@@ -102,13 +107,15 @@ static uint64_t sample_of_body(struct kv_machine *machine, kv_slice body)
     return sample_of(machine, command, placement_picker_draw(&machine->drive.reports.picker));
 }
 
-void kv_machine_sample(const struct machine *machine, kv_slice body, struct wire_tally tally)
+void kv_machine_sample(const struct machine *machine, kv_slice body, struct wire_tally tally,
+                       uint64_t work)
 {
     struct kv_machine *own = machine->state;
     struct kv_reports *reports = &own->drive.reports;
     if (reports->is_on && placement_picker_is_due(&reports->picker, tally.operations)) {
         placement_picker_add(&reports->picker,
-                             tally.sample != 0 ? tally.sample : sample_of_body(own, body));
+                             tally.sample != 0 ? tally.sample : sample_of_body(own, body),
+                             (uint32_t)MIN(work / MAX(tally.operations, 1), UINT32_MAX));
     }
 }
 

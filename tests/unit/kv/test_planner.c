@@ -126,10 +126,12 @@ static struct machine_maintenance drive(uint64_t us)
 static uint64_t sample_of_command(uint64_t given)
 {
     struct placement_weighted weighted;
-    kv_machine_sample(&machine, encode(), (struct wire_tally){.operations = 7, .sample = given});
+    kv_machine_sample(&machine, encode(), (struct wire_tally){.operations = 7, .sample = given},
+                      /* work */ 700);
     struct placement_report report = placement_report_open(drive(PLACEMENT_HINT_US).body);
     assert_true(placement_report_next_sample(&report, &weighted));
     assert_int_equal(weighted.operations, 7);
+    assert_int_equal(weighted.work, 100);
     return weighted.sample;
 }
 
@@ -171,6 +173,25 @@ CASE(a_sample_has_one_member_of_a_bundle_and_no_placed_key)
     assert_in_range(firsts, 1, 19);
 }
 
+/* Neighbours alone would make the command look like many short ones. */
+CASE(the_samples_of_a_long_command_pair_any_of_its_keys)
+{
+    enum { KEYS = 20 };
+    static char keys[KEYS][8];
+    uint32_t pairs = 0;
+    wire_command_begin(&command, WIRE_OP_MGET);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        (void)snprintf(keys[i], sizeof keys[i], "k%u", i);
+        command.keys[command.key_count++] = kv_slice_of_text(keys[i]);
+        command.owners[command.owner_count++] = (uint8_t)wire_home_of(command.keys[i], 2).value;
+    }
+    for (int i = 0; i < 400; i++) {
+        const uint64_t sample = sample_of_command(0);
+        pairs += has_bucket(sample, keys[0]) && has_bucket(sample, keys[KEYS / 2]);
+    }
+    assert_in_range(pairs, 8, 40); /* One sample in 19 has any two keys. */
+}
+
 CASE(the_sample_of_a_client_takes_the_place_of_the_keys_whatever_its_bits)
 {
     begin(WIRE_OP_GET, WIRE_FORM_PLAIN, tag_in(1, 0), (kv_slice){0});
@@ -186,7 +207,7 @@ CASE(the_samples_of_a_busy_partition_are_few_and_stand_for_all_operations)
     for (int round = 0; round < 3; round++) {
         uint32_t samples = 0, operations = 0;
         for (int i = 0; i < 50000; i++) {
-            kv_machine_sample(&machine, get, (struct wire_tally){.operations = 1});
+            kv_machine_sample(&machine, get, (struct wire_tally){.operations = 1}, /* work */ 256);
         }
         struct placement_report report = placement_report_open(drive(PLACEMENT_HINT_US).body);
         for (struct placement_weighted next; placement_report_next_sample(&report, &next);) {

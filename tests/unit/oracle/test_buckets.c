@@ -12,126 +12,7 @@
 #include "oracle/core/oracle_internal.h"
 #include "partition/placement/placement_hint.h"
 #include "tests/support/cases.h"
-
-enum {
-    PARTITIONS = 8,
-    TENANTS = 100,
-    TICKS_PER_S = 1000000 / PLACEMENT_HINT_US,
-    MOVES_PER_TICK = 20
-};
-
-struct cluster;
-typedef uint64_t draw_operation(struct cluster *cluster);
-
-struct cluster {
-    struct machine machine;
-    struct oracle_machine *oracle;
-    struct wire_directory *map; /* the oracle's */
-    struct kv_prng prng;
-    kv_instant now;
-    struct placement_picker pickers[KV_GROUPS_MAX];
-    struct kv_buffer report;
-
-    draw_operation *draw;
-    uint32_t rate; /* operations per second */
-    uint32_t keys; /* The load has this many. */
-    struct placement_size sizes[KV_BUCKETS];
-    bool is_locked[KV_BUCKETS];
-
-    uint32_t arrivals, questions; /* buckets that have moved; questions for sizes */
-    uint64_t moved_rows;
-    bool wants_time;   /* The planner has asked to be called again. */
-    uint64_t stall_us; /* the most CPU time that one call took */
-};
-
-/* ---- Loads ---- */
-
-static uint32_t bucket_of(uint64_t key)
-{
-    return wire_bucket_of(kv_slice_of(&key, sizeof key));
-}
-
-static uint64_t with_key(uint64_t sample, uint64_t key)
-{
-    return placement_sample_with(sample, bucket_of(key));
-}
-
-static uint64_t of_tenant(uint64_t tenant)
-{
-    return with_key(with_key(with_key(PLACEMENT_SAMPLE_EMPTY, 3 * tenant), 3 * tenant + 1),
-                    3 * tenant + 2);
-}
-
-static uint64_t tenants(struct cluster *cluster)
-{
-    return of_tenant(kv_prng_below(&cluster->prng, cluster->keys / 3));
-}
-
-/* Tenant n has a share in proportion to 1 / n, so the first has more than a partition's. */
-static uint64_t skewed_tenants(struct cluster *cluster)
-{
-    uint64_t tenant;
-    do {
-        tenant = kv_prng_below(&cluster->prng, TENANTS);
-    } while (!kv_prng_chance(&cluster->prng, 1, (uint32_t)tenant + 1));
-    return of_tenant(tenant);
-}
-
-/* A sale uses three of the 20 keys of one shop. */
-static uint64_t shops(struct cluster *cluster)
-{
-    const uint64_t first = 20 * kv_prng_below(&cluster->prng, cluster->keys / 20);
-    uint64_t sample = PLACEMENT_SAMPLE_EMPTY;
-    for (int i = 0; i < 3; i++) {
-        sample = with_key(sample, first + kv_prng_below(&cluster->prng, 20));
-    }
-    return sample;
-}
-
-static uint64_t transfers(struct cluster *cluster)
-{
-    const uint64_t from = kv_prng_below(&cluster->prng, cluster->keys);
-    return with_key(with_key(PLACEMENT_SAMPLE_EMPTY, from),
-                    kv_prng_below(&cluster->prng, cluster->keys));
-}
-
-static uint64_t tenants_and_transfers(struct cluster *cluster)
-{
-    const uint64_t from = kv_prng_below(&cluster->prng, KV_BUCKETS);
-    return kv_prng_chance(&cluster->prng, 1, 2)
-               ? tenants(cluster)
-               : placement_sample_with(
-                     placement_sample_with(PLACEMENT_SAMPLE_EMPTY, (uint32_t)from),
-                     (uint32_t)kv_prng_below(&cluster->prng, KV_BUCKETS));
-}
-
-/* The buckets 0, 8, 16, ... begin in partition 1. */
-static uint64_t hot_tags(struct cluster *cluster)
-{
-    const uint64_t tag = kv_prng_below(&cluster->prng, cluster->keys);
-    return placement_sample_with(PLACEMENT_SAMPLE_EMPTY, (uint32_t)tag * PARTITIONS);
-}
-
-static uint64_t hot_tags_and_puts(struct cluster *cluster)
-{
-    return kv_prng_chance(&cluster->prng, 1, 2)
-               ? hot_tags(cluster)
-               : with_key(PLACEMENT_SAMPLE_EMPTY, kv_prng_below(&cluster->prng, 1000000));
-}
-
-static uint64_t hot_pairs(struct cluster *cluster)
-{
-    const uint64_t tag = hot_tags(cluster);
-    return placement_sample_with(tag, placement_sample_bucket(tag, 0) + 100 * PARTITIONS);
-}
-
-static uint64_t everything(struct cluster *cluster)
-{
-    return kv_prng_chance(&cluster->prng, 1, 4)
-               ? placement_sample_with(PLACEMENT_SAMPLE_EMPTY,
-                                       PARTITIONS * (uint32_t)kv_prng_below(&cluster->prng, 8))
-               : tenants_and_transfers(cluster);
-}
+#include "tests/unit/oracle/bucket_loads.h"
 
 /* ---- The cluster ---- */
 
@@ -213,7 +94,8 @@ static void serve(struct cluster *cluster)
         const uint64_t sample = cluster->draw(cluster);
         const uint8_t home = cluster->map->homes.of[placement_sample_bucket(sample, 0)];
         if (placement_picker_is_due(&cluster->pickers[home], 1)) {
-            placement_picker_add(&cluster->pickers[home], sample);
+            placement_picker_add(&cluster->pickers[home], sample,
+                                 256 + cluster->extra_work[placement_sample_bucket(sample, 0)]);
         }
     }
     for (kv_group_id group = {1}; group.value <= cluster->map->partitions; group.value++) {
@@ -758,6 +640,52 @@ CASE(rebalance_off_withdraws_at_once_but_a_retired_partition_is_still_emptied)
                     !wire_planning_has(&cluster->map->wanted.planning, bucket));
     }
     assert_true(cluster->map->wanted.planning.last.withdrawn > 0);
+}
+
+/* Every operation reads one shared key, and that of a user. */
+static uint64_t users_and_a_shared_key(struct cluster *cluster)
+{
+    return with_key(with_key(PLACEMENT_SAMPLE_EMPTY, UINT64_MAX),
+                    kv_prng_below(&cluster->prng, cluster->keys));
+}
+
+CASE(main_a_shared_key_does_not_draw_all_data_into_its_partition)
+{
+    enum { USER_KIB = 30 };
+    struct cluster *cluster = *state;
+    uint32_t kib = 0;
+    set_sizes(cluster, 0);
+    set_load(cluster, users_and_a_shared_key, 300, 1000);
+    for (uint32_t user = 0; user < cluster->keys; user++) {
+        cluster->sizes[bucket_of(user)].kib += USER_KIB;
+    }
+    run(cluster, 120);
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        const uint8_t *homes = cluster->map->homes.of;
+        kib += homes[bucket] == homes[bucket_of(UINT64_MAX)] ? cluster->sizes[bucket].kib : 0;
+    }
+    assert_in_range(kib, 1, cluster->keys * USER_KIB / PARTITIONS + 1024);
+}
+
+/* Bucket 0 has a seventh of the operations, and the other partition has all the rest. */
+static uint64_t a_writer_and_readers(struct cluster *cluster)
+{
+    const uint32_t tag = (uint32_t)kv_prng_below(&cluster->prng, 7);
+    return placement_sample_with(PLACEMENT_SAMPLE_EMPTY, tag == 0 ? 0 : 2 * tag + 1);
+}
+
+/* [PB8] Otherwise the planner and 'partition even' would undo each other. */
+CASE(main_partitions_with_equal_work_stay_although_their_commands_differ_in_number)
+{
+    struct cluster *cluster = *state;
+    found_again(cluster, 2);
+    set_load(cluster, a_writer_and_readers, 7, 1000);
+    cluster->extra_work[0] = 5 * 256;
+    run(cluster, 90);
+    assert_int_equal(cluster->arrivals, 0);
+    cluster->extra_work[0] = 0;
+    run(cluster, 90);
+    assert_true(cluster->arrivals > 0);
 }
 
 /* ---- Rest ---- */

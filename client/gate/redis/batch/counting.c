@@ -14,15 +14,22 @@ static bool may_span(const struct gate_batch *batch, const struct gate_task *tas
            (task->scripts && has_found);
 }
 
-static uint64_t sample_of(const struct gate_queue *queue, const struct gate_task *task)
+static uint64_t sample_of(const struct gate_queue *queue, const struct gate_task *task,
+                          uint64_t drawn)
 {
     uint64_t sample = PLACEMENT_SAMPLE_EMPTY;
-    uint32_t seen = 0;
+    uint32_t count = 0;
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
-        for (uint32_t i = 0; i < redis_key_count(call) && seen < PLACEMENT_SAMPLE_KEYS_MAX; i++) {
-            sample = kv_count_sample_key(queue->client, sample, redis_key(call, i));
-            seen++;
+        count += redis_key_count(call);
+    }
+    for (uint32_t i = 0; i < placement_sample_tries(count) && !placement_sample_is_full(sample);
+         i++) {
+        const struct redis_call *call = task->calls;
+        uint32_t key = placement_sample_key(drawn, i, count);
+        for (; key >= redis_key_count(call); call = call->next) {
+            key -= redis_key_count(call);
         }
+        sample = kv_count_sample_key(queue->client, sample, redis_key(call, key));
     }
     return sample;
 }
@@ -37,7 +44,7 @@ struct kv_counting gate_batch_take_count(struct gate_batch *batch)
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
         if (before_sampled-- == 0 && batch->task_count > 1 && batch->queue->client != NULL) {
-            tally.sample = sample_of(batch->queue, task);
+            tally.sample = sample_of(batch->queue, task, batch->submitted_us);
         }
         tally.operations += !task->is_counted;
         if (!task->is_counted_as_spanning && may_span(batch, task)) {
