@@ -37,6 +37,11 @@ figures='^\[(OVERALL\], (Throughput|Failed)|(READ|UPDATE)\], (50|99)thPercentile
 step "A cluster of three nodes: an oracle and four partitions, three replicas each"
 run kvctl cluster start --dir "$KV_CLUSTER" --nodes 3 --partitions 4
 
+step "In the background, each command of a load changes three keys of one of eight shops"
+echo '$ kvbench shops --shops 8 --seconds 30 --clients 4 &'
+kvbench shops --shops 8 --seconds 30 --clients 4 >/dev/null &
+shops=$! began=$SECONDS
+
 step "Commands: every acknowledged write is on a majority's disks"
 run kvctl put greeting "hello, world"
 run kvctl get greeting
@@ -83,6 +88,15 @@ fi
 
 step "A lock: its holder may write the key, and all others wait"
 run kvctl lock account:2 -- sh -c 'kvctl locks && kvctl incr account:2 5'
+
+step "Hashing has scattered the shops' keys; the cluster gathers them without any command"
+for second in 1 8 16 24 26 28; do
+    ((SECONDS - began >= second)) || sleep $((began + second - SECONDS))
+    kvctl rebalance status -o json | jq -r --arg second $((SECONDS - began)) 'select(.rate > 0) |
+        "after \($second) s, \(.spanning_share * 100 | round) % of the commands span partitions"'
+done
+wait "$shops"
+brief ': plan ' kvctl rebalance status
 
 step "The leader of the partition that holds 'greeting' is killed with kill -9"
 partition="$(kvctl where -q greeting)"

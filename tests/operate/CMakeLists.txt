@@ -6,6 +6,7 @@ kv_python(operate console test_console.Tasks test_console.Truth test_console.Acc
 kv_python(operate console_routes test_console.Routes)
 kv_python(operate console_million test_console.Million TIMEOUT 600)
 kv_script(operate bucket bucket.sh TIMEOUT 600)
+kv_script(operate growing growing.sh TIMEOUT 600)
 kv_python(operate alerts_table test_alerts.Table)
 
 # These cases guard a main promise or a right in CI. The soak runs their whole modules.
