@@ -10,7 +10,7 @@ spans() { kvctl rebalance status -o json | jq -e ".rate > 0 and .spanning_share 
 start
 manual growing-nodes
 manual growing-partitions
-same "partitions that serve" 4 "$(grep -c serving <<<"$out")"
+same "partitions that serve" 4 "$(kvctl partition list | grep -c serving)"
 
 say "the share of spanning commands falls by itself"
 eval "$(manual_block run growing-load | grep '^kvbench')" >"$work/load"
