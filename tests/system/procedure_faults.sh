@@ -51,6 +51,12 @@ await 60 is_listed '.[0].state == "leaving" and .[3].lacks_procedures == "unruly
 expect 0 kvctl procedures mode '{good}' order # by now it has heard that it is wanted
 same "members made" 0 "$(grep -c 'adding a replica on this node' "$KV_CLUSTER/node-4/log")"
 cp -r "$KV_CLUSTER/procedures" "$work/late"
+# The new replica replays the log, and may run the crashing call before it reads that it was skipped.
+has_removed() {
+    grep -qs kvd "/proc/$(pid_of 4)/cmdline" || KVD_PROCEDURES="$work/late" kvctl cluster restart 4 --timeout 200ms
+    ! kill -0 $removal 2>/dev/null
+}
+await 200 has_removed
 expect 0 wait $removal
 lead 1 --to 4
 expect 0 call '{good}' count; same "at the new node" 2 "$out"
