@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "partition/kv/kv_internal.h"
+#include "partition/store/store_fetch.h"
 
 enum { PREFIX_BYTES = KV_MARK_NAME_BYTES - sizeof(XXH128_canonical_t) };
 
@@ -68,6 +69,28 @@ void kv_mark_remove(struct kv_machine *machine, kv_slice key)
         was_marked |= store_remove(machine->bonds.ends, name_of(bucket, key, name));
     }
     machine->moves.marks = was_marked ? KV_MARKS_UNKNOWN : KV_MARKS_SOME;
+}
+
+void kv_mark_fetch(struct kv_machine *machine, kv_slice key, struct kv_fetch *fetch)
+{
+    static const uint8_t kind = KV_MARK_KIND;
+    struct store *ends = machine->bonds.ends;
+    uint8_t name[KV_MARK_NAME_BYTES];
+    if (machine->moves.marks == KV_MARKS_NONE) {
+        return;
+    }
+    /* A cursor reads one row ahead. */
+    const struct store_need first = {
+        .from = kv_slice_of(&kind, sizeof kind), .rows = 2, .bytes = STORE_STEP_BYTES};
+    const size_t missing = fetch->missing;
+    store_fetch(ends, &first, fetch);
+    if (fetch->missing == missing && !kv_fetch_is_full(fetch) && !may_have_marks(machine)) {
+        return;
+    }
+    store_fetch_key(ends, name_of(wire_bucket_of(key), key, name), fetch);
+    if (wire_has_tag(key)) {
+        store_fetch_key(ends, name_of(wire_bucket_of(wire_tag_of(key)), key, name), fetch);
+    }
 }
 
 bool kv_marks_include(struct kv_machine *machine, uint32_t bucket)

@@ -35,11 +35,15 @@ void kv_reports_clear(struct kv_reports *reports);
 /* ---- kv_marks.c ---- */
 
 /* The machine remembers whether it has any mark, so that a delete need not search for one. */
-enum kv_marks { KV_MARKS_UNKNOWN, KV_MARKS_NONE, KV_MARKS_SOME };
+enum kv_marks { KV_MARKS_NONE, KV_MARKS_UNKNOWN, KV_MARKS_SOME };
 
 /* [PB7] Set or remove the mark of a key that is here. */
 void kv_mark_set(struct kv_machine *machine, kv_slice key);
 void kv_mark_remove(struct kv_machine *machine, kv_slice key);
+
+/* Add the pages that kv_mark_remove would read. */
+struct kv_fetch;
+void kv_mark_fetch(struct kv_machine *machine, kv_slice key, struct kv_fetch *fetch);
 
 /* Return whether a key of the bucket has a mark here. */
 bool kv_marks_include(struct kv_machine *machine, uint32_t bucket);
