@@ -11,6 +11,9 @@
 #include "partition/kv/kv_internal.h"
 #include "partition/store/store_fetch.h"
 
+/* A bundle with this many keys is costly to sample. */
+#define MANY_KEYS 64
+
 /* One step of a census reads this many rows, in a tenth of a millisecond, and a pause follows. */
 #define STEP_ROWS_MAX 256
 #define STEP_PAUSE_US 2000
@@ -116,6 +119,9 @@ void kv_machine_sample(const struct machine *machine, kv_slice body, struct wire
         placement_picker_add(&reports->picker,
                              tally.sample != 0 ? tally.sample : sample_of_body(own, body),
                              (uint32_t)MIN(work / MAX(tally.operations, 1), UINT32_MAX));
+        /* A sample decodes its whole request, so the next one waits longer after a large one. */
+        const uint32_t keys = tally.sample != 0 ? 0 : own->dispatch.key_count;
+        reports->picker.due_after += keys >= MANY_KEYS && tally.operations > 1 ? keys / 2 : 0;
     }
 }
 
