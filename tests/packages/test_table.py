@@ -25,7 +25,7 @@ class Complete(unittest.TestCase):
                           if promise.runs(column) == (column in promise.exemptions)], [])
 
     def test_each_guarantee_of_the_guide_is_a_row(self):
-        guarantees = re.findall(r"^\* \*\*(.+?)\*\*", (ROOT / "docs/guide/guarantees.md").read_text(), re.M)
+        guarantees = re.findall(r"^\* \*\*(.+?)\*\*", (ROOT / "docs/reference/in-brief.md").read_text(), re.M)
         self.assertGreater(len(guarantees), 5)
         self.assertEqual([each for each in guarantees if not any(promise.text.startswith(each) for promise in promises.TABLE)], [])
 
