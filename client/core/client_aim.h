@@ -48,7 +48,7 @@ struct client_tally {
     bool is_part;             /* Other commands ask other partitions, so `spanning` applies. */
 };
 
-/* Return the key's bucket, or KV_BUCKETS if the key is known to be placed, or the map is unknown. */
+/* Return the key's bucket, or KV_BUCKETS if it is known to be placed, or the map is unknown. */
 struct client;
 uint32_t client_bucket_at_home(const struct client *client, kv_slice key);
 

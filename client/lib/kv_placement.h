@@ -18,8 +18,8 @@ extern "C" {
  * cluster map. It is 0 until an operation has reached the cluster. */
 uint32_t kv_client_home_of(const kv_client *client, kv_bytes key);
 
-/* A key that was created on or moved to a chosen partition keeps the planner from moving its bucket.
- * A KV_OP_MOVE to the key's home with this kv_op.number ends that. */
+/* A key that was created on or moved to a chosen partition keeps the planner from moving its
+ * bucket. A KV_OP_MOVE to the key's home with this kv_op.number ends that. */
 enum { KV_MOVE_RELEASE = 1 };
 
 /* The following functions block. The first two are for admins. */

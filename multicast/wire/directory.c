@@ -9,7 +9,7 @@
  *     [kept prefix ...]                              if there ever was one; else nil, or nothing
  *     [tag, bucket, partition ...]                   if a tag was ever placed; else nil, or nothing
  *     histories                                      if one was ever kept; else nil, or nothing
- *     freezes                                        if a prefix was ever frozen; else nil, or nothing
+ *     freezes                                        if one was ever frozen; else nil, or nothing
  *     rebalance  planning                            if buckets were ever planned
  *
  * A node's empty labels are left out from the end. Homes are a byte for each bucket; none if they

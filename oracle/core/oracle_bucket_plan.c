@@ -197,7 +197,7 @@ static enum oracle_bucket_phase start_partitioner(struct oracle_bucket_plan *pla
         total += plan->vertices[bucket].load;
     }
     /* A tenant with more than a partition's share may still gain by gathering. For the second run,
-     * a further vertex outside of `alike` raises the mean, so that any partition has room for all. */
+     * a further vertex outside of `alike` raises the mean, so any partition has room for all. */
     const kv_group_set others = {~plan->facts.alike.bits & ~kv_group_set_of(KV_GROUP_ORACLE).bits};
     struct oracle_vertex ballast = {.owner = 1};
     if (plan->is_unbounded && others.bits != 0) {

@@ -422,7 +422,7 @@ static void end_plan(struct oracle_machine *machine, const struct wire_directory
     told->trials++;
     told->verdict = plan->verdict;
     if (plan->reason == WIRE_PLAN_NONE) {
-        const bool is_young = buckets->samples->count < ORACLE_PERIODS / 2;
+        const bool is_young = plan->facts.samples->count < ORACLE_PERIODS / 2;
         buckets->idle_periods = is_young || buckets->unplanned.bits != 0 ? 0 : IDLE_PERIODS;
         return;
     }

@@ -22,7 +22,7 @@ enum placement_report_kind {
 struct placement_weighted {
     uint64_t sample;
     uint32_t operations; /* that the sample stands for */
-    uint32_t work;       /* of each, as admission counts it */
+    uint32_t work;       /* for each one, as admission counts it */
 };
 
 struct placement_size {

@@ -40,7 +40,7 @@ static inline uint32_t placement_sample_tries(uint32_t key_count)
 }
 
 /* Return the key of the i-th try. `drawn` must vary between samples. A long operation gives random
- * keys, because neighbours would make it look like many short ones, which could be gathered apart. */
+ * keys, because neighbours would make it look like many short ones with separate homes. */
 static inline uint32_t placement_sample_key(uint64_t drawn, uint32_t i, uint32_t key_count)
 {
     uint64_t mixed = (drawn * PLACEMENT_SAMPLE_KEYS_MAX + i) * UINT64_C(0x9e3779b97f4a7c15);

@@ -32,7 +32,7 @@ struct cluster {
     uint32_t rate; /* operations per second */
     uint32_t keys; /* The load has this many. */
     struct placement_size sizes[KV_BUCKETS];
-    uint32_t extra_work[KV_BUCKETS]; /* of an operation that begins there, beyond a read's */
+    uint32_t extra_work[KV_BUCKETS]; /* beyond a read's, by an operation's first bucket */
     bool is_locked[KV_BUCKETS];
 
     uint32_t arrivals, questions; /* buckets that have moved; questions for sizes */

@@ -469,7 +469,7 @@ CASE(no_bucket_leaves_its_zone_or_its_leader_preference)
     struct cluster *cluster = *state;
     struct wire_directory *next = begin_command(cluster);
     for (uint32_t group = 1; group <= PARTITIONS; group++) {
-        strcpy(next->wanted.nodes[group + 1].zone, group <= 4 ? "east" : "west");
+        memcpy(next->wanted.nodes[group + 1].zone, group <= 4 ? "east" : "west", sizeof "east");
     }
     next->wanted.preferences.present = true;
     strcpy(next->wanted.preferences.of[8], "west");

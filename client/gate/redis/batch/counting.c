@@ -24,12 +24,14 @@ static uint64_t sample_of(const struct gate_queue *queue, const struct gate_task
     }
     for (uint32_t i = 0; i < placement_sample_tries(count) && !placement_sample_is_full(sample);
          i++) {
-        const struct redis_call *call = task->calls;
         uint32_t key = placement_sample_key(drawn, i, count);
-        for (; key >= redis_key_count(call); call = call->next) {
+        for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+            if (key < redis_key_count(call)) {
+                sample = kv_count_sample_key(queue->client, sample, redis_key(call, key));
+                break;
+            }
             key -= redis_key_count(call);
         }
-        sample = kv_count_sample_key(queue->client, sample, redis_key(call, key));
     }
     return sample;
 }
