@@ -14,7 +14,7 @@ void kv_fetch_key(void *state, struct machine_variable key, struct kv_fetch *fet
     store_fetch_key(machine->rows, key.key, fetch);
     store_fetch_key(machine->stubs, key.key, fetch);
     kv_bond_fetch(&machine->bonds, key.key, key.write, fetch);
-    if (key.write) {
+    if (key.write && machine->moves.marks != KV_MARKS_NONE) {
         kv_mark_fetch(machine, key.key, fetch);
     }
 }

@@ -76,9 +76,6 @@ void kv_mark_fetch(struct kv_machine *machine, kv_slice key, struct kv_fetch *fe
     static const uint8_t kind = KV_MARK_KIND;
     struct store *ends = machine->bonds.ends;
     uint8_t name[KV_MARK_NAME_BYTES];
-    if (machine->moves.marks == KV_MARKS_NONE) {
-        return;
-    }
     /* A cursor reads one row ahead. */
     const struct store_need first = {
         .from = kv_slice_of(&kind, sizeof kind), .rows = 2, .bytes = STORE_STEP_BYTES};
