@@ -54,7 +54,7 @@ cp -r "$KV_CLUSTER/procedures" "$work/late"
 # The new replica replays the log, and may run the crashing call before it reads that it was skipped.
 has_removed() {
     grep -qs kvd "/proc/$(pid_of 4)/cmdline" || KVD_PROCEDURES="$work/late" kvctl cluster restart 4 --timeout 200ms
-    ! kill -0 $removal 2>/dev/null
+    ! kill -0 "$removal" 2>/dev/null
 }
 await 200 has_removed
 expect 0 wait $removal
