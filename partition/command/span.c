@@ -20,8 +20,12 @@ static size_t common_size(kv_slice a, kv_slice b)
 
 static void add_prefix(struct wire_span *span, kv_slice prefix)
 {
-    prefix.size = span->has_keys ? common_size(span->prefix, prefix) : prefix.size;
-    *span = (struct wire_span){true, prefix};
+    const kv_slice head = kv_slice_of(prefix.data, MIN(prefix.size, span->prefix.size));
+    if (!span->has_keys) {
+        *span = (struct wire_span){true, prefix};
+    } else if (kv_slice_compare(head, span->prefix) != 0) { /* Most keys shorten nothing. */
+        span->prefix.size = common_size(span->prefix, prefix);
+    }
 }
 
 /* Among a gateway's keys, only those of its Redis databases are a user's. */

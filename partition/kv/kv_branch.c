@@ -32,7 +32,7 @@ static struct kv_pending *branch_pending(struct kv_machine *machine, uint32_t i)
     if (!pending->known) {
         pending->known = true;
         pending->changed = false;
-        (void)kv_presence_for_steps(machine, i, &pending->state);
+        pending->is_elsewhere = kv_presence_for_steps(machine, i, &pending->state) == KV_ELSEWHERE;
     }
     return pending;
 }

@@ -62,7 +62,8 @@ struct kv_outcome {
 struct kv_pending {
     bool known; /* `state` has been looked up */
     bool changed;
-    bool is_sealed; /* A separate step has come since the last change. */
+    bool is_sealed;    /* A separate step has come since the last change. */
+    bool is_elsewhere; /* The lookup has found that the key is not this partition's. */
     struct kv_state state;
     struct kv_replaced *replaced, *last_replaced; /* oldest first; defined if it has changed */
 };

@@ -58,8 +58,7 @@ static size_t vote_presence(struct kv_machine *machine, enum wire_verdict *ret)
             continue;
         }
         struct kv_state *state = kv_branch_state(machine, i);
-        struct kv_state unused;
-        if (!state->present && kv_presence_for_steps(machine, i, &unused) == KV_ELSEWHERE) {
+        if (machine->pending[i].is_elsewhere) {
             vote_stale(machine, i);
             *ret = WIRE_VERDICT_STALE;
         } else if (!state->present && existence_matters(machine, i)) {

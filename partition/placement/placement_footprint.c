@@ -12,22 +12,22 @@ static void footprint_variables(const struct wire_command *command,
     const bool all = kv_group_equal(context->group, KV_GROUP_ORACLE) &&
                      kv_message_id_is_execution(context->id) &&
                      !wire_command_has_token(command); /* [locks.md, L6] */
-    const bool has_oracle = kv_group_set_has(context->destinations, KV_GROUP_ORACLE);
+    const kv_group_id group = context->group;
+    const kv_group_set to = context->destinations;
+    const bool has_oracle = kv_group_set_has(to, KV_GROUP_ORACLE);
+    for (uint32_t i = 0; has_oracle && !ret->elastic.moves && i < command->key_count; i++) {
+        ret->elastic.moves = wire_command_duties(command, i, KV_GROUP_ORACLE, to, partitions) != 0;
+    }
+    uint32_t count = ret->count;
     for (uint32_t i = 0; i < command->key_count; i++) {
-        const unsigned duties =
-            wire_command_duties(command, i, context->group, context->destinations, partitions);
-        ret->elastic.moves =
-            ret->elastic.moves ||
-            (has_oracle && wire_command_duties(command, i, KV_GROUP_ORACLE, context->destinations,
-                                               partitions) != 0);
-        if (duties != 0 || all) {
-            ret->variables[ret->count++] = (struct machine_variable){
+        if (all || wire_command_duties(command, i, group, to, partitions) != 0) {
+            ret->variables[count++] = (struct machine_variable){
                 .key = command->keys[i],
-                .write = all || wire_command_writes(command, i, context->group,
-                                                    context->destinations, partitions),
+                .write = all || wire_command_writes(command, i, group, to, partitions),
             };
         }
     }
+    ret->count = count;
 }
 
 /* [snapshots.md, SN15] The leader's decision also stands in for no_wait, because a fence that was
