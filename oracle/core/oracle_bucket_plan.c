@@ -26,7 +26,7 @@
 /* The partitioner moves no bucket with fewer samples, whose partners would be mostly chance. */
 #define BUCKET_SAMPLES_MIN 3
 
-/* A move must save one visit in this many of its operations, and beyond that this many standard
+/* A move must save one visit in this many of its operations, and this many standard
  * deviations. Among thousands of proposed moves, some would pass either test by chance. */
 #define OPERATIONS_PER_VISIT_MAX 4
 #define DEVIATIONS_MIN           2.5
@@ -251,15 +251,22 @@ static bool moves(const struct oracle_bucket_plan *plan, uint32_t bucket)
     return plan->targets[bucket] != plan->facts.homes[bucket];
 }
 
+/* Without a bound on the load, any buckets save a little by crowding into one partition. So there
+ * the deviations count from the least saving that a move must have, and otherwise from none. */
+static bool is_sure_gain(const struct oracle_bucket_plan *plan, struct oracle_credit credit)
+{
+    const double margin = credit.saved - credit.operations / OPERATIONS_PER_VISIT_MAX;
+    const double sure = plan->is_unbounded ? margin : credit.saved;
+    return margin > 0 && sure * sure >= DEVIATIONS_MIN * DEVIATIONS_MIN * credit.squares;
+}
+
 static bool drop_unpaid(struct oracle_bucket_plan *plan)
 {
     const double times = horizon_s(plan->trial.count + plan->training.count) / plan->tally.seconds;
     bool has_dropped = false;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         const struct oracle_credit credit = plan->credits[bucket];
-        const double margin = credit.saved - credit.operations / OPERATIONS_PER_VISIT_MAX;
-        const bool gains =
-            margin > 0 && margin * margin >= DEVIATIONS_MIN * DEVIATIONS_MIN * credit.squares;
+        const bool gains = is_sure_gain(plan, credit);
         const bool pays = credit.saved * times >= oracle_move_cost(plan->facts.sizes[bucket]);
         if (moves(plan, bucket) && !(gains && pays)) {
             plan->is_held |= gains;

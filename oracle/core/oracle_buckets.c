@@ -4,9 +4,14 @@
  * [docs/internals/protocol/planner.md]
  *
  * This state is only in memory. A new leader finds unfinished moves in the map, and collects new
- * samples. Without samples and moves, the planner asks for no time. */
+ * samples. Without samples and moves, the planner asks for no time.
+ *
+ * Invariants.
+ *   BP3 A plan changes no wanted home of a bucket that is moving or resting.
+ *   BP4 A plan is carried out only while the planner is on, and all its earlier moves have ended. */
 #include <sys/param.h>
 
+#include "multicast/base/assert.h"
 #include "multicast/wire/zones.h"
 #include "oracle/core/oracle_bucket_plan.h"
 #include "oracle/core/oracle_internal.h"
@@ -302,9 +307,13 @@ static struct wire_plan_record record_of(const struct oracle_bucket_plan *plan)
 
 /* [PB1] A plan is one change of the wanted homes. The partitions' leaders do the rest. */
 static void carry_out(struct oracle_machine *machine, const struct wire_directory *copy,
-                      struct machine_maintenance *ret)
+                      kv_instant now, struct machine_maintenance *ret)
 {
-    const struct oracle_bucket_plan *plan = machine->drive.buckets->plan;
+    const struct oracle_buckets *buckets = machine->drive.buckets;
+    const struct oracle_bucket_plan *plan = buckets->plan;
+    /* [BP4] The planner is on, and no earlier move is open. */
+    KV_ASSERT(machine->directory.wanted.rebalance == WIRE_REBALANCE_BUCKETS &&
+              buckets->own_moves == 0);
     struct wire_directory *next = begin_change(machine, copy);
     if (next == NULL) {
         return;
@@ -315,6 +324,9 @@ static void carry_out(struct oracle_machine *machine, const struct wire_director
     planning->moved += planning->last.buckets;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         if (plan->targets[bucket] != plan->facts.homes[bucket]) {
+            /* [BP3] The bucket is neither moving nor resting. */
+            KV_ASSERT(machine->directory.wanted.homes.of[bucket] == plan->facts.homes[bucket] &&
+                      kv_instant_reached(buckets->of[bucket].rests_until, now));
             next->wanted.homes.of[bucket] = plan->targets[bucket];
             wire_planning_set(planning, bucket, true);
         }
@@ -440,7 +452,7 @@ static void end_plan(struct oracle_machine *machine, const struct wire_directory
     told->verdict = is_dry ? WIRE_PLAN_GAINS : plan->verdict;
     if (!is_dry && plan->verdict == WIRE_PLAN_GAINS &&
         find_reason_to_wait(buckets, now) == WIRE_PLAN_IDLE) {
-        carry_out(machine, copy, ret);
+        carry_out(machine, copy, now, ret);
     }
 }
 

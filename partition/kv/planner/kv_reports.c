@@ -3,16 +3,17 @@
  * large those buckets are. [docs/internals/protocol/planner.md, PB2 and PB4]
  *
  * A store is in the order of keys, so the sizes take a walk over all rows, the census. It runs only
- * when the planner has a plan to judge. */
+ * when the planner has a plan to judge.
+ *
+ * Invariant.
+ *   BP5 Sizes are reported only from a finished census, which hashed the keys as the map does. */
 #include <sys/param.h>
 
+#include "multicast/base/assert.h"
 #include "partition/command/bundle.h"
 #include "partition/command/weigh.h"
 #include "partition/kv/kv_internal.h"
 #include "partition/store/store_fetch.h"
-
-/* A bundle with this many keys is costly to sample. */
-#define MANY_KEYS 64
 
 /* One step of a census reads this many rows, in a tenth of a millisecond, and a pause follows. */
 #define STEP_ROWS_MAX 256
@@ -119,9 +120,6 @@ void kv_machine_sample(const struct machine *machine, kv_slice body, struct wire
         placement_picker_add(&reports->picker,
                              tally.sample != 0 ? tally.sample : sample_of_body(own, body),
                              (uint32_t)MIN(work / MAX(tally.operations, 1), UINT32_MAX));
-        /* A sample decodes its whole request, so the next one waits longer after a large one. */
-        const uint32_t keys = tally.sample != 0 ? 0 : own->dispatch.key_count;
-        reports->picker.due_after += keys >= MANY_KEYS && tally.operations > 1 ? keys / 2 : 0;
     }
 }
 
@@ -196,6 +194,8 @@ static void step_census(struct kv_machine *machine, struct kv_census *census, kv
 static void write_sizes(const struct kv_machine *machine, struct kv_buffer *ret)
 {
     const struct kv_census *census = machine->drive.reports.census;
+    /* [BP5] The census is finished, and has used today's hash. */
+    KV_ASSERT(census->stage == CENSUS_DONE && census->homes.tags == machine->homes.tags);
     placement_report_begin(PLACEMENT_REPORT_SIZES, machine->group, ret);
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         const uint64_t bytes = census->of[bucket].bytes;

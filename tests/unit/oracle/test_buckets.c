@@ -265,6 +265,8 @@ CASE(slow_large_and_skewed_loads_gather_within_two_minutes)
                  {tenants, 3 * TENANTS, 50000, 1.1, 1.25},
                  {tenants, 900, 5000, 1.15, 1.25},
                  {shops, 800, 5000, 1.35, 1.25},
+                 {shops, 2000, 5000, 1.45, 1.25}, /* A fifth of the keys share their bucket. */
+                 {tenants, 3000, 50000, 1.1, 1.25},
                  {skewed_tenants, 0, 5000, 1.15, 1.75}};
     struct cluster *cluster = *state;
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
