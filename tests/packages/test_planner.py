@@ -176,6 +176,7 @@ class Advice(Planned):
     def test_an_admin_is_told_which_keys_need_a_tag_and_then_they_span_nothing(self):
         kvctl("user", "add", "ann", "--role", "reader", "--prefix", "ann/")
         as_ann = "--identity", kvctl("keygen", "user", "ann")
+        self.assertIn("do not suffice for a plan yet", kvctl("rebalance", "plan", "--timeout=2s", check=False, stderr=subprocess.STDOUT))
         with self.writing(*("shop\x1b[m:{0}:" + name for name in ("cart", "orders", "profile"))):
             tags = self.await_advice(lambda tags: tags["patterns"])
             print(text := self.plan())

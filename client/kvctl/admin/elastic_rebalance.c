@@ -350,6 +350,8 @@ static enum kvctl_exit plan(struct kvctl_elastic *elastic)
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
+    elastic->unfinished = "the samples do not suffice for a plan yet; run it again, and give it a "
+                          "minute";
     do {
         code = kvctl_elastic_wait(elastic, "sampling commands");
         kvctl_elastic_ask(elastic);
@@ -358,6 +360,7 @@ static enum kvctl_exit plan(struct kvctl_elastic *elastic)
         tell(elastic, (struct traffic){0}, /* advises */ true);
     }
     elastic->subject = WIRE_REBALANCE_OFF;
+    elastic->unfinished = NULL;
     kvctl_set_grace_ms(KVCTL_GRACE_MS); /* The sampling must end after an interrupt too. */
     const enum kvctl_exit ended = kvctl_elastic_change(elastic, edit_dry);
     return code == KVCTL_EXIT_OK ? ended : code;
