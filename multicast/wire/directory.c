@@ -19,6 +19,7 @@
 
 #include <stddef.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "multicast/wire/codec_internal.h"
 #include "multicast/wire/zones.h"
@@ -28,8 +29,11 @@ enum { NODE_FIELDS = 3, GROUP_FIELDS = 4, PLACED_FIELDS = 3 };
 void wire_homes_found(struct wire_homes *homes, uint32_t founded)
 {
     homes->tags = false;
-    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-        homes->of[bucket] = bucket < founded ? (uint8_t)(1 + bucket) : homes->of[bucket - founded];
+    for (uint32_t bucket = 0; bucket < founded; bucket++) {
+        homes->of[bucket] = (uint8_t)(1 + bucket);
+    }
+    for (uint32_t done = founded; done > 0 && done < KV_BUCKETS; done *= 2) {
+        memcpy(homes->of + done, homes->of, MIN(done, KV_BUCKETS - done));
     }
 }
 
@@ -65,12 +69,12 @@ static void want_what_is(struct wire_directory *directory)
     struct wire_wanted *wanted = &directory->wanted;
     wanted->group_count = directory->partitions + 1;
     wanted->homes = directory->homes;
-    wanted->retired =
+    kv_group_set retired =
         kv_group_set_without(kv_group_set_up_to(directory->partitions), KV_GROUP_ORACLE);
-    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-        wanted->retired =
-            kv_group_set_without(wanted->retired, (kv_group_id){wanted->homes.of[bucket]});
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS && retired.bits != 0; bucket++) {
+        retired = kv_group_set_without(retired, (kv_group_id){wanted->homes.of[bucket]});
     }
+    wanted->retired = retired;
     (void)wire_wanted_follow_tags(wanted);
 }
 

@@ -54,8 +54,7 @@ void wire_read_past_facts(struct wire_reader *reader, struct wire_past_facts *re
 
 void wire_pack_life(struct kv_buffer *packer, struct wire_life life)
 {
-    wire_pack_uint(packer, life.kind);
-    wire_pack_uint(packer, life.end_ms);
+    wire_pack_uints(packer, (const uint64_t[]){life.kind, life.end_ms}, 2);
 }
 
 struct wire_life wire_read_life(struct wire_reader *reader)

@@ -46,17 +46,15 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
         return;
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
-        struct kv_state state;
         if (kv_is_false_home(machine, i, &tally->keys[i].hint)) {
             tally->verdict = WIRE_VERDICT_STALE;
             tally->keys[i].has_hint = true;
-        } else if (kv_presence_for_steps(machine, i, &state) == KV_ELSEWHERE) {
+        } else if (kv_branch_is_elsewhere(machine, i)) {
             tally->verdict = WIRE_VERDICT_STALE;
             tally->keys[i].has_hint = true;
             tally->keys[i].hint = kv_place_of(machine, command->keys[i]);
             tally->keys[i].hint.key = i;
         }
-        kv_branch_lend(machine, i, &state); /* or it would be looked up again */
     }
     if (tally->verdict != WIRE_VERDICT_OK) {
         placement_answer_no(tally, tally->verdict, ret);

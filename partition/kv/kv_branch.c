@@ -42,6 +42,11 @@ struct kv_state *kv_branch_state(struct kv_machine *machine, uint32_t i)
     return &branch_pending(machine, i)->state;
 }
 
+bool kv_branch_is_elsewhere(struct kv_machine *machine, uint32_t i)
+{
+    return branch_pending(machine, i)->is_elsewhere;
+}
+
 bool kv_branch_guards(struct kv_machine *machine, const bool *mine)
 {
     const struct wire_command *command = &machine->command;

@@ -161,6 +161,7 @@ void kv_branch_reset(struct kv_machine *machine);
 
 /* The state of key i: the machine's, or the one that was put in. */
 struct kv_state *kv_branch_state(struct kv_machine *machine, uint32_t i);
+bool kv_branch_is_elsewhere(struct kv_machine *machine, uint32_t i);
 void kv_branch_lend(struct kv_machine *machine, uint32_t i, const struct kv_state *state);
 
 /* Whether the guards on the keys that `mine` names (NULL: all) hold. */
@@ -258,8 +259,7 @@ void kv_note_change(struct kv_machine *machine, kv_slice key, const kv_slice *va
 enum kv_presence { KV_OWNED, KV_ABSENT, KV_ELSEWHERE };
 enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
                                 struct kv_state *ret);
-/* The same for key i of the command. An MPUT does not care what it replaces, so a key that cannot be
- * elsewhere counts as absent without a search of the rows. */
+/* The same for key i of the command, but an MPUT's key may count as absent although it is here. */
 enum kv_presence kv_presence_for_steps(const struct kv_machine *machine, uint32_t i,
                                        struct kv_state *ret);
 

@@ -118,6 +118,7 @@ void kv_read_value(const struct kv_machine *machine, kv_slice key, struct kv_sta
     state->unread = NULL;
 }
 
+/* An MPUT does not care what it replaces, so a key that cannot be elsewhere needs no search. */
 enum kv_presence kv_presence_for_steps(const struct kv_machine *machine, uint32_t i,
                                        struct kv_state *ret)
 {

@@ -58,7 +58,7 @@ static size_t vote_presence(struct kv_machine *machine, enum wire_verdict *ret)
             continue;
         }
         struct kv_state *state = kv_branch_state(machine, i);
-        if (machine->pending[i].is_elsewhere) {
+        if (kv_branch_is_elsewhere(machine, i)) {
             vote_stale(machine, i);
             *ret = WIRE_VERDICT_STALE;
         } else if (!state->present && existence_matters(machine, i)) {

@@ -153,8 +153,8 @@ void history_put(struct kv_machine *machine, struct history_track *track,
     /* [HI1] Records lie between floor and end. */
     KV_ASSERT(record->index >= track->floor && record->index < track->end);
     kv_buffer_clear(bytes);
-    wire_pack_uint(bytes, record->kind);
-    wire_pack_uint(bytes, record->serial_us - record->version.clock.value);
+    const uint64_t delay_us = record->serial_us - record->version.clock.value;
+    wire_pack_uints(bytes, (const uint64_t[]){record->kind, delay_us}, 2);
     wire_pack_bytes(bytes, record->key);
     wire_pack_life(bytes, record->life);
     wire_pack_timestamp(bytes, record->old_version);

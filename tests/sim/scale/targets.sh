@@ -5,7 +5,7 @@ shopt -s inherit_errexit
 program="$1"
 . "$(dirname "$0")/lib.sh"
 
-# mean FIELD OPTION...: with ten keys, the instructions of one seed are up to 2 % from this mean.
+# mean FIELD OPTION...: with bundles, the instructions of one seed are up to 2 % from this mean.
 mean() {
     local seed
     for seed in 1 2 3 4; do measure "$@" "seed=$seed"; done | awk '{ sum += $1 } END { print sum / NR }'
@@ -67,12 +67,12 @@ two="$(measure user partitions=2 keys=2 span=100 ms=500 $single)"
 budget "two keys on two partitions" "$two" 142.1
 budget "the same with offers" "$(measure user apart=1 partitions=2 keys=2 span=100 ms=500 $single)" 170.8
 budget "ten keys on four partitions" "$(mean user partitions=4 keys=10 ms=500 $single)" 456.3
-budget "two keys on two partitions, bundled" "$(mean user partitions=2 keys=2 span=100)" 27.0
+budget "two keys on two partitions, bundled" "$(mean user partitions=2 keys=2 span=100)" 26.0
 budget "a transfer, bundled" "$(measure user partitions=2 keys=2 span=100 bank=1)" 61.4
 budget "ten keys on four partitions, bundled" "$(mean user partitions=4 keys=10)" 196.1
 # With ps=10000, each instruction counts ten times.
-budget "ten pipelined puts beside a history" "$(measure user ps=10000 history=1)" 75.0
-budget "ten pipelined puts within one" "$(measure user ps=10000 history=2)" 159.4
+budget "ten pipelined puts beside a history" "$(mean user ps=10000 history=1)" 75.0
+budget "ten pipelined puts within one" "$(mean user ps=10000 history=2)" 159.4
 call="$(measure user calls=1 clients=1 records=100 ms=3000)"
 budget "a procedure call" "$call" 129.8
 budget "a slow call, whose outcome is often logged" "$(measure user calls=2 clients=1 records=100 ms=3000)" 140.4
