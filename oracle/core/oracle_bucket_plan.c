@@ -4,9 +4,10 @@
  *   BEGIN -> PAIR -> PARTITION -> PRUNE -> JUDGE -> RELIEVE -> DONE
  *                        ^-------------------'   once more, without a bound on the load
  *
- * The partitioner proposes homes from the older half of the samples, the training. Any samples
- * contain patterns by chance, so only the newer half, the trial, decides. Pruning drops each move
- * that does not pay there. That changes what the others gain, so it is repeated. */
+ * The partitioner proposes homes from the oldest samples, the training. Any samples contain
+ * patterns by chance, so newer ones, the trial, decide. Pruning drops each move that does not pay
+ * there. That changes what the others gain, so it is repeated. Pruning keeps the lucky moves too,
+ * so the result must gain again in the newest samples, the check. */
 #include "oracle/core/oracle_bucket_plan.h"
 
 #include <string.h>
@@ -20,6 +21,9 @@
 #define LASTING_PERIODS  6
 #define LASTING_PART     0.5
 
+/* The check has one in this many periods, and the trial and the training share the others. */
+#define PERIODS_PER_CHECK 4
+
 /* An earlier period belongs to the present load if it has this part of its wide operations. */
 #define SAME_LOAD_PART 0.25
 
@@ -31,7 +35,8 @@
 #define OPERATIONS_PER_VISIT_MAX 4
 #define DEVIATIONS_MIN           2.5
 
-/* A whole plan must save one visit in this many wide operations, and this many deviations. */
+/* A whole plan must save one visit in this many wide operations, and this many deviations in the
+ * check. */
 #define PLAN_OPERATIONS_PER_VISIT_MAX 140
 #define PLAN_DEVIATIONS_MIN           5
 
@@ -39,11 +44,12 @@
 #define WALKED_ROWS_PER_VISIT 32
 
 /* No plan raises a load or a size above this multiple of the mean, which 'kvctl partition even'
- * takes for even. A load that is higher already may rise by LOAD_SLACK, and a small partition
- * may exceed the mean size by SIZE_SLACK_KIB. */
-#define PEAK_MAX       1.15
-#define LOAD_SLACK     1.01
-#define SIZE_SLACK_KIB 1024
+ * takes for even. Beyond that, a partition may get one more visit for this many that its new
+ * buckets save, as when most of their operations visit it already. A small partition may exceed the
+ * mean size by SIZE_SLACK_KIB. */
+#define PEAK_MAX        1.15
+#define SAVED_PER_ADDED 8
+#define SIZE_SLACK_KIB  1024
 
 /* A partition grows by at most this much in one plan. The planner stops at 90 % of the size limit,
  * which is at least 1 GiB, and a row takes up to twice its size there. */
@@ -129,8 +135,10 @@ static enum oracle_bucket_phase begin(struct oracle_bucket_plan *plan)
     if (periods == 0) {
         return ORACLE_BUCKETS_RELIEVE;
     }
-    plan->trial = (struct oracle_span){0, MAX(periods / 2, 1)};
-    plan->training = (struct oracle_span){plan->trial.count, periods - plan->trial.count};
+    plan->check = (struct oracle_span){0, periods / PERIODS_PER_CHECK};
+    plan->trial = (struct oracle_span){plan->check.count, (periods - plan->check.count + 1) / 2};
+    const uint32_t newer = plan->check.count + plan->trial.count;
+    plan->training = (struct oracle_span){newer, periods - newer};
     plan->tally = tally_of(plan, plan->trial, NULL);
     if (periods < PLANNING_PERIODS) {
         plan->verdict = spans_much(&plan->tally) ? WIRE_PLAN_WATCHING : plan->verdict;
@@ -148,6 +156,21 @@ static void add_load(struct oracle_vertex *vertex, double operations)
     vertex->load = MIN(vertex->load + (uint64_t)(operations * ORACLE_SAMPLE), ORACLE_LOAD_MAX);
 }
 
+static void add_loads(struct oracle_bucket_plan *plan, const struct oracle_period *period)
+{
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        add_load(&plan->vertices[bucket], (double)period->lone[bucket]);
+    }
+    for (const struct oracle_sample *sample = period->samples;
+         sample < period->samples + period->count; sample++) {
+        const uint32_t count = placement_sample_count(sample->buckets);
+        for (uint32_t i = 0; i < count; i++) {
+            add_load(&plan->vertices[placement_sample_bucket(sample->buckets, i)],
+                     (double)sample->load / count);
+        }
+    }
+}
+
 /* The partitioner adds up the counts of equal pairs, so they need not be merged here. */
 static void pair_sample(struct oracle_bucket_plan *plan, struct oracle_sample sample)
 {
@@ -156,7 +179,6 @@ static void pair_sample(struct oracle_bucket_plan *plan, struct oracle_sample sa
         const uint32_t a = placement_sample_bucket(sample.buckets, i);
         plan->vertices[a].samples += ORACLE_SAMPLE;
         plan->credits[a].operations += (double)sample.operations;
-        add_load(&plan->vertices[a], (double)sample.load / count);
         for (uint32_t j = i + 1; j < count; j++) {
             const uint32_t b = placement_sample_bucket(sample.buckets, j);
             plan->pairs[plan->pair_count++] =
@@ -170,7 +192,7 @@ static void pair_sample(struct oracle_bucket_plan *plan, struct oracle_sample sa
 static void fix_vertices(struct oracle_bucket_plan *plan)
 {
     const double periods = plan->training.count;
-    const double times = ORACLE_HORIZON_TIMES * (periods + plan->trial.count) / periods;
+    const double times = ORACLE_HORIZON_TIMES * (periods + plan->training.first) / periods;
     double all = 0, held = 0;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         struct oracle_vertex *vertex = &plan->vertices[bucket];
@@ -214,12 +236,10 @@ static enum oracle_bucket_phase pair(struct oracle_bucket_plan *plan)
     const struct oracle_span span = plan->training;
     plan->pairs =
         kv_alloc((size_t)span.count * ORACLE_PERIOD_SAMPLES_MAX * PAIRS_MAX * sizeof *plan->pairs);
-    for (uint32_t age = span.first; age < span.first + span.count; age++) {
+    for (uint32_t age = 0; age < span.first + span.count; age++) {
         const struct oracle_period *period = oracle_samples_period(plan->facts.samples, age);
-        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
-            add_load(&plan->vertices[bucket], (double)period->lone[bucket]);
-        }
-        for (uint32_t i = 0; i < period->count; i++) {
+        add_loads(plan, period); /* The loads propose no partners, so they may use all periods. */
+        for (uint32_t i = 0; age >= span.first && i < period->count; i++) {
             pair_sample(plan, period->samples[i]);
         }
     }
@@ -262,7 +282,8 @@ static bool is_sure_gain(const struct oracle_bucket_plan *plan, struct oracle_cr
 
 static bool drop_unpaid(struct oracle_bucket_plan *plan)
 {
-    const double times = horizon_s(plan->trial.count + plan->training.count) / plan->tally.seconds;
+    const double times =
+        horizon_s(plan->training.first + plan->training.count) / plan->tally.seconds;
     bool has_dropped = false;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         const struct oracle_credit credit = plan->credits[bucket];
@@ -295,9 +316,14 @@ static kv_group_set find_overloaded(const struct oracle_bucket_plan *plan)
 {
     const struct oracle_tally *tally = &plan->tally;
     const double bound = PEAK_MAX * oracle_mean_load(tally->load_after, plan->facts.alike);
+    double saved[KV_GROUPS_MAX] = {0};
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        saved[plan->targets[bucket]] += moves(plan, bucket) ? plan->credits[bucket].saved : 0;
+    }
     kv_group_set overloaded = {0};
     for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
-        const bool is_over = tally->load_after[group] > MAX(bound, LOAD_SLACK * tally->load[group]);
+        const bool is_over = tally->load_after[group] >
+                             MAX(bound, tally->load[group] + saved[group] / SAVED_PER_ADDED);
         overloaded.bits |= (uint64_t)is_over << group;
     }
     return overloaded;
@@ -373,13 +399,20 @@ static double cost_of_plan(const struct oracle_bucket_plan *plan)
     return cost;
 }
 
+static bool passes_check(const struct oracle_bucket_plan *plan)
+{
+    const struct oracle_tally tally = tally_of(plan, plan->check, NULL);
+    const double saved = tally.visits - tally.visits_after;
+    return saved > 0 && saved * saved > PLAN_DEVIATIONS_MIN * PLAN_DEVIATIONS_MIN * tally.squares;
+}
+
 static enum oracle_bucket_phase judge(struct oracle_bucket_plan *plan)
 {
     const struct oracle_tally *tally = &plan->tally;
     const double saved = tally->visits - tally->visits_after;
     const double saved_per_s = saved / tally->seconds;
-    const bool gains = saved * PLAN_OPERATIONS_PER_VISIT_MAX > tally->operations &&
-                       saved * saved > PLAN_DEVIATIONS_MIN * PLAN_DEVIATIONS_MIN * tally->squares;
+    const bool gains =
+        saved * PLAN_OPERATIONS_PER_VISIT_MAX > tally->operations && passes_check(plan);
     if (gains && saved_per_s * horizon_s(ORACLE_PERIODS) >= cost_of_plan(plan)) {
         const uint32_t periods = count_lasting_periods(plan, saved_per_s);
         const bool lasts =

@@ -53,7 +53,7 @@ struct oracle_bucket_plan {
         ORACLE_BUCKETS_RELIEVE,
         ORACLE_BUCKETS_DONE
     } phase;
-    struct oracle_span trial, training;
+    struct oracle_span check, trial, training;
     kv_group_set busy;              /* the partitions that need relief */
     double room_kib[KV_GROUPS_MAX]; /* by how much each partition may grow */
     bool is_unbounded;              /* The partitioner ignores the load in its second run. */

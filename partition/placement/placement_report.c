@@ -87,24 +87,28 @@ uint32_t placement_picker_draw(struct placement_picker *picker)
     return (uint32_t)(mixed >> 32);
 }
 
-static void set_distance(struct placement_picker *picker, uint64_t distance)
+static void set_distance(struct placement_picker *picker, uint64_t distance, uint32_t times)
 {
     picker->distance = (uint32_t)MIN(distance, DISTANCE_MAX);
-    picker->due_after = placement_picker_draw(picker) % (2 * picker->distance + 1);
+    picker->due_after = placement_picker_draw(picker) % (2 * times * picker->distance + 1);
 }
 
-void placement_picker_add(struct placement_picker *picker, uint64_t sample, uint32_t work)
+void placement_picker_add(struct placement_picker *picker, const uint64_t *samples, uint32_t count,
+                          uint32_t work)
 {
-    if (picker->samples < SAMPLES_MAX) {
-        wire_pack_uint(&picker->items, sample);
-        wire_pack_uint(&picker->items, picker->passed);
+    uint64_t distance = picker->distance;
+    for (uint32_t i = 0; i < count && picker->samples < SAMPLES_MAX; i++) {
+        wire_pack_uint(&picker->items, samples[i]);
+        wire_pack_uint(&picker->items, (picker->passed + i) / count);
         wire_pack_uint(&picker->items, work);
         picker->samples++;
+        const bool has_many =
+            picker->samples > SAMPLES_WANTED && picker->samples % SAMPLES_WANTED == 0;
+        distance = has_many ? 2 * distance + 1 : distance;
     }
     picker->operations += picker->passed;
     picker->passed = 0;
-    const bool has_many = picker->samples > SAMPLES_WANTED && picker->samples % SAMPLES_WANTED == 0;
-    set_distance(picker, has_many ? 2 * picker->distance + 1 : picker->distance);
+    set_distance(picker, distance, count);
 }
 
 void placement_picker_take(struct placement_picker *picker, kv_group_id group,
@@ -115,7 +119,7 @@ void placement_picker_take(struct placement_picker *picker, kv_group_id group,
         placement_report_begin(PLACEMENT_REPORT_SAMPLES, group, ret);
         kv_buffer_append(ret, picker->items.data, picker->items.size);
     }
-    set_distance(picker, (picker->operations + picker->passed) / SAMPLES_WANTED);
+    set_distance(picker, (picker->operations + picker->passed) / SAMPLES_WANTED, 1);
     picker->samples = 0;
     picker->operations = 0;
     kv_buffer_clear(&picker->items);

@@ -72,7 +72,10 @@ static inline bool placement_picker_is_due(struct placement_picker *picker, uint
 /* Return a number that looks random, to choose among the keys of a request. */
 uint32_t placement_picker_draw(struct placement_picker *picker);
 
-void placement_picker_add(struct placement_picker *picker, uint64_t sample, uint32_t work);
+/* Add at least one sample of that request. Each takes an equal share of the operations that have
+ * passed, and the next request is that many times further away. */
+void placement_picker_add(struct placement_picker *picker, const uint64_t *samples, uint32_t count,
+                          uint32_t work);
 
 /* Replace *ret by the report of the samples so far, or by nothing if there are none. Call it every
  * PLACEMENT_HINT_US. */

@@ -15,6 +15,10 @@
 #include "partition/kv/kv_internal.h"
 #include "partition/store/store_fetch.h"
 
+/* A request gives one more sample for this many of its operations, so few of them repeat. */
+#define OPERATIONS_PER_SAMPLE 8
+#define REQUEST_SAMPLES_MAX   8
+
 /* One step of a census reads this many rows, in a tenth of a millisecond, and a pause follows. */
 #define STEP_ROWS_MAX 256
 #define STEP_PAUSE_US 2000
@@ -95,20 +99,27 @@ static uint64_t sample_of(const struct kv_machine *machine, const struct wire_co
     return sample;
 }
 
-static uint64_t sample_of_body(struct kv_machine *machine, kv_slice body)
+/* Return the number of samples. Decoding is most of the cost, so a bundle gives several. */
+static uint32_t sample_body(struct kv_machine *machine, kv_slice body, uint32_t operations,
+                            uint64_t ret[REQUEST_SAMPLES_MAX])
 {
     struct wire_command *command = &machine->dispatch;
+    ret[0] = PLACEMENT_SAMPLE_EMPTY;
     if (wire_command_decode(body, command) != STATUS_OK || command->key_count == 0) {
-        return PLACEMENT_SAMPLE_EMPTY;
+        return 1;
     }
     if (wire_op_has_bounds(command->op)) { /* Only a range within a tag follows a bucket. */
         const kv_slice from = command->keys[0];
-        return machine->homes.tags && wire_has_tag(from)
-                   ? placement_sample_with(PLACEMENT_SAMPLE_EMPTY,
-                                           wire_bucket_in(&machine->homes, from))
-                   : PLACEMENT_SAMPLE_EMPTY;
+        if (machine->homes.tags && wire_has_tag(from)) {
+            ret[0] = placement_sample_with(ret[0], wire_bucket_in(&machine->homes, from));
+        }
+        return 1;
     }
-    return sample_of(machine, command, placement_picker_draw(&machine->drive.reports.picker));
+    const uint32_t count = MIN(1 + operations / OPERATIONS_PER_SAMPLE, REQUEST_SAMPLES_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        ret[i] = sample_of(machine, command, placement_picker_draw(&machine->drive.reports.picker));
+    }
+    return count;
 }
 
 void kv_machine_sample(const struct machine *machine, kv_slice body, struct wire_tally tally,
@@ -117,8 +128,10 @@ void kv_machine_sample(const struct machine *machine, kv_slice body, struct wire
     struct kv_machine *own = machine->state;
     struct kv_reports *reports = &own->drive.reports;
     if (reports->is_on && placement_picker_is_due(&reports->picker, tally.operations)) {
-        placement_picker_add(&reports->picker,
-                             tally.sample != 0 ? tally.sample : sample_of_body(own, body),
+        uint64_t samples[REQUEST_SAMPLES_MAX] = {tally.sample};
+        const uint32_t count =
+            tally.sample != 0 ? 1 : sample_body(own, body, tally.operations, samples);
+        placement_picker_add(&reports->picker, samples, count,
                              (uint32_t)MIN(work / MAX(tally.operations, 1), UINT32_MAX));
     }
 }

@@ -94,7 +94,7 @@ static void serve(struct cluster *cluster)
         const uint64_t sample = cluster->draw(cluster);
         const uint8_t home = cluster->map->homes.of[placement_sample_bucket(sample, 0)];
         if (placement_picker_is_due(&cluster->pickers[home], 1)) {
-            placement_picker_add(&cluster->pickers[home], sample,
+            placement_picker_add(&cluster->pickers[home], &sample, 1,
                                  256 + cluster->extra_work[placement_sample_bucket(sample, 0)]);
         }
     }
@@ -383,6 +383,39 @@ CASE(nothing_moves_under_random_transfers)
         assert_int_equal(cluster->arrivals + cluster->questions, 0);
     }
     assert_int_equal(verdict_of(cluster), WIRE_PLAN_NO_PATTERN);
+}
+
+/* Partition 1 has `keys` of 200 accounts. A transfer reads its pair, writes it, and reads it again. */
+static uint64_t uneven_transfers(struct cluster *cluster)
+{
+    static uint64_t sample;
+    static uint32_t uses;
+    for (uint32_t i = 0; uses % 3 == 0 && i < 2; i++) {
+        const uint32_t account = (uint32_t)kv_prng_below(&cluster->prng, 200);
+        sample = placement_sample_with(i == 0 ? PLACEMENT_SAMPLE_EMPTY : sample,
+                                       2 * account + (account >= cluster->keys));
+    }
+    uses++;
+    return sample;
+}
+
+/* Each account that joins the larger part saves a little, and makes the next one save more. */
+CASE(main_random_transfers_do_not_crowd_into_the_partition_that_has_most_accounts)
+{
+    static const struct {
+        uint32_t keys, rate;
+    } loads[] = {{120, 100}, {120, 300}, {140, 200}, {140, 3000}};
+    struct cluster *cluster = *state;
+    for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
+        found_again(cluster, 2);
+        set_sizes(cluster, 1);
+        set_load(cluster, uneven_transfers, loads[i].keys, loads[i].rate);
+        run(cluster, 200);
+        (void)measure(cluster);
+        for (uint32_t account = loads[i].keys; account < 200; account++) {
+            assert_int_equal(cluster->map->homes.of[2 * account + 1], 2);
+        }
+    }
 }
 
 CASE(beside_random_transfers_only_the_buckets_of_tenants_move)
