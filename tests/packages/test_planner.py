@@ -261,8 +261,8 @@ class Placed(Planned):
         home = homes(ALL_KEYS)
         kv = self.enterContext(kvclient.Client(self.gate.http))
         driver = self.libkv()
-        created, by_http, by_prefix, late, locked, released = ([key for tenant in range(first, first + 5) for key in keys_of(tenant)]
-                                                               for first in range(10, 40, 5))
+        created, by_http, by_prefix, late, locked, released, beside_lock = (
+            [key for tenant in range(first, first + 5) for key in keys_of(tenant)] for first in range(10, 45, 5))
         for key in created + released:
             kvctl("create", key, "1", "--on", home[key])
         for key in by_http:
@@ -273,10 +273,15 @@ class Placed(Planned):
         kvctl("move", "--home", *released[:6])
         kvctl("move", "--home", "--prefix", "tenant:37:")
         kvctl("delete", *released[9:])
+        for key in beside_lock:
+            kvctl("put", key, "1")
+            kvctl("create", key + ":locked", "1", "--on", home[key])
         kvctl("checkpoint")
         kvctl("cluster", "restart", 1)
         placed = homes(ALL_KEYS)
-        unlock = self.hold(locked[0], *locked[1:], "--shared")
+        unlock = self.hold(*locked, *(key + ":locked" for key in beside_lock), "--shared")
+        for key in beside_lock:
+            self.assertIn("for 1 of the keys", kvctl("move", "--prefix", key, "--to", home[key], stderr=subprocess.STDOUT))
         with self.load(lambda tenant: self.ok(driver.mget(keys=keys_of(tenant)))):
             self.await_true(lambda: planner()["planned"] > 0)
             for key in late:  # The partitions have told their sizes, so only they know of these keys.
@@ -286,7 +291,7 @@ class Placed(Planned):
             kvctl("status")
         unlock()
         now = homes(ALL_KEYS)
-        self.assertEqual([key for key in created + by_http + by_prefix + late + locked if now[key] != placed[key]], [])
+        self.assertEqual([key for key in created + by_http + by_prefix + late + locked + beside_lock if now[key] != placed[key]], [])
         self.assertLessEqual(sum(len({now[key] for key in keys_of(tenant)}) for tenant in range(35, 40)), 6)
         kvctl("move", "--home", "--prefix", "tenant:2")
         self.assertEqual(homes(by_prefix), {key: home[key] for key in by_prefix}, "the homes of placed keys have stayed too")

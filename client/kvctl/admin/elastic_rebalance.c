@@ -350,8 +350,8 @@ static enum kvctl_exit plan(struct kvctl_elastic *elastic)
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    elastic->unfinished = "the samples do not suffice for a plan yet; run it again, and give it a "
-                          "minute";
+    elastic->unfinished = "the samples do not suffice for a plan yet; run it again with "
+                          "--timeout 1m";
     do {
         code = kvctl_elastic_wait(elastic, "sampling commands");
         kvctl_elastic_ask(elastic);

@@ -3,6 +3,7 @@
  * oracle where the keys are. A prefix goes page by page, and each page has its own --timeout. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "client/format/operation.h"
 #include "client/kvctl/admin/admin_commands.h"
@@ -276,6 +277,27 @@ static bool goes_to(const struct job *job, uint32_t i, uint32_t partition)
            (!has(job, KVCTL_OPTION_PREFIX) || job->movements[i].from != partition);
 }
 
+/* One lock refuses a whole MOVE, so its halves are sent again until only the locked keys are left. */
+static kv_status mark_unlocked(struct job *job, kv_op op, uint32_t *locked)
+{
+    const kv_bytes *end = op.keys + op.count;
+    size_t step = op.count;
+    while (op.keys < end) {
+        op.count = (uint32_t)MIN(step, (size_t)(end - op.keys));
+        const kv_status status = execute(job, &op, NULL);
+        if (status == KV_LOCKED && op.count > 1) {
+            step = op.count / 2;
+        } else if (status == KV_OK || status == KV_LOCKED || status == KV_NOT_FOUND) {
+            *locked += status == KV_LOCKED;
+            op.keys += op.count;
+            step = status == KV_LOCKED ? 1 : 2 * step;
+        } else {
+            return status;
+        }
+    }
+    return KV_OK;
+}
+
 /* [planner.md, PB7] The planner must also learn whether the keys may move that are in their place
  * already. A lock on one of them does not fail the command. */
 static enum kvctl_exit mark_staying(struct job *job, uint32_t partition)
@@ -288,16 +310,15 @@ static enum kvctl_exit mark_staying(struct job *job, uint32_t partition)
             job->sent[op.count++] = request->keys[i];
         }
     }
-    const kv_status status = op.count == 0 ? KV_OK : execute(job, &op, NULL);
-    if (status == KV_LOCKED) {
+    uint32_t locked = 0;
+    const kv_status status = mark_unlocked(job, op, &locked);
+    if (locked > 0) {
         kvctl_warn(request->options,
-                   "move: a key that is in partition %u already is locked, so the planner has not "
-                   "learnt of this command for all keys there; repeat it when the lock has ended",
-                   partition);
+                   "move: the planner has not learnt of this command for %u of the keys that are "
+                   "in partition %u already, because of a lock; repeat it when the lock has ended",
+                   locked, partition);
     }
-    return status == KV_OK || status == KV_LOCKED || status == KV_NOT_FOUND
-               ? KVCTL_EXIT_OK
-               : kvctl_request_fail(request, job->client, status, NULL);
+    return status == KV_OK ? KVCTL_EXIT_OK : kvctl_request_fail(request, job->client, status, NULL);
 }
 
 static enum kvctl_exit move_to(struct job *job, uint32_t partition)
