@@ -27,8 +27,8 @@ static void check_warning(void *context, const char *text)
 static void choose_options(uint8_t choice, struct rows *rows)
 {
     static const char *const formats[16] = {
-        NULL,        "json",       "object", "etcd",      "consul", "csv",       "tsv",
-        "plain-tsv", "quoted-tsv", "comma",  "semicolon", "env",    "properties"};
+        NULL,        "json",       "object", "etcd",      "consul", "csv",        "tsv",
+        "plain-tsv", "quoted-tsv", "comma",  "semicolon", "env",    "properties", "escaped-tsv"};
     rows->format = formats[choice & 0x0f];
     if ((choice & 0x10) != 0) {
         rows->key_column = "1";

@@ -16,7 +16,7 @@ from rig import PATIENCE_S, Case, kvctl, program
 NUMBERS = ("--key-column=1", "--value-column=2")
 MIB = 1 << 20
 LETTERS = {"utf-8": "é键😀", "utf-8-sig": "é键😀", "utf-16": "é键😀", "utf-32": "é键😀",
-           "windows-1251": "Ключ", "windows-1252": "éü", "windows-1258": "ơư", "cp932": "表ソ"}
+           "windows-1251": "Ключ", "windows-1252": "éü", "windows-1258": "ơư", "cp932": "表ソ", "shift_jis": "表ソ〜~"}
 
 
 def run(data, *words, **options):
@@ -165,6 +165,12 @@ class Inputs(Case):
             ('{"op":"delete","key":"a","value":""}', {"a": ""}, "not deleted"),
             ('{"key":"a","value":"1","_deleted":true}', {"a": "1"}, "not deleted"),
             ('{"key":"a","value":"1","expireTime":5}', {"a": "1"}, "would never expire"),
+            ("key\tvalue\na\tC:\\new", {"a": "C:\\new"}, "--format escaped-tsv"),
+            ("a\t\\N", {"a": "\\N"}, "--format escaped-tsv", *NUMBERS),
+            ("key,value\na,\\N", {"a": "\\N"}, "a database's NULL"),
+            ("|key|value|\n|-|-|\n|a|1|", {"-": "-", "a": "1"}, "printed for reading"),
+            ("key,value\n---,-----\na,1", {"---": "-----", "a": "1"}, "printed for reading"),
+            ("key | value\na   | 1", {"a   ": "1"}, "spaces that pad"),
             ("A=${B}/c", {"A": "${B}/c"}, "refer to a variable"),
             ('A="x"', {"A": "x"}, "read it differently"),
             ("a.b=C:\\x", {"a.b": "C:x"}, "read it differently"),
@@ -186,6 +192,13 @@ class Inputs(Case):
             ("key,value\na,表".encode("shift_jis"), {"a": "表"}, "--charset=shift_jis"),
             ('{"db":0,"key":"a","type":"string","value":"1","deleted":false,"namespace":"default","encoding":"raw"}', {"a": "1"}),
             ("key,value,type,db,ttl\na,1,admin,,-1", {"a": "1"}),
+            ('{"key":"~a","value":"表\\n\\\\"}'.encode("shift_jis"), {"~a": "表\n\\"}, "--charset=SJIS"),
+            (b"key,value\na,\\", {"a": "¥"}, "--charset=ISO646-JP"),
+            ('key\tvalue\tttl_ms\na\\tb\tC:\\\\new\\r\\n\t\\N\nc\t\\N\t\\N\nd\t"\\\\"x"\t\\N',
+             {"a\tb": "C:\\new\r\n", "c": "", "d": '"\\"x"'}, "--format=escaped-tsv"),
+            ("key\tvalue\na\tC:\\new\nb\tC:\\Users", {"a": "C:\\new", "b": "C:\\Users"}),
+            ("key\tvalue\na\tC:\\new", {"a": "C:\\new"}, "--format=plain-tsv"),
+            ('key,value\n-,-\na,C:\\new\nb,"\\N"', {"-": "-", "a": "C:\\new", "b": "\\N"}),
             ("key,db\na,5", {"a": "5"}, "--value-column=2"),
             ("# note\nexport A=1,2\nB = two words\n", {"A": "1,2", "B": "two words"}),
             ("a.b=1\nc.d: 2\ne.f=3", {"a.b": "1", "c.d": "2", "e.f": "3"}),
@@ -217,6 +230,9 @@ class Inputs(Case):
             (b"a=\xe9", 1, "--charset", "--format=properties"),
             ("a=C:\\users", 1, "four hex digits", "--format=properties"),
             ("a=\\ud83d", 1, "other half", "--format=properties"),
+            (" key | value \n-----+-------\n a   | 1\n(1 row)\n", 2, "(format csv, header)"),
+            ("+-----+-------+\n| key | value |\n+-----+-------+\n| a   | 1     |", 2, "printed for reading"),
+            ("key\tvalue\na\tC:\\Users", 1, "no known escape", "--format=escaped-tsv"),
             ("key:value\na:1", 2, "separator ':'"),
             ("key;value\na;1", 2, "separator ';'", "--format=comma"),
             ("key,value\nkey;value\na;1", 1, "the separator changes"),

@@ -291,8 +291,8 @@ static const struct kvctl_command commands[] = {
                KVCTL_WITH(GATEWAY_PASSWORD_FILE), KVCTL_WITH(CA_FILE), KVCTL_WITH(ANYWAY)),
      0, kvctl_run_import, "store the rows of a file: JSON, CSV, .env, etcd, Consul and more",
      "Detects the format, and unpacks gzip. If a file could mean two things, --format decides: "
-     "json, object, etcd, consul, csv, comma, semicolon, tsv, plain-tsv, quoted-tsv, env or "
-     "properties. A table "
+     "json, object, etcd, consul, csv, comma, semicolon, tsv, plain-tsv, quoted-tsv, escaped-tsv, "
+     "env or properties. A table "
      "needs a header with the columns key and value; for other names "
      "use --key-column and --value-column, which take numbers if there is no header. Values stay "
      "text, and the last row of a key wins. The import is not atomic, and can be repeated after an "

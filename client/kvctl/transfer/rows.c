@@ -191,7 +191,8 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
         rows_doubt(rows, ROWS_TTL " 0 would store a key that lasts for ever; leave the field empty "
                                   "for that, or remove the row");
     }
-    if (word[0] == '\0' || is_zero || strcmp(word, "null") == 0 || strcasecmp(word, "false") == 0) {
+    if (word[0] == '\0' || is_zero || strcmp(word, "null") == 0 || strcmp(word, ROWS_NULL) == 0 ||
+        strcasecmp(word, "false") == 0) {
         return ROWS_ROW;
     }
     if (rows->row.ttl_ms != 0 || rows->row.expires_at_ms != 0) {
@@ -267,10 +268,10 @@ static enum rows_found begin(struct rows *rows)
 {
     static const struct {
         const char *name, *separators; /* NULL: it is no table */
-    } formats[] = {{"json", NULL},      {"jsonl", NULL},      {"object", NULL}, {"etcd", NULL},
-                   {"consul", NULL},    {"csv", ",;\t"},      {"comma", ","},   {"semicolon", ";"},
-                   {"plain-tsv", "\t"}, {"quoted-tsv", "\t"}, {"tsv", "\t"},    {"env", NULL},
-                   {"properties", NULL}};
+    } formats[] = {{"json", NULL},       {"jsonl", NULL},      {"object", NULL}, {"etcd", NULL},
+                   {"consul", NULL},     {"csv", ",;\t"},      {"comma", ","},   {"semicolon", ";"},
+                   {"plain-tsv", "\t"},  {"quoted-tsv", "\t"}, {"tsv", "\t"},    {"env", NULL},
+                   {"properties", NULL}, {"escaped-tsv", "\t"}};
     const char *const names[] = {rows->key_column != NULL ? rows->key_column : "key",
                                  rows->value_column != NULL ? rows->value_column : "value",
                                  ROWS_TTL,
@@ -282,7 +283,7 @@ static enum rows_found begin(struct rows *rows)
         if (++format == sizeof formats / sizeof formats[0]) {
             return rows_say(rows, ROWS_BAD_FILE,
                             "--format must be json, object, etcd, consul, csv, comma, semicolon, "
-                            "tsv, plain-tsv, quoted-tsv, env or properties");
+                            "tsv, plain-tsv, quoted-tsv, escaped-tsv, env or properties");
         }
     }
     memcpy(rows->names, names, sizeof names);

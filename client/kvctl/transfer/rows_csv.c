@@ -138,7 +138,7 @@ bool csv_skips_byte(const struct rows *rows, struct rows_skip *skip, uint8_t byt
 void csv_use_separator(struct rows *rows, char separator)
 {
     rows->csv.separator = separator;
-    if (rows_has_format(rows, "plain-tsv")) {
+    if (rows_has_format(rows, "plain-tsv") || rows_has_format(rows, "escaped-tsv")) {
         rows->csv.quotes = ROWS_QUOTES_TEXT;
     } else if (separator == '\t' && !rows_has_format(rows, "quoted-tsv")) {
         rows->csv.quotes = ROWS_QUOTES_DOUBTED;
@@ -174,6 +174,25 @@ static bool take_cell(const struct rows *rows, enum rows_column column, struct k
     const bool marked = escape.size > 0 && cell.size > 0 && cell.data[0] == '\'';
     kv_buffer_append(ret, cell.data + marked, cell.size - marked);
     return escape.size == 0 || kv_slice_equal(escape, kv_slice_of_text("apostrophe"));
+}
+
+static enum rows_found take_cells(struct rows *rows)
+{
+    const uint32_t *place = rows->csv.place;
+    if (rows_has_format(rows, "escaped-tsv")) {
+        if (!csv_unescape(csv_cell_of(rows, place[ROWS_COLUMN_KEY]), &rows->row.key) ||
+            !csv_unescape(csv_cell_of(rows, place[ROWS_COLUMN_VALUE]), &rows->row.value)) {
+            return rows_say(rows, ROWS_BAD_ROW,
+                            "it has a backslash that begins no known escape; give --format "
+                            "plain-tsv if backslashes are text, or export the table as CSV");
+        }
+    } else if (!take_cell(rows, ROWS_COLUMN_KEY, &rows->row.key) ||
+               !take_cell(rows, ROWS_COLUMN_VALUE, &rows->row.value)) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        "its cells are not escaped as " ROWS_ESCAPE " says; empty that cell to "
+                        "take them as they are");
+    }
+    return ROWS_ROW;
 }
 
 /* The key that a line of TSV has if its quotes are text. It is empty if the line is no row. */
@@ -320,6 +339,11 @@ static void check_guesses(struct rows *rows, const struct csv_record *record)
                        "; --format quoted-tsv confirms that; " CSV_PLAIN_TSV_ADVICE,
                        rows->row.line);
     }
+    const struct kv_buffer *key = &rows->row.key;
+    if (rows->csv.is_padded && key->size > 0 && key->data[key->size - 1] == ' ') {
+        rows_doubt(rows, "its key would be stored with the spaces that pad its column; remove "
+                         "them, or export the table as CSV");
+    }
     const bool declares_separator =
         record->count == 1 && rows_is_named(csv_cell_of(rows, 1), "sep=");
     if (!csv_is_exported(rows, record) && (declares_separator || rows_resembles_header(rows))) {
@@ -365,12 +389,10 @@ enum rows_found csv_take_record(struct rows *rows, const struct csv_record *reco
                         "it is not UTF-8, perhaps Windows-1252; give --charset windows-1252, or "
                         "save the file as \"CSV UTF-8\"");
     }
-    if (!take_cell(rows, ROWS_COLUMN_KEY, &rows->row.key) ||
-        !take_cell(rows, ROWS_COLUMN_VALUE, &rows->row.value)) {
-        return rows_say(rows, ROWS_BAD_ROW,
-                        "its cells are not escaped as " ROWS_ESCAPE " says; empty that cell to "
-                        "take them as they are");
+    if (take_cells(rows) != ROWS_ROW) {
+        return ROWS_BAD_ROW;
     }
+    csv_check_escapes(rows, record, text);
     check_guesses(rows, record);
     check_ignored(rows);
     /* In a table that 'kvctl export' has not written, a lease is something else. */

@@ -60,6 +60,15 @@ enum rows_found csv_take_record(struct rows *rows, const struct csv_record *reco
 /* Return true if the record has the form of a plain row of 'kvctl export', and so is no header. */
 bool csv_is_exported(const struct rows *rows, const struct csv_record *record);
 
+/* Append the bytes that a cell of escaped TSV stands for. False: it has an unknown escape. */
+bool csv_unescape(kv_slice cell, struct kv_buffer *ret);
+
+/* Return true if this text of TSV has a backslash that no database would write as an escape. */
+bool csv_has_plain_backslash(kv_slice text);
+
+/* Doubt the record that was just split from this text if its backslashes may be escapes. */
+void csv_check_escapes(struct rows *rows, const struct csv_record *record, kv_slice text);
+
 /* The `skips` of struct rows. */
 bool csv_skips_byte(const struct rows *rows, struct rows_skip *skip, uint8_t byte);
 

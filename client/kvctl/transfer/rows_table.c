@@ -26,6 +26,9 @@
 /* So many rows below the header show whether the file is sorted. */
 #define SAMPLE_ROWS 3
 
+/* Fewer dashes below the header may be a row with placeholders. */
+#define RULE_STROKES_MIN 6
+
 /* ---- The header ---- */
 
 /* Return the column number that was given for the key or the value, or 0. */
@@ -109,6 +112,8 @@ static void use_header(struct rows *rows, const struct csv_record *record, kv_sl
     rows->csv.names_hash = hash_names(rows, record);
     rows->csv.skips_spaces = record->padded > 0 && rows->csv.separator != '\t';
     rows->csv.spaces_vary = record->unpadded > 0;
+    const kv_slice key_name = csv_cell_of(rows, header.place[ROWS_COLUMN_KEY]);
+    rows->csv.is_padded = key_name.size > 0 && key_name.data[key_name.size - 1] == ' ';
     kv_buffer_clear(&rows->csv.header);
     kv_buffer_append(&rows->csv.header, written.data, written.size);
 }
@@ -406,12 +411,37 @@ static enum rows_found next_above_header(struct rows *rows)
                     rows->csv.header_line);
 }
 
+/* Return true if the text begins with a line such as psql, sqlcmd and Markdown draw below a header.
+ * Box-drawing characters begin with the bytes E2 94 or E2 95. */
+static bool begins_with_rule(const struct rows *rows, kv_slice text)
+{
+    static const char signs[] = "+: " CSV_SEPARATORS;
+    const size_t size = format_input_line_text_size(text);
+    size_t strokes = 0;
+    for (size_t at = 0; at < size; at++) {
+        const uint8_t byte = text.data[at];
+        const bool is_box = byte == 0xe2 && at + 2 < size && (text.data[at + 1] & 0xfe) == 0x94;
+        if (byte == '-' || byte == '=' || is_box) {
+            strokes++;
+        } else if (memchr(signs, byte, sizeof signs - 1) == NULL) {
+            return false;
+        }
+        at += is_box ? 2 : 0;
+    }
+    return strokes >= (rows->csv.separator == '|' ? 2 : RULE_STROKES_MIN);
+}
+
 /* The header was just split, and is at the start of the text. */
 static void take_header(struct rows *rows, kv_slice text, const struct csv_record *record)
 {
     const size_t mark = format_input_mark((const char *)text.data, text.size);
     const kv_slice above = kv_slice_of(rows_rest(rows).data, rows_rest(rows).size - text.size);
     use_header(rows, record, kv_slice_of(text.data + mark, record->text_size - mark));
+    if (begins_with_rule(rows, rows_after(text, record->size))) {
+        rows_doubt(rows, "the header has a rule below it, so this table was printed for reading, "
+                         "and its padding and rule would be stored; export it as CSV, as psql "
+                         "does with --csv, or with \\copy and (format csv, header)");
+    }
     if (!is_title(rows, above, take_sample(rows, above.size + record->size))) {
         rows->next = next_above_header;
         return;
@@ -540,6 +570,7 @@ enum rows_found rows_begin_csv(struct rows *rows, const char *separators)
     char candidates[8];
     rows->skips = csv_skips_byte;
     rows->next = next_record;
+    rows->csv.has_plain_backslash = csv_has_plain_backslash(rows_rest(rows));
     pass_blank_lines(rows);
     const char declared = take_declared_separator(rows);
     pass_blank_lines(rows);
