@@ -363,6 +363,8 @@ enum rows_found rows_next(struct rows *rows)
         *row = (struct rows_row){.line = rows->line, .key = row->key, .value = row->value};
         kv_buffer_clear(&row->key);
         kv_buffer_clear(&row->value);
+        rows->repeats.identity = 0;
+        rows->repeats.names[0] = '\0';
         found = heed_doubt(rows, rows->next(rows));
         const size_t rest = rows_rest(rows).size;
         if (found == ROWS_INCOMPLETE) {
@@ -382,5 +384,6 @@ void rows_close(struct rows *rows)
     for (size_t i = 0; i < sizeof buffers / sizeof buffers[0]; i++) {
         kv_buffer_close(buffers[i]);
     }
+    kv_free(rows->repeats.slots);
     rows_close_source(rows);
 }

@@ -355,8 +355,8 @@ static void check_ignored(struct rows *rows)
 {
     const struct csv_ignored *columns = (const void *)rows->csv.ignored.data;
     for (size_t i = 0; i < rows->csv.ignored.size / sizeof *columns; i++) {
-        rows_check_ignored_value(rows, kv_slice_of_text(columns[i].name),
-                                 csv_cell_of(rows, columns[i].place));
+        rows_check_unused(rows, kv_slice_of_text(columns[i].name), columns[i].meanings,
+                          csv_cell_of(rows, columns[i].place));
     }
 }
 
@@ -402,6 +402,9 @@ enum rows_found csv_take_record(struct rows *rows, const struct csv_record *reco
     for (enum rows_column column = ROWS_COLUMN_TTL; column <= last && found == ROWS_ROW; column++) {
         found = place[column] == 0 ? found
                                    : rows_take_life(rows, column, csv_cell_of(rows, place[column]));
+    }
+    if (found == ROWS_ROW && rows->csv.ignored.size > 0) {
+        rows_check_repeat(rows);
     }
     return found;
 }

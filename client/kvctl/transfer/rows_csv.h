@@ -31,7 +31,8 @@ struct csv_record {
 
 /* A column that the import ignores, and whose values may change a row's meaning. */
 struct csv_ignored {
-    uint32_t place; /* from 1 */
+    uint32_t place;    /* from 1 */
+    uint32_t meanings; /* from rows_meanings_of */
     char name[CSV_SHOWN_BYTES_MAX];
 };
 

@@ -1,66 +1,96 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* rows_ignored: fields and columns that the import does not use, but that other stores give a
- * meaning. A row in which one has an effect is refused, and so
- * is a field in which another program has wrapped its data. */
+/* rows_ignored: fields and columns that the import does not use.
+ *
+ * Unless the user has named the key's and the value's columns, a row is refused if an unused one
+ * says that the row expires, is deleted or encoded, or comes from a dump of Redis. Any other is
+ * ignored, except where it tells two rows of one key apart (rows_repeats.c). A field in which
+ * another program has wrapped its data is refused too. */
 #include "client/kvctl/transfer/rows_csv.h"
 
 #include <ctype.h>
 
-/* Longer than any word of the table. */
-#define WORD_BYTES_MAX 32
+/* Only this much of a name or a value is compared with the words below. */
+#define WORD_BYTES_MAX 64
 
-#define FALSE_WORDS    " 0 false no n null none "
 #define REDIS_ADVICE   "to keep it, copy from a running Redis with 'kvctl import redis://HOST'"
 
 /* Lists have a space around each word. Words are in lower case, without '_', '-' or spaces. */
+#define UNSET_WORDS " false f no n null nil none nan nat na n/a \\n never infinity "
+#define TYPE_NAMES  " type datatype keytype valuetype redistype kind "
+#define VERB_NAMES  " op operation action event verb "
+
+#define NOT_DELETED "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"
+#define NOT_DECODED                                                                                \
+    "the text would be stored undecoded; decode it first, or write bytes as {\"hex\":...} in JSON"
+#define NO_COLLECTION "the value would be stored as a string, not as a collection; " REDIS_ADVICE
+
+enum test { IS_SET, IS_LISTED, IS_DATABASE, IS_PRESENT };
+
 static const struct kind {
-    const char *names;
+    const char *names, *stems; /* whole names, and parts of names */
+    enum test test;            /* the values that have the effect */
+    bool is_certain;           /* the kind counts also if the columns are named */
     const char *values;
-    bool values_matter; /* false: every other value does, except an empty one */
     const char *effect;
 } kinds[] = {
-    {" ttl pttl ttls ttlsec ttlsecs ttlseconds ttlms ttlmillis timetolive expire expiry expires "
-     "expiresat expiresatms expireat pexpireat expiresin expiration expirationttl expiretime "
-     "expirytime expirationtime expirationdate expirydate validuntil ",
-     FALSE_WORDS "0.0 never ", false,
-     "the key would never expire; give " ROWS_TTL " or " ROWS_EXPIRES " instead, in milliseconds"},
-    {" db database dbindex dbnumber dbnum dbid redisdb ", " 0 0.0 db0 null ", false,
-     "the row would go to database 0, and replace a key of that name there; " REDIS_ADVICE},
-    {" type datatype keytype valuetype redistype kind ",
-     " hash list set zset sortedset stream rejsonrl ", true,
-     "the value would be stored as a string, not as a collection; " REDIS_ADVICE},
-    {" field member score ", " null ", false,
-     "each row would replace its whole key with a string, and add to no collection; " REDIS_ADVICE},
-    {" namespace ns partition keyspace tenant bucket ", " default null ", false,
-     "equal keys would replace each other; to keep them apart, make it a prefix of each key"},
-    {" type op operation action event verb ", " delete deleted del d remove removed expired ", true,
-     "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"},
-    {" deleted isdeleted tombstone removed ", FALSE_WORDS, false,
-     "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"},
-    {" encoding valueencoding keyencoding contentencoding compression ",
-     " base64 base64url b64 hex escape gzip zlib zstd snappy lz4 ", true,
-     "the text would be stored undecoded; decode it first, or write bytes as {\"hex\":...} in "
-     "JSON"},
-    {" base64 isbase64 isbase64encoded encoded compressed ", FALSE_WORDS, false,
-     "the text would be stored undecoded; decode it first, or write bytes as {\"hex\":...} in "
-     "JSON"},
-    {" session lease leaseid ephemeral ephemeralowner ", FALSE_WORDS, false,
-     "the key would not end with its owner; remove such rows, or give them a " ROWS_TTL},
+    {" lease leaseid ", " ttl expir maxage timetolive validuntil ephemeral ", IS_SET,
+     .effect = "the key would never expire; give " ROWS_TTL " or " ROWS_EXPIRES
+               " instead, in milliseconds"},
+    {" tombstone removed ", " delet ", IS_SET, .effect = NOT_DELETED},
+    {" type" VERB_NAMES, "", IS_LISTED, .values = " delete deleted del d remove removed expired ",
+     .effect = NOT_DELETED},
+    {" encoding valueencoding keyencoding contentencoding compression ", "", IS_LISTED,
+     .values = " base64 base64url b64 hex escape gzip zlib zstd snappy lz4 ",
+     .effect = NOT_DECODED},
+    {" base64 isbase64 isbase64encoded encoded compressed ", "", IS_SET, .effect = NOT_DECODED},
+    {" db database dbindex dbnumber dbnum dbid redisdb ", "", IS_DATABASE,
+     .effect =
+         "the row would go to database 0, and replace a key of that name there; " REDIS_ADVICE},
+    {TYPE_NAMES, "", IS_LISTED, .is_certain = true, .values = " hash zset sortedset rejsonrl ",
+     .effect = NO_COLLECTION},
+    {TYPE_NAMES, "", IS_LISTED, .values = " list set stream ", .effect = NO_COLLECTION},
+    {" field member ", "", IS_PRESENT,
+     .effect = "each row would replace its whole key with a string, and add to no "
+               "collection; " REDIS_ADVICE},
 };
 
-/* The spelling of the table, with its spaces. A text that is too long for it gives " ? ". */
+#define KINDS (sizeof kinds / sizeof kinds[0])
+
+/* A column's meanings have a bit for each kind, and this one. */
+#define IDENTIFIES (1U << KINDS)
+
+/* These columns say when or how a row was written. Rows of one key that differ only in them are a
+ * log of changes, of which the last one is meant. */
+#define LOG_NAMES VERB_NAMES "ts rev seq sequence offset lsn "
+#define LOG_STEMS " time date version revision creat modif chang ttl expir "
+
+/* The spelling of the lists, with its spaces. */
 struct word {
     char text[WORD_BYTES_MAX + sizeof "  "];
 };
+
+/* Return true if the letter at this place, which may be beyond the text, goes on with the word of
+ * the letter before it. In "keyTtl", the capital begins a new word. */
+static bool continues_word(kv_slice text, size_t at)
+{
+    return at > 0 && at < text.size && isalpha(text.data[at - 1]) && isalpha(text.data[at]) &&
+           !(islower(text.data[at - 1]) && isupper(text.data[at]));
+}
+
+/* Return true at the "ttl" within a word such as "settled" or "throttling". */
+static bool is_english_ttl(kv_slice text, size_t at)
+{
+    const size_t end = at + strlen("ttl");
+    return continues_word(text, at) && continues_word(text, end) &&
+           rows_is_named(kv_slice_of(text.data + at, end - at), "ttl") &&
+           (tolower(text.data[end]) == 'e' || tolower(text.data[end]) == 'i');
+}
 
 static struct word word_of(kv_slice text)
 {
     struct word word = {" "};
     size_t size = 1;
-    if (text.size > WORD_BYTES_MAX) {
-        return (struct word){" ? "};
-    }
-    for (size_t i = 0; i < text.size; i++) {
+    for (size_t i = 0; i < text.size && i < WORD_BYTES_MAX; i++) {
         if (strchr("_- \"", text.data[i]) == NULL) {
             word.text[size++] = (char)tolower(text.data[i]);
         }
@@ -74,32 +104,94 @@ static bool has(const char *list, const struct word *word)
     return strstr(list, word->text) != NULL;
 }
 
-bool rows_may_matter(kv_slice name)
+/* Return true if the stem is at this place of the name, in any case and with any '_', '-' or spaces
+ * between its letters. A stem does not begin within one word and end in the next. */
+static bool has_stem_at(kv_slice name, size_t at, kv_slice stem)
 {
-    const struct word word = word_of(name);
-    for (size_t kind = 0; kind < sizeof kinds / sizeof kinds[0]; kind++) {
-        if (has(kinds[kind].names, &word)) {
-            return true;
+    const bool may_cross = !continues_word(name, at);
+    size_t next = at;
+    for (size_t i = 0; i < stem.size; i++, next++) {
+        while (i > 0 && may_cross && next < name.size && !isalnum(name.data[next])) {
+            next++;
         }
+        if (next == name.size || tolower(name.data[next]) != stem.data[i] ||
+            (i > 0 && !may_cross && !continues_word(name, next))) {
+            return false;
+        }
+    }
+    return !is_english_ttl(name, at);
+}
+
+static bool has_stem(kv_slice name, const char *stems)
+{
+    for (const char *space = stems; space[0] != '\0' && space[1] != '\0';) {
+        const kv_slice stem = kv_slice_of(space + 1, strcspn(space + 1, " "));
+        for (size_t at = 0; at < name.size; at++) {
+            if (tolower(name.data[at]) == stem.data[0] && has_stem_at(name, at, stem)) {
+                return true;
+            }
+        }
+        space += 1 + stem.size;
     }
     return false;
 }
 
-void rows_check_ignored_value(struct rows *rows, kv_slice name, kv_slice value)
+uint32_t rows_meanings_of(const struct rows *rows, kv_slice name)
 {
-    const struct word field = word_of(name);
+    const bool are_named = rows->key_column != NULL && rows->value_column != NULL;
+    const struct word word = word_of(name);
+    uint32_t meanings = has(LOG_NAMES, &word) || has_stem(name, LOG_STEMS) ? 0 : IDENTIFIES;
+    for (size_t i = 0; i < KINDS; i++) {
+        if ((!are_named || kinds[i].is_certain) &&
+            (has(kinds[i].names, &word) || has_stem(name, kinds[i].stems))) {
+            meanings |= 1U << i;
+        }
+    }
+    return meanings;
+}
+
+/* Programs also write "never" as a date of zeros, or as the first or last day that they know. Redis
+ * writes -1. */
+static bool is_set(kv_slice value, const struct word *word)
+{
+    return word->text[strspn(word->text, " 0.:")] != '\0' && !has(UNSET_WORDS, word) &&
+           !rows_is_named(value, "-1") && !rows_is_named(value, "\"-1\"") &&
+           strncmp(word->text, " 00010101", strlen(" 00010101")) != 0 &&
+           strncmp(word->text, " 99991231", strlen(" 99991231")) != 0;
+}
+
+static bool has_effect(const struct kind *kind, kv_slice value, const struct word *word)
+{
+    switch (kind->test) {
+    case IS_SET:
+        return is_set(value, word);
+    case IS_LISTED:
+        return has(kind->values, word);
+    case IS_DATABASE:
+        return word->text[strspn(word->text, " db.0123456789")] == '\0' &&
+               strpbrk(word->text, "123456789") != NULL;
+    case IS_PRESENT:
+        break;
+    }
+    return true;
+}
+
+void rows_check_unused(struct rows *rows, kv_slice name, uint32_t meanings, kv_slice value)
+{
     const struct word word = word_of(value);
-    /* Redis writes -1 for a key without a TTL. */
-    const bool is_endless = rows_is_named(value, "-1") || rows_is_named(value, "\"-1\"");
-    if (strcmp(word.text, "  ") == 0 || (is_endless && has(kinds[0].names, &field))) {
+    if (value.size == 0 || has(" null \\n ", &word) || rows_is_named(value, "\"\"")) {
         return;
     }
-    for (size_t kind = 0; kind < sizeof kinds / sizeof kinds[0]; kind++) {
-        if (has(kinds[kind].names, &field) &&
-            has(kinds[kind].values, &word) == kinds[kind].values_matter) {
-            rows_doubt(rows, "'%s' cannot be imported, so %s", csv_show_line(name).text,
-                       kinds[kind].effect);
+    for (size_t i = 0; i < KINDS; i++) {
+        if ((meanings & 1U << i) != 0 && has_effect(&kinds[i], value, &word)) {
+            rows_doubt(
+                rows, "'%s' cannot be imported, so %s%s", csv_show_line(name).text, kinds[i].effect,
+                kinds[i].is_certain ? ""
+                                    : "; to ignore it, give both --key-column and --value-column");
         }
+    }
+    if ((meanings & IDENTIFIES) != 0) {
+        rows_note_identity(rows, name, value);
     }
 }
 

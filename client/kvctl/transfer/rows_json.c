@@ -193,7 +193,7 @@ static enum rows_column column_of_field(struct rows *rows, kv_slice written, kv_
         column = rows_column_of(
             rows, rows_after(name, format_input_mark((const char *)name.data, name.size)));
         if (column == ROWS_COLUMNS) {
-            rows_check_ignored_value(rows, name, value);
+            rows_check_unused(rows, name, rows_meanings_of(rows, name), value);
         }
     }
     return column;
@@ -339,6 +339,9 @@ static enum rows_found take_row(struct rows *rows, kv_slice text)
                                                  starts(value, "\"")
                                                      ? kv_slice_of(value.data + 1, value.size - 2)
                                                      : value);
+    }
+    if (found == ROWS_ROW && starts(text, "{")) { /* Only later rows may have further fields. */
+        rows_check_repeat(rows);
     }
     return found;
 }

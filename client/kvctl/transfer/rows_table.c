@@ -93,8 +93,9 @@ static void note_ignored(struct rows *rows, const struct csv_record *record)
             i == place[ROWS_COLUMN_LEASE] && place[ROWS_COLUMN_ESCAPE] == 0;
         const bool is_unused = rows_column_of(rows, name) == ROWS_COLUMNS &&
                                i != place[ROWS_COLUMN_KEY] && i != place[ROWS_COLUMN_VALUE];
-        if ((is_unused || is_foreign_lease) && rows_may_matter(name)) {
-            struct csv_ignored column = {.place = i};
+        const uint32_t meanings = is_unused || is_foreign_lease ? rows_meanings_of(rows, name) : 0;
+        if (meanings != 0) {
+            struct csv_ignored column = {.place = i, .meanings = meanings};
             (void)snprintf(column.name, sizeof column.name, "%.*s", (int)name.size,
                            (const char *)name.data);
             kv_buffer_append(&rows->csv.ignored, &column, sizeof column);
