@@ -31,7 +31,8 @@ class Habits(Case):
         type_until("delete tmp\t# keep config\n", "a tab stood before #", "kv> ")
         type_until("delete tmp \u00a0# keep config\n", "no-break space", "kv> ")
         type_until('put config {"a":1}\n', "nothing was run", "kv> ")
-        type_until("put config @/etc/passwd\n", "--read-files", "kv> ")
+        type_until("put handle @/etc/passwd\n", "--read-files", "kv> ")
+        type_until("get handle\n", "\n@/etc/passwd", "kv> ")
         for operator in (">", ">>", "|", ";"):
             type_until(f"delete user:bob {operator} config\n", "not a shell", "kv> ")
         self.assertEqual(kvctl("mget", "config", "#", "user:bob").split(), "config #ff0000 # | user:bob second".split())

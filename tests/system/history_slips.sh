@@ -18,6 +18,14 @@ for command in "keep-history --for 7d" freeze "delete --prefix" "export --prefix
     expect 2 kvctl $command 'cfg/*'
     has "$command" "not a pattern" "$err"
 done
+expect 0 kvctl put 'acl/*/ann' 1
+for command in ls du "scan --prefix" "where --prefix" "export --prefix"; do
+    # shellcheck disable=SC2086 # words are wanted
+    expect 0 kvctl $command 'acl/*/'
+    has "$command" 'acl/*/ann' "$out"
+done
+expect 2 kvctl delete --prefix 'acl/*/'
+expect 0 kvctl delete 'acl/*/ann'
 expect 0 kvctl keep-history 'cfg/*' --literal --for 7d
 expect 2 kvctl keep-history 'cfg/*' --literal --for 7m
 has "the earlier limit" "are 7d" "$err"

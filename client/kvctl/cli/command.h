@@ -47,6 +47,7 @@ struct kvctl_command {
     /* A row sets the rest by name, if at all. */
     enum kvctl_keys keys;
     bool writes_by_line; /* KF1 of fence.h stops only the lines that write */
+    bool reads_prefix;   /* its prefix only selects keys to read, so it may have a '*' */
     bool has_table;      /* -o table prints a table; otherwise it is refused */
     const struct kvctl_own_text *texts;
 };
@@ -65,8 +66,8 @@ struct kvctl_command_group {
 /* Whether it takes an option: one of its row, or one that every command knows. */
 bool kvctl_command_knows(const struct kvctl_command *command, enum kvctl_option option);
 
-/* Check the options, the number of arguments, and that no prefix is a pattern.
- * A failure has been reported. */
+/* Check the options, the number of arguments, and that no prefix is a pattern. For a read, the
+ * last may ask the cluster. A failure has been reported. */
 enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
                                     const struct kvctl_options *options);
 

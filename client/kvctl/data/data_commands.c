@@ -49,7 +49,7 @@ static const struct kvctl_command commands[] = {
     {"put", "KEY VALUE", 2, 2, KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(KEEP_TTL)), KV_OP_PUT,
      kvctl_run_data, "set a key to a value",
      "VALUE is stored as given. With --read-files, '-' reads it from stdin and '@FILE' from a "
-     "file, byte for byte, including any final newline. Such a value needs --read-files or "
+     "file, byte for byte, including any final newline. The value '-' needs --read-files or "
      "--literal.\n"
      "\n"
      "  kvctl put user:1 Ada\n"
@@ -183,7 +183,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl scan --prefix user: -o table\n"
      "  kvctl scan --prefix user: --keys-only\n"
      "  kvctl scan --prefix log: --reverse --limit 10\n",
-     .keys = KVCTL_KEYS_LISTED, .has_table = true,
+     .keys = KVCTL_KEYS_LISTED, .reads_prefix = true, .has_table = true,
      KVCTL_TEXTS({KVCTL_OPTION_LIMIT, NULL, "maximum number of rows; default: all"})},
     {"ls", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
@@ -194,7 +194,7 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl ls\n"
      "  kvctl ls app/ --separators /\n",
-     .keys = KVCTL_KEYS_LISTED,
+     .keys = KVCTL_KEYS_LISTED, .reads_prefix = true,
      KVCTL_TEXTS({KVCTL_OPTION_LIMIT, NULL, "maximum number of names; default: all"})},
     {"du", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
@@ -210,7 +210,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl du\n"
      "  kvctl du user: --limit 10 -o table\n"
      "  kvctl du --separators .\n",
-     .keys = KVCTL_KEYS_LISTED, .has_table = true},
+     .keys = KVCTL_KEYS_LISTED, .reads_prefix = true, .has_table = true},
     {"snapshot open", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX)), KV_OP_SCAN,
      kvctl_run_snapshot_open, "keep a range of keys as it is now, for several reads",
@@ -219,7 +219,8 @@ static const struct kvctl_command commands[] = {
      "reads then exit with 8.\n"
      "\n"
      "  at=$(kvctl snapshot open --prefix acct:)\n"
-     "  kvctl get acct:1 --at $at\n"},
+     "  kvctl get acct:1 --at $at\n",
+     .reads_prefix = true},
     {"snapshot close", "SNAPSHOT", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_snapshot_close,
      "free a snapshot",
      "The nodes stop keeping old values for it.\n"
@@ -270,7 +271,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl watch user: --list\n"
      "  kvctl watch user: --from 1:2048,2:4096\n"
      "  kvctl watch -o json --count 10 --timeout 5s\n",
-     .keys = KVCTL_KEYS_LISTED,
+     .keys = KVCTL_KEYS_LISTED, .reads_prefix = true,
      KVCTL_TEXTS(
          {KVCTL_OPTION_TIMEOUT, NULL, "exit after this time without a change; default: no limit"})},
     {"export", "[FILE]", 0, 1,
@@ -283,7 +284,7 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl export all.jsonl\n"
      "  kvctl export --prefix user: --format csv\n",
-     .keys = KVCTL_KEYS_LISTED},
+     .keys = KVCTL_KEYS_LISTED, .reads_prefix = true},
     {"import", "FILE|-|redis://HOST", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(FORMAT), KVCTL_WITH(DRY_RUN), KVCTL_WITH(IF_ABSENT),
                KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(CHARSET),

@@ -36,7 +36,7 @@ static const struct kvctl_command commands[] = {
      "the value that was replaced. With -o json, each line is a transaction.\n" TIME_TEXT "\n"
      "  kvctl history app/limit\n"
      "  kvctl history --prefix app/ --since 2h --until 1h\n",
-     .keys = KVCTL_KEYS_LISTED},
+     .keys = KVCTL_KEYS_LISTED, .reads_prefix = true},
     {"undo", "[KEY]", 0, 1,
      KVCTL_SET(WITH_SELECTION, KVCTL_WITH(DRY_RUN), KVCTL_WITH(YES), KVCTL_WITH(TOKEN),
                KVCTL_WITH(WHOLE), KVCTL_WITH(NO_WHOLE), KVCTL_WITH(SKIP_DATABASES),
