@@ -25,6 +25,8 @@ struct child_request {
 
 /* An error names the innermost line of this thread, or else `line`. NULL: no Lua is running. */
 void child_watch(lua_State *thread, uint32_t line);
+/* Forget the interpreter, and erase its heap. */
+void child_erase(void);
 /* Queue a frame. The caller asks, or calls child_maybe_flush, before it queues many more. */
 void child_tell(struct lua_frame frame);
 bool child_is_crowded(void);

@@ -4,7 +4,9 @@
  *
  * LP20 No value becomes another in silence. An integer keeps its 64 bits, a float stays a float,
  *      and an empty object stays an object. What the other side cannot express is an error, also a
- *      number that a float would round. The one exception is null, which is nil outside an array.
+ *      number that a float would round. There are two exceptions. Null is nil outside an array.
+ *      A number of 16 or 17 digits is taken for a printed float, whose last digits may change,
+ *      unless it is large enough to be an exact amount.
  *
  * Errors. Bad input gives false and a reason, and leaves the stack as it was. A lack of memory is
  * raised as a Lua error. No metamethod is called.

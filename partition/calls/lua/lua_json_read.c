@@ -11,7 +11,11 @@
 /* A number has at most this many bytes. Any double can be written out exactly within that. */
 #define NUMBER_BYTES_MAX 1100
 /* One level of nesting has a table, a key and a string's buffer on the stack. */
-#define LEVEL_SLOTS    8
+#define LEVEL_SLOTS 8
+
+/* Between these, a number of 16 or 17 digits may be an exact amount, with cents or without. */
+#define AMOUNT_MIN     1e13
+#define AMOUNT_END     1e17
 
 #define SURROGATE_HIGH 0xd800U
 #define SURROGATE_LOW  0xdc00U
@@ -164,6 +168,11 @@ static bool has_all_digits(double number, char *text)
     char printed[NUMBER_BYTES_MAX + sizeof "-.e-308"];
     const int digits = keep_digits(text);
     if (digits == 0 || (digits <= DBL_DIG && isnormal(number))) {
+        return true;
+    }
+    /* Printers such as RapidJSON's identify a float, but not always by the nearest digits. */
+    const bool may_be_amount = fabs(number) >= AMOUNT_MIN && fabs(number) < AMOUNT_END;
+    if (digits <= DBL_DECIMAL_DIG && isnormal(number) && !may_be_amount) {
         return true;
     }
     snprintf(printed, sizeof printed, "%.*e", digits - 1, number);

@@ -205,8 +205,7 @@ void child_maybe_flush(void)
     }
 }
 
-/* Forget the call that has ended. */
-static void erase(void)
+void child_erase(void)
 {
     child_watch(NULL, 0);
     if (!heap_erase()) {
@@ -259,7 +258,7 @@ static void plan_scouts(void)
     if (kind == LUA_FRAME_LIMIT || kind == LUA_FRAME_UNABLE) {
         _exit(EXIT_SUCCESS);
     }
-    erase();
+    child_erase();
     forget_pipeline();
     (void)receive_message();
     _longjmp(child.next, 1);
@@ -433,7 +432,7 @@ static const struct lua_frame *next_call(void)
         take_message();
     }
     pipeline.goes_on = false;
-    erase();
+    child_erase();
     child.ticks = 0;
     set_talking(false);
     if (program->kind == LUA_FRAME_CHECK) {

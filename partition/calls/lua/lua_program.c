@@ -54,6 +54,19 @@ static int on_unknown_global(lua_State *lua)
     return luaL_error(lua, "'%s' is not defined", name);
 }
 
+/* The upvalue is the name of a withheld library. */
+static int on_withheld_call(lua_State *lua)
+{
+    return luaL_error(lua, WHY_WITHHELD, lua_tostring(lua, lua_upvalueindex(1)));
+}
+
+static int on_withheld_field(lua_State *lua)
+{
+    lua_pushvalue(lua, lua_upvalueindex(1));
+    lua_pushcclosure(lua, on_withheld_call, 1);
+    return 1;
+}
+
 static int on_set_global(lua_State *lua)
 {
     return luaL_error(lua,
@@ -141,6 +154,21 @@ static void open_libraries(lua_State *lua)
     chance.seed = chance.uses = 0;
 }
 
+/* Give each withheld library that has a bit in `names` a stand-in, whose functions all fail. */
+static void add_stand_ins(lua_State *lua, uint32_t names)
+{
+    for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
+        if ((names & 1U << i) != 0) {
+            lua_newtable(lua);
+            const int table = lua_gettop(lua);
+            lua_pushstring(lua, withheld[i]);
+            lua_pushcclosure(lua, on_withheld_field, 1);
+            set_metamethod(lua, table, "__index");
+            lua_setfield(lua, LIBRARY, withheld[i]);
+        }
+    }
+}
+
 /* ---- Running ---- */
 
 /* Return the text of the error on top of the stack. */
@@ -168,6 +196,11 @@ static const char *text_of_error(lua_State *thread)
     return "the procedure has raised an error that cannot be shown; give 'error' a string";
 }
 
+static bool is_quoted_name(const char *quote, const char *name)
+{
+    return strncmp(quote + 1, name, strlen(name)) == 0 && quote[1 + strlen(name)] == '\'';
+}
+
 /* Lua ends such an error with "a nil value (global 'os')", or with "upvalue" for a copy. Return
  * the name if it is withheld, or else NULL. */
 static const char *withheld_in(const char *error)
@@ -178,8 +211,7 @@ static const char *withheld_in(const char *error)
         return NULL;
     }
     for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
-        const size_t size = strlen(withheld[i]);
-        if (strncmp(quote + 1, withheld[i], size) == 0 && quote[1 + size] == '\'') {
+        if (is_quoted_name(quote, withheld[i])) {
             return withheld[i];
         }
     }
@@ -231,11 +263,9 @@ static void append_callers(char text[ERROR_BYTES], lua_State *thread)
     child_fail(LUA_FRAME_ERROR, text);
 }
 
-/* Run the function that is on the thread's stack, or end the call. */
-static void resume(lua_State *thread, int arguments)
+/* End the call unless the thread has run to its end. */
+static void check_status(lua_State *thread, int status)
 {
-    int results = 0;
-    const int status = lua_resume(thread, NULL, arguments, &results);
     if (status == LUA_ERRMEM) {
         child_fail(LUA_FRAME_LIMIT, WHY_MEMORY);
     }
@@ -244,7 +274,7 @@ static void resume(lua_State *thread, int arguments)
     }
 }
 
-/* An error outside of `resume` can only be a lack of memory. */
+/* An error outside of lua_resume can only be a lack of memory. */
 static int on_panic(lua_State *lua)
 {
     (void)lua;
@@ -358,13 +388,29 @@ static void freeze_globals(lua_State *lua)
     set_metamethod(lua, LIBRARY, "__index");
 }
 
-lua_State *program_compile(kv_slice name, kv_slice source)
+/* Return the bit of the withheld library that a failed thread has tried to index, or else 0. */
+static uint32_t find_indexed_library(lua_State *thread)
+{
+    const char *error = lua_type(thread, -1) == LUA_TSTRING ? lua_tostring(thread, -1) : "";
+    const char *nil = strstr(error, "attempt to index a nil value (");
+    const char *quote = nil == NULL ? NULL : strchr(nil, '\'');
+    for (size_t i = 0; quote != NULL && i < sizeof withheld / sizeof *withheld; i++) {
+        if (is_quoted_name(quote, withheld[i])) {
+            return 1U << i;
+        }
+    }
+    return 0;
+}
+
+/* Return a new interpreter, whose THREAD is ready to run the top level. */
+static lua_State *load_program(kv_slice name, kv_slice source, uint32_t stand_ins)
 {
     char file[WIRE_PROGRAM_NAME_BYTES_MAX + sizeof "@.lua"];
     const kv_slice code = code_of(source);
     lua_State *lua = heap_begin();
     lua_atpanic(lua, on_panic);
     open_libraries(lua);
+    add_stand_ins(lua, stand_ins);
     lua_State *thread = lua_newthread(lua);
     snprintf(file, sizeof file, "@%.*s.lua", (int)name.size, (const char *)name.data);
     if (luaL_loadbufferx(lua, (const char *)code.data, code.size, file, "t") != LUA_OK) {
@@ -373,8 +419,33 @@ lua_State *program_compile(kv_slice name, kv_slice source)
     lua_pushvalue(lua, GLOBALS);
     lua_setupvalue(lua, -2, 1);
     lua_xmove(lua, thread, 1);
-    child_watch(thread, 0);
-    resume(thread, 0);
+    return lua;
+}
+
+/* A withheld library is nil at first, so that a test such as `os and os.clock` finds it missing.
+ * If the top level fails because it takes a function from one, as in `local time = os.time`, it
+ * runs again with a stand-in. That happens at most once for each library. */
+static lua_State *run_top_level(kv_slice name, kv_slice source)
+{
+    for (uint32_t stand_ins = 0;;) {
+        lua_State *lua = load_program(name, source, stand_ins);
+        lua_State *thread = lua_tothread(lua, THREAD);
+        child_watch(thread, 0);
+        const int status = lua_resume(thread, NULL, 0, &(int){0});
+        const uint32_t missing = status == LUA_ERRRUN ? find_indexed_library(thread) : 0;
+        if ((missing & ~stand_ins) == 0) {
+            check_status(thread, status);
+            return lua;
+        }
+        stand_ins |= missing;
+        child_erase();
+    }
+}
+
+lua_State *program_compile(kv_slice name, kv_slice source)
+{
+    lua_State *lua = run_top_level(name, source);
+    lua_State *thread = lua_tothread(lua, THREAD);
     lua_settop(thread, 1);
     lua_xmove(thread, lua, 1);
     push_functions(lua, lua_istable(lua, PROCEDURES) ? PROCEDURES : GLOBALS);
@@ -498,6 +569,6 @@ static int call_procedure(lua_State *lua)
     child_watch(thread, line_of_function(lua));
     lua_pushvalue(lua, RANDOMSEED);
     lua_xmove(lua, thread, 4);
-    resume(thread, 3);
+    check_status(thread, lua_resume(thread, NULL, 3, &(int){0}));
     abort(); /* call_procedure ends the call. */
 }

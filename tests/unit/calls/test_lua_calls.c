@@ -154,6 +154,7 @@ CASE(a_number_that_would_come_back_as_another_is_an_error)
         {"", "1.234567890123456789", "more digits than a float keeps at byte 1"},
         {"", "[9007199254740993.0]", "more digits than a float keeps at byte 2"},
         {"", "1234567890123456.7", "more digits"},
+        {"", "98765432109876.51", "more digits"},
         {"", "1e-400", "more digits"},
         {"", "1.2345e-323", "more digits"},
         {"kv.put('r', kv.get('r'))", "", "the row 'r' does not fit Lua's numbers"},
@@ -161,6 +162,9 @@ CASE(a_number_that_would_come_back_as_another_is_an_error)
          "OK [1.5,1.25e-21,0.0]"},
         /* These are floats as other programs print them. */
         {"return a == 0.1", "0.10000000000000001", "OK true"},
+        {"return a == 31.572519083969465", "31.572519083969465", "OK true"},
+        {"return a.x == -85.39895629882813", "{\"x\":-85.39895629882813}", "OK true"},
+        {"return a == 1.2345678901234567e25", "1.2345678901234567e25", "OK true"},
         {"return a == 2^-44", "5.684341886080802e-14", "OK true"},
         {"return a == 2^-1074", "5e-324", "OK true"},
         {"for i = 1, 900 do local x = math.random() * 2.0^math.random(-1074, 1023)\n"
@@ -234,6 +238,21 @@ CASE(the_top_level_may_test_for_a_feature_but_a_call_stays_strict)
     assert_has(fixture_call("p.kept", ""), "'io' is not available");
     const struct calls_check check = fixture_check("\nlocal json = require('json')");
     assert_has(check.text, "'require' is not available");
+}
+
+CASE(the_top_level_may_take_a_withheld_function_that_it_does_not_call)
+{
+    fixture_load("local yield, time = coroutine.yield, os.time\n"
+                 "local io = io\n"
+                 "local write, trace = io.write, debug and debug.traceback\n"
+                 "function f() return trace == nil end\n"
+                 "function now() return time() end");
+    assert_string_equal(fixture_call("p.f", ""), "OK true");
+    assert_has(fixture_call("p.now", ""), "p.lua:5: 'os' is not available");
+    const struct calls_check called = fixture_check("local began = os.time()");
+    assert_has(called.text, "'os' is not available");
+    const struct calls_check own = fixture_check("local io\nlocal write = io.write");
+    assert_has(own.text, "attempt to index a nil value (local 'io')");
 }
 
 CASE(a_new_file_must_be_utf8_but_a_stored_one_still_runs)
