@@ -45,8 +45,8 @@ static FILE *open_cluster_file(const kv_client *client)
     const char *path = client->keys.cluster_path;
     /* A default may be another cluster of the same name; only the id tells them apart. */
     if (path[0] == '\0' && client_level(client->core).epoch.value != 0) {
-        path = secure_getenv("KV_CLUSTER");
-        path = path == NULL || path[0] == '\0' ? "kv-cluster" : path;
+        path = client->keys.default_paths[0];
+        path = path[0] == '\0' ? client->keys.default_paths[1] : path;
     }
     if (path[0] == '\0') {
         return NULL;

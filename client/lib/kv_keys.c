@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/core/client_parts.h"
 #include "client/lib/kv_internal.h"
@@ -24,11 +25,11 @@ struct place {
 
 static bool find_place(const struct kv_keys *keys, size_t i, struct place *ret)
 {
-    const char *const paths[PLACES] = {keys->cluster_path, secure_getenv("KV_CLUSTER"),
-                                       "kv-cluster"};
+    const char *const paths[PLACES] = {keys->cluster_path, keys->default_paths[0],
+                                       keys->default_paths[1]};
     char path[PATH_MAX];
     struct stat found;
-    if (paths[i] == NULL || realpath(paths[i], path) == NULL || stat(path, &found) != 0 ||
+    if (paths[i][0] == '\0' || realpath(paths[i], path) == NULL || stat(path, &found) != 0 ||
         snprintf(ret->file, PATH_MAX, "%s%s", path,
                  S_ISDIR(found.st_mode) ? "/cluster.yaml" : "") >= PATH_MAX) {
         return false;
@@ -105,6 +106,19 @@ static void read_path(kv_client *client, void *unused)
                                 : kv_instant_add(kv_now(), RETRY_US);
 }
 
+/* Keep a path, which may be NULL, for use from any directory. Links are not resolved, because a
+ * renewal may replace them. The path stays relative if the user may not pass the directories above
+ * the present one, as after `sudo -u`. */
+static void keep_path(char ret[PATH_MAX], const char *path)
+{
+    char here[PATH_MAX];
+    path = path == NULL ? "" : path;
+    if (path[0] == '\0' || path[0] == '/' || getcwd(here, sizeof here) == NULL ||
+        access(here, X_OK) != 0 || snprintf(ret, PATH_MAX, "%s/%s", here, path) >= PATH_MAX) {
+        (void)snprintf(ret, PATH_MAX, "%s", path);
+    }
+}
+
 bool kv_keys_open(kv_client *client, const kv_client_options *options, const char *endpoint)
 {
     struct kv_keys *keys = &client->keys;
@@ -118,13 +132,14 @@ bool kv_keys_open(kv_client *client, const kv_client_options *options, const cha
         keys->proof = options->login_of->keys.proof;
         client_parts_expect_rights(client->core);
     }
-    (void)snprintf(keys->cluster_path, PATH_MAX, "%s",
-                   options->cluster_path == NULL ? "" : options->cluster_path);
+    keep_path(keys->cluster_path, options->cluster_path);
+    keep_path(keys->default_paths[0], secure_getenv("KV_CLUSTER"));
+    keep_path(keys->default_paths[1], "kv-cluster");
     keys->keyless = options->keyless;
     if (keys->keyless) {
         return true;
     }
-    (void)snprintf(keys->path, PATH_MAX, "%s", named == NULL ? "" : named);
+    keep_path(keys->path, named);
     for (size_t i = 0; i < PLACES && keys->path[0] == '\0'; i++) {
         if (find_place(keys, i, &place) && file_has_changed(place.key, &(uint64_t){0}) &&
             says_closed(place.file, endpoint)) {

@@ -20,9 +20,13 @@
 #include "multicast/net/password.h"
 #include "multicast/wire/codec.h"
 
+#define KV_KEYS_DEFAULT_PATHS 2
+
 struct kv_keys {
     bool keyless;
+    /* These paths stay valid when the program changes its directory. */
     char cluster_path[PATH_MAX];
+    char default_paths[KV_KEYS_DEFAULT_PATHS][PATH_MAX]; /* $KV_CLUSTER or "", and ./kv-cluster */
     char path[PATH_MAX]; /* the identity file; "": none is needed so far */
     uint64_t stamp;
     kv_instant look_at;

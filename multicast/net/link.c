@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "multicast/base/grow.h"
+#include "multicast/net/descriptor.h"
 #include "multicast/net/link_internal.h"
 
 /* Unsent bytes in the kernel: no prompt frame can overtake them. */
@@ -153,7 +154,8 @@ static void pause_link(struct link *link)
 
 int link_dial(const union names_address *address)
 {
-    const int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    const int fd = net_raise_descriptor(
+        socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
     if (fd < 0) {
         return -1;
     }

@@ -13,6 +13,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "multicast/net/descriptor.h"
 #include "multicast/net/link_internal.h"
 
 /* Events of one look: as many frames as a node takes in an iteration. The next look has the
@@ -59,8 +60,9 @@ struct link_set *link_set_new(const struct link_settings *settings)
     set->buffer = (uint8_t *)(set + 1);
     set->timer_us = UINT64_MAX;
     set->wake_fd = -1;
-    set->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    set->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    set->epoll_fd = net_raise_descriptor(epoll_create1(EPOLL_CLOEXEC));
+    set->timer_fd =
+        net_raise_descriptor(timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC));
     if (set->epoll_fd < 0 || set->timer_fd < 0 ||
         !link_set_add(set, set->timer_fd, EPOLLIN, LINK_ID_TIMER)) {
         const int error = errno;
@@ -104,7 +106,8 @@ void link_set_destroy(struct link_set **set)
 bool link_set_reopen(struct link_set *set)
 {
     (void)close(set->timer_fd);
-    set->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    set->timer_fd =
+        net_raise_descriptor(timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC));
     set->timer_us = UINT64_MAX;
     if (set->timer_fd < 0 || !net_replace_epoll(set->epoll_fd) ||
         !link_set_add(set, set->timer_fd, EPOLLIN, LINK_ID_TIMER)) {

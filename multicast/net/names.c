@@ -18,6 +18,7 @@
 #include "multicast/base/address.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
+#include "multicast/net/descriptor.h"
 
 struct names_lookup {
     atomic_int owners;
@@ -184,7 +185,7 @@ static void *look_up(void *argument)
 struct names_lookup *names_lookup_new(const struct names_endpoint *endpoint)
 {
     struct names_lookup *lookup = kv_alloc_zero(1, sizeof *lookup);
-    const int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    const int fd = net_raise_descriptor(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
     if (fd < 0) {
         kv_free(lookup);
         return NULL;

@@ -3,12 +3,15 @@
  * told.
  *
  *   guest login ENDPOINT NAME PASSWORD   log in, then put each key that is a line of stdin
+ *   guest daemon ENDPOINT                as a daemon, put each key that is a line of stdin
  *   guest node ENDPOINT ID               send a frame as this node
  *   guest session ENDPOINT CLOCK         ask partition 1 again for the first command of that
  *                                        session */
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/lib/kv.h"
 #include "multicast/net/net.h"
@@ -17,20 +20,51 @@
 
 #define PATIENCE_US 10000000
 
-static int log_in(const char *endpoint, const char *name, const char *password)
+static void put_lines(kv_client *client, FILE *input, FILE *output)
 {
     char key[64];
+    while (fgets(key, sizeof key, input) != NULL) {
+        const kv_status put =
+            kv_put(client, kv_bytes_of(key, strlen(key) - 1), kv_bytes_of("v", 1));
+        fprintf(output, "%s\n", put == KV_OK ? "OK" : kv_client_error(client));
+        fflush(output);
+    }
+}
+
+static int log_in(const char *endpoint, const char *name, const char *password)
+{
     kv_client *client;
     kv_status status = kv_client_open(endpoint, NULL, &client);
     status = status == KV_OK ? kv_client_login(client, name, password) : status;
-    while (status == KV_OK && fgets(key, sizeof key, stdin) != NULL) {
-        const kv_status put =
-            kv_put(client, kv_bytes_of(key, strlen(key) - 1), kv_bytes_of("v", 1));
-        puts(put == KV_OK ? "OK" : kv_client_error(client));
-        fflush(stdout);
+    if (status == KV_OK) {
+        put_lines(client, stdin, stdout);
     }
     kv_client_close(&client);
     return status != KV_OK;
+}
+
+/* Close the standard streams, use a client, and then leave the directory. */
+static int run_as_daemon(const char *endpoint)
+{
+    FILE *input = fdopen(dup(STDIN_FILENO), "r");
+    FILE *output = fdopen(dup(STDOUT_FILENO), "w");
+    kv_client *client = NULL;
+    for (int fd = 0; fd <= STDERR_FILENO; fd++) {
+        close(fd);
+    }
+    bool is_good = kv_client_open(endpoint, NULL, &client) == KV_OK &&
+                   kv_put(client, kv_bytes_of("a/0", 3), kv_bytes_of("v", 1)) == KV_OK &&
+                   chdir("/") == 0;
+    for (int fd = 0; fd <= STDERR_FILENO; fd++) {
+        is_good = is_good && fcntl(fd, F_GETFD) < 0;
+    }
+    if (is_good) {
+        put_lines(client, input, output);
+    }
+    kv_client_close(&client);
+    fclose(input);
+    fclose(output);
+    return !is_good;
 }
 
 static bool print_answer(struct net_client *net)
@@ -89,6 +123,9 @@ static int ask(const char *endpoint, kv_node_id from, uint64_t session)
 
 int main(int argc, char **argv)
 {
+    if (argc == 3) {
+        return run_as_daemon(argv[2]);
+    }
     if (argc != 4) {
         return argc == 5 ? log_in(argv[2], argv[3], argv[4]) : 2;
     }

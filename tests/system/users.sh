@@ -108,14 +108,23 @@ expect 7 wait $watcher
 expect 1 grep hidden "$work/watched"
 logged_in_put a/1
 has "login" "the login is no longer valid" "$out"
-kill "$COPROC_PID"
+ended="$COPROC_PID"
+kill "$ended"
+wait "$ended"
 expect 3 kvctl user password ann <<<"new sesame"
 
 say "old certificates stay dead: behind a return, a rotation, a restart, and on an emptied node"
 expect 0 kvctl user add ann --role reader
 cp -p "$keys/user-admin.pem" "$keys/user-old.pem"
+coproc env -C "$keys" KV_IDENTITY=user-admin.pem guest daemon "$last"
+logged_in_put a/1
+same "a daemon's client leaves the descriptors 0 to 2 alone" OK "$out"
 expect 0 kvctl user rotate admin
 expect 0 kvctl keygen user admin
+has_new_certificate() { logged_in_put a/1 && [ "$out" = OK ]; }
+await 20 exits 7 as old kvctl put a/1 v --endpoints "$last"
+await 20 has_new_certificate
+kill "$COPROC_PID"
 expect 0 kvctl checkpoint
 expect 0 kvctl compact 1
 kvctl cluster kill 1 2 3 4 -q

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/net/descriptor.h"
 #include "multicast/net/zeromq/zeromq_internal.h"
 
 /* Descriptors that one look at the epoll can report; more are reported by the next look. */
@@ -53,7 +54,7 @@ static void *zeromq_client_open(void)
 {
     struct zeromq_client *client = kv_alloc_zero(1, sizeof *client);
     (void)zmq_msg_init(&client->last);
-    client->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    client->epoll_fd = net_raise_descriptor(epoll_create1(EPOLL_CLOEXEC));
     client->context = client->epoll_fd < 0 ? NULL : zeromq_context_new();
     if (client->context == NULL) {
         const int why = errno;

@@ -19,7 +19,7 @@ harmless='^(_GLOBAL_OFFSET_TABLE_|__(asan|ubsan|sanitizer|gcov|ctype|errno|isoc|
 # lock file and copying, file systems that cannot sync a directory, denied access, a kernel without
 # getrandom or /proc, `kvd init`, and file_pages_missing and calls_probe, which are replaced. The Lua
 # processes are real ones (os_children.h).
-unreached='^(getcwd|gete[gu]id|set[gu]id|ioctl|openat|raise|sync|sync_file_range|timer_(delete|settime)
+unreached='^(gete[gu]id|set[gu]id|ioctl|openat|raise|sync|sync_file_range|timer_(delete|settime)
 |posix_spawn.*|environ|kill|pipe2|prctl|waitid
 |getauxval|mincore|msync|__fxstat|sigwait|pthread_(key_.*|[gs]etspecific))$'
 

@@ -452,6 +452,9 @@ OS_WRAP(fstatfs, int, (int fd, struct statfs *ret), (fd, ret))
 
 /* ---- Names ---- */
 
+/* A simulated process has no directory to leave, so its paths stay as they were given. */
+OS_IGNORE(getcwd, char *, (char *ret, size_t size), (ret, size))
+
 OS_WRAP(realpath, char *, (const char *path, char *ret), (path, ret))
 {
     if (access(path, F_OK) != 0) {
