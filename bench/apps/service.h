@@ -48,7 +48,7 @@
       "policy for transactions: exchange (default), move or borrow")                               \
     X(PREFIX, "prefix", 0, "TEXT", ALL,                                                            \
       "key prefix; default: account:, counter:, chirper: or shops:")                               \
-    X(SEED, "seed", 0, "N", ALL, "random seed; default: 1")                                        \
+    X(SEED, "seed", 0, "N", ALL, "random seed; default: a new one, or 1 for chirper")              \
     X(TIMEOUT, "timeout", 0, "TIME", ALL, "timeout of one operation; default: 5s")                 \
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", ALL,                                             \
       "nodes of the cluster; default: $KV_ENDPOINTS")                                              \

@@ -228,6 +228,10 @@ bool service_options_parse(enum service_kind kind, int argc, char *const *argv,
                                            .seed = 1,
                                            .timeout_ms = 5000}};
 
+    /* Chirper's seed also draws its data, which must stay the same for runs to be compared. */
+    if (kind != SERVICE_CHIRPER && !bench_default_seed(&parsing.settings.seed, error)) {
+        return false;
+    }
     if (!bench_option_table_read_all(&table, argc, argv, set, &parsing, error)) {
         return false;
     }

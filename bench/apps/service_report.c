@@ -63,6 +63,7 @@ static void report_plain(FILE *out, const struct service_settings *settings,
                     json_number_value(value));
         }
     }
+    fprintf(out, "%-10s %" PRIu64 "\n", "seed", settings->seed);
     fprintf(out, "%-10s %s\n", "verdict", result->verdict);
 }
 
@@ -211,6 +212,7 @@ json_t *service_result_json(const struct service_settings *settings,
     }
     set(json, "cluster", json_pack("{so}", "partitions", integer(result->partition_count)));
     set(json, "clients", json_integer(settings->clients));
+    set(json, "seed", integer(settings->seed));
     set(json, "runtime_us", integer(result->runtime_us));
     for (uint32_t i = 0; result->op_names[i] != NULL; i++) {
         done += result->series[i].ok.count;

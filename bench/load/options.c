@@ -563,9 +563,11 @@ enum bench_command bench_options_parse(int argc, char *const *argv, struct bench
                                            .step_seconds = 3,
                                            .field_bytes = 100,
                                            .keys_per_command = 1,
-                                           .seed = 1,
                                            .timeout_ms = 5000}};
 
+    if (!bench_default_seed(&parsing.settings.seed, error)) {
+        return BENCH_COMMAND_INVALID;
+    }
     parsing.error = error;
     char **words = translate_commands(argc, argv);
     const enum bench_command command = parse(argc, words, &parsing);

@@ -53,8 +53,7 @@ struct bench_driver;
     X(AT, "at", 0, "TIME WHAT NODE",                                                               \
       "kill, restart, pause or resume a local node at this time, such as --at 10s kill 1; may "    \
       "be repeated")                                                                               \
-    X(SEED, "seed", 0, "N",                                                                        \
-      "random seed; default: 1, so two runs draw the same keys, unlike YCSB's")                    \
+    X(SEED, "seed", 0, "N", "repeat the draws of the run with this seed; default: a new one")      \
     X(TIMEOUT, "timeout", 0, "TIME", "timeout of one operation, such as 500ms or 5s; default: 5s") \
     X(OVERWRITE, "overwrite", 0, NULL, "also run if keys of other programs may be overwritten")    \
     X(NO_LOAD, "no-load", 0, NULL, "skip loading; the records already exist")                      \

@@ -4,9 +4,12 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/base/decimal.h"
 
 #define HOUR_US UINT64_C(3600000000)
@@ -61,5 +64,22 @@ bool bench_parse_percent(const char *text, double *ret)
         return false;
     }
     *ret = number;
+    return true;
+}
+
+bool bench_default_seed(uint64_t *ret, char error[BENCH_ERROR_BYTES])
+{
+    const char *given = getenv("KVBENCH_SEED");
+    if (given == NULL) {
+        uint32_t drawn = (uint32_t)kv_unix_us(); /* Readers of JSON would round 64 bits. */
+        (void)!getrandom(&drawn, sizeof drawn, GRND_NONBLOCK);
+        *ret = drawn;
+        return true;
+    }
+    if (!bench_parse_number(given, 0, UINT64_MAX, ret)) {
+        (void)snprintf(error, BENCH_ERROR_BYTES,
+                       "$KVBENCH_SEED is not a 64-bit number; correct it, or unset it");
+        return false;
+    }
     return true;
 }

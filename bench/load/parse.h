@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "bench/load/option_table.h"
 #include "client/format/parse.h"
 
 /* A decimal number in low .. high, without sign. */
@@ -16,5 +17,9 @@ bool bench_parse_bound(const char *text, uint32_t *ret_per_myriad, uint64_t *ret
 
 /* A decimal number, perhaps with a fraction, in 0 .. 100. */
 bool bench_parse_percent(const char *text, double *ret);
+
+/* Give the default of --seed: $KVBENCH_SEED, or else a new number, because a second run with the
+ * same keys would measure the cache. False: `error` says why the variable is invalid. */
+bool bench_default_seed(uint64_t *ret, char error[BENCH_ERROR_BYTES]);
 
 #endif

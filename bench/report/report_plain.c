@@ -144,6 +144,7 @@ void bench_report_plain(FILE *out, const struct bench_settings *settings,
         return;
     }
     write_phase(out, "OVERALL", phase);
+    fprintf(out, "[OVERALL], Seed, %llu\n", COUNT(settings->seed));
     for (enum bench_op op = 0; op < BENCH_OPS; op++) {
         write_series(out, settings, bench_op_name(op), &phase->measures.series[op]);
         if (phase->measures.service[op].count > 0) {

@@ -105,7 +105,7 @@ def run_soak(pieces, options, source):
     for piece in pieces:
         last = ledger.last(piece)
         seed = last.seed if last.result == "failed" else fresh
-        piece.environment = {**piece.environment, "KV_SEED": seed}
+        piece.environment = {**piece.environment, "KV_SEED": seed, "KVBENCH_SEED": seed}
         if tables.wants_seed(piece):
             piece.command = [*piece.command, "--first", seed]
     for piece, result in schedule.run(pieces, logs, time.monotonic() + 60 * options.minutes):
@@ -167,6 +167,7 @@ if __name__ == "__main__":
     for name in ("KV_ENDPOINTS", "KV_CLUSTER", "KV_IDENTITY", "KV_LOCK_TOKEN", "KVGATE_OPTIONS",
                  "MAKEFLAGS", "MAKELEVEL", "AREA", "MINUTES", "SINCE"):
         os.environ.pop(name, None)
+    os.environ["KVBENCH_SEED"] = "1"
     try:
         sys.exit(main())
     except KeyboardInterrupt:

@@ -186,6 +186,7 @@ static void the_plain_report_has_the_lines_of_ycsb(void **state)
                               "[OVERALL], Throughput(ops/sec), 3.000\n"
                               "[OVERALL], Operations, 6\n"
                               "[OVERALL], Failed, 1\n"
+                              "[OVERALL], Seed, 1\n"
                               "[READ], Operations, 3\n"
                               "[READ], AverageLatency(us), 200.000\n"
                               "[READ], MinLatency(us), 100\n"

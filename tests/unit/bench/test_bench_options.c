@@ -33,6 +33,21 @@ static enum bench_command parse(const char *line)
     return bench_options_parse(count, words, &settings, error);
 }
 
+static void each_run_has_a_new_seed_unless_one_is_given(void **state)
+{
+    (void)state;
+    setenv("KVBENCH_SEED", "x", 1);
+    assert_int_equal(parse("run"), BENCH_COMMAND_INVALID);
+    setenv("KVBENCH_SEED", "7", 1);
+    assert_int_equal(parse("run"), BENCH_COMMAND_RUN);
+    assert_int_equal(settings.seed, 7);
+    unsetenv("KVBENCH_SEED");
+    assert_int_equal(parse("run"), BENCH_COMMAND_RUN);
+    const uint64_t first = settings.seed;
+    assert_int_equal(parse("run"), BENCH_COMMAND_RUN);
+    assert_int_not_equal(settings.seed, first);
+}
+
 static void without_options_workload_a_runs_for_ten_seconds(void **state)
 {
     (void)state;
@@ -340,6 +355,7 @@ static void the_help_names_every_option_and_workload(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_run_has_a_new_seed_unless_one_is_given),
         cmocka_unit_test(without_options_workload_a_runs_for_ten_seconds),
         cmocka_unit_test(every_option_reaches_its_setting),
         cmocka_unit_test(a_number_of_operations_replaces_the_default_time),
