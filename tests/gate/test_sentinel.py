@@ -256,6 +256,20 @@ class Agreement(Agreeing):
             self.assertEqual((ended.returncode, advice in ended.stderr), (2, True), ended)
 
 
+class Returning(Agreeing):
+    def test_a_frozen_master_returns_behind_its_successor(self):
+        first, second, third = self.start(), self.start(), self.listen()
+        self.await_agreement(first, second, third)
+        first.process.send_signal(signal.SIGSTOP)
+        try:
+            self.assertEqual(third.events.read(), switch(first, second))
+            self.await_agreement(second, third)
+        finally:
+            first.process.send_signal(signal.SIGCONT)
+        until(lambda: Wire(first.redis)(*ASK) == address(*place(second.redis)))
+        self.await_agreement(second, first, third)
+
+
 class Resigning(Agreeing):
     def test_a_master_that_stops_is_announced_once(self):
         first, second, third = self.start(), self.start(), self.listen()

@@ -26,7 +26,8 @@
 static struct facts {
     uint64_t now_us;
     const char *report; /* NULL: the node does not answer */
-    bool has_map, is_candidate;
+    bool has_map;
+    uint64_t candidate_us;
     uint32_t map_requests, warnings, announcements;
 } facts;
 
@@ -89,7 +90,7 @@ uint64_t gate_master_name_hash(const char *name)
 void gate_announce(const struct gate *gate, kv_client *client, const char *address,
                    const char *state, uint64_t candidate_us)
 {
-    facts.is_candidate = candidate_us != 0;
+    facts.candidate_us = candidate_us;
 }
 
 bool gate_is_loopback(const char *address)
@@ -222,10 +223,10 @@ CASE(agreeing_gateways_keep_the_oldest_candidate_until_it_goes)
     assert_string_equal(server_switches_candidate(fake.switches, "kv", 0), "own");
     assert_null(server_switches_candidate(fake.switches, "kv", 2));
     assert_int_equal(facts.announcements, 1);
-    assert_true(facts.is_candidate);
+    assert_int_equal(facts.candidate_us, 3); /* just older than the master that it has replaced */
     fake.sentinel.contact = SERVER_CONTACT_LOST;
     run_rounds(1, NULL);
-    assert_false(facts.is_candidate);
+    assert_int_equal(facts.candidate_us, 0);
 }
 
 /* NOLINTEND(misc-unused-parameters) */

@@ -19,6 +19,8 @@
  *        *candidate*, and its entry has the time of its start. The oldest candidate is the master,
  *        which such gateways name and announce instead of themselves. Those on loopback agree only
  *        with each other, and only on one host. All must have the same gate_access_hash.
+ *      - A gateway that replaces a master gives itself a time just before that master's, so the old
+ *        one moves no clients if it returns.
  *      - Most deployments have no Sentinel clients. So such a gateway probes, and closes
  *        connections in an outage, only once it or another one has been asked.
  *      - A master with Sentinel clients *resigns* before it drains: it is no candidate, but serves
