@@ -164,7 +164,8 @@ class Import(Case):
                 for line in requests:
                     words = [requests.read(int(requests.readline()[1:]) + 2)[:-2].decode() for _ in range(int(line[1:]))]
                     self.requests.append(" ".join(words))
-                    connection.sendall(replies[words[0]].replace("|", "\r\n").encode())
+                    reply = replies.get(" ".join(words[:2])) or replies[words[0]]
+                    connection.sendall(reply.replace("|", "\r\n").encode())
         return importer.communicate()[1], importer.returncode, shown
 
     def import_from_script(self, replies):
@@ -190,6 +191,17 @@ class Import(Case):
         self.assertEqual((code, client(self.gate.redis).hlen("h")), (0, 2))
         errors, code, _ = self.import_from_script({**replies, "HPTTL": "-ERR the proxy does not support this command|"})
         self.assertEqual((code, "refuses HPTTL" in errors), (1, True))
+
+    def test_a_released_entry_can_be_claimed_at_once_and_an_unknown_type_is_named(self):
+        """The replies are those of Redis 8.8, after XNACK and for an array."""
+        replies = {"AUTH": "+OK|", "INFO": "$1|x|", "SCAN": "*2|$1|0|*1|$1|s|", "TYPE": "+stream|", "PTTL": ":-1|",
+                   "XRANGE": "*1|*2|$3|1-0|*2|$1|a|$1|b|", "XINFO STREAM": "*2|$17|last-generated-id|$3|1-0|",
+                   "XINFO GROUPS": "*1|*4|$4|name|$1|g|$17|last-delivered-id|$3|1-0|", "XINFO CONSUMERS": "*0|",
+                   "XPENDING": "*1|*4|$3|1-0|$0||:-1|:9223372036854775807|"}
+        self.assertEqual(self.import_from_script(replies)[:2], ("", 0))
+        [entry] = client(self.gate.redis).xpending_range("s", "g", "-", "+", 9, idle=10**12)
+        self.assertEqual((entry["consumer"], entry["times_delivered"]), (b"kvctl-released", 2**63 - 1))
+        self.assertIn("does not have its type, 'array'", self.import_from_script({**replies, "TYPE": "+array|"})[0])
 
     def start_etcd(self):
         """etcd names a Unix socket like a host and port, and makes it in its working directory."""

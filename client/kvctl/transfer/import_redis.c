@@ -31,6 +31,9 @@
 #define STAGING_SUFFIX       ".kvctl-import"
 #define STAGED_KEY_BYTES_MAX (KV_KEY_BYTES_MAX - REDIS_PAGE_FRONT - strlen(STAGING_SUFFIX))
 
+/* An entry that XNACK has released has no consumer in Redis, but needs one at the gateway. */
+#define RELEASED_OWNER "kvctl-released"
+
 /* Failed keys that are named. */
 #define NAMED_MAX 20
 
@@ -444,10 +447,13 @@ static void copy_pending(struct copy *copy, struct key *key, kv_slice group)
             if (more && strcmp(fields[0]->str, from) != 0) {
                 char rest[256], *at = rest;
                 snprintf(from, sizeof from, "%s", fields[0]->str);
-                snprintf(rest, sizeof rest, "0 %s IDLE %lld RETRYCOUNT %lld FORCE JUSTID", from,
-                         fields[2]->integer, fields[3]->integer);
+                const bool is_released = fields[2]->integer < 0; /* Anyone may claim it at once. */
+                snprintf(rest, sizeof rest, "0 %s %s %lld RETRYCOUNT %lld FORCE JUSTID", from,
+                         is_released ? "TIME" : "IDLE", is_released ? 0 : fields[2]->integer,
+                         fields[3]->integer);
                 add_word(copy, group);
-                add_word(copy, slice_of(fields[1]));
+                add_word(copy,
+                         is_released ? kv_slice_of_text(RELEASED_OWNER) : slice_of(fields[1]));
                 while (at != NULL) {
                     add_text(copy, strsep(&at, " "));
                 }
@@ -565,7 +571,9 @@ static void copy_key(struct copy *copy, struct key *key)
     } else if (strcmp(key->type, "stream") == 0) {
         copy_stream(copy, key);
     } else if (strcmp(key->type, "none") != 0) {
-        fail_key(copy, key, "its type belongs to a module, which the gateway does not have");
+        char why[sizeof key->type + sizeof "the gateway does not have its type, ''"];
+        snprintf(why, sizeof why, "the gateway does not have its type, '%s'", key->type);
+        fail_key(copy, key, why);
     }
     key->absent = !key->begun;
     if (key->ttl_ms >= 0 && key->begun && !is_string(key)) {
