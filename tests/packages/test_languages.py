@@ -61,6 +61,22 @@ class Languages(Case):
             console.log(await lock.release());"""
         self.assertEqual(subprocess.check_output(["node", "--input-type=module", "-e", script], text=True, timeout=PATIENCE_S), "true\n")
 
+    def test_javascript_reuses_no_connection_that_the_gateway_may_have_closed(self):
+        script = f"""import {{ subscribe }} from 'node:diagnostics_channel';
+            import {{ Client }} from '{CLIENTS}/javascript/src/index.js';
+            const kv = new Client('{self.started["http"]}', {{ attemptTimeout: Infinity }}), counts = [];
+            let connections = 0, clock = 0;
+            performance.now = () => clock;
+            subscribe('net.client.socket', () => connections++);
+            for (const idle of [0, 20000, 20000, 29000]) {{
+              clock += idle;
+              await kv.get('idle');
+              await new Promise(setImmediate);
+              counts.push(connections);
+            }}
+            console.log(...counts);"""
+        self.assertEqual(subprocess.check_output(["node", "--input-type=module", "-e", script], text=True, timeout=PATIENCE_S), "1 1 1 2\n")
+
     def test_a_forked_child_has_slots_of_its_own(self):
         self.kv.incr("forks")
         if os.fork() == 0:
