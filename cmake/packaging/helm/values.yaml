@@ -48,6 +48,7 @@ balance:
 
 backup:
   schedule: "" # as in cron; empty: no backups
+  timeZone: "" # of the schedule, such as Europe/Berlin; empty: that of the control plane
   keep: 24
   storage: 20Gi
   storageClass: ""

@@ -200,7 +200,8 @@ class Pod(threading.Thread):
 
         for entry in container.get("env", []):
             if "valueFrom" in entry:
-                variables[entry["name"]] = self.labels.get(entry["valueFrom"]["fieldRef"]["fieldPath"].split("'")[1], "")
+                path = entry["valueFrom"]["fieldRef"]["fieldPath"]
+                variables[entry["name"]] = self.address if path == "status.podIP" else self.labels.get(path.split("'")[1], "")
             else:
                 variables[entry["name"]] = expand(entry["value"])
         words = ["nsenter", f"--net=/run/netns/{self.network}", "unshare", "--pid", "--fork", "--mount-proc", "--root", root]

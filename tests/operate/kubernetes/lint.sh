@@ -40,6 +40,8 @@ refused my.kv replicas=3 "host names"
 for values in stopWaitSeconds=5m stopWaitSeconds=-1 minReadySeconds=0.5m podMonitor.enabled=false podMonitor=yes \
     gateway.replicas=two partitions=64 partitions=0 levelMax=latest backup.schedule=@daily,backup.keep=all \
     'options=--log-format json' 'options[0]=--log-format json' certManagerIssuer=ca balance.every=often \
+    balance.every=25h balance.every=30m1h balance.every=0m balance.every=1d1ms 'backup.schedule=CRON_TZ=UTC 0 3 * * *' \
+    'backup.schedule=TZ=UTC @daily' backup.schedule=@daily,backup.timeZone=+2 \
     balance.enabled=true replicaCount=5 gateway.enabled=true security=none,keysSecret=mine memory=512m \
     gateway.replicas=1,gateway.plaintext=true,gateway.tlsSecret=mine; do
     name="${values##*,}"
@@ -53,7 +55,12 @@ for words in "--set replicas=3" "--set replicas=1 --is-upgrade" "--set replicas=
     read -ra options <<<"$words"
     [[ "$(render "${options[@]}")" != *"[kvd, init,"* ]] || fail "with $words, an empty volume becomes a new cluster"
 done
-[[ "$(render --set balance.every=1h30m)" == *'even, "--every=1h30m"'* ]] || fail "no balancer runs"
+for time in 1h30m 1h0m 1d 1.5h '10 minutes'; do
+    [[ "$(render --set "balance.every=$time")" == *"even, \"--every=$time\""* ]] || fail "no balancer runs every $time"
+done
+[[ "$(render --set backup.schedule=@daily,backup.timeZone=Asia/Tokyo)" == *'timeZone: "Asia/Tokyo"'* ]] || fail "the backups have no time zone"
+[[ "$(render --set gateway.replicas=2)" == *"--sentinel-address=\$(POD_IP):6379"* ]] || fail "the gateways cannot agree on a master"
+[[ "$(render --set 'gateway.replicas=1,gateway.options={--sentinel-address=db:1}')" != *"\$(POD_IP)"* ]] || fail "a gateway has two addresses"
 [[ "$(render --set minReadySeconds=40)" == *"initialDelaySeconds: 40"* ]] || fail "an update does not pause"
 [ "$(render --set gateway.replicas=2,podMonitor=true | grep -cE '^kind: Pod(Monitor|DisruptionBudget)')" = 4 ] ||
     fail "the gateways lack a PodMonitor or a disruption budget"

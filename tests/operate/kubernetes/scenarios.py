@@ -217,6 +217,7 @@ def gateway():
     same(eventually(f"curl -fsS --cacert tls.crt -u app:secret-word https://kv-gateway.{DOMAIN}:7380/v1/keys/first"), "1")
     redis = f"REDISCLI_AUTH=secret-word redis-cli --tls --cacert tls.crt -h kv-gateway.{DOMAIN} --user app"
     same(sh(f"{redis} eval \"return redis.call('get', KEYS[1])\" 1 first"), "1")
+    eventually(f"{redis} sentinel master kv | grep -A1 num-other-sentinels | grep -x 1")
 
 
 @scenario
@@ -272,6 +273,7 @@ def grow_again():
 def reinstall():
     with down("kv-1"):  # the other two must not wait for it
         uninstall()
+    assert "volumes from an earlier installation" in sh(f"helm install $RELEASE {CHART}", status=1)
     install(partitions=6)
 
 

@@ -20,7 +20,7 @@ collects those that are merely unused in .Values._warnings.
 {{- include "kv.known" (list $ $values "" "image imagePullSecrets replicas partitions security clusterDomain storage storageClass keysSecret certManagerIssuer memory cpu onePerHost nodeSelector tolerations podAnnotations options levelMax procedures ipv6 podMonitor minReadySeconds stopWaitSeconds gateway balance backup restore global enabled _warnings") }}
 {{- include "kv.known" (list $ $gateway "gateway." "replicas tlsSecret plaintext options resources") }}
 {{- include "kv.known" (list $ $balance "balance." "every options") }}
-{{- include "kv.known" (list $ $backup "backup." "schedule keep storage storageClass accessMode keySecret uploader downloader") }}
+{{- include "kv.known" (list $ $backup "backup." "schedule timeZone keep storage storageClass accessMode keySecret uploader downloader") }}
 
 {{- include "kv.number" (list $ $values "replicas" 1 192 (int $values.replicas)) }}
 {{- if ne (toString $values.partitions) "" }}
@@ -40,10 +40,16 @@ collects those that are merely unused in .Values._warnings.
 {{- include "kv.words" (list $ $values "options") }}
 {{- include "kv.words" (list $ $gateway "gateway.options") }}
 {{- include "kv.words" (list $ $balance "balance.options") }}
-{{- if and $balance.every (not (regexMatch "^([1-9][0-9]*[smh])+$|^1d$" (toString $balance.every))) }}
-{{- include "kv.refuse" (list $ $balance "balance.every" "a time such as 10m" "") }}
+{{- if $balance.every }}
+{{- include "kv.time" (list $ $balance "balance.every") }}
 {{- end }}
-{{- if and $backup.schedule (not (regexMatch "^ *((CRON_)?TZ=[^ ]+ +)?(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every [^ ]+)|[0-9*?][^ ]*( +[^ ]+){4}) *$" (toString $backup.schedule))) }}
+{{- if contains "TZ=" (toString $backup.schedule) }}
+{{- fail "backup.schedule names a time zone, which Kubernetes refuses; set backup.timeZone instead" }}
+{{- end }}
+{{- if and $backup.timeZone (not (regexMatch "^[A-Z][A-Za-z0-9_+/-]*$" (toString $backup.timeZone))) }}
+{{- include "kv.refuse" (list $ $backup "backup.timeZone" "a name such as Europe/Berlin" "") }}
+{{- end }}
+{{- if and $backup.schedule (not (regexMatch "^ *(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every [^ ]+)|[0-9*?][^ ]*( +[^ ]+){4}) *$" (toString $backup.schedule))) }}
 {{- include "kv.refuse" (list $ $backup "backup.schedule" "the five fields of cron, or a word such as @daily" "") }}
 {{- end }}
 {{- include "kv.quantity" (list $ $values "cpu" "a number of cores, such as 2 or 500m") }}
@@ -70,6 +76,7 @@ collects those that are merely unused in .Values._warnings.
 {{- range list
   (list "gateway" (or $gateway.tlsSecret $gateway.plaintext $gateway.options $gateway.resources) (not $gateway.replicas) "gateway.replicas is 0")
   (list "balance.options" $balance.options (not $balance.every) "balance.every is empty")
+  (list "backup.timeZone" $backup.timeZone (not $backup.schedule) "backup.schedule is empty")
   (list "backup.uploader" $backup.uploader (not $backup.schedule) "backup.schedule is empty")
   (list "backup.keep" (ne (int $backup.keep) 24) (not $backup.schedule) "backup.schedule is empty")
   (list "backup.keep" (ne (int $backup.keep) 24) $backup.uploader "backup.uploader is set")
@@ -133,6 +140,25 @@ default for a new one, so a missing value gets DEFAULT. */}}
 {{- $value := get (index . 1) (last . | splitList "." | last) }}
 {{- if not (kindIs "bool" $value) }}
 {{- include "kv.refuse" (list (first .) (index . 1) (last .) "true or false without quotes" false) }}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ MAP PATH), a time as kvctl reads it: the units descend, and it is at most a day. */}}
+{{- define "kv.time" -}}
+{{- $text := get (index . 1) (last . | splitList "." | last) | toString }}
+{{- $form := "" }}
+{{- range list "w|weeks?" "d|days?" "h|hours?" "m|mins?|minutes?" "s|secs?|seconds?" }}
+{{- $form = printf "%s([0-9]+([.][0-9]{1,3})? ?(%s) *)?" $form . }}
+{{- end }}
+{{- $ms := 0.0 }}
+{{- if regexMatch (printf "^ *%s([0-9]+([.]0{1,3})? ?ms *)?$" $form) $text }}
+{{- $units := dict "w" 604800000 "d" 86400000 "h" 3600000 "m" 60000 "s" 1000 "ms" 1 }}
+{{- range regexFindAll "[0-9.]+ ?[a-z]+" $text -1 }}
+{{- $ms = addf $ms (mulf (regexFind "[0-9.]+" .) (get $units (regexFind "ms|[a-z]" .))) }}
+{{- end }}
+{{- end }}
+{{- if or (le $ms 0.0) (gt $ms 86400000.0) }}
+{{- include "kv.refuse" (list (first .) (index . 1) (last .) "a time of at most a day, such as 10m or 1h30m" "") }}
 {{- end }}
 {{- end }}
 

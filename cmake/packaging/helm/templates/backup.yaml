@@ -7,6 +7,9 @@ kind: CronJob
 metadata: {{- include "kv.metadata" (list . (print .Release.Name "-backup") "kvctl" "backup") | nindent 2 }}
 spec:
   schedule: {{ quote $backup.schedule }}
+  {{- with $backup.timeZone }}
+  timeZone: {{ quote . }}
+  {{- end }}
   concurrencyPolicy: Forbid
   jobTemplate:
     metadata: {labels: {{ include "kv.labels" (list . "kvctl") }}}

@@ -24,8 +24,12 @@ nodes:
 {{- end }}
 
 {{- $installed := dig "data" "cluster.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name) | fromYaml }}
-{{- if and (not $installed) (not .Values.partitions) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print "data-" .Release.Name "-0")) }}
-{{- fail "this release has volumes from an earlier installation; set partitions to the number that it began with, which was 3 by default before 0.13" }}
+{{- if and (not $installed) (not .Values.partitions) }}
+{{- range $founder := list 1 2 3 }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $.Release.Name $founder) }}
+{{- fail "this release has volumes from an earlier installation; set partitions to the number that it began with, whose default was 3 before 0.13, and 1 since" }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- $_ := set .Values "partitions" (.Values.partitions | default $installed.partitions | default 1) }}
 {{- $file := include "kv.clusterFile" . }}

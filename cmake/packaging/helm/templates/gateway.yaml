@@ -55,11 +55,18 @@ spec:
         - name: kvgate
           image: {{ quote .Values.image }}
           {{- include "kv.restricted" . | nindent 10 }}
-          env: {{- include "kv.env" (list . $identity) | nindent 12 }}
+          env:
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- include "kv.env" (list . $identity) | nindent 12 }}
           command:
             - kvgate
             - --redis={{ if $.Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:6379
             - --http={{ if $.Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:7380
+            {{- /* Without an address of its own, each gateway would name itself as the Sentinel master. */}}
+            {{- if not (contains "--sentinel-ad" (toString $gateway.options)) }}
+            - --sentinel-address={{ if $.Values.ipv6 }}[$(POD_IP)]{{ else }}$(POD_IP){{ end }}:6379
+            {{- end }}
             {{- if $gateway.plaintext }}
             - --plaintext
             {{- else }}
