@@ -7,6 +7,7 @@ if command -v ccache >/dev/null && cache="$("${0%/*}/cache-directory.sh" objects
     # The namespace hides such entries that version 0.7 has made.
     top="${0%/cmake/*}"
     case "$top" in *[!A-Za-z0-9/._+@-]*) top="" ;; esac
+    # Only with CCACHE_DEPEND does ccache notice a change of a file that #embed includes.
     # Builds with and without -Werror share an object only if the compiler had nothing to say.
     said="$(CCACHE_DIR="$cache" CCACHE_BASEDIR="$top" CCACHE_NAMESPACE=2 CCACHE_DEPEND=1 \
         CCACHE_COMPILERCHECK=content CCACHE_IGNOREOPTIONS=-Werror ccache "$@" 2>&1)" &&
