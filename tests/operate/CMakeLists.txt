@@ -2,6 +2,7 @@
 foreach(test monitor backups alerts page)
   kv_python(operate ${test} test_${test} TIMEOUT 600)
 endforeach()
+kv_python(operate console_outcomes test_console_outcomes TIMEOUT 600)
 kv_python(operate console test_console.Tasks test_console.Truth test_console.Access TIMEOUT 600)
 kv_python(operate console_routes test_console.Routes)
 kv_python(operate console_million test_console.Million TIMEOUT 600)

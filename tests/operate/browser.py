@@ -72,7 +72,7 @@ class Page:
             raise TimeoutError(f"{selector} does not show {text!r}, but {self.text(selector)[:2000]!r}") from None
 
     def click(self, text="", selector="a, button", index=0):
-        """Click on a visible element whose text is exactly this, or any."""
+        """Click on a visible element whose text is exactly this, or any. Returns the point."""
         x, y = until(lambda: self.value(f"""(() => {{
             const found = [...document.querySelectorAll({json.dumps(selector)})].filter((each) => each.offsetParent !== null &&
                 each.ariaDisabled !== 'true' && ['', each.textContent].includes({json.dumps(text)}))[{index}];
@@ -80,8 +80,15 @@ class Page:
             const box = found?.getBoundingClientRect();
             return box && [box.x + box.width / 2, box.y + box.height / 2];
         }})()"""), f"'{text}' in {selector}")
+        self.click_at(x, y)
+        return x, y
+
+    def click_at(self, x, y):
         for kind in "mousePressed", "mouseReleased":
-            self.call("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1)
+            self.mouse(kind, x, y)
+
+    def mouse(self, kind, x, y):
+        self.call("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1)
 
     def press(self, key, modifiers=0):
         text = "\r" if key == "Enter" and not modifiers else ""

@@ -17,13 +17,17 @@ MARKUP = '<img src=x onerror="document.title=1"><script>alert(1)</script>&amp;'
 class Proxy(http.server.BaseHTTPRequestHandler):
     """It serves a gateway under /kv/, with another Host. Any other path is an empty page.
 
-    The answer to a write waits for `released`."""
+    The answer to a write waits for `released`. The next `refusals` PUTs are refused as by a busy gateway."""
 
     def relay(self):
         if not self.path.startswith("/kv/"):
             self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n<title>other</title>")
             return
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.command == "PUT" and self.server.refusals > 0:
+            self.server.refusals -= 1
+            self.wfile.write(b'HTTP/1.0 503 Service Unavailable\r\nKv-Gate: 0\r\n\r\n{"error": "BUSY", "text": "busy"}')
+            return
         connection = http.client.HTTPConnection(self.server.gateway)
         connection.request(self.command, self.path[len("/kv"):], body or None, {k: v for k, v in self.headers.items() if k != "Host"})
         self.server.paths.append(self.path)
@@ -60,7 +64,7 @@ class Console(Case):
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
         server.gateway, server.paths, server.answers_to_lose = self.gate["http"][len("http://"):], [], 0
         server.url, server.handle_error = f"http://127.0.0.1:{server.server_port}", lambda *_: None
-        server.released = threading.Event()
+        server.released, server.refusals = threading.Event(), 0
         server.released.set()
         self.addCleanup(server.released.set)
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -76,6 +80,11 @@ class Console(Case):
         took_ms = page.value("(async (began) => (await fetch(location.pathname), performance.now() - began))(performance.now())")
         self.assertGreater(took_ms, 300, "the browser's link is not slow")
         return page, proxy
+
+    def log_in(self, page, user, password):
+        page.fill("#user", user)
+        page.fill("#password", password)
+        page.press("Enter")
 
     def put(self, key, value):
         self.assertIn(fetch(f"{self.gate['http']}/v1/key?key={urllib.parse.quote(key)}", method="PUT", data=value)[0], (200, 201))
@@ -235,6 +244,14 @@ class Tasks(Console):
         self.holds("k", b"first")
         second.click("Replace it with mine")
         first.shows("#key pre", "second")
+
+        kvctl("put", "k", 10)
+        first.shows("#key pre", "10")
+        first.click("Edit")
+        first.fill("textarea", "9")
+        kvctl("incr", "k", -1)
+        first.click("Save")
+        first.shows("#key", "Nothing was saved, because the key has changed")
 
     def test_a_save_writes_what_the_form_shows(self):
         self.begin()
@@ -545,10 +562,31 @@ class Truth(Console):
 
 
 class Access(Console):
-    def log_in(self, page, user, password):
-        page.fill("#user", user)
-        page.fill("#password", password)
-        page.press("Enter")
+    def test_the_next_user_sees_no_key_of_the_last(self):
+        def sees_all_keys():
+            page.shows("#names ul", "pub/")
+            self.assertNotIn("hr/", page.value("document.body.innerHTML + document.title + location.href"))
+
+        self.begin("--secure")
+        kvctl("mput", "hr/dismissals/bob", 1, "pub/a", 1, "{pub}a", 1)
+        kvctl("user", "add", "ann", "--role", "writer", "--password", input="password of ann\n")
+        kvctl("user", "add", "bob", "--role", "reader", "--prefix", "pub/", "--prefix", "{pub}", "--password", input="password of bob\n")
+        page = self.open("hr/dismissals/bob")
+        self.log_in(page, "ann", "password of ann")
+        page.shows("#key pre", "1")
+        page.call("Page.reload")
+        self.log_in(page, "ann", "password of ann")
+        page.shows("#key h2", "hr/dismissals/bob")
+        page.click("dismissals/")
+        page.click("Log out")
+        until(lambda: page.focus() == "user", "the login")
+        self.assertNotIn("hr/", page.value("location.href"))
+        self.log_in(page, "bob", "password of bob")
+        sees_all_keys()
+        page.value("new Promise((resolve) => { addEventListener('hashchange', resolve); history.back(); })")
+        sees_all_keys()
+        page.click("{pub}a")
+        page.shows("#key dl", "with all of {pub}")
 
     def test_each_user_has_its_own_rights(self):
         self.begin("--secure")
@@ -574,6 +612,8 @@ class Access(Console):
 
         page.click("Log out")
         self.log_in(page, "bob", "reads only 123")
+        page.click("bank/")
+        page.click("a")
         page.shows("#key", "You may read this key, but not change it")
         page.shows("#names", "bank/")
         page.click("Show history")
@@ -661,6 +701,7 @@ class Access(Console):
         page.click("Save")
         page.shows("#key", "status 502")
         page.click("Save")
+        page.shows("#outcomes", "k was saved")
         page.shows("#key pre", "new")
         self.assertNotIn("Nothing was saved", page.text("#key"))
 

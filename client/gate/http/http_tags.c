@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/gate/http/http_internal.h"
+#include "client/lib/admin/kv_directory.h"
 
 static void send_failure(struct http_request *request, kv_status status, bool wrote)
 {
@@ -11,6 +12,15 @@ static void send_failure(struct http_request *request, kv_status status, bool wr
     request_caller_note(caller, caller->client);
     caller->reason.is_whole = status == KV_EXISTS; /* The usual text speaks of a key. */
     http_send_failure(request, status, wrote);
+}
+
+/* The client must have fetched the cluster map. */
+static bool has_tags_enabled(const kv_client *client)
+{
+    struct wire_directory *map = kv_alloc(sizeof *map);
+    const bool is_enabled = kv_directory_get_known(client, map) && map->homes.tags;
+    kv_free(map);
+    return is_enabled;
 }
 
 void http_on_list_tags(struct http_request *request)
@@ -31,7 +41,8 @@ void http_on_list_tags(struct http_request *request)
     }
     kv_result_free(tags);
     http_send_answer(request, KV_OK, /* wrote */ false,
-                     json_pack("{ss so}", "status", "ok", "result", rows));
+                     json_pack("{ss so sb}", "status", "ok", "result", rows, "enabled",
+                               has_tags_enabled(request->caller.base.client)));
 }
 
 static void move_tag(struct http_request *request, uint32_t partition)

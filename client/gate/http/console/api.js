@@ -32,12 +32,17 @@ export function logOut() {
   authorization = '';
 }
 
+// These timeouts have no cause that a user of the console could act on.
+const TIMEOUT = /^no answer before the deadline; [^:]*(: (no answer from|could not register) .*)?$/;
+
 /**
  * Return the reason in the gateway's text as a sentence, without what only programs need.
  * @param {string} text
  */
 function sentenceOf(text) {
-  const reason = text.replace(/^the cluster refused .*?not executed: | \(requests sent: .*/g, '');
+  if (TIMEOUT.test(text)) return 'The cluster did not answer in time; kvctl status tells why.';
+  const reason = text.replace(
+    /^(the cluster refused|no answer before the deadline;) [^:]*: | \(requests sent: .*/g, '');
   return reason.replace(/^ttl\b/, 'TTL').replace(/^"to"/, 'the partition')
     .replace(/^[a-z]/, (first) => first.toUpperCase()).replace(/\.?$/, '.');
 }
@@ -51,7 +56,7 @@ async function failureOf(response) {
   if (response.status === 401) return new Failure(401, 'The name or password is missing or wrong.');
   const answer = await response.json();
   const text = sentenceOf(answer.text || answer.error);
-  if (!answer.in_doubt) return new Failure(response.status, text);
+  if (!answer.in_doubt && answer.error !== 'IN_PROGRESS') return new Failure(response.status, text);
   return new Failure(response.status, `${text} It is safe to try again.`, /* isInDoubt */ true);
 }
 
@@ -120,6 +125,9 @@ export function post(route, body, signal) {
  * @property {string | null} ttl the milliseconds left, or "lease"
  */
 
+/** @param {Response} response */
+const versionOf = (response) => (response.headers.get('ETag') || '').replace(/^W\/|"/g, '');
+
 /**
  * Return null if the key does not exist. Only a stale read passes a lock.
  * @param {Uint8Array} key @param {boolean} stale @param {AbortSignal} [signal]
@@ -130,7 +138,7 @@ export async function read(key, stale, signal) {
     return await request('key', {key, stale: `${stale}`, with_ttl: 'true'}, {signal},
       async (response) => ({
         value: new Uint8Array(await response.arrayBuffer()),
-        version: (response.headers.get('ETag') || '').replace(/^W\/|"/g, ''),
+        version: versionOf(response),
         end: response.headers.get('Kv-End'),
         ttl: response.headers.get('Kv-Ttl'),
       }));
@@ -140,23 +148,35 @@ export async function read(key, stale, signal) {
   }
 }
 
+/** A write with this as its version replaces whatever the key holds, if it exists. */
+export const ANY_VERSION = '*';
+
 /**
- * Set or, with null, delete a key if it is still as in `base`. Return false if it is not.
- * @param {Uint8Array} key @param {Entry | null} base @param {Uint8Array | null} value
- * @param {string | null} ttl is empty for none; null keeps the key's TTL or lease
+ * @typedef {object} Write
+ * @property {Uint8Array} key
+ * @property {string} version is the one that it replaces; empty if the key must not exist
+ * @property {Uint8Array | null} value is null to delete the key
+ * @property {string | null} ttl is empty for none; null keeps the key's TTL or lease
  */
-export async function replace(key, base, value, ttl) {
+
+/**
+ * Return the key's new version, which is empty after a delete, or null if the key had another one
+ * than the write expects. A repeat with the same slot gets the first outcome, and changes nothing.
+ * @param {Write} write @param {string} slot has 32 hex digits
+ */
+export async function replace({key, version, value, ttl}, slot) {
   /** @type {Record<string, string>} */
-  const headers = base ? {'If-Match': `"${base.version}"`} : {'If-None-Match': '*'};
+  const headers = version === '' ? {'If-None-Match': '*'}
+    : {'If-Match': version === ANY_VERSION ? '*' : `"${version}"`};
   try {
     const keeps = value && ttl === null ? 'true' : undefined;
     // The console has no SharedArrayBuffer, which fetch would refuse.
     const body = /** @type {Uint8Array<ArrayBuffer> | null} */ (value);
-    await request('key', {key, keep_ttl: keeps, ttl: ttl || undefined},
-      {method: value ? 'PUT' : 'DELETE', headers, body}, json);
-    return true;
+    return await request('key', {key, keep_ttl: keeps, ttl: ttl || undefined, once: `${slot}.1`},
+      {method: value ? 'PUT' : 'DELETE', headers, body},
+      (response) => json(response).then(() => versionOf(response)));
   } catch (error) {
-    if (error instanceof Failure && error.status === 412) return false;
+    if (error instanceof Failure && error.status === 412) return null;
     throw error;
   }
 }

@@ -8,12 +8,6 @@ const INVISIBLE = /(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/u;
 const BINARY = /[^\P{Cc}\t\r\n]/u;
 const INDENT_MAX = 32;
 
-// The stored forms of Redis collections are in client/collections/collection.h.
-const COLLECTION = [0xff, 0xff, 0xff, 0x6b, 0x76, 0x01];
-const KINDS = new Map([
-  ['h', 'hash'], ['l', 'list'], ['s', 'set'], ['t', 'stream'], ['z', 'sorted set'],
-]);
-
 /** @typedef {string | {hex: string}} JsonBytes */
 
 /** @param {string} text */
@@ -148,16 +142,6 @@ export function formatJson(text) {
     if (token === ',') return token + newLine(0);
     return token === ':' ? ': ' : token.replace(/\s/g, '');
   });
-}
-
-/**
- * Return the kind of Redis collection that a value stores, or null.
- * @param {Uint8Array} value
- */
-export function collectionOf(value) {
-  if (!COLLECTION.every((byte, i) => value[i] === byte)) return null;
-  const [first, second] = String.fromCharCode(...value.subarray(6, 8));
-  return KINDS.get(first === 'P' ? second : first) || 'collection';
 }
 
 /** @param {number} size */

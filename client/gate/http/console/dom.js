@@ -1,5 +1,9 @@
 // Builds the page. Strings only ever become text nodes, so no key or value can turn into markup.
 
+// A click that follows another this soon and this near is taken for a double click.
+const DOUBLE_CLICK_MS = 1000;
+const DOUBLE_CLICK_PIXELS = 8;
+
 /**
  * @template {keyof HTMLElementTagNameMap} Name
  * @param {Name} name
@@ -62,6 +66,20 @@ export function button(label, action, options = {}) {
     }
   };
   return made;
+}
+
+/** Keep a double click from pressing a button that its first half has put under the pointer. */
+export function guardDoubleClicks() {
+  let last = {time: -Infinity, x: 0, y: 0, target: /** @type {EventTarget | null} */ (null)};
+  document.addEventListener('click', (event) => {
+    if (event.detail === 0) return; // A key has pressed the button.
+    const {timeStamp: time, clientX: x, clientY: y, target} = event;
+    const isNear = Math.hypot(x - last.x, y - last.y) < DOUBLE_CLICK_PIXELS;
+    const isStray = target instanceof HTMLButtonElement && target !== last.target && isNear &&
+      time - last.time < DOUBLE_CLICK_MS;
+    last = {time, x, y, target: isStray ? last.target : target};
+    if (isStray) event.stopPropagation();
+  }, {capture: true});
 }
 
 /**

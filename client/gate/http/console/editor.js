@@ -1,14 +1,14 @@
 // Edits or creates a key. A save is a compare-and-set on the version that the edit began with.
-import {
-  collectionOf, encode, formatJson, fromHex, hexLines, nameOf, parseName, textOf, toHex,
-} from './bytes.js';
+import {ANY_VERSION} from './api.js';
+import {encode, fromHex, hexLines, nameOf, parseName, textOf, toHex} from './bytes.js';
+import {collectionOf} from './collection.js';
 import {keepEndings} from './diff.js';
 import {
   button, element, errorLine, hasLostFocus, notice, row, stack, takeKeys, textOfError,
 } from './dom.js';
 import {expiryField, expiryFor, ttlOf} from './ttl.js';
 import {viewOf} from './value.js';
-import {Conflict, dismiss, pending, perform, save} from './writes.js';
+import {Attempts, Conflict, dismiss, pending, perform} from './writes.js';
 
 /** @typedef {import('./api.js').Entry} Entry */
 
@@ -18,6 +18,7 @@ import {Conflict, dismiss, pending, perform, save} from './writes.js';
  * @property {string | null} original is the text whose line endings are kept; null: it edits hex
  * @property {string} typed
  * @property {import('./ttl.js').Expiry} expiry
+ * @property {Attempts} attempts
  * @property {string} name is only used for a new key
  */
 
@@ -41,32 +42,31 @@ function valueOf(draft) {
 }
 
 /**
- * Return why a value that replaces a JSON object or array is not JSON, or null.
- * @param {Entry | null} base @param {Uint8Array} value
+ * Return why a value is not JSON, or null if it is.
+ * @param {Uint8Array} value
  */
-function jsonFaultOf(base, value) {
-  const [before, after] = [base && textOf(base.value), textOf(value)];
-  if (before === null || formatJson(before) === null) return null;
-  if (after === null) return 'it is not text';
+function jsonFaultOf(value) {
+  const text = textOf(value);
+  if (text === null) return 'it is not text';
   try {
-    JSON.parse(after);
+    JSON.parse(text);
     return null;
   } catch (error) {
     return textOfError(error);
   }
 }
 
-/** @param {Entry | null} stored @param {boolean} isNew @param {HTMLElement} overwrite */
-function conflictOf(stored, isNew, overwrite) {
+/** @param {Entry | null} stored @param {boolean} isNew @param {HTMLElement[]} choices */
+function conflictOf(stored, isNew, choices) {
   if (!stored) {
     return [notice('Nothing was saved, because the key has expired or been deleted. ' +
-      'Choose above when it expires if you create it again.'), row(overwrite)];
+      'Choose above when it expires if you create it again.'), row(...choices)];
   }
   const cause = isNew ? 'the key exists' : 'the key has changed since you began to edit';
   return [
     notice(`Nothing was saved, because ${cause}. Your value is above, and the stored one below.`),
     viewOf(stored.value),
-    collectionOf(stored.value) ? row() : row(overwrite),
+    collectionOf(stored.value) ? row() : row(...choices),
   ];
 }
 
@@ -95,7 +95,7 @@ export class Editor {
     this.close = close;
     /** @type {Draft} */
     this.draft = drafts.get(toHex(key)) || {
-      base: entry, name: nameOf(prefix), expiry: expiryFor(entry),
+      base: entry, name: nameOf(prefix), expiry: expiryFor(entry), attempts: new Attempts(),
       ...formOf(entry ? entry.value : new Uint8Array(), false),
     };
     const draft = this.draft;
@@ -107,15 +107,32 @@ export class Editor {
     this.errors = errorLine();
     this.question = stack();
     this.conflict = stack();
+    this.conflicts = 0;
+    this.change = stack();
+    this.seenVersion = draft.base?.version;
+    const kept = notice(drafts.has(toHex(key)) ? 'This is your unfinished edit.' : '');
     this.saver = button('Save', () => this.submit(draft.base),
       {errors: this.errors, style: 'primary'});
     this.cancel = button('Cancel', () => this.end(null));
-    this.node = stack(...(key.length > 0 ? [] : [element('label', {}, 'Key', this.name)]),
+    this.node = stack(kept, ...(key.length > 0 ? [] : [element('label', {}, 'Key', this.name)]),
       element('label', {}, 'Value', this.area), this.expiry,
       row(this.saver, this.cancel, hexSwitch(draft, this.area, this.errors)),
-      this.errors, this.question, this.conflict);
+      this.errors, this.question, this.conflict, this.change);
     this.node.oninput = () => this.onInput();
     takeKeys(this.node, () => this.onEnter(), () => this.onEscape());
+  }
+
+  /**
+   * Tell of a change to the key since the edit began, unless a save has told of one already.
+   * @param {Entry | null} stored
+   */
+  follow(stored) {
+    if (stored?.version === this.seenVersion || this.conflicts > 0) return;
+    if (pending.has(toHex(this.key))) return; // The change may be this form's own.
+    this.seenVersion = stored?.version;
+    this.change.replaceChildren(...(stored
+      ? [notice('The key has changed since you began to edit. It now holds:'), viewOf(stored.value)]
+      : [notice('The key has expired or been deleted since you began to edit.')]));
   }
 
   onInput() {
@@ -151,10 +168,12 @@ export class Editor {
 
   /** @param {Entry | null} base @returns {Promise<void>} */
   async submit(base, isConfirmed = false) {
+    const version = base ? base.version : '';
     const target = this.key.length > 0 ? this.key : parseName(this.name.value);
     if (target.length === 0) throw new Error('Give the key a name.');
     const [value, ttl] = [valueOf(this.draft), ttlOf(this.draft.expiry)];
-    const fault = isConfirmed ? null : jsonFaultOf(base, value);
+    const replacesJson = base !== null && jsonFaultOf(base.value) === null;
+    const fault = replacesJson && !isConfirmed ? jsonFaultOf(value) : null;
     if (fault !== null) {
       const anyway = () => this.submit(base, /* isConfirmed */ true);
       this.question.replaceChildren(
@@ -163,7 +182,8 @@ export class Editor {
       return this.question.scrollIntoView({block: 'nearest'});
     }
     try {
-      await perform(this.node, this.key, target, 'saved', () => save(target, base, value, ttl));
+      await perform(this.node, this.key, target, 'saved',
+        () => this.draft.attempts.save({key: target, version, value, ttl}));
       this.end(target);
     } catch (error) {
       if (!(error instanceof Conflict)) throw error;
@@ -175,12 +195,18 @@ export class Editor {
   showConflict(base, stored) {
     const expiry = this.draft.expiry;
     const label = stored ? 'Replace it with mine' : 'Create it again';
-    const overwrite = button(label, () => this.submit(stored), {errors: this.errors});
+    const choices = [button(label, () => this.submit(stored), {errors: this.errors})];
+    // A key that is written all the time has changed again before anybody can click.
+    if (++this.conflicts > 1 && base && stored) {
+      choices.push(button('Replace whatever it holds',
+        () => this.submit({...stored, version: ANY_VERSION}), {errors: this.errors}));
+    }
     // A key that has gone has no TTL to keep. One that had a TTL must not turn permanent unasked.
     if (!stored && expiry.kind === 'keep') expiry.kind = base?.ttl ? 'after' : 'never';
     this.expiry.replaceChildren(expiryField(expiry, stored !== null && this.draft.base !== null));
     this.question.replaceChildren();
-    this.conflict.replaceChildren(...conflictOf(stored, !base, overwrite));
+    this.change.replaceChildren();
+    this.conflict.replaceChildren(...conflictOf(stored, !base, choices));
     if (hasLostFocus()) this.saver.focus();
     this.conflict.firstElementChild?.scrollIntoView({block: 'nearest'});
   }

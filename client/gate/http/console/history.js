@@ -1,7 +1,8 @@
 // A key's recorded changes. The store reads all changes of the kept prefix for them, so they are
 // fetched only on request, and after the user's own change.
 import {Failure, stream} from './api.js';
-import {collectionOf, fromJson, nameOf, sizeText, toHex} from './bytes.js';
+import {fromJson, nameOf, toHex} from './bytes.js';
+import {collectionOf, extentOf} from './collection.js';
 import {button, element, errorLine, faint, notice, row, stack, textOfError} from './dom.js';
 import {currentPlace, foldersOf} from './place.js';
 import {user} from './user.js';
@@ -87,7 +88,7 @@ function tableOf(changes, restore, errors) {
   }
   const lines = changes.map(({time, what, value}, i) => element('tr', {}, ...[
     radio('from', i), radio('to', i), time,
-    value ? sizeText(value.length) : what.replace('_range', ' with a range'),
+    value ? extentOf(value) : what.replace('_range', ' with a range'),
     value ? actions(time, value) : '',
   ].map((cell) => element('td', {}, cell))));
   const heads = ['From', 'To', 'Time', 'Value', ''].map((head) => element('th', {}, head));

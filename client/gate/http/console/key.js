@@ -1,7 +1,8 @@
 // One key: its facts, its value, and what can be done to it. It follows changes while the tab is
 // visible, with one watch, because a browser has only six connections to a host.
-import {Failure, json, post, read, request, stream} from './api.js';
-import {collectionOf, compare, fromJson, nameOf, sizeText, toHex} from './bytes.js';
+import {ANY_VERSION, Failure, json, post, read, request, stream} from './api.js';
+import {compare, fromJson, nameOf, toHex} from './bytes.js';
+import {collectionOf, extentOf} from './collection.js';
 import {
   button, element, errorLine, faint, notice, pause, row, stack, takeKeys, textOfError,
 } from './dom.js';
@@ -11,7 +12,7 @@ import {linkTo} from './place.js';
 import {expiryField, expiryFor, expiryText, ttlOf} from './ttl.js';
 import {limitText, reachesAll, readRights, user} from './user.js';
 import {differenceOf, viewOf} from './value.js';
-import {Conflict, dismiss, pending, perform, save} from './writes.js';
+import {Attempts, Conflict, dismiss, pending, perform} from './writes.js';
 
 // No watch tells of a lock or a move, so those are polled. A busy key is read once in each TICK_MS.
 const POLL_MS = 2000;
@@ -20,6 +21,8 @@ const RETRY_MS = 1000;
 
 // A read that gets one of these statuses would get it again.
 const REFUSALS = [400, 403, 413];
+
+const TAG_BYTES_MAX = 128;
 
 const LOCKED = 'This key is locked. Its value may be out of date, and it cannot be changed now.';
 
@@ -31,6 +34,16 @@ function lockText(locks) {
   const waiting = locks.length > held.length ? `, ${locks.length - held.length} waiting` : '';
   if (held.length === 0) return `none${waiting}`;
   return `${held[0].mode === 'write' ? 'exclusive' : 'shared'}, ${held[0].token}${waiting}`;
+}
+
+/**
+ * Return the key's hash tag, or null if it has none or the cluster has tags off.
+ * @param {Uint8Array} key @param {AbortSignal} signal
+ */
+async function readTag(key, signal) {
+  const end = key.subarray(0, TAG_BYTES_MAX).indexOf('}'.charCodeAt(0));
+  if (key[0] !== '{'.charCodeAt(0) || end < 2) return null;
+  return (await request('tags', {}, {signal}, json)).enabled ? key.subarray(0, end + 1) : null;
 }
 
 export class KeyView {
@@ -49,6 +62,10 @@ export class KeyView {
     this.isDue = true; // The value may have changed since it was read.
     this.isLocked = false;
     this.partition = '';
+    /** @type {Uint8Array | null | undefined} is undefined until it is known */
+    this.tag = undefined;
+    /** @type {Editor | null} */
+    this.editor = null;
     /** @type {'viewing' | 'acting'} */
     this.phase = 'viewing';
     this.isReadOnly = user.isReader;
@@ -142,10 +159,11 @@ export class KeyView {
   async refresh(signal) {
     const isDue = this.isDue;
     this.isDue = false;
-    const [locks, places] = await Promise.all([
+    const [locks, partition] = await Promise.all([
       request('locks', {key: this.key}, {signal}, json),
-      post('where', {key: {hex: toHex(this.key)}}, signal),
+      this.locate(signal),
       readRights(signal),
+      this.learnTag(signal),
     ].map((asked) => asked.catch((error) => {
       if (error instanceof Failure && error.status === 503) return null;
       throw error;
@@ -155,10 +173,21 @@ export class KeyView {
       .filter((/** @type {any} */ lock) => compare(fromJson(lock.key), this.key) === 0);
     const wasLocked = this.isLocked;
     this.isLocked = own.some((lock) => lock.state === 'held' && lock.mode === 'write');
-    this.partition = places ? `${places.result[0].partition}` : 'unknown';
+    this.partition = `${partition ?? 'unknown'}`;
     if (isDue || wasLocked) this.take(await read(this.key, this.isLocked, signal));
     if (this.phase === 'viewing' && this.isReadOnly !== user.isReader) this.view();
+    if (this.entry !== undefined && this.editor?.node.isConnected) this.editor.follow(this.entry);
     this.showFacts(locks ? lockText(own) : 'unknown');
+  }
+
+  /** @param {AbortSignal} [signal] @returns {Promise<number>} */
+  async locate(signal) {
+    return (await post('where', {key: {hex: toHex(this.key)}}, signal)).result[0].partition;
+  }
+
+  /** @param {AbortSignal} signal */
+  async learnTag(signal) {
+    if (this.tag === undefined) this.tag = await readTag(this.key, signal);
   }
 
   /** @param {Entry | null} entry */
@@ -183,8 +212,9 @@ export class KeyView {
   showFacts(lock) {
     const entry = this.entry;
     const own = entry
-      ? {Size: sizeText(entry.value.length), Version: entry.version, Expires: this.expiry} : {};
-    const pairs = Object.entries({...own, Partition: this.partition, Lock: lock});
+      ? {Size: extentOf(entry.value), Version: entry.version, Expires: this.expiry} : {};
+    const place = this.tag ? `${this.partition}, with all of ${nameOf(this.tag)}` : this.partition;
+    const pairs = Object.entries({...own, Partition: place, Lock: lock});
     const facts = element('dl', {}, ...pairs.map(([name, text]) =>
       element('div', {}, element('dt', {}, name), element('dd', {}, text))));
     const warning = this.isLocked ? LOCKED : '';
@@ -205,8 +235,8 @@ export class KeyView {
     }, {style});
     if (user.isReader) return [faint('You may read this key, but not change it.')];
     if (!entry) return [action('Create', () => this.edit(), 'primary')];
-    const others = [
-      action('Move', () => this.move()), action('Delete', () => this.remove(entry), 'danger')];
+    const others = [...(this.tag ? [] : [action('Move', () => this.move())]),
+      action('Delete', () => this.remove(entry), 'danger')];
     if (collectionOf(entry.value)) return others;
     return [action('Edit', () => this.edit(), 'primary'),
       action('Set TTL', () => this.setTtl(entry)), ...others];
@@ -240,6 +270,7 @@ export class KeyView {
 
   edit() {
     const editor = new Editor(this.key, this.entry || null, (saved) => this.finish(saved !== null));
+    this.editor = editor;
     this.phase = 'acting';
     this.body.replaceChildren(editor.node);
     editor.field.focus();
@@ -248,22 +279,27 @@ export class KeyView {
   /**
    * Ask before a write.
    * @param {Node[]} question @param {string} label @param {string} done as for `perform`
-   * @param {() => Promise<unknown>} write
+   * @param {() => Promise<string | void>} write
+   * @param {() => Promise<void>} [force] is offered after a conflict, and takes any version
    */
-  ask(question, label, done, write) {
-    const [form, errors] = [stack(), errorLine()];
+  ask(question, label, done, write, force) {
+    const [form, errors, further] = [stack(), errorLine(), row()];
     const cancel = button('Cancel', () => {
       dismiss(this.key);
       this.finish(false);
     });
-    const agree = button(label, async () => {
-      await perform(form, this.key, this.key, done, write).catch((error) => {
+    /** @param {() => Promise<string | void>} chosen @returns {Promise<void>} */
+    const run = async (chosen) => {
+      await perform(form, this.key, this.key, done, chosen).catch((error) => {
         if (!(error instanceof Conflict)) throw error;
+        further.replaceChildren(...(force && error.stored
+          ? [button(`${label} anyway`, () => run(force), {errors, style: 'danger'})] : []));
         throw new Error(`Nothing was changed. ${error.message} Cancel to see it.`);
       });
       this.finish(true);
-    }, {errors, style: 'primary'});
-    form.append(...question, row(agree, cancel), errors);
+    };
+    const agree = button(label, () => run(write), {errors, style: 'primary'});
+    form.append(...question, row(agree, cancel), errors, further);
     takeKeys(form, () => agree.click(), () => cancel.click());
     this.phase = 'acting';
     this.body.replaceChildren(form);
@@ -272,8 +308,11 @@ export class KeyView {
 
   /** @param {Entry} entry */
   remove(entry) {
+    const attempts = new Attempts();
+    /** @param {string} version */
+    const write = (version) => attempts.save({key: this.key, version, value: null, ttl: null});
     this.ask([viewOf(entry.value, this.choice), notice('Delete this key?')], 'Delete it', 'deleted',
-      () => save(this.key, entry, null, null));
+      () => write(entry.version), () => write(ANY_VERSION));
   }
 
   /**
@@ -282,9 +321,9 @@ export class KeyView {
    * @param {Entry | null} base @param {Uint8Array} value
    */
   askToStore(question, label, done, base, value) {
-    const expiry = expiryFor(base);
+    const [expiry, attempts, version] = [expiryFor(base), new Attempts(), base ? base.version : ''];
     this.ask([...question, expiryField(expiry, base !== null)], label, done,
-      () => save(this.key, base, value, ttlOf(expiry)));
+      () => attempts.save({key: this.key, version, value, ttl: ttlOf(expiry)}));
   }
 
   /** @param {Entry} entry */
@@ -307,9 +346,19 @@ export class KeyView {
   move() {
     const to = element('input', {type: 'number', min: '1', value: this.partition});
     this.ask([row(element('label', {}, 'Move this key to partition', to))], 'Move it', 'moved',
-      () => post('move', {key: {hex: toHex(this.key)}, to: Number(to.value)}));
+      () => this.moveTo(Number(to.value)));
     to.focus();
     to.select();
+  }
+
+  /**
+   * The gateway's answer does not say whether the key had to move.
+   * @param {number} to
+   */
+  async moveTo(to) {
+    if (await this.locate() === to) return `is already in partition ${to}`;
+    await post('move', {key: {hex: toHex(this.key)}, to});
+    return 'was moved';
   }
 }
 

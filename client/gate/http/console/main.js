@@ -1,7 +1,9 @@
 // The console of kvgate: draws the place that the address holds, and asks for a login if needed.
 import {gateway, logIn, logOut} from './api.js';
 import {nameOf, toHex} from './bytes.js';
-import {button, byId, element, faint, hasLostFocus, holding, row, textOfError} from './dom.js';
+import {
+  button, byId, element, faint, guardDoubleClicks, hasLostFocus, holding, pause, row, textOfError,
+} from './dom.js';
 import {drafts} from './editor.js';
 import {KeyView, showNewKey} from './key.js';
 import {NameList} from './names.js';
@@ -21,10 +23,24 @@ function list() {
   if (!byId('main').hidden) names.load();
 }
 
+// The address names a key, and outlives a login in the tab's history. So it has an owner too.
+// Return false if it is some user's, and nobody has logged in yet.
+function claimAddress() {
+  const isForeign = history.state !== null && history.state.owner !== owner;
+  if (owner !== '') history.replaceState({owner}, '', isForeign ? '#' : location.href);
+  return owner !== '' || !isForeign;
+}
+
 function draw() {
+  if (byId('main').hidden) return;
+  if (!claimAddress()) {
+    // This is a reload. The gateway's refusal brings the login, unless it needs none any more.
+    readRights().then(() => history.replaceState(null, ''), () => pause(RETRY_MS, viewing.signal))
+      .then(draw);
+    return;
+  }
   const {key, prefix} = currentPlace();
   const pane = byId('key');
-  if (byId('main').hidden) return;
   viewing.abort();
   viewing = new AbortController();
   const signal = viewing.signal;
@@ -64,6 +80,13 @@ function askForLogin() {
   byId('user').focus();
 }
 
+// A reload forgets the password, and all that the user has seen. The user may still call it off.
+function leave() {
+  history.replaceState(null, '', '#');
+  draw();
+  location.reload();
+}
+
 byId('login').onsubmit = async (event) => {
   event.preventDefault();
   if (byId('user').readOnly) return; // A login is on its way.
@@ -76,11 +99,9 @@ byId('login').onsubmit = async (event) => {
   if (owner !== '' && owner !== name) {
     drafts.clear();
     forgetOutcomes();
-    history.replaceState(null, '', '#');
   }
   owner = name;
-  // A reload forgets the password, and all that the user has seen.
-  byId('account').replaceChildren(row(name, button('Log out', () => location.reload())));
+  byId('account').replaceChildren(row(name, button('Log out', leave)));
   byId('login').hidden = true;
   byId('main').hidden = byId('outcomes').hidden = false;
   draw();
@@ -104,4 +125,5 @@ document.addEventListener('click', (event) => {
 window.addEventListener('beforeunload', (event) => {
   if (drafts.size + pending.size > 0) event.preventDefault();
 });
+guardDoubleClicks();
 draw();

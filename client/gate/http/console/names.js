@@ -142,7 +142,7 @@ export class NameList {
       if (!signal.aborted) this.show(place, page);
     } catch (error) {
       if (signal.aborted) return;
-      this.isCutOff = error instanceof Failure && error.status === 0;
+      this.isCutOff = error instanceof Failure && (error.status === 0 || error.status >= 500);
       if (this.shown === '') this.body.replaceChildren();
       const text = `${this.shown && 'These names may be out of date. '}${textOfError(error)}`;
       if (this.errors.firstChild?.textContent === text) return;

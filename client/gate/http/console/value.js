@@ -1,5 +1,6 @@
 // Shows a value as text, formatted JSON or hex, and the difference between two values.
-import {collectionOf, formatJson, hexDump, hexLines, sizeText, textOf} from './bytes.js';
+import {formatJson, hexDump, hexLines, textOf} from './bytes.js';
+import {collectionOf, extentOf} from './collection.js';
 import {difference} from './diff.js';
 import {button, element, faint, row, stack} from './dom.js';
 
@@ -71,7 +72,7 @@ export function differenceOf(before, after) {
   const [a, b] = linesOf([before, after]);
   const script = difference(a, b);
   if (script.every((kind) => kind === 'same')) {
-    return faint(`The values are equal, with ${sizeText(after.length)}.`);
+    return faint(`The values are equal, with ${extentOf(after)}.`);
   }
   const pre = box('Difference');
   let [x, y, shown, skips] = [0, 0, 0, false];
