@@ -47,8 +47,9 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *   rate             the clients' operations in a second [counting.md]
  *   spanning_share   of the operations that asked several partitions, from 0 to 1
  *   oracle_share     likewise, of those that the oracle ran for their clients
- *   placement  for each group: group, replicas (node and role), per_second, used_bytes,
- *              buckets_arriving, buckets_leaving
+ *   placement  for each group: group, retired, replicas (node and role), per_second, used_bytes,
+ *              buckets_arriving, buckets_leaving. A replica whose node does not answer has the
+ *              role "unreachable".
  *   open       whether no node has keys
  *   verdict    a few words; they begin with "serving", "not healthy" or "unavailable"
  *   problems   sentences: what makes `kvctl status` fail, and nodes that do not answer
@@ -56,7 +57,10 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *   tables     nodes, gateways, links, groups, commands, procedures, locks, slow: arrays of objects
  *              whose fields are the columns; _ms and _bytes name units. With `load` also
  *              heavy_keys, heavy_users, heavy_tags and heavy_spanning, which only admins may
- *              see. */
+ *              see.
+ *   gaps       for each table that may lack rows or counts, a sentence that says why
+ *
+ * When a node has just stopped answering, this can take a few seconds more to tell why. */
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, bool load,
                       json_t **ret);
 

@@ -5,10 +5,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/lib/admin/kv_directory.h"
 #include "client/survey/health.h"
 #include "client/survey/latency.h"
 #include "client/survey/links.h"
 #include "client/survey/survey.h"
+#include "multicast/base/bytes.h"
 #include "multicast/base/note.h"
 
 /* Rows that fit a screen; `kvctl locks` and `kvctl slow` have all. */
@@ -18,13 +20,19 @@
 #define HEAVY_ROWS_MAX     5
 #define PROCEDURE_ROWS_MAX 20
 
+/* The peers of a node that hangs go on reporting a good link until their PINGs have been unanswered
+ * for up to 2.5 s [node_mesh.h, ME2]. Until then it looks like a node that only we cannot reach. */
+#define PEERS_NOTICE_US 3000000
+#define LOOK_PAUSE_MS   100
+
 /* The oracle describes a lock as "held write TOKEN CLIENT AGE LEFT". */
 #define LOCK_TEXT_BYTES 160
 enum { LOCK_STATE, LOCK_MODE, LOCK_TOKEN, LOCK_CLIENT, LOCK_AGE_MS, LOCK_WORDS };
 
 struct view {
     const struct survey *now, *before;
-    json_t *problems;
+    const struct wire_directory *map; /* NULL: it is not known */
+    json_t *problems, *gaps;
     struct latency all; /* commands in between */
     double rate;        /* operations per second */
     uint64_t lag;
@@ -69,12 +77,7 @@ static json_t *node_row(struct view *view, uint32_t place)
                          json_object_get(view->before->answers[node.node], "sync"));
     }
     view->open = view->open && (security[0] == '\0' || strcmp(security, "none") == 0);
-    if (!node.reachable) {
-        /* The cause comes before its symptoms, of which each group has one. */
-        json_array_insert_new(view->problems, view->nodes_down++,
-                              json_sprintf("node %u does not answer: %s", node.node,
-                                           health_silence_remedy(status, node.node)));
-    }
+    view->nodes_down += !node.reachable;
     return json_pack(
         "{si ss so so so so so so}", "node", node.node, "state", node.reachable ? "up" : "down",
         "endpoint", text_of(node.endpoint), "version",
@@ -138,6 +141,32 @@ static double member_rate(const struct view *view, const kv_member_status *membe
     return 0;
 }
 
+static bool is_reachable(const kv_cluster_status *status, uint32_t node)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        if (kv_cluster_status_node(status, i).node == node) {
+            return kv_cluster_status_node(status, i).reachable;
+        }
+    }
+    return false;
+}
+
+/* Only the cluster map knows the replicas of a node that does not answer. */
+static void add_unreachable(const struct view *view, uint32_t group, json_t *replicas)
+{
+    if (view->map == NULL || group >= view->map->wanted.group_count) {
+        return;
+    }
+    const struct wire_config *config = &view->map->members[group].config;
+    for (uint32_t i = 0; i < config->count; i++) {
+        const uint32_t node = config->members[i].node.value;
+        if (!is_reachable(view->now->status, node)) {
+            json_array_append_new(replicas,
+                                  json_pack("{si ss}", "node", node, "role", "unreachable"));
+        }
+    }
+}
+
 /* `row` is the group's row of the table. The size and the moves are as the leader sees them. */
 static json_t *placement_row(const struct view *view, uint32_t group, const json_t *row)
 {
@@ -158,8 +187,13 @@ static json_t *placement_row(const struct view *view, uint32_t group, const json
     }
     const json_t *more =
         json_array_get(json_object_get(view->now->answers[leader], "groups"), group);
-    return json_pack("{si so so sO? sO? sO?}", "group", group, "replicas", replicas, "per_second",
-                     view->before->status == NULL ? json_null() : json_real(rate), "used_bytes",
+    const bool has_rate = view->before->status != NULL && json_array_size(replicas) > 0;
+    const bool is_retired =
+        view->map != NULL && group < KV_GROUPS_MAX &&
+        kv_group_set_has(view->map->wanted.retired, (kv_group_id){(uint16_t)group});
+    add_unreachable(view, group, replicas);
+    return json_pack("{si sb so so sO? sO? sO?}", "group", group, "retired", is_retired, "replicas",
+                     replicas, "per_second", has_rate ? json_real(rate) : json_null(), "used_bytes",
                      json_object_get(more, "used_bytes"), "buckets_arriving",
                      json_object_get(more, "arriving"), "buckets_leaving",
                      json_object_get(more, "leaving"));
@@ -349,6 +383,8 @@ static json_t *lock_rows(struct view *view, kv_client *client)
     kv_result *result = NULL;
     if (!view->oracle_serves || kv_execute(client, &op, &result) != KV_OK) {
         json_array_append_new(view->problems, json_string("the oracle did not report the locks"));
+        json_object_set_new(view->gaps, "locks",
+                            json_string("unknown, because the oracle does not answer"));
     }
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         json_array_append_new(rows, lock_row(kv_result_key(result, i), kv_result_value(result, i)));
@@ -357,13 +393,65 @@ static json_t *lock_rows(struct view *view, kv_client *client)
     return rows;
 }
 
+static const json_t *first_finding(const struct health *health, enum problem kind)
+{
+    for (size_t i = 0; i < json_array_size(health->findings); i++) {
+        if (health_kind(json_array_get(health->findings, i)) == kind) {
+            return json_array_get(health->findings, i);
+        }
+    }
+    return NULL;
+}
+
 static bool has_finding(const struct health *health, enum problem kind)
 {
-    bool found = false;
-    for (size_t i = 0; i < json_array_size(health->findings); i++) {
-        found = found || health_kind(json_array_get(health->findings, i)) == kind;
+    return first_finding(health, kind) != NULL;
+}
+
+/* A silent node comes before its symptoms, of which each group has one. Only the advice for a lost
+ * majority is more urgent, and health_of gives that with the first such group. */
+static json_t *problems_of(const kv_cluster_status *status, const struct health *health)
+{
+    json_t *problems = health_texts(health, PROBLEM_UNHEALTHY, PROBLEM_DEGRADED, true);
+    const json_t *urgent = first_finding(health, PROBLEM_NO_QUORUM);
+    size_t at = 0;
+    for (size_t i = 0; urgent != NULL && at == 0 && i < json_array_size(problems); i++) {
+        if (json_equal(json_array_get(problems, i), json_object_get(urgent, "text"))) {
+            json_array_insert(problems, at++, json_array_get(problems, i));
+            json_array_remove(problems, i + 1);
+        }
     }
-    return found;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const kv_node_status node = kv_cluster_status_node(status, i);
+        if (!node.reachable) {
+            json_array_insert_new(problems, at++,
+                                  json_sprintf("node %u does not answer: %s", node.node,
+                                               health_silence_remedy(status, node.node)));
+        }
+    }
+    return problems;
+}
+
+/* Each node counts only what it has served itself. */
+static json_t *gaps_of(const struct survey *survey)
+{
+    static const char *const tables[] = {"commands", "procedures", "slow"};
+    json_t *gaps = json_object();
+    uint32_t count = 0, last = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(survey->status); i++) {
+        const uint32_t node = kv_cluster_status_node(survey->status, i).node;
+        if (survey->answers[node] == NULL) {
+            count++;
+            last = node;
+        }
+    }
+    for (size_t i = 0; count > 0 && i < sizeof tables / sizeof tables[0]; i++) {
+        json_object_set_new(gaps, tables[i],
+                            count == 1
+                                ? json_sprintf("unknown for node %u, which does not answer", last)
+                                : json_sprintf("unknown for %u nodes, which do not answer", count));
+    }
+    return gaps;
 }
 
 /* The worst thing that is true, so that an outage never looks like the loss of one node. */
@@ -404,14 +492,33 @@ static json_t *last_plan_of(const kv_cluster_status *status)
     return json_null();
 }
 
+/* A client renews its map by itself only when a node is silent, or a key has moved. */
+static bool read_map(const kv_cluster_status *status, kv_client *client, struct wire_directory *ret)
+{
+    if (!kv_directory_get_known(client, ret)) {
+        return false;
+    }
+    bool is_old = false;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        if (!kv_cluster_status_node(status, i).reachable) {
+            return true;
+        }
+        const char *version = kv_cluster_status_node_note(status, i, NOTE_DIRECTORY);
+        is_old = is_old || strtoull(version, NULL, 10) > ret->wanted.version;
+    }
+    return !is_old || kv_directory_get(client, ret) == KV_OK;
+}
+
 static json_t *view_of(const struct survey *now, const struct survey *before, kv_client *client)
 {
+    struct wire_directory *map = kv_alloc(sizeof *map);
     struct health health;
     health_of(now->status, /* config */ NULL, &health);
     struct view view = {.now = now,
                         .before = before,
-                        .problems =
-                            health_texts(&health, PROBLEM_UNHEALTHY, PROBLEM_DEGRADED, true),
+                        .map = read_map(now->status, client, map) ? map : NULL,
+                        .problems = problems_of(now->status, &health),
+                        .gaps = gaps_of(now),
                         .open = true};
     json_t *advice = health_texts(&health, PROBLEM_ADVICE, PROBLEM_ADVICE, true);
     json_t *nodes = json_array();
@@ -433,8 +540,9 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
                   lock_rows(&view, client), "slow", survey_slow(now, SLOW_ROWS_MAX));
     json_t *verdict = verdict_of(&view, &health);
     health_close(&health);
+    kv_free(map);
     return json_pack(
-        "{so si sI so so so sI sb so so so so so so so so so}", "cluster",
+        "{so si sI so so so sI sb so so so so so so so so so so}", "cluster",
         text_of(kv_cluster_status_name(now->status)), "level", kv_cluster_status_level(now->status),
         "time_ms", (json_int_t)(now->asked_us / 1000), "rate",
         before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
@@ -442,7 +550,7 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
         "open", view.open, "verdict", verdict, "problems", view.problems, "advice", advice,
         "tables", tables, "last_backup_us", health_backup_json(now->status), "placement", placement,
         "spanning_share", share_of(&view, "spanning"), "oracle_share", share_of(&view, "execs"),
-        "last_plan", last_plan_of(now->status));
+        "last_plan", last_plan_of(now->status), "gaps", view.gaps);
 }
 
 /* A gateway looks for abandoned pages all the time, in ranges whose bounds are its prefix and one
@@ -523,11 +631,41 @@ static json_t *spanning_rows(const struct view *view)
     return rows;
 }
 
+/* Return true if a node has fallen silent since `before`, although its peers say that they reach
+ * it. `before` may be NULL. */
+static bool has_new_silence(const kv_cluster_status *now, const kv_cluster_status *before)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(now); i++) {
+        const kv_node_status node = kv_cluster_status_node(now, i);
+        if (!node.reachable && survey_is_reached_by_peers(now, node.node) &&
+            (before == NULL || is_reachable(before, node.node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* As survey_open, but it waits until the peers can tell a node that hangs from a broken link. */
+static kv_status open_settled(struct survey *survey, const struct survey *last, kv_client *client,
+                              uint64_t timeout_ms)
+{
+    const uint64_t settled_us = kv_now_us() + PEERS_NOTICE_US;
+    for (;;) {
+        const bool is_settled = kv_now_us() >= settled_us;
+        const kv_status status = survey_open(survey, client, timeout_ms);
+        if (status != KV_OK || is_settled || !has_new_silence(survey->status, last->status)) {
+            return status;
+        }
+        survey_close(survey);
+        (void)kv_client_run(client, LOOK_PAUSE_MS);
+    }
+}
+
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, bool load,
                       json_t **ret)
 {
     struct survey now;
-    kv_status status = survey_open(&now, client, timeout_ms);
+    kv_status status = open_settled(&now, last, client, timeout_ms);
     if (status == KV_OK) {
         status = survey_ask(
             &now, client, 0,

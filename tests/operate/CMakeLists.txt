@@ -1,7 +1,10 @@
 # What an operator does, with an operator's tools.
-foreach(test monitor backups alerts page)
+foreach(test monitor backups alerts)
   kv_python(operate ${test} test_${test} TIMEOUT 600)
 endforeach()
+kv_python(operate page test_page.Page TIMEOUT 600)
+kv_python(operate page_diagnosis test_page.Diagnosis TIMEOUT 600)
+kv_python(operate page_cut test_page.Cut TIMEOUT 600)
 kv_python(operate console_outcomes test_console_outcomes TIMEOUT 600)
 kv_python(operate console test_console.Tasks test_console.Truth test_console.Access TIMEOUT 600)
 kv_python(operate console_routes test_console.Routes)

@@ -1,8 +1,11 @@
 """The status page in Chromium, driven by its DevTools protocol. With KV_SCREENSHOTS=DIR pictures are kept there."""
+import json
+import os
+import signal
 import subprocess
 
 from browser import SCREENSHOTS, Browser
-from rig import Case, ask, kill, kvctl, until
+from rig import Case, ask, fetch_json, kill, kvctl, run, until
 
 
 class Page(Case):
@@ -79,3 +82,115 @@ class Page(Case):
         page.look(1300, "light", 1000, "status-63")
         self.assertLess(page.value("document.querySelector('#placement').offsetHeight"), 900)
         page.look(360, "dark", name="status-63-narrow")
+
+
+class Diagnosis(Case):
+    """The page says what it knows, and what it does not."""
+
+    def test_what_is_unknown_is_not_called_none(self):
+        def unreachable():
+            return page.value("[...document.querySelectorAll('#placement td .unreachable')].map((each) => each.parentNode.cellIndex)")
+
+        urls = self.start(3, "--partitions", 3)
+        page = Browser(self).open(urls[0])
+        page.shows("#procedures", "none")
+        kvctl("partition", "retire", 3)
+        page.shows("#placement", "3 (retired)")
+        self.assertEqual(page.text("#placement").count("retired"), 1)
+        self.lock("held")
+        page.shows("#locks", "held")
+        kill(3)
+        page.shows("#procedures", "unknown for node 3, which does not answer")
+        until(lambda: unreachable() == [3] * 4, "the replicas of node 3")
+        page.shows("#problems", "kvctl node replace")
+        kill(2)
+        page.shows("#verdict", "unavailable: a group has no majority")
+        page.shows("#locks", "unknown, because the oracle does not answer")
+        self.assertIn("start the missing nodes", page.text("#problems li"))
+        self.assertNotIn("node replace", page.text("#problems") + kvctl("doctor", code=None, timeout="2s").stdout)
+        self.assertIn("\nlocks: unknown", kvctl("top", timeout="1s").stdout)
+
+    def test_a_node_that_hangs_is_never_blamed_on_the_network(self):
+        def blames_the_node():
+            view = fetch_json(url + "/status.json")
+            self.assertNotRegex(json.dumps(view), "from here|other nodes reach it")
+            return "restart it if it hangs" in str(view["problems"])
+
+        urls = self.start(3)
+        status = ask("cluster", "status")
+        leader = status["groups"][0]["leader"]
+        url, pid = urls[leader % 3], status["processes"][leader - 1]["pid"]
+        self.assertFalse(blames_the_node())
+        os.kill(pid, signal.SIGSTOP)
+        self.addCleanup(os.kill, pid, signal.SIGCONT)
+        until(blames_the_node)
+
+    def test_a_new_secured_cluster_has_refused_nobody(self):
+        url = self.start(1, "--secure")[0] + "/status.json"
+        began_ms = until(lambda: fetch_json(url))["time_ms"]
+        # A node waits 2 s for a handshake.
+        view = until(lambda: (view := fetch_json(url))["time_ms"] > began_ms + 3000 and view)
+        self.assertEqual(view["tables"]["nodes"][0]["refused"], 0, self.log(1))
+
+    def test_a_selection_outlives_a_refresh_before_the_drag(self):
+        page = Browser(self).open(self.start(1)[0])
+        page.shows("#nodes", "tcp://")
+        x, y, width = page.value("(({x, y, width}) => [x + 1, y + 12, width])(document.querySelectorAll('#nodes td')[2].getBoundingClientRect())")
+        page.mouse("mousePressed", x, y)
+        drawn = page.text("figure small")
+        until(lambda: page.text("figure small") != drawn, "a refresh")
+        page.mouse("mouseMoved", x + width - 4, y)
+        page.mouse("mouseReleased", x + width - 4, y)
+        self.assertRegex(page.value("getSelection().toString()"), r"^tcp://127.0.0.1:\d+$")
+
+
+class Cut(Case):
+    """Node 1 and the browser are on a bridge in the test's own network. The others have a namespace each."""
+
+    def inside(self, node, *words):
+        return (*(("nsenter", "-n", "-t", self.holders[node].pid) if node > 1 else ()), *words)
+
+    def setUp(self):
+        super().setUp()
+        is_own = [link["ifname"] for link in json.loads(run("ip", "-j", "link", "show", "up").stdout)] == ["lo"]
+        if not is_own or run("ip", "link", "add", "hub", "up", "type", "bridge", code=None).returncode != 0:
+            self.skipTest("it needs namespaces and network devices of its own")
+        self.addCleanup(run, "ip", "link", "delete", "hub")
+        run("ip", "address", "add", "10.0.0.1/24", "dev", "hub")
+        self.holders = {node: self.spawn("unshare", "-n", "sh", "-c", "echo; exec cat") for node in (2, 3)}
+        for node, holder in self.holders.items():
+            holder.stdout.readline()
+            run("ip", "link", "add", f"port{node}", "up", "master", "hub", "type", "veth", "peer", "name", "line", "netns", holder.pid)
+            run(*self.inside(node, "sh", "-ec", f"ip link set lo up; ip link set line up; ip address add 10.0.0.{node}/24 dev line"))
+        file = self.work / "cluster.yaml"
+        file.write_text("cluster: cut\nsecurity: none\npartitions: 1\nnodes:\n" +
+                        "".join(f"  - {{id: {node}, endpoint: 'tcp://10.0.0.{node}:7400'}}\n" for node in (1, 2, 3)))
+        for node in 1, 2, 3:
+            self.spawn(*self.inside(node, "kvd", "--config", file, "--node", node, "--dir", self.work / f"node-{node}"), stderr=subprocess.DEVNULL)
+
+    def test_the_page_tells_a_broken_link_from_a_lost_node_and_a_lost_majority(self):
+        status = until(lambda: (status := ask("--endpoints", "10.0.0.1:7400", "status", code=None)).get("healthy") and status)
+        page = Browser(self).open(status["nodes"][0]["monitor"])
+        page.shows("#verdict", "serving")
+
+        # Packets to a wrong hardware address vanish, as behind a firewall.
+        run("ip", "neighbour", "replace", "10.0.0.3", "lladdr", "02:00:00:00:00:99", "dev", "hub")
+        page.shows("#problems", "node 3 does not answer: other nodes reach it")
+        page.shows("body", "its link to node 3 is down")
+        self.assertNotRegex(page.text("#problems"), "start its kvd|node replace|no quorum")
+        run("ip", "link", "set", "port3", "nomaster")
+        page.shows("#problems", "node 3 does not answer: start its kvd")
+        page.shows("#verdict", "serving, 1 node down")
+        self.assertNotIn("other nodes reach it", page.text("#problems"))
+
+        run("ip", "link", "set", "port2", "nomaster")
+        page.shows("#verdict", "unavailable: a group has no majority")
+        self.assertIn("repair the network", page.text("#problems li"))
+        self.assertNotIn("node replace", page.text("#problems"))
+        page.shows("#locks", "unknown")
+
+        run("ip", "neighbour", "delete", "10.0.0.3", "dev", "hub")
+        for node in self.holders:
+            run("ip", "link", "set", f"port{node}", "master", "hub")
+        until(lambda: page.text("#verdict").startswith("serving") and "does not answer" not in page.text("#problems"), "the repair")
+        page.shows("#locks", "none")

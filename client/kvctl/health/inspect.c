@@ -71,8 +71,12 @@ static void print_view(json_t *view)
         printf("note: %s\n", json_string_value(json_array_get(advice, i)));
     }
     for (void *at = json_object_iter(tables); at != NULL; at = json_object_iter_next(tables, at)) {
-        if (json_array_size(json_object_iter_value(at)) > 0) {
-            printf("\n%s\n", json_object_iter_key(at));
+        const char *gap = survey_word(json_object_get(view, "gaps"), json_object_iter_key(at));
+        const bool has_rows = json_array_size(json_object_iter_value(at)) > 0;
+        if (has_rows || gap[0] != '\0') {
+            printf("\n%s%s%s\n", json_object_iter_key(at), gap[0] != '\0' ? ": " : "", gap);
+        }
+        if (has_rows) {
             kvctl_print_records(json_object_iter_value(at));
         }
     }

@@ -2,7 +2,7 @@
 'use strict';
 
 const PAUSE_MS = 1000;
-const PATIENCE_MS = 8000; // a survey of dead nodes takes three seconds
+const PATIENCE_MS = 10000; // a survey takes up to seven seconds when a node has just fallen silent
 const VIEWS_MAX = 120;
 const GROUPS_PER_BLOCK_MAX = 16; // further groups go beside these, if the window is wide enough
 /** @type {Record<string, [number, string][]>} */
@@ -13,7 +13,7 @@ const UNITS = {
 
 /** @typedef {Record<string, any>} Row has fields that the page finds by their names */
 /** @typedef {Row & {replicas: {node: number, role: string}[]}} Group */
-/** @typedef {Row & {placement: Group[], tables: Record<string, Row[]>, problems: string[], advice: string[]}} View */
+/** @typedef {Row & {placement: Group[], tables: Record<string, Row[]>, gaps: Record<string, string>, problems: string[], advice: string[]}} View */
 
 /** @type {View[]} */
 const views = [];
@@ -49,7 +49,6 @@ function shown(field, value) {
 
 /** @param {Row[]} rows */
 function table(rows) {
-  if (rows.length === 0) return element('small', 'none');
   const fields = Object.keys(rows[0]);
   const heads = fields.map((field) => element('th', field.replace(/_(ms|us|bytes)$/, '').replaceAll('_', ' ')));
   const lines = rows.map((row) => {
@@ -58,6 +57,13 @@ function table(rows) {
     return line;
   });
   return element('table', element('thead', element('tr', ...heads)), element('tbody', ...lines));
+}
+
+// An empty table means "none" only if all who could know of a row have answered.
+/** @param {Row[]} rows @param {string | undefined} gap */
+function tableWithGap(rows, gap) {
+  if (rows.length === 0) return [element('small', gap ?? 'none')];
+  return gap ? [table(rows), element('small', gap)] : [table(rows)];
 }
 
 /** @param {string} className @param {string} name @param {(Node | string)[]} children */
@@ -89,6 +95,11 @@ function moves(group) {
   return words.filter(([count]) => count > 0).map(([count, sign]) => sign + count).join(' ');
 }
 
+/** @param {Group} group */
+function labelOf(group) {
+  return group.retired ? `${group.group} (retired)` : `${group.group || 'oracle'}`;
+}
+
 // Groups by nodes, with a bar for each measure that the node reveals.
 /** @param {View} view */
 function picture(view) {
@@ -102,7 +113,7 @@ function picture(view) {
     ...nodes.map((node) => styled(node.state, 'th', node.node)),
     ...bars.map(([, name]) => styled('bar', 'th', name)), ...(moving ? [styled('moves', 'th', 'buckets')] : []));
   const lines = groups.map((group) => {
-    const line = element('tr', element('th', group.group || 'oracle'), ...nodes.map((node) => replica(group, node.node)),
+    const line = element('tr', element('th', labelOf(group)), ...nodes.map((node) => replica(group, node.node)),
       ...bars.map(([field]) => bar(groups, group, field)), ...(moving ? [styled('moves', 'td', moves(group))] : []));
     line.classList.toggle('troubled', !group.replicas.some((each) => each.role === 'leader'));
     return line;
@@ -152,13 +163,15 @@ function setItems(id, texts) {
   while (list.children.length > texts.length) list.lastChild?.remove();
 }
 
-// People may want to copy from a table whose numbers keep changing.
+// People may want to copy from a table whose numbers keep changing. A selection begins when the
+// mouse is pressed, although it is empty until the mouse moves.
 /** @param {string} id @param {HTMLElement[]} tables */
 function setTables(id, tables) {
   const place = within(byId(id), 'div');
   const selection = getSelection();
-  const isSelected = selection !== null && !selection.isCollapsed && place.contains(selection.anchorNode);
-  if (!place.classList.toggle('paused', isSelected)) place.replaceChildren(...tables);
+  const isSelected = selection !== null && !selection.isCollapsed && selection.getRangeAt(0).intersectsNode(place);
+  place.classList.toggle('paused', isSelected);
+  if (!isSelected && !byId(id).matches(':active')) place.replaceChildren(...tables);
 }
 
 /** @param {string} verdict @param {string[]} problems */
@@ -181,7 +194,7 @@ function draw(view) {
   setItems('advice', view.advice);
   document.querySelectorAll('figure').forEach(plot);
   picture(view);
-  for (const [name, rows] of Object.entries(view.tables)) setTables(name, [table(rows)]);
+  for (const [name, rows] of Object.entries(view.tables)) setTables(name, tableWithGap(rows, view.gaps[name]));
 }
 
 async function refresh() {
