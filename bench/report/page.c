@@ -12,7 +12,10 @@
 
 /* Runs that are repetitions of each other. */
 struct group {
-    char name[PLOT_NAME_BYTES];
+    const char *file;           /* the path of the first run */
+    const char *name;           /* that path, or its last part if no other group has that */
+    char load[PLOT_NAME_BYTES]; /* the name of its line in the plot of scaling */
+    json_t *measured;
     json_t *results[PAGE_RESULTS_MAX];
     size_t count;
     double partitions; /* 0: unknown */
@@ -56,24 +59,88 @@ static double throughput_of(const json_t *result)
 
 /* ---- Groups ---- */
 
-static void name_result(const json_t *result, const char *file, struct group *ret)
+static const char *file_name_of(const char *path)
 {
-    const char *slash = strrchr(file, '/');
+    const char *slash = strrchr(path, '/');
 
-    ret->partitions = number_at(result, "cluster.partitions");
-    snprintf(ret->name, sizeof ret->name, "%s", slash != NULL ? slash + 1 : file);
+    return slash != NULL ? slash + 1 : path;
 }
 
-static struct group *find_group(struct page *page, const struct group *like)
+/* Return a new object with all that the repetitions of a run have in common. */
+static json_t *measured_by(const json_t *result)
 {
-    for (size_t i = 0; i < page->count; i++) {
-        if (strcmp(page->groups[i].name, like->name) == 0 &&
-            page->groups[i].partitions == like->partitions) {
-            return &page->groups[i];
+    static const char *const parts[] = {"settings",       "version",        "cluster.partitions",
+                                        "cluster.nodes",  "host.cpu",       "host.cpus",
+                                        "search.percent", "search.bound_us"};
+    json_t *measured = json_object(), *faults = json_array();
+    const json_t *fault;
+    size_t k;
+
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        (void)json_object_set_new(measured, parts[i], json_deep_copy(value_at(result, parts[i])));
+    }
+    (void)json_object_del(json_object_get(measured, "settings"), "seed");
+    json_array_foreach(value_at(result, "faults"), k, fault)
+    {
+        (void)json_array_append_new(faults, json_sprintf("%s %.0f %.0f", text_at(fault, "what"),
+                                                         number_at(fault, "node"),
+                                                         number_at(fault, "at_ms")));
+    }
+    json_array_foreach(value_at(result, "run.events"), k, fault)
+    {
+        (void)json_array_append_new(faults, json_string(text_at(fault, "what")));
+    }
+    (void)json_object_set_new(measured, "faults", faults);
+    return measured;
+}
+
+/* A file's name also counts, because it may tell of a difference that no result records. */
+static struct group *find_group(struct page *page, const json_t *result, const char *file)
+{
+    json_t *measured = measured_by(result);
+    struct group *group = page->groups;
+
+    for (; group < page->groups + page->count; group++) {
+        if (strcmp(file_name_of(group->file), file_name_of(file)) == 0 &&
+            json_equal(group->measured, measured)) {
+            json_decref(measured);
+            return group;
         }
     }
-    page->groups[page->count] = *like;
-    return &page->groups[page->count++];
+    page->count++;
+    group->file = file;
+    group->measured = measured;
+    group->partitions = number_at(result, "cluster.partitions");
+    return group;
+}
+
+static const char *name_of(const struct page *page, const struct group *group)
+{
+    for (const struct group *other = page->groups; other < page->groups + page->count; other++) {
+        if (other != group && strcmp(file_name_of(other->file), file_name_of(group->file)) == 0) {
+            return group->file;
+        }
+    }
+    return file_name_of(group->file);
+}
+
+/* Runs are on one line of the scaling plot if they have the same load. Its rate and clients may
+ * grow with the partitions. */
+static void name_load(const json_t *result, char ret[PLOT_NAME_BYTES])
+{
+    const json_t *multi = value_at(result, "settings.multi_percent");
+    const json_t *locality = value_at(result, "settings.locality_percent");
+    const char *workload = text_at(result, "settings.workload");
+
+    if (json_number_value(multi) > 0) {
+        snprintf(ret, PLOT_NAME_BYTES, "%.40s, %.3g %% on several partitions", workload,
+                 json_number_value(multi));
+    } else if (locality != NULL) {
+        snprintf(ret, PLOT_NAME_BYTES, "%.40s, %.3g %% locality", workload,
+                 json_number_value(locality));
+    } else {
+        snprintf(ret, PLOT_NAME_BYTES, "%s", workload);
+    }
 }
 
 static int compare_results(const void *a, const void *b)
@@ -99,11 +166,8 @@ static void group_results(struct page *page, json_t *const *results, const char 
 {
     page->groups = kv_alloc_zero(count, sizeof *page->groups);
     for (size_t i = 0; i < count; i++) {
-        static struct group like;
-        struct group *group;
+        struct group *group = find_group(page, results[i], names[i]);
 
-        name_result(results[i], names[i], &like);
-        group = find_group(page, &like);
         group->results[group->count++] = results[i];
     }
     for (size_t i = 0; i < page->count; i++) {
@@ -111,6 +175,8 @@ static void group_results(struct page *page, json_t *const *results, const char 
 
         qsort(group->results, group->count, sizeof(json_t *), compare_results);
         group->middle = group->results[group->count / 2];
+        group->name = name_of(page, group);
+        name_load(group->middle, group->load);
         group->low = throughput_of(group->results[0]);
         group->high = throughput_of(group->results[group->count - 1]);
     }
@@ -118,6 +184,8 @@ static void group_results(struct page *page, json_t *const *results, const char 
 }
 
 /* ---- Plots ---- */
+
+/* Every plot of runs adds a line for each group, even an empty one. So a run keeps its colour. */
 
 static void draw_curves(FILE *out, const struct group *groups, size_t count, const char *title)
 {
@@ -215,7 +283,7 @@ static void draw_search(FILE *out, const struct group *groups, size_t count)
         double last = 0;
         size_t k;
 
-        line = json_array_size(trials) > 0 ? plot_line_add(&plot, groups[i].name) : NULL;
+        line = plot_line_add(&plot, groups[i].name);
         /* In the order of their rates: each time the next one above the last. */
         for (size_t n = 0; line != NULL && n < json_array_size(trials); n++) {
             const json_t *next = NULL;
@@ -238,23 +306,14 @@ static void draw_search(FILE *out, const struct group *groups, size_t count)
     plot_close(&plot);
 }
 
-/* Runs are on one line of the scaling plot if they have the same load. Its rate and clients may
- * grow with the partitions. */
-static void name_load(const json_t *result, char ret[PLOT_NAME_BYTES])
+static bool has_load(const struct group *groups, size_t count, const char *load)
 {
-    const json_t *multi = value_at(result, "settings.multi_percent");
-    const json_t *locality = value_at(result, "settings.locality_percent");
-    const char *workload = text_at(result, "settings.workload");
-
-    if (json_number_value(multi) > 0) {
-        snprintf(ret, PLOT_NAME_BYTES, "%.40s, %.3g %% on several partitions", workload,
-                 json_number_value(multi));
-    } else if (locality != NULL) {
-        snprintf(ret, PLOT_NAME_BYTES, "%.40s, %.3g %% locality", workload,
-                 json_number_value(locality));
-    } else {
-        snprintf(ret, PLOT_NAME_BYTES, "%s", workload);
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(groups[i].load, load) == 0) {
+            return true;
+        }
     }
+    return false;
 }
 
 /* Throughput by partitions, with a line for each load. The linear one begins at the best of the
@@ -282,19 +341,21 @@ static void draw_scaling(FILE *out, const struct group *groups, size_t count)
     linear->dashed = true;
     for (size_t i = first; i < count; i++) {
         struct plot_line *line = NULL;
-        char name[PLOT_NAME_BYTES];
+        const char *name = groups[i].load;
 
-        name_load(groups[i].middle, name);
         for (uint32_t k = 1; k < plot.line_count; k++) {
             line = strcmp(plot.lines[k].name, name) == 0 ? &plot.lines[k] : line;
         }
-        if (line == NULL) {
+        if (line == NULL && !has_load(groups + first, i - first, name)) {
             line = plot_line_add(&plot, name);
         }
         if (line != NULL) {
             plot_point_add(line, groups[i].partitions, throughput_of(groups[i].middle));
         }
         plot_point_add(linear, groups[i].partitions, best * groups[i].partitions);
+    }
+    for (uint32_t k = 0; k < plot.line_count; k++) {
+        plot.lines[k].color += PLOT_LINES_MAX; /* The lower colours stand for runs. */
     }
     plot_write(out, &plot);
     plot_close(&plot);
@@ -324,6 +385,13 @@ static void draw_plots(FILE *out, const struct group *groups, size_t count)
 {
     fputs("<section><h2>Runs</h2>\n", out);
     draw_scaling(out, groups, count);
+    if (count > PLOT_LINES_MAX) {
+        fprintf(out,
+                "<p>The following plots show only the first %d of the table's %zu rows. To see the "
+                "others, give kvbench report fewer files.</p>\n",
+                PLOT_LINES_MAX, count);
+        count = PLOT_LINES_MAX;
+    }
     draw_curves(out, groups, count, "Latency by percentile");
     draw_timeline(out, groups, count, "Throughput over time", "operations", "operations/s",
                   PLOT_LINEAR);
@@ -423,15 +491,18 @@ static const char head[] =
     "<!DOCTYPE html>\n<html lang='en'><head><meta charset='utf-8'>\n"
     "<meta name='viewport' content='width=device-width'>\n<title>kvbench</title>\n<style>\n"
     ":root{color-scheme:light dark}\n"
-    "body{font:15px/1.45 system-ui,sans-serif;max-width:1100px;margin:2em auto;padding:0 1em}\n"
+    "body{font:15px/1.45 system-ui,sans-serif;max-width:1240px;margin:2em auto;padding:0 1em}\n"
     "table{border-collapse:collapse;font-size:13px;display:block;overflow-x:auto}\n"
-    "th,td{padding:3px 8px;text-align:right;border-bottom:1px solid #8884;white-space:nowrap}\n"
-    "th:first-child,td:first-child{text-align:left}\n"
+    "th,td{padding:3px 8px;text-align:right;border-bottom:1px solid #8884}\n"
+    "td{white-space:nowrap}summary,td:first-child,figcaption{overflow-wrap:anywhere}\n"
+    "th:first-child,td:first-child{text-align:left;white-space:normal;min-width:8em}\n"
     "figure{margin:1em 0}h3{margin:.5em 0;font-size:15px}\n"
-    "svg{width:100%;height:auto;font-size:11px}svg text{fill:currentColor}\n"
+    "svg{overflow:visible;font-size:12px}svg text{fill:currentColor}\n"
+    "figure>svg{display:block;width:calc(100% - 70px);height:280px;margin:32px 20px 44px 50px}\n"
+    "polyline{vector-effect:non-scaling-stroke}\n"
     ".grid{stroke:#8884}.mark{stroke:#c00;stroke-dasharray:3 3}"
     "svg text.mark{stroke:none;fill:#c00}\n"
-    "figcaption span{margin-right:1.2em;font-size:13px;white-space:nowrap}\n"
+    "figcaption span{margin-right:1.2em;font-size:13px;display:inline-block}\n"
     "pre{font-size:12px;overflow-x:auto}\n"
     "</style></head><body>\n<h1>kvbench</h1>\n";
 
@@ -447,6 +518,9 @@ void page_write(FILE *out, json_t *const *results, const char *const *names, siz
     }
     write_manifest(out, &page);
     fputs("</body></html>\n", out);
+    for (size_t i = 0; i < page.count; i++) {
+        json_decref(page.groups[i].measured);
+    }
     kv_free(page.groups);
 }
 
@@ -455,8 +529,9 @@ void page_write(FILE *out, json_t *const *results, const char *const *names, siz
 static json_t *page_result_of(json_t *result)
 {
     static const char *const copied[] = {
-        "clients", "users", "locality_percent", "communities",  "skew", "bot_percent",
-        "scatter", "shops", "counters",         "multi_percent"};
+        "clients", "users", "locality_percent", "communities",   "skew", "bot_percent",
+        "scatter", "shops", "counters",         "multi_percent", "warm", "policy",
+        "accounts"};
     json_t *settings;
 
     if (value_at(result, "run") != NULL || value_at(result, "all") == NULL ||

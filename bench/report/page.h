@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* page: results as one HTML page that needs nothing else: a table, plots, and what was measured on what.
  *
- * Input are results of `kvbench run -o json`. Runs with the same file name and partitions are repetitions of each other. Of those, the one with
- * the median throughput is shown; the table has the range of all. */
+ * Input are results of `kvbench run -o json`. Runs are repetitions of each other if they have the
+ * same file name and measured the same: settings, cluster, faults, version and processor. Of those,
+ * the one with the median throughput is shown; the table has the range of all. */
 #ifndef KV_BENCH_PAGE_H
 #define KV_BENCH_PAGE_H
 

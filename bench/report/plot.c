@@ -7,13 +7,12 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
 
-/* Of the drawing, and of what is around the lines in it. */
-#define WIDTH  760.0
-#define HEIGHT 320.0
-#define LEFT   70.0
-#define RIGHT  15.0
-#define TOP    15.0
-#define BOTTOM 45.0
+/* Positions are percentages of the area between the axes. So a narrow screen squeezes the lines,
+ * and the text keeps its size. The page's style leaves room around that area. */
+#define FULL 100.0
+
+/* The text of a mark beyond this position stands on its left. */
+#define MARK_TURNS_AT 70.0
 
 /* What a position on an axis is made of. */
 struct scale {
@@ -56,10 +55,11 @@ struct plot_line *plot_line_add(struct plot *plot, const char *name)
     struct plot_line *line;
 
     if (plot->line_count == PLOT_LINES_MAX) {
+        plot->lines_left_out++;
         return NULL;
     }
-    line = &plot->lines[plot->line_count++];
-    snprintf(line->name, sizeof line->name, "%s", name);
+    line = &plot->lines[plot->line_count];
+    *line = (struct plot_line){.name = name, .color = plot->line_count++};
     line->points = kv_alloc_zero(PLOT_POINTS_MAX, sizeof *line->points);
     return line;
 }
@@ -87,7 +87,7 @@ void plot_close(struct plot *plot)
     for (uint32_t i = 0; i < plot->line_count; i++) {
         kv_free(plot->lines[i].points);
     }
-    plot->line_count = plot->mark_count = 0;
+    plot->line_count = plot->lines_left_out = plot->mark_count = 0;
 }
 
 void plot_write_text(FILE *out, const char *text)
@@ -169,13 +169,11 @@ static void write_tick(FILE *out, const struct scale *scale, double value, bool 
     const double at = place(scale, value);
 
     if (is_x) {
-        fprintf(out, "<line x1='%.1f' x2='%.1f' y1='%.1f' y2='%.1f' class='grid'/>", at, at, TOP,
-                HEIGHT - BOTTOM);
-        fprintf(out, "<text x='%.1f' y='%.1f' text-anchor='middle'>", at, HEIGHT - BOTTOM + 16);
+        fprintf(out, "<line x1='%.2f%%' x2='%.2f%%' y2='100%%' class='grid'/>", at, at);
+        fprintf(out, "<text x='%.2f%%' y='100%%' dy='16' text-anchor='middle'>", at);
     } else {
-        fprintf(out, "<line x1='%.1f' x2='%.1f' y1='%.1f' y2='%.1f' class='grid'/>", LEFT,
-                WIDTH - RIGHT, at, at);
-        fprintf(out, "<text x='%.1f' y='%.1f' text-anchor='end'>", LEFT - 6, at + 4);
+        fprintf(out, "<line x2='100%%' y1='%.2f%%' y2='%.2f%%' class='grid'/>", at, at);
+        fprintf(out, "<text x='-6' y='%.2f%%' dy='4' text-anchor='end'>", at);
     }
     write_number(out, value);
     fputs("</text>\n", out);
@@ -209,28 +207,42 @@ static void write_ticks(FILE *out, const struct scale *scale, bool is_x)
     }
 }
 
-static const char *color_of(uint32_t line)
-{
-    static const char *const colors[] = {"#1f77b4", "#d62728", "#2ca02c", "#ff7f0e",
-                                         "#9467bd", "#8c564b", "#17becf", "#7f7f7f"};
+struct color {
+    char text[sizeof "hsl(359.9 45% 50%)"];
+};
 
-    return colors[line % (sizeof colors / sizeof colors[0])];
+/* Beyond the table, each hue is the golden angle away from the last. */
+static struct color color_of(const struct plot_line *line)
+{
+    static const struct color colors[PLOT_LINES_MAX] = {
+        {"#1f77b4"}, {"#d62728"}, {"#2ca02c"}, {"#ff7f0e"}, {"#9467bd"}, {"#8c564b"},
+        {"#17becf"}, {"#7f7f7f"}, {"#e377c2"}, {"#bcbd22"}, {"#4b4bf0"}, {"#c2188b"},
+        {"#0b7a6b"}, {"#d9a679"}, {"#8fb4e8"}, {"#66d98c"}};
+    struct color color;
+
+    if (line->color < PLOT_LINES_MAX) {
+        return colors[line->color];
+    }
+    snprintf(color.text, sizeof color.text, "hsl(%.1f 45%% 50%%)", fmod(137.5 * line->color, 360));
+    return color;
 }
 
-static void write_line(FILE *out, const struct plot_line *line, uint32_t number,
-                       const struct scale *x, const struct scale *y)
+static void write_line(FILE *out, const struct plot_line *line, const struct scale *x,
+                       const struct scale *y)
 {
-    fprintf(out, "<polyline fill='none' stroke='%s' stroke-width='1.8'%s points='",
-            color_of(number), line->dashed ? " stroke-dasharray='6 4'" : "");
+    fprintf(out,
+            "<svg viewBox='0 0 100 100' preserveAspectRatio='none'>"
+            "<polyline fill='none' stroke='%s' stroke-width='1.8'%s points='",
+            color_of(line).text, line->dashed ? " stroke-dasharray='6 4'" : "");
     for (uint32_t i = 0; i < line->count; i++) {
-        fprintf(out, "%.1f,%.1f ", place(x, line->points[i][0]), place(y, line->points[i][1]));
+        fprintf(out, "%.2f,%.2f ", place(x, line->points[i][0]), place(y, line->points[i][1]));
     }
     fputs("'><title>", out);
     plot_write_text(out, line->name);
-    fputs("</title></polyline>\n", out);
+    fputs("</title></polyline></svg>\n", out);
     /* A line of one point would not be seen, and of few points one wants to know where they are. */
     for (uint32_t i = 0; line->count <= 12 && i < line->count; i++) {
-        fprintf(out, "<circle r='3' fill='%s' cx='%.1f' cy='%.1f'/>", color_of(number),
+        fprintf(out, "<circle r='3' fill='%s' cx='%.2f%%' cy='%.2f%%'/>", color_of(line).text,
                 place(x, line->points[i][0]), place(y, line->points[i][1]));
     }
 }
@@ -240,13 +252,14 @@ static void write_marks(FILE *out, const struct plot *plot, const struct scale *
     for (uint32_t i = 0; i < plot->mark_count; i++) {
         const double at = place(x, plot->marks[i].x);
 
-        if (at < LEFT || at > WIDTH - RIGHT) {
+        if (at < 0 || at > FULL) {
             continue;
         }
         fprintf(out,
-                "<line x1='%.1f' x2='%.1f' y1='%.1f' y2='%.1f' class='mark'/>"
-                "<text x='%.1f' y='%.1f' class='mark'>",
-                at, at, TOP, HEIGHT - BOTTOM, at + 3, TOP + 12 + 12 * (i % 3));
+                "<line x1='%.2f%%' x2='%.2f%%' y2='100%%' class='mark'/>"
+                "<text x='%.2f%%' y='%u' %s class='mark'>",
+                at, at, at, 12 + 12 * (i % 3),
+                at > MARK_TURNS_AT ? "dx='-3' text-anchor='end'" : "dx='3'");
         plot_write_text(out, plot->marks[i].text);
         fputs("</text>\n", out);
     }
@@ -255,19 +268,26 @@ static void write_marks(FILE *out, const struct plot *plot, const struct scale *
 static void write_legend(FILE *out, const struct plot *plot)
 {
     fputs("<figcaption>", out);
-    for (uint32_t i = 0; i < plot->line_count; i++) {
-        fprintf(out, "<span><b style='color:%s'>%s</b> ", color_of(i),
-                plot->lines[i].dashed ? "- -" : "&#9632;");
-        plot_write_text(out, plot->lines[i].name);
-        fputs("</span> ", out);
+    for (const struct plot_line *line = plot->lines; line < plot->lines + plot->line_count;
+         line++) {
+        if (line->count > 0) {
+            fprintf(out, "<span><b style='color:%s'>%s</b> ", color_of(line).text,
+                    line->dashed ? "- -" : "&#9632;");
+            plot_write_text(out, line->name);
+            fputs("</span> ", out);
+        }
+    }
+    if (plot->lines_left_out > 0) {
+        fprintf(out, "<em>A plot has room for %d lines, so it leaves out %u.</em>", PLOT_LINES_MAX,
+                plot->lines_left_out);
     }
     fputs("</figcaption>\n", out);
 }
 
 void plot_write(FILE *out, const struct plot *plot)
 {
-    struct scale x = {.axis = plot->x, .from = LEFT, .to = WIDTH - RIGHT};
-    struct scale y = {.axis = plot->y, .from = HEIGHT - BOTTOM, .to = TOP};
+    struct scale x = {.axis = plot->x, .from = 0, .to = FULL};
+    struct scale y = {.axis = plot->y, .from = FULL, .to = 0};
     uint32_t points = 0;
 
     for (uint32_t i = 0; i < plot->line_count; i++) {
@@ -280,18 +300,16 @@ void plot_write(FILE *out, const struct plot *plot)
     fit(plot, 1, &y);
     fputs("<figure><h3>", out);
     plot_write_text(out, plot->title);
-    fprintf(out, "</h3>\n<svg viewBox='0 0 %.0f %.0f' role='img'>\n", WIDTH, HEIGHT);
+    fputs("</h3>\n<svg role='img'>\n", out);
     write_ticks(out, &x, true);
     write_ticks(out, &y, false);
     write_marks(out, plot, &x);
     for (uint32_t i = 0; i < plot->line_count; i++) {
-        write_line(out, &plot->lines[i], i, &x, &y);
+        write_line(out, &plot->lines[i], &x, &y);
     }
-    fprintf(out, "<text x='%.1f' y='%.1f' text-anchor='middle'>", (LEFT + WIDTH - RIGHT) / 2,
-            HEIGHT - 8);
+    fputs("<text x='50%' y='100%' dy='36' text-anchor='middle'>", out);
     plot_write_text(out, plot->x_label);
-    fprintf(out, "</text><text transform='translate(14 %.1f) rotate(-90)' text-anchor='middle'>",
-            (TOP + HEIGHT - BOTTOM) / 2);
+    fputs("</text><text x='-50' y='-14'>", out);
     plot_write_text(out, plot->y_label);
     fputs("</text></svg>\n", out);
     write_legend(out, plot);

@@ -20,7 +20,8 @@ enum plot_axis {
 };
 
 struct plot_line {
-    char name[PLOT_NAME_BYTES];
+    const char *name; /* borrowed */
+    uint32_t color; /* Different numbers are different colours. At first it is the line's index. */
     bool dashed;
     uint32_t count;
     double (*points)[2]; /* x, y; memory of the plot's */
@@ -32,14 +33,15 @@ struct plot {
     enum plot_axis x, y;
     uint32_t line_count;
     struct plot_line lines[PLOT_LINES_MAX];
-    uint32_t mark_count; /* vertical lines with a text */
+    uint32_t lines_left_out; /* The legend tells of these. */
+    uint32_t mark_count;     /* vertical lines with a text */
     struct plot_mark {
         double x;
         char text[PLOT_NAME_BYTES];
     } marks[PLOT_MARKS_MAX];
 };
 
-/* A new line of the plot; NULL: there are enough. */
+/* A new line of the plot; NULL: there are enough. The name must outlive the plot. */
 struct plot_line *plot_line_add(struct plot *plot, const char *name);
 
 /* A point of it, in the order of x. What does not fit is left out. */

@@ -1,5 +1,5 @@
 # What an operator does, with an operator's tools.
-foreach(test monitor backups alerts)
+foreach(test monitor backups alerts report)
   kv_python(operate ${test} test_${test} TIMEOUT 600)
 endforeach()
 kv_python(operate page test_page.Page TIMEOUT 600)

@@ -85,7 +85,7 @@ static void a_run_has_curves_and_timelines_and_a_manifest(void **state)
     char *text = page_of(results, names, 1);
 
     (void)state;
-    assert_int_equal(count_of(text, "<svg"), 3);
+    assert_int_equal(count_of(text, "<figure>"), 3);
     assert_non_null(strstr(text, "Latency by percentile"));
     assert_non_null(strstr(text, "Throughput over time"));
     assert_non_null(strstr(text, "kill 2</text>"));
@@ -108,6 +108,23 @@ static void of_repeated_runs_the_middle_one_is_shown_with_the_range(void **state
     free(text);
 }
 
+static void runs_that_measured_different_things_keep_their_rows(void **state)
+{
+    const char *const names[] = {"a/run", "seed/run", "c/run", "kill/run"};
+    json_t *results[] = {result_of(1000, ""), result_of(2000, ""), result_of(3000, ""),
+                         result_of(4000, "\"faults\":[{\"what\":\"kill\",\"node\":2}],")};
+    json_object_set_new(json_object_get(results[1], "settings"), "seed", json_integer(5));
+    json_object_set_new(json_object_get(results[2], "settings"), "workload", json_string("c"));
+    char *text = page_of(results, names, 4);
+
+    (void)state;
+    assert_non_null(strstr(text, "<td>1000..2000 (2)</td>"));
+    assert_int_equal(count_of(text, "<td>a/run</td>"), 1);
+    assert_int_equal(count_of(text, "<td>c/run</td>"), 1);
+    assert_int_equal(count_of(text, "<td>kill/run</td>"), 1);
+    free(text);
+}
+
 static void partitions_are_drawn_with_what_would_be_linear(void **state)
 {
     const char *const names[] = {"a", "b", "c"};
@@ -120,7 +137,7 @@ static void partitions_are_drawn_with_what_would_be_linear(void **state)
     const char *two = strstr(text, "<td>a</td>");
 
     (void)state;
-    assert_int_equal(count_of(text, "<svg"), 4);
+    assert_int_equal(count_of(text, "<figure>"), 4);
     assert_non_null(strstr(text, "<title>linear</title>"));
     assert_non_null(strstr(text, "<title>a, 10 % on several partitions</title>"));
     assert_true(one != NULL && two != NULL && one < two);
@@ -164,7 +181,7 @@ static void points_are_inside_of_the_drawing_whatever_they_are(void **state)
                 int used;
 
                 assert_int_equal(sscanf(at, "%lf,%lf %n", &left, &top, &used), 2);
-                assert_true(left >= 0 && left <= 760 && top >= 0 && top <= 320);
+                assert_true(left >= 0 && left <= 100 && top >= 0 && top <= 100);
                 at += used;
             }
             assert_null(strstr(text, "nan"));
@@ -189,13 +206,17 @@ static void a_plot_without_points_is_not_drawn(void **state)
 
 static void lines_beyond_the_most_are_left_out(void **state)
 {
-    struct plot plot = {0};
+    struct plot plot = {.title = "t", .x_label = "x", .y_label = "y"};
 
     (void)state;
     for (int i = 0; i < PLOT_LINES_MAX; i++) {
         assert_non_null(plot_line_add(&plot, "line"));
     }
     assert_null(plot_line_add(&plot, "line"));
+    plot_point_add(&plot.lines[0], 1, 1);
+    char *text = drawn(&plot);
+    assert_non_null(strstr(text, "so it leaves out 1."));
+    free(text);
     plot_close(&plot);
 }
 
@@ -205,6 +226,7 @@ int main(void)
         cmocka_unit_test(a_page_needs_nothing_from_elsewhere),
         cmocka_unit_test(a_run_has_curves_and_timelines_and_a_manifest),
         cmocka_unit_test(of_repeated_runs_the_middle_one_is_shown_with_the_range),
+        cmocka_unit_test(runs_that_measured_different_things_keep_their_rows),
         cmocka_unit_test(partitions_are_drawn_with_what_would_be_linear),
         cmocka_unit_test(points_are_inside_of_the_drawing_whatever_they_are),
         cmocka_unit_test(a_plot_without_points_is_not_drawn),

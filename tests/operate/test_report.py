@@ -1,0 +1,34 @@
+"""The page of kvbench report in Chromium."""
+import json
+
+from browser import Browser
+from rig import Case, run
+
+
+class Report(Case):
+    def test_each_run_has_one_name_and_one_colour_on_any_screen(self):
+        self.start(1)
+        result = json.loads(run("kvbench", "run", "-w", "a", "-n", 100, "--clients", 1, "--seconds", 2, "-o", "json").stdout)
+        files = [self.work / f"a-folder-with-a-long-name-{number:02}" / "run.json" for number in range(18)]
+        for number, file in enumerate(files):
+            result["settings"]["clients"], result["cluster"]["partitions"] = 1000 + number, 1 + number // 9
+            result["search"] = {"trials": [{"rate": 1000, "p99_us": 500}]} if number % 2 else None
+            file.parent.mkdir()
+            file.write_text(json.dumps(result))
+        report = self.work / "report.html"
+        report.write_text(run("kvbench", "report", *files).stdout)
+        page = Browser(self).open(report.as_uri())
+        page.shows("section", "only the first 16 of the table's 18 rows")
+        self.assertEqual(page.value("[...document.querySelectorAll('td:first-child')].map((each) => each.innerText)"), list(map(str, files)))
+
+        legends = page.value("""[...document.querySelectorAll('figcaption')].map((legend) =>
+            [...legend.querySelectorAll('span')].map((each) => [each.lastChild.data, getComputedStyle(each.firstChild).color]))""")
+        self.assertEqual(sorted(map(len, legends)), [2, 8, 16, 16, 16])
+        pairs = {tuple(pair) for legend in legends for pair in legend}
+        self.assertEqual([len(set(column)) for column in zip(*pairs)], [len(pairs)] * 2)
+
+        page.look(1280, "light", 1600, "report")
+        self.assertTrue(page.value("(({scrollWidth, clientWidth}) => scrollWidth <= clientWidth)(document.querySelector('table'))"))
+        page.look(375, "dark", 2400, "report-narrow")
+        boxes = page.value("[...document.querySelectorAll('svg text')].map((each) => each.getBoundingClientRect().toJSON())")
+        self.assertEqual([box for box in boxes if box["height"] < 11 or box["left"] < 0 or box["right"] > 375], [])
