@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A partition's part in the planning of buckets: its samples, its sizes, the marks of placed keys,
- * and the moves that it refuses. Tests PB2, PB4, PB5 and PB7 of planner.md. */
+ * and the moves that it refuses. Tests PB2, PB4, PB5 and PB7 of planner.md.
+ * Tests BP5 of kv_reports.c. */
 #include <stdio.h>
 
 #include "partition/command/bundle.h"

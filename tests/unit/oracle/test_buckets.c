@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The planner of buckets in simulated time. The oracle's machine and the partitions' pickers are
  * real. The loads, the sizes and the migration are models.
- * Tests PB1, PB3, PB4, PB5, PB6, PB8 and PB9 of planner.md. */
+ * Tests PB1, PB3, PB4, PB5, PB6, PB8 and PB9 of planner.md.
+ * Tests BP3 and BP4 of oracle_buckets.c. */
 #include <string.h>
 #include <sys/param.h>
 #include <time.h>
