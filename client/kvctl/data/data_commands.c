@@ -55,7 +55,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl put user:1 Ada\n"
      "  kvctl put --read-files picture @picture.png\n"
      "  date | kvctl put --read-files now -\n"
-     "  kvctl put --literal handle @ada            the value is '@ada'\n"
+     "  kvctl put --literal sign -                 the value is '-'\n"
      "  kvctl put -- -key -value                   both begin with '-'\n"
      "  kvctl put --encoding hex 00ff 0a           key and value in hex\n"
      "  kvctl put code:7 3141 --ttl 5m             expires in five minutes\n"

@@ -5,9 +5,11 @@
 
 #include "client/kvctl/transfer/rows.h"
 
-#define CSV_SEPARATORS       ",;\t|"
+#define CSV_SEPARATORS ",;\t|"
 
-#define CSV_PLAIN_TSV_ADVICE "if the file's quotes are ordinary text, give --format plain-tsv"
+#define CSV_PLAIN_TSV_ADVICE                                                                       \
+    "if the file's quotes are ordinary text, give --format plain-tsv, or escaped-tsv for a "       \
+    "database's export"
 
 /* A message shows at most this much of the first line. */
 #define CSV_SHOWN_BYTES_MAX 60

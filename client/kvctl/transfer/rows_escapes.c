@@ -4,6 +4,8 @@
  * without that a row is refused if the two readings differ and the file permits both. */
 #include "client/kvctl/transfer/rows_csv.h"
 
+#include <ctype.h>
+
 /* Return the byte that a backslash and this letter stand for, or -1. */
 static int meaning_of(uint8_t letter)
 {
@@ -27,6 +29,8 @@ bool csv_unescape(kv_slice cell, struct kv_buffer *ret)
         int byte = cell.data[at];
         if (byte == '\\') {
             byte = ++at < cell.size ? meaning_of(cell.data[at]) : -1;
+            /* This is NUL and a digit to MySQL, but an octal number to PostgreSQL. */
+            byte = byte == 0 && at + 1 < cell.size && isdigit(cell.data[at + 1]) ? -1 : byte;
         }
         if (byte < 0) {
             return false;
@@ -49,8 +53,10 @@ bool csv_has_plain_backslash(kv_slice text)
         if (text.data[at] != '\\' || ends_cell(text, at + 1)) {
             continue;
         }
+        const bool begins_line = at == 0 || text.data[at - 1] == '\n';
         const uint8_t letter = text.data[++at];
-        if (letter == 'N' ? !ends_cell(text, at + 1) : meaning_of(letter) < 0) {
+        const bool is_mark = letter == 'N' || (letter == '.' && begins_line); /* NULL, or the end */
+        if (is_mark ? !ends_cell(text, at + 1) : meaning_of(letter) < 0) {
             return true;
         }
     }

@@ -12,17 +12,16 @@
 /* Only this much of a name or a value is compared with the words below. */
 #define WORD_BYTES_MAX 64
 
-#define REDIS_ADVICE   "to keep it, copy from a running Redis with 'kvctl import redis://HOST'"
-
 /* Lists have a space around each word. Words are in lower case, without '_', '-' or spaces. */
 #define UNSET_WORDS " false f no n null nil none nan nat na n/a \\n never infinity "
 #define TYPE_NAMES  " type datatype keytype valuetype redistype kind "
-#define VERB_NAMES  " op operation action event verb "
+#define DELETIONS   " delete deleted del d remove removed expired "
 
 #define NOT_DELETED "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"
 #define NOT_DECODED                                                                                \
     "the text would be stored undecoded; decode it first, or write bytes as {\"hex\":...} in JSON"
-#define NO_COLLECTION "the value would be stored as a string, not as a collection; " REDIS_ADVICE
+#define NO_COLLECTION                                                                              \
+    "the value would be stored as a string, not as a collection; " ROWS_REDIS_ADVICE
 
 enum test { IS_SET, IS_LISTED, IS_DATABASE, IS_PRESENT };
 
@@ -30,6 +29,7 @@ static const struct kind {
     const char *names, *stems; /* whole names, and parts of names */
     enum test test;            /* the values that have the effect */
     bool is_certain;           /* the kind counts also if the columns are named */
+    bool is_of_element;        /* if they are, it counts once a key has several elements */
     const char *values;
     const char *effect;
 } kinds[] = {
@@ -37,21 +37,23 @@ static const struct kind {
      .effect = "the key would never expire; give " ROWS_TTL " or " ROWS_EXPIRES
                " instead, in milliseconds"},
     {" tombstone removed ", " delet ", IS_SET, .effect = NOT_DELETED},
-    {" type" VERB_NAMES, "", IS_LISTED, .values = " delete deleted del d remove removed expired ",
+    {" op operation ", "", IS_LISTED, .is_certain = true, .values = DELETIONS,
      .effect = NOT_DELETED},
+    {" type action event verb ", "", IS_LISTED, .values = DELETIONS, .effect = NOT_DELETED},
     {" encoding valueencoding keyencoding contentencoding compression ", "", IS_LISTED,
-     .values = " base64 base64url b64 hex escape gzip zlib zstd snappy lz4 ",
+     .is_certain = true, .values = " base64 base64url b64 hex escape gzip zlib zstd snappy lz4 ",
      .effect = NOT_DECODED},
     {" base64 isbase64 isbase64encoded encoded compressed ", "", IS_SET, .effect = NOT_DECODED},
     {" db database dbindex dbnumber dbnum dbid redisdb ", "", IS_DATABASE,
-     .effect =
-         "the row would go to database 0, and replace a key of that name there; " REDIS_ADVICE},
+     .effect = "the row would go to database 0, and replace a key of that name "
+               "there; " ROWS_REDIS_ADVICE},
     {TYPE_NAMES, "", IS_LISTED, .is_certain = true, .values = " hash zset sortedset rejsonrl ",
      .effect = NO_COLLECTION},
-    {TYPE_NAMES, "", IS_LISTED, .values = " list set stream ", .effect = NO_COLLECTION},
-    {" field member ", "", IS_PRESENT,
+    {TYPE_NAMES, "", IS_LISTED, .is_of_element = true, .values = " list set stream ",
+     .effect = NO_COLLECTION},
+    {" field member ", "", IS_PRESENT, .is_of_element = true,
      .effect = "each row would replace its whole key with a string, and add to no "
-               "collection; " REDIS_ADVICE},
+               "collection; " ROWS_REDIS_ADVICE},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])
@@ -61,8 +63,12 @@ static const struct kind {
 
 /* These columns say when or how a row was written. Rows of one key that differ only in them are a
  * log of changes, of which the last one is meant. */
-#define LOG_NAMES VERB_NAMES "ts rev seq sequence offset lsn "
-#define LOG_STEMS " time date version revision creat modif chang ttl expir "
+#define LOG_NAMES                                                                                  \
+    " op operation action event verb ts rev seq sequence offset lsn id rowid index createdat "     \
+    "updatedat modifiedat lastmodified expiresat "
+#define LOG_WORDS                                                                                  \
+    " time date timestamp datetime mtime ctime version revision created creation modified "        \
+    "updated changed ttl expires expiry expiration "
 
 /* The spelling of the lists, with its spaces. */
 struct word {
@@ -136,13 +142,34 @@ static bool has_stem(kv_slice name, const char *stems)
     return false;
 }
 
+/* pandas writes the number of each row into a column without a name. */
+static bool is_of_log(kv_slice name, const struct word *word)
+{
+    for (size_t at = 0, end = 1; at < name.size; at = end++) {
+        while (continues_word(name, end)) {
+            end++;
+        }
+        const struct word part = word_of(kv_slice_of(name.data + at, end - at));
+        if (has(LOG_WORDS, &part)) {
+            return true;
+        }
+    }
+    return name.size == 0 || has(LOG_NAMES, word);
+}
+
+static bool are_named(const struct rows *rows)
+{
+    return rows->key_column != NULL && rows->value_column != NULL;
+}
+
 uint32_t rows_meanings_of(const struct rows *rows, kv_slice name)
 {
-    const bool are_named = rows->key_column != NULL && rows->value_column != NULL;
-    const struct word word = word_of(name);
-    uint32_t meanings = has(LOG_NAMES, &word) || has_stem(name, LOG_STEMS) ? 0 : IDENTIFIES;
+    /* Consul's session is a lease. */
+    const bool is_lease = rows->json.writer == ROWS_WRITER_CONSUL && rows_is_named(name, "session");
+    const struct word word = word_of(is_lease ? kv_slice_of_text("lease") : name);
+    uint32_t meanings = is_of_log(name, &word) ? 0 : IDENTIFIES;
     for (size_t i = 0; i < KINDS; i++) {
-        if ((!are_named || kinds[i].is_certain) &&
+        if ((!are_named(rows) || kinds[i].is_certain || kinds[i].is_of_element) &&
             (has(kinds[i].names, &word) || has_stem(name, kinds[i].stems))) {
             meanings |= 1U << i;
         }
@@ -183,7 +210,12 @@ void rows_check_unused(struct rows *rows, kv_slice name, uint32_t meanings, kv_s
         return;
     }
     for (size_t i = 0; i < KINDS; i++) {
-        if ((meanings & 1U << i) != 0 && has_effect(&kinds[i], value, &word)) {
+        if ((meanings & 1U << i) == 0 || !has_effect(&kinds[i], value, &word)) {
+            continue;
+        }
+        if (kinds[i].is_of_element && are_named(rows)) {
+            rows->repeats.is_element = true;
+        } else {
             rows_doubt(
                 rows, "'%s' cannot be imported, so %s%s", csv_show_line(name).text, kinds[i].effect,
                 kinds[i].is_certain ? ""

@@ -14,6 +14,9 @@
 /* Later keys are compared with the remembered ones, but not with each other. */
 #define KEYS_MAX 1500000
 
+/* This is the identity of a key that several have with one value, so none may change it. */
+#define SHARED UINT32_MAX
+
 struct rows_seen {
     uint64_t key; /* 0: the slot is free */
     uint32_t value, identity;
@@ -76,12 +79,18 @@ void rows_check_repeat(struct rows *rows)
     if (rows->anyway || rows->doubt[0] != '\0') {
         return;
     }
-    const struct rows_seen seen = {.key = XXH3_64bits(row->key.data, row->key.size) | 1ULL << 63,
-                                   .value = (uint32_t)XXH3_64bits(row->value.data, row->value.size),
-                                   .identity = repeats->identity};
+    const uint64_t life = row->ttl_ms + (uint64_t)row->expires_at_ms;
+    const struct rows_seen seen = {
+        .key = XXH3_64bits(row->key.data, row->key.size) | 1ULL << 63,
+        .value = (uint32_t)XXH3_64bits_withSeed(row->value.data, row->value.size, life),
+        .identity = repeats->identity};
     maybe_grow(repeats);
     struct rows_seen *slot = find_slot(repeats, seen.key);
-    if (slot->key == 0 && repeats->key_count < KEYS_MAX) {
+    const bool is_array = row->value.size > 0 && row->value.data[0] == '[';
+    if (repeats->is_element && (slot->key != 0 || is_array)) {
+        rows_doubt(rows, "its key has the elements of a collection, but would be stored as one "
+                         "string; " ROWS_REDIS_ADVICE);
+    } else if (slot->key == 0 && repeats->key_count < KEYS_MAX) {
         *slot = seen;
         repeats->key_count++;
     } else if (slot->key == 0 && repeats->has_identities) {
@@ -93,5 +102,7 @@ void rows_check_repeat(struct rows *rows)
         slot->value = seen.value;
     } else if (slot->key != 0 && slot->value != seen.value) {
         doubt_repeat(rows);
+    } else if (slot->key != 0) {
+        slot->identity = SHARED;
     }
 }

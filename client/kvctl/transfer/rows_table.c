@@ -185,7 +185,9 @@ static enum rows_found next_record(struct rows *rows)
     }
     rows_pass(rows, record.size);
     const kv_slice written = kv_slice_of(text.data + mark, record.text_size - mark);
-    if (record.count == 0 || take_later_header(rows, &record, written)) {
+    const bool is_end_mark = /* PostgreSQL's */
+        rows_has_format(rows, "escaped-tsv") && kv_slice_equal(written, kv_slice_of_text("\\."));
+    if (record.count == 0 || is_end_mark || take_later_header(rows, &record, written)) {
         return ROWS_SKIPPED;
     }
     return csv_take_record(rows, &record, written);
