@@ -9,6 +9,7 @@
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/backup/backup_commands.h"
 #include "client/kvctl/cli/fence.h"
+#include "client/kvctl/cli/pattern.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/health/health_commands.h"
@@ -86,6 +87,7 @@ enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
 {
     command = kvctl_maybe_keep_previous(command, options);
     enum kvctl_exit code = kvctl_command_check(command, options);
+    code = code == KVCTL_EXIT_OK ? kvctl_pattern_check(command, options) : code;
     if (code != KVCTL_EXIT_OK) {
         return code;
     }

@@ -7,8 +7,6 @@
 
 #include "client/kvctl/cli/report.h"
 #include "multicast/base/clock.h"
-#include "client/kvctl/cli/target.h"
-#include "client/request/request_prefix.h"
 
 uint32_t kvctl_command_words(const struct kvctl_command *command)
 {
@@ -22,7 +20,7 @@ struct kvctl_arguments kvctl_arguments_of(const struct kvctl_command *command,
     return (struct kvctl_arguments){options->arguments + skip, options->argument_count - skip};
 }
 
-static bool has_prefix_argument(const struct kvctl_command *command)
+bool kvctl_takes_prefix(const struct kvctl_command *command)
 {
     return strcmp(command->arguments, "[PREFIX]") == 0;
 }
@@ -31,7 +29,7 @@ bool kvctl_command_knows(const struct kvctl_command *command, enum kvctl_option 
 {
     static const bool common[KVCTL_OPTIONS] = {KVCTL_WITH(OUTPUT), KVCTL_WITH(QUIET),
                                                KVCTL_WITH(VERBOSE), KVCTL_WITH(HELP)};
-    const bool takes_prefix = command->options[KVCTL_OPTION_PREFIX] || has_prefix_argument(command);
+    const bool takes_prefix = command->options[KVCTL_OPTION_PREFIX] || kvctl_takes_prefix(command);
     return common[option] || command->options[option] ||
            (option == KVCTL_OPTION_LITERAL && takes_prefix);
 }
@@ -78,83 +76,6 @@ static enum kvctl_exit check_repeats(const struct kvctl_command *command,
     return KVCTL_EXIT_OK;
 }
 
-static bool has_pattern(const struct kvctl_command *command, const struct kvctl_options *options)
-{
-    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    if (kvctl_given(options, KVCTL_OPTION_LITERAL) || options->encoding != KVCTL_ENCODING_UTF8) {
-        return false;
-    }
-    for (uint32_t i = 0; i < options->prefix_count; i++) {
-        if (request_is_pattern(kv_slice_of_text(options->prefixes[i]))) {
-            return true;
-        }
-    }
-    for (uint32_t i = 0; i < options->borrowed_count && options->call_count > 0; i++) {
-        if (request_is_pattern(kv_slice_of_text(options->borrowed[i].key))) {
-            return true;
-        }
-    }
-    return has_prefix_argument(command) && arguments.count > 0 &&
-           request_is_pattern(kv_slice_of_text(arguments.words[0]));
-}
-
-static kv_status find_key(const struct kvctl_options *options, kv_client *client, kv_slice prefix)
-{
-    uint8_t end[KV_KEY_BYTES_MAX];
-    kv_result *page = nullptr;
-    if (prefix.size > KV_KEY_BYTES_MAX) {
-        return KV_NOT_FOUND;
-    }
-    const struct wire_range range = wire_range_of_prefix(prefix, end);
-    const kv_op op = {.code = KV_OP_KEYS,
-                      .number = KV_SCAN_LOOSE,
-                      .from = format_bytes(range.from),
-                      .to = format_bytes(range.to),
-                      .limit = 1,
-                      .stale_ok = kvctl_given(options, KVCTL_OPTION_STALE)};
-    const kv_status status = kvctl_execute(client, &op, &page);
-    const bool is_empty = status == KV_OK && kv_result_count(page) == 0;
-    kv_result_free(page);
-    return is_empty ? KV_NOT_FOUND : status;
-}
-
-static enum kvctl_exit refuse_pattern(const struct kvctl_command *command,
-                                      const struct kvctl_options *options)
-{
-    return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                      "%s: " REQUEST_PATTERN_TEXT ", or add "
-                      "--literal if the keys contain the * itself",
-                      command->name);
-}
-
-/* A read takes a prefix with a '*' if some key begins so. Anything else could do harm if the user
- * meant a pattern, whatever keys there are. */
-static enum kvctl_exit check_pattern(const struct kvctl_command *command,
-                                     const struct kvctl_options *options)
-{
-    if (!has_pattern(command, options)) {
-        return KVCTL_EXIT_OK;
-    }
-    if (!command->reads_prefix) {
-        return refuse_pattern(command, options);
-    }
-    kv_client *client = nullptr;
-    enum kvctl_exit code = kvctl_connect_any(options, &client);
-    if (code != KVCTL_EXIT_OK) {
-        return code;
-    }
-    const char *prefix =
-        options->prefix != NULL ? options->prefix : kvctl_arguments_of(command, options).words[0];
-    const kv_status status = find_key(options, client, kv_slice_of_text(prefix));
-    if (status == KV_NOT_FOUND) {
-        code = refuse_pattern(command, options);
-    } else if (status != KV_OK) {
-        code = kvctl_fail_status(options, client, status, command->name);
-    }
-    kv_client_close(&client);
-    return code;
-}
-
 /* A command that --off undoes sets something for a prefix. Return the prefix if it is a word with
  * which other programs switch or list a setting, or else NULL. */
 static const char *find_switch_word(const struct kvctl_command *command,
@@ -163,7 +84,7 @@ static const char *find_switch_word(const struct kvctl_command *command,
     static const char *const words[] = {"on",      "off", "true", "false",  "enable",
                                         "disable", "all", "list", "status", "show"};
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    if (!has_prefix_argument(command) || !command->options[KVCTL_OPTION_OFF] ||
+    if (!kvctl_takes_prefix(command) || !command->options[KVCTL_OPTION_OFF] ||
         arguments.count == 0 || kvctl_given(options, KVCTL_OPTION_OFF) ||
         kvctl_given(options, KVCTL_OPTION_LITERAL) || options->encoding != KVCTL_ENCODING_UTF8) {
         return NULL;
@@ -196,10 +117,6 @@ enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
     if (options->output == KVCTL_OUTPUT_TABLE && !command->has_table && !options->traced) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "%s has no table; leave out -o table, or use -o json", command->name);
-    }
-    const enum kvctl_exit code = check_pattern(command, options);
-    if (code != KVCTL_EXIT_OK) {
-        return code;
     }
     const char *word = find_switch_word(command, options);
     if (word != NULL) {

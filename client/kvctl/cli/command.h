@@ -66,8 +66,10 @@ struct kvctl_command_group {
 /* Whether it takes an option: one of its row, or one that every command knows. */
 bool kvctl_command_knows(const struct kvctl_command *command, enum kvctl_option option);
 
-/* Check the options, the number of arguments, and that no prefix is a pattern. For a read, the
- * last may ask the cluster. A failure has been reported. */
+/* Return true if the command's first argument is a prefix. */
+bool kvctl_takes_prefix(const struct kvctl_command *command);
+
+/* Check the options and the number of arguments. A failure has been reported. */
 enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
                                     const struct kvctl_options *options);
 
