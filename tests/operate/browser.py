@@ -75,7 +75,7 @@ class Page:
         """Click on a visible element whose text is exactly this, or any. Returns the point."""
         x, y = until(lambda: self.value(f"""(() => {{
             const found = [...document.querySelectorAll({json.dumps(selector)})].filter((each) => each.offsetParent !== null &&
-                each.ariaDisabled !== 'true' && ['', each.textContent].includes({json.dumps(text)}))[{index}];
+                each.ariaDisabled !== 'true' && !each.matches('.early') && ['', each.textContent].includes({json.dumps(text)}))[{index}];
             found?.scrollIntoView({{block: 'nearest'}});
             const box = found?.getBoundingClientRect();
             return box && [box.x + box.width / 2, box.y + box.height / 2];

@@ -1,11 +1,13 @@
 """The console says what has happened to a key, and nothing else."""
 import contextlib
+import os
+import shutil
 import socket
 import socketserver
 import threading
 
 from browser import Browser
-from rig import ask, kill, kvctl, restart, run
+from rig import ask, kill, kvctl, restart, run, until
 from test_console import Console
 
 
@@ -61,10 +63,14 @@ class Outcomes(Console):
         page.press("Escape")
         # Fonts differ, so the button is put where the answer will be.
         page.value(f"document.querySelector('.danger').style.cssText = 'position: fixed; left: {x - 9}px; top: {y - 9}px'")
-        for _ in range(2):
-            page.click_at(x, y)
-        self.assertEqual(page.value(f"document.elementFromPoint({x}, {y}).textContent"), "Delete it")
+        # The page's timers wait, so that a slow machine cannot stretch the time between the clicks.
+        page.value("{ const set = setTimeout, held = []; window.setTimeout = (...timer) => held.push(timer); "
+                   "window.resume = () => { window.setTimeout = set; held.forEach((timer) => set(...timer)); }; }")
+        for offset in 0, 0, 10:
+            page.click_at(x + offset, y)
+        self.assertEqual(page.value(f"document.elementFromPoint({x + 10}, {y}).textContent"), "Delete it")
         self.assertEqual(page.text("#outcomes"), "")
+        page.value("resume()")
         self.holds("k", b"precious")
         page.click("Delete it")
         page.shows("#outcomes", "k was deleted")
@@ -179,3 +185,177 @@ class Outcomes(Console):
             page.shows("#outcomes", f"stock was {done}")
             page.shows("#key", "Set TTL")
             self.assertEqual((page.text("#key pre"), kvctl("get", "stock").stdout.strip()), (after, after))
+
+    def test_a_full_disk_lets_it_delete(self):
+        self.begin()
+        kvctl("put", "k", 1)
+        reserve_mib = 3 * shutil.disk_usage(self.work).free >> 20
+        kvctl("cluster", "restart", 1, env={**os.environ, "KVD_OPTIONS": f"--segment-mib 1 --reserve-mib {reserve_mib}"}, code=None)
+        until(lambda: kvctl("put", "other", 1, timeout="1s", code=None).returncode == 8, "a full disk")
+        page = self.open("k")
+        page.click("Edit")
+        page.click("Save")
+        page.shows("#key .stack .error", "is full")
+        self.assertEqual(page.text("#key .stack .error").count("is full"), 1)
+        page.click("Cancel")
+        page.click("Delete")
+        page.click("Delete it")
+        page.shows("#outcomes", "k was deleted")
+        kvctl("get", "k", code=3)
+
+    def test_a_click_outlives_a_change_of_the_value(self):
+        self.begin()
+        kvctl("put", "k", 1)
+        page = self.open("k")
+        page.shows("#key dl", "Size")
+        x, y = page.value("(({x, y}) => [x + 9, y + 9])(document.querySelector('#key .danger').getBoundingClientRect())")
+        page.mouse("mousePressed", x, y)
+        kvctl("incr", "k")
+        page.shows("#key pre", "2")
+        page.mouse("mouseReleased", x, y)
+        page.click("Delete it")
+        page.shows("#outcomes", "k was deleted")
+
+    def test_move_is_not_offered_while_the_tag_is_unknown(self):
+        self.begin()
+        kvctl("put", "{acme}/k", 1)
+        page = self.open()
+        page.shows("#names ul", "acme")
+        page.value("""{
+            const send = window.send = fetch;
+            window.fetch = async (url, options) => (url.pathname.endsWith('/tags')
+                ? new Response('{"error": "BUSY"}', {status: 503, headers: {'Kv-Gate': '0'}}) : send(url, options));
+            location.hash = '#key={acme}/k';
+        }""")
+        page.shows("#key", "Delete")
+        self.assertNotIn("Move", page.text("#key"))
+        page.value("void (window.fetch = send)")
+        page.shows("#key dl", "with all of {acme}")
+        self.assertNotIn("Move", page.text("#key"))
+
+    def test_back_shows_nothing_of_a_user_who_has_logged_out(self):
+        def visit(url):
+            page.call("Page.navigate", url=url)
+            until(lambda: page.value("document.readyState === 'complete' && location.href") == url, url)
+
+        def log_out():
+            page.value("window.isOld = true")
+            page.click("Log out")
+            until(lambda: not page.value("window.isOld") and page.focus() == "user", "the login")
+
+        self.begin("--secure")
+        kvctl("mput", "hr/a", "secret", "pub/a", 1)
+        for name, prefix in ("ann", "hr/"), ("bob", "pub/"):
+            kvctl("user", "add", name, "--role", "reader", "--prefix", prefix, "--password", input=f"password of {name}\n")
+        page = self.open("hr/first")
+        until(lambda: page.focus() == "user", "the login")
+        page.value("location.hash = '#key=hr/a'")
+        self.log_in(page, "ann", "password of ann")
+        page.shows("#key pre", "secret")
+        log_out()
+        self.log_in(page, "bob", "password of bob")
+        page.shows("#names ul", "pub/")
+        page.value("new Promise((resolve) => { addEventListener('hashchange', resolve); history.back(); })")
+        self.assertNotIn("hr/", page.value("document.body.innerHTML + document.title + location.href"))
+
+        page = self.open("hr/a")
+        self.log_in(page, "ann", "password of ann")
+        page.shows("#key pre", "secret")
+        page.value("window.isKept = true")
+        visit(self.gate["http"] + "/livez")
+        visit(self.gate["console"])
+        self.log_in(page, "ann", "password of ann")
+        log_out()
+        page.value("history.go(-2)")
+        until(lambda: page.value("window.isKept"), "the page that the browser has kept")
+        self.assertNotRegex(page.value("document.body.innerHTML + document.title"), "hr/|secret")
+        page.shows("#refusal", "Your login ended")
+
+
+class LostAnswers(Console):
+    def setUp(self):
+        super().setUp()
+        self.begin()
+        kvctl("put", "k", 10)
+        self.page = self.open("k")
+        self.page.shows("#key pre", "10")
+        # The fate befalls the next write. A request for an earlier outcome has a version that no key has.
+        self.page.value("""{
+            const send = fetch;
+            window.fetch = async (url, options) => {
+                const isWrite = ['PUT', 'DELETE'].includes(options.method) && !options.headers['If-Match']?.startsWith('"00000000');
+                const isNew = isWrite && !(window.sent ??= new Set()).has(url.href);
+                if (isWrite) sent.add(url.href);
+                const fate = isNew && window.fate;
+                if (fate) window.fate = null;
+                if (fate === 'busy') return new Response('{"error": "BUSY", "text": "busy"}', {status: 503, headers: {'Kv-Gate': '0'}});
+                if (fate === 'late') window.deliver = () => send(url, {...options, signal: null}).then((answer) => answer.status);
+                if (fate === 'lost') await send(url, options);
+                if (fate) throw new TypeError('no answer');
+                return send(url, options);
+            };
+        }""")
+
+    def press(self, label, shown, fate=None, typed=None):
+        if typed is not None:
+            self.page.fill("textarea", typed)
+        self.page.value(f"window.fate = '{fate or ''}'")
+        self.page.click(selector="#key h2")  # so that no two clicks look like a double click
+        self.page.click(label)
+        self.page.shows("body", shown)
+
+    def test_a_replacement_is_written_once(self):
+        self.press("Edit", "Cancel")
+        kvctl("incr", "k")
+        self.press("Save", "Nothing was saved", typed="20")
+        self.press("Replace it with mine", "may not have been saved", "lost")
+        self.assertNotRegex(self.page.text("#key"), "Nothing was saved|Replace it")
+        kvctl("incr", "k")
+        self.press("Save", "k was saved")
+        self.holds("k", b"21")
+
+    def test_a_forced_delete_is_executed_once(self):
+        self.press("Delete", "Delete this key?")
+        kvctl("incr", "k")
+        self.press("Delete it", "Nothing was changed")
+        self.press("Delete it anyway", "may not have been deleted", "lost")
+        kvctl("put", "k", "again")
+        self.press("Delete it", "k was deleted")
+        self.holds("k", b"again")
+
+    def test_a_value_that_is_typed_again_is_written_again(self):
+        self.press("Edit", "Cancel")
+        for typed in "2", "3":
+            self.press("Save", "may not have been saved", "lost", typed)
+            self.holds("k", typed.encode())
+        self.press("Save", "k was saved", typed="2")
+        self.holds("k", b"2")
+
+    def test_a_refusal_tells_of_the_earlier_save(self):
+        self.press("Edit", "Cancel")
+        self.press("Save", "may not have been saved", "lost", "20")
+        kvctl("incr", "k")
+        self.press("Save", "was saved by your earlier attempt, but not by this one. Busy", "busy", "25")
+        self.press("Save", "Your earlier save was executed. This one was not")
+        self.holds("k", b"21")
+        self.press("Cancel", "Set TTL")
+        self.press("Set TTL", "Cancel")
+        self.page.type("1h")
+        self.press("Save", "may not have been saved", "lost")
+        self.page.value("{ const select = document.querySelector('#key select'); select.value = 'keep'; select.oninput(); }")
+        self.press("Save", "Your earlier attempt was executed, but this one was not")
+
+    def test_an_attempt_that_has_not_arrived_is_never_executed(self):
+        self.press("Edit", "Cancel")
+        self.press("Save", "may not have been saved", "late", "20")
+        self.press("Save", "The key was not saved. Busy", "busy", "25")
+        self.assertEqual(self.page.value("deliver()"), 422)
+        self.holds("k", b"10")
+
+    def test_dismiss_ends_no_doubt(self):
+        self.press("Delete", "Delete this key?")
+        self.press("Delete it", "may not have been deleted", "late")
+        for label in "All keys", "Dismiss", "k":
+            self.page.click(label)
+        self.press("Delete", "Delete this key?")
+        self.press("Delete it", "may not have been deleted. Busy", "busy")

@@ -15,11 +15,15 @@ let authorization = '';
 export const gateway = new EventTarget();
 
 export class Failure extends Error {
-  /** @param {number} status is 0 without an answer @param {string} text */
-  constructor(status, text, isInDoubt = status === 0) {
+  /**
+   * @param {number} status is 0 without an answer @param {string} text
+   * @param {boolean} isInDoubt @param {string} code is the gateway's name for the error
+   */
+  constructor(status, text, isInDoubt = status === 0, code = '') {
     super(text);
     this.status = status;
     this.isInDoubt = isInDoubt;
+    this.code = code;
   }
 }
 
@@ -42,7 +46,8 @@ const TIMEOUT = /^no answer before the deadline; [^:]*(: (no answer from|could n
 function sentenceOf(text) {
   if (TIMEOUT.test(text)) return 'The cluster did not answer in time; kvctl status tells why.';
   const reason = text.replace(
-    /^(the cluster refused|no answer before the deadline;) [^:]*: | \(requests sent: .*/g, '');
+    /^(the cluster refused|no answer before the deadline;|the disk of) [^:]*: /, '')
+    .replace(/ \(requests sent: .*/, '');
   return reason.replace(/^ttl\b/, 'TTL').replace(/^"to"/, 'the partition')
     .replace(/^[a-z]/, (first) => first.toUpperCase()).replace(/\.?$/, '.');
 }
@@ -56,8 +61,9 @@ async function failureOf(response) {
   if (response.status === 401) return new Failure(401, 'The name or password is missing or wrong.');
   const answer = await response.json();
   const text = sentenceOf(answer.text || answer.error);
-  if (!answer.in_doubt && answer.error !== 'IN_PROGRESS') return new Failure(response.status, text);
-  return new Failure(response.status, `${text} It is safe to try again.`, /* isInDoubt */ true);
+  const isInDoubt = Boolean(answer.in_doubt) || answer.error === 'IN_PROGRESS';
+  return new Failure(response.status, isInDoubt ? `${text} It is safe to try again.` : text,
+    isInDoubt, answer.error);
 }
 
 /**
@@ -162,7 +168,7 @@ export const ANY_VERSION = '*';
 /**
  * Return the key's new version, which is empty after a delete, or null if the key had another one
  * than the write expects. A repeat with the same slot gets the first outcome, and changes nothing.
- * @param {Write} write @param {string} slot has 32 hex digits
+ * @param {Write} write @param {string | null} slot has 32 hex digits; null leaves no receipt
  */
 export async function replace({key, version, value, ttl}, slot) {
   /** @type {Record<string, string>} */
@@ -172,7 +178,8 @@ export async function replace({key, version, value, ttl}, slot) {
     const keeps = value && ttl === null ? 'true' : undefined;
     // The console has no SharedArrayBuffer, which fetch would refuse.
     const body = /** @type {Uint8Array<ArrayBuffer> | null} */ (value);
-    return await request('key', {key, keep_ttl: keeps, ttl: ttl || undefined, once: `${slot}.1`},
+    const once = slot === null ? undefined : `${slot}.1`;
+    return await request('key', {key, keep_ttl: keeps, ttl: ttl || undefined, once},
       {method: value ? 'PUT' : 'DELETE', headers, body},
       (response) => json(response).then(() => versionOf(response)));
   } catch (error) {

@@ -4,6 +4,9 @@
 const DOUBLE_CLICK_MS = 1000;
 const DOUBLE_CLICK_PIXELS = 8;
 
+// Nobody reads a question this fast, so its answer ignores the pointer for this long.
+const READING_MS = 600;
+
 /**
  * @template {keyof HTMLElementTagNameMap} Name
  * @param {Name} name
@@ -46,13 +49,18 @@ export const textOfError = (error) => (error instanceof Error ? error.message : 
  * The button ignores clicks while its action runs, but keeps the focus.
  * @param {string} label
  * @param {() => unknown} action
- * @param {{errors?: HTMLElement, style?: string}} [options] `errors` gets the action's failure
+ * @param {{errors?: HTMLElement, style?: string, confirms?: boolean}} [options] `errors` gets the
+ *   action's failure; `confirms` is for the answer to a question that has just appeared
  */
 export function button(label, action, options = {}) {
   const {errors, style = ''} = options;
   const made = element('button', {type: 'button', class: style}, label);
-  made.onclick = async () => {
-    if (made.ariaDisabled === 'true') return;
+  if (options.confirms) {
+    made.classList.add('early');
+    setTimeout(() => made.classList.remove('early'), READING_MS);
+  }
+  made.onclick = async (event) => {
+    if (made.ariaDisabled === 'true' || (made.matches('.early') && event.detail > 0)) return;
     made.ariaDisabled = 'true';
     if (errors) errors.textContent = '';
     try {

@@ -56,15 +56,17 @@ function jsonFaultOf(value) {
   }
 }
 
-/** @param {Entry | null} stored @param {boolean} isNew @param {HTMLElement[]} choices */
-function conflictOf(stored, isNew, choices) {
+/** @param {Conflict} conflict @param {boolean} isNew @param {HTMLElement[]} choices */
+function conflictOf({stored, followsSuccess}, isNew, choices) {
+  const verdict = followsSuccess ? 'Your earlier save was executed. This one was not'
+    : 'Nothing was saved';
   if (!stored) {
-    return [notice('Nothing was saved, because the key has expired or been deleted. ' +
+    return [notice(`${verdict}, because the key has expired or been deleted. ` +
       'Choose above when it expires if you create it again.'), row(...choices)];
   }
   const cause = isNew ? 'the key exists' : 'the key has changed since you began to edit';
   return [
-    notice(`Nothing was saved, because ${cause}. Your value is above, and the stored one below.`),
+    notice(`${verdict}, because ${cause}. Your value is above, and the stored one below.`),
     viewOf(stored.value),
     collectionOf(stored.value) ? row() : row(...choices),
   ];
@@ -177,8 +179,8 @@ export class Editor {
     if (fault !== null) {
       const anyway = () => this.submit(base, /* isConfirmed */ true);
       this.question.replaceChildren(
-        notice(`Nothing was saved yet. The stored value is JSON, but yours is not: ${fault}`),
-        row(button('Save anyway', anyway, {errors: this.errors})));
+        notice(`This is not saved yet. The stored value is JSON, but yours is not: ${fault}`),
+        row(button('Save anyway', anyway, {errors: this.errors, confirms: true})));
       return this.question.scrollIntoView({block: 'nearest'});
     }
     try {
@@ -186,28 +188,35 @@ export class Editor {
         () => this.draft.attempts.save({key: target, version, value, ttl}));
       this.end(target);
     } catch (error) {
-      if (!(error instanceof Conflict)) throw error;
-      this.showConflict(base, error.stored);
+      if (error instanceof Conflict) return this.showConflict(base, error);
+      if (this.draft.attempts.doubt) this.forgetQuestions();
+      throw error;
     }
   }
 
-  /** @param {Entry | null} base @param {Entry | null} stored */
-  showConflict(base, stored) {
+  // They say that nothing was saved, and show a value that may have been replaced since.
+  forgetQuestions() {
+    for (const part of [this.question, this.conflict, this.change]) part.replaceChildren();
+    if (hasLostFocus()) this.saver.focus();
+  }
+
+  /** @param {Entry | null} base @param {Conflict} conflict */
+  showConflict(base, conflict) {
+    const stored = conflict.stored;
+    const options = {errors: this.errors, confirms: true};
     const expiry = this.draft.expiry;
     const label = stored ? 'Replace it with mine' : 'Create it again';
-    const choices = [button(label, () => this.submit(stored), {errors: this.errors})];
+    const choices = [button(label, () => this.submit(stored), options)];
     // A key that is written all the time has changed again before anybody can click.
     if (++this.conflicts > 1 && base && stored) {
       choices.push(button('Replace whatever it holds',
-        () => this.submit({...stored, version: ANY_VERSION}), {errors: this.errors}));
+        () => this.submit({...stored, version: ANY_VERSION}), options));
     }
     // A key that has gone has no TTL to keep. One that had a TTL must not turn permanent unasked.
     if (!stored && expiry.kind === 'keep') expiry.kind = base?.ttl ? 'after' : 'never';
     this.expiry.replaceChildren(expiryField(expiry, stored !== null && this.draft.base !== null));
-    this.question.replaceChildren();
-    this.change.replaceChildren();
-    this.conflict.replaceChildren(...conflictOf(stored, !base, choices));
-    if (hasLostFocus()) this.saver.focus();
+    this.forgetQuestions();
+    this.conflict.replaceChildren(...conflictOf(conflict, !base, choices));
     this.conflict.firstElementChild?.scrollIntoView({block: 'nearest'});
   }
 }

@@ -68,7 +68,7 @@ export class KeyView {
     this.editor = null;
     /** @type {'viewing' | 'acting'} */
     this.phase = 'viewing';
-    this.isReadOnly = user.isReader;
+    this.buttons = row();
     this.opener = ''; // The button with this label gets the focus back after its form.
     this.choice = {form: ''};
     this.heading = element('h2', {class: 'name', tabindex: '-1'}, nameOf(key));
@@ -175,7 +175,8 @@ export class KeyView {
     this.isLocked = own.some((lock) => lock.state === 'held' && lock.mode === 'write');
     this.partition = `${partition ?? 'unknown'}`;
     if (isDue || wasLocked) this.take(await read(this.key, this.isLocked, signal));
-    if (this.phase === 'viewing' && this.isReadOnly !== user.isReader) this.view();
+    const isViewing = this.phase === 'viewing' && this.entry !== undefined;
+    if (isViewing && this.buttons.textContent !== row(...this.actions()).textContent) this.view();
     if (this.entry !== undefined && this.editor?.node.isConnected) this.editor.follow(this.entry);
     this.showFacts(locks ? lockText(own) : 'unknown');
   }
@@ -235,11 +236,12 @@ export class KeyView {
     }, {style});
     if (user.isReader) return [faint('You may read this key, but not change it.')];
     if (!entry) return [action('Create', () => this.edit(), 'primary')];
-    const others = [...(this.tag ? [] : [action('Move', () => this.move())]),
-      action('Delete', () => this.remove(entry), 'danger')];
+    // A button outlives a change of the value, so it takes the entry when it is pressed.
+    const others = [...(this.tag === null ? [action('Move', () => this.move())] : []),
+      action('Delete', () => this.remove(this.entry || entry), 'danger')];
     if (collectionOf(entry.value)) return others;
     return [action('Edit', () => this.edit(), 'primary'),
-      action('Set TTL', () => this.setTtl(entry)), ...others];
+      action('Set TTL', () => this.setTtl(this.entry || entry)), ...others];
   }
 
   view() {
@@ -249,9 +251,15 @@ export class KeyView {
     const entry = this.entry;
     this.phase = 'viewing';
     this.opener = '';
-    this.isReadOnly = user.isReader;
-    this.body.replaceChildren(entry ? viewOf(entry.value, this.choice)
-      : faint('This key does not exist.'), row(...this.actions()));
+    const value = entry ? viewOf(entry.value, this.choice) : faint('This key does not exist.');
+    const actions = row(...this.actions());
+    // A click is lost if its button is replaced between the press and the release.
+    if (this.buttons.isConnected && this.buttons.textContent === actions.textContent) {
+      this.body.firstChild?.replaceWith(value);
+    } else {
+      this.buttons = actions;
+      this.body.replaceChildren(value, actions);
+    }
     if (!hadFocus) return;
     const buttons = [...this.body.querySelectorAll('button')];
     (buttons.find((each) => each.textContent === label) || this.heading).focus();
@@ -280,7 +288,7 @@ export class KeyView {
    * Ask before a write.
    * @param {Node[]} question @param {string} label @param {string} done as for `perform`
    * @param {() => Promise<string | void>} write
-   * @param {() => Promise<void>} [force] is offered after a conflict, and takes any version
+   * @param {() => Promise<string | void>} [force] is offered after a conflict, for any version
    */
   ask(question, label, done, write, force) {
     const [form, errors, further] = [stack(), errorLine(), row()];
@@ -292,13 +300,16 @@ export class KeyView {
     const run = async (chosen) => {
       await perform(form, this.key, this.key, done, chosen).catch((error) => {
         if (!(error instanceof Conflict)) throw error;
+        const options = {errors, style: 'danger', confirms: true};
         further.replaceChildren(...(force && error.stored
-          ? [button(`${label} anyway`, () => run(force), {errors, style: 'danger'})] : []));
-        throw new Error(`Nothing was changed. ${error.message} Cancel to see it.`);
+          ? [button(`${label} anyway`, () => run(force), options)] : []));
+        const verdict = error.followsSuccess
+          ? 'Your earlier attempt was executed, but this one was not' : 'Nothing was changed';
+        throw new Error(`${verdict}. ${error.message} Cancel to see it.`);
       });
       this.finish(true);
     };
-    const agree = button(label, () => run(write), {errors, style: 'primary'});
+    const agree = button(label, () => run(write), {errors, style: 'primary', confirms: true});
     form.append(...question, row(agree, cancel), errors, further);
     takeKeys(form, () => agree.click(), () => cancel.click());
     this.phase = 'acting';

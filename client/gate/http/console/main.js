@@ -19,6 +19,10 @@ let viewing = new AbortController();
 // The drafts belong to this user. The name is empty until somebody has logged in.
 let owner = '';
 
+// An address that is opened before a login belongs to the next user who logs in, and to no later
+// one. This number tells these periods apart.
+let visit = Math.random();
+
 function list() {
   if (!byId('main').hidden) names.load();
 }
@@ -26,12 +30,15 @@ function list() {
 // The address names a key, and outlives a login in the tab's history. So it has an owner too.
 // Return false if it is some user's, and nobody has logged in yet.
 function claimAddress() {
-  const isForeign = history.state !== null && history.state.owner !== owner;
+  const state = history.state;
+  const isForeign = state.owner === '' ? owner !== '' && state.visit !== visit
+    : state.owner !== owner;
   if (owner !== '') history.replaceState({owner}, '', isForeign ? '#' : location.href);
   return owner !== '' || !isForeign;
 }
 
 function draw() {
+  if (history.state === null) history.replaceState({owner: '', visit}, '');
   if (byId('main').hidden) return;
   if (!claimAddress()) {
     // This is a reload. The gateway's refusal brings the login, unless it needs none any more.
@@ -64,17 +71,19 @@ function draw() {
   }
 }
 
-// Nothing that the last user has seen stays in the page.
-function askForLogin() {
+/**
+ * Nothing that the last user has seen stays in the page.
+ * @param {string} reason
+ */
+function askForLogin(reason) {
   if (byId('main').hidden) return;
-  const demand = names.shown && 'The gateway now requires a login.';
+  if (owner !== '') visit = Math.random();
   logOut();
   viewing.abort();
   names.clear();
   for (const id of ['key', 'account']) byId(id).replaceChildren();
   document.title = 'kv console';
-  byId('refusal').textContent = owner === '' ? demand
-    : 'Your login has ended, because the password was changed or the user removed. Log in again.';
+  byId('refusal').textContent = reason;
   byId('main').hidden = byId('outcomes').hidden = true;
   byId('login').hidden = false;
   byId('user').focus();
@@ -107,7 +116,15 @@ byId('login').onsubmit = async (event) => {
   draw();
 };
 
-gateway.addEventListener('login', askForLogin);
+gateway.addEventListener('login', () => askForLogin(owner === ''
+  ? names.shown && 'The gateway now requires a login.'
+  : 'Your login has ended, because the password was changed or the user removed. Log in again.'));
+// The browser may keep a page that is left, and show it again after Back, even after a logout.
+window.addEventListener('pagehide', (event) => {
+  if (!event.persisted) return;
+  if (owner !== '') askForLogin('Your login ended when you left this page.');
+  visit = Math.random();
+});
 gateway.addEventListener('lost', () => {
   const text = 'No connection to the gateway. Trying again…';
   if (byId('connection').textContent !== text) byId('connection').textContent = text;
@@ -125,5 +142,9 @@ document.addEventListener('click', (event) => {
 window.addEventListener('beforeunload', (event) => {
   if (drafts.size + pending.size > 0) event.preventDefault();
 });
+const [loading] = /** @type {PerformanceNavigationTiming[]} */ (
+  performance.getEntriesByType('navigation'));
+// Whoever reloads an address that has no owner opens it anew.
+if (loading?.type === 'reload' && history.state?.owner === '') history.replaceState(null, '');
 guardDoubleClicks();
 draw();

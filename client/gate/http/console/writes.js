@@ -1,11 +1,14 @@
 // Every write tells its outcome at the foot of the window, wherever the user has gone meanwhile.
 // A failure stays there until the user deals with it. While its form is shown, only that tells it.
-import {ANY_VERSION, Failure, read, replace} from './api.js';
+import {Failure, read, replace} from './api.js';
 import {compare, nameOf, toHex} from './bytes.js';
 import {button, byId, element, holding, textOfError} from './dom.js';
 import {linkTo} from './place.js';
 
 const SUCCESS_MS = 8000;
+
+// No key has this version, because a version begins with the time of its write.
+const UNUSED_VERSION = '00000000000000010001';
 
 /** @typedef {import('./api.js').Entry} Entry */
 /** @typedef {import('./api.js').Write} Write */
@@ -22,61 +25,127 @@ export const pending = new Map();
  */
 const failures = new Map();
 
-export class Conflict extends Error {
-  /** @param {boolean} isNew @param {Entry | null} stored is what is in the way */
-  constructor(isNew, stored) {
+/** A write that has not been executed, of a form that has no attempt in doubt. */
+class Refusal extends Error {
+  /** @param {string} text @param {boolean} followsSuccess an earlier attempt was executed */
+  constructor(text, followsSuccess) {
+    super(text);
+    this.followsSuccess = followsSuccess;
+  }
+}
+
+export class Conflict extends Refusal {
+  /**
+   * @param {boolean} isNew @param {Entry | null} stored is what is in the way
+   * @param {boolean} followsSuccess
+   */
+  constructor(isNew, stored, followsSuccess) {
     const changed = stored ? 'has changed meanwhile' : 'has expired or been deleted';
-    super(`The key ${isNew ? 'exists' : changed}.`);
+    super(`The key ${isNew ? 'exists' : changed}.`, followsSuccess);
     this.stored = stored;
   }
 }
 
 /** @param {Write} a @param {Write} b */
-const haveOneBase = (a, b) => compare(a.key, b.key) === 0 && a.version === b.version;
-
-/** @param {Write} a @param {Write} b */
-const areEqual = (a, b) => haveOneBase(a, b) && a.ttl === b.ttl &&
+const haveOneEffect = (a, b) => compare(a.key, b.key) === 0 && a.ttl === b.ttl &&
   (a.value && b.value ? compare(a.value, b.value) === 0 : a.value === b.value);
 
 /**
+ * Return the outcome of a write whose answer was lost, as `replace` does, without executing it.
+ * @param {Write} write @param {string | null} slot
+ */
+async function outcomeOf(write, slot) {
+  if (slot === null) throw new Error('The disk was too full for a receipt. Cancel to see the key.');
+  try {
+    // If the slot is free, this takes it and changes nothing. A late write then finds it taken.
+    const value = write.value && new Uint8Array();
+    return await replace({key: write.key, version: UNUSED_VERSION, value, ttl: ''}, slot);
+  } catch (error) {
+    if (!(error instanceof Failure && error.code === 'KEY_REUSED')) throw error;
+    return replace(write, slot);
+  }
+}
+
+/**
  * The writes of one form. Only a write's receipt shows that it has been executed, because another
- * writer may have stored an equal value. So a repeat uses the slot of the first attempt.
+ * writer may have stored an equal value. Nothing is written while an attempt is in doubt.
  */
 export class Attempts {
   constructor() {
-    /** @type {Map<Write, string>} has the slots of the writes that may have been executed */
-    this.slots = new Map();
+    /** @type {{write: Write, slot: string | null} | null} */
+    this.doubt = null;
+    /** @type {{write: Write, version: string} | null} the last one that proved to be executed */
+    this.success = null;
   }
 
-  /** @param {Write} wanted */
-  async send(wanted) {
-    const earlier = [...this.slots].find(([each]) => areEqual(each, wanted));
-    const [write, slot] = earlier || [wanted, toHex(crypto.getRandomValues(new Uint8Array(16)))];
+  /**
+   * @param {Write} write @param {string | null} slot
+   * @returns {Promise<string | null>} as `replace` does
+   */
+  async send(write, slot = toHex(crypto.getRandomValues(new Uint8Array(16)))) {
     try {
-      const version = await replace(write, slot);
-      if (version === null) this.slots.delete(write);
-      else this.slots.set(write, slot);
-      return version;
+      return await replace(write, slot);
     } catch (error) {
-      if (error instanceof Failure && error.isInDoubt) this.slots.set(write, slot);
+      if (!(error instanceof Failure)) throw error;
+      if (error.isInDoubt) {
+        this.doubt = {write, slot};
+      } else if (error.code === 'NO_SPACE' && write.value === null && slot !== null) {
+        return this.send(write, null); // A delete needs less free space without a receipt.
+      }
       throw error;
     }
   }
 
+  /** End the doubt, if there is one. Return its write if that has been executed. */
+  async settle() {
+    if (!this.doubt) return null;
+    const {write, slot} = this.doubt;
+    const version = await outcomeOf(write, slot).catch((error) => {
+      throw new Failure(0, textOfError(error), /* isInDoubt */ true);
+    });
+    this.doubt = null;
+    if (version === null) return null;
+    this.success = {write, version};
+    return write;
+  }
+
   /**
-   * Set or delete a key, or throw a Conflict.
-   * @param {Write} write @returns {Promise<void>}
+   * Set or delete a key, or throw a Conflict. It may return the outcome, as `perform` takes it.
+   * @param {Write} write @returns {Promise<string | void>}
    */
   async save(write) {
-    if (await this.send(write) !== null) return;
-    // The version in the way may be that of an earlier attempt, which the user has changed since.
-    for (const earlier of [...this.slots.keys()].filter((each) => haveOneBase(each, write))) {
-      const version = write.version === ANY_VERSION ? null : await this.send(earlier);
-      const hasLostTtl = write.ttl === null && earlier.ttl !== null;
-      if (version && !hasLostTtl) return this.save({...write, version});
+    const wasInDoubt = this.doubt !== null;
+    const executed = await this.settle();
+    if (executed && haveOneEffect(executed, write)) return undefined;
+    const success = this.success;
+    const own = success && compare(success.write.key, write.key) === 0 ? success : null;
+    // The version in the way may be the form's own. It lacks the TTL that the form means to keep,
+    // if that attempt has set another.
+    const mayFollow = own && (write.ttl !== null || own.write.ttl === null);
+    try {
+      for (const version of [...(mayFollow && own.version ? [own.version] : []), write.version]) {
+        if (await this.send({...write, version}) === null) continue;
+        return success && !own ? `was saved, and so was ${nameOf(success.write.key)}` : undefined;
+      }
+    } catch (error) {
+      if (this.doubt || !(wasInDoubt || own)) throw error;
+      throw new Refusal(textOfError(error), own !== null);
     }
-    throw new Conflict(write.version === '', await read(write.key, /* stale */ false));
+    const stored = await read(write.key, /* stale */ false).catch((error) => {
+      throw new Refusal(`The key has changed meanwhile. ${textOfError(error)}`, own !== null);
+    });
+    throw new Conflict(write.version === '', stored, own !== null);
   }
+}
+
+/**
+ * Return the end of the sentence "The key" for a write that has failed.
+ * @param {unknown} error @param {boolean} isInDoubt @param {string} done
+ */
+function verdictOf(error, isInDoubt, done) {
+  if (isInDoubt) return `may not have been ${done}`;
+  return error instanceof Refusal && error.followsSuccess
+    ? `was ${done} by your earlier attempt, but not by this one` : `was not ${done}`;
 }
 
 /** @param {Uint8Array} page */
@@ -120,18 +189,19 @@ export async function perform(form, page, key, done, write) {
     setTimeout(() => line.remove(), SUCCESS_MS);
     line.replaceChildren(name, ` ${outcome || `was ${done}`}.`);
   } catch (error) {
-    // A repeat that fails says nothing about the first attempt. Only a conflict settles both.
+    // A repeat that fails says nothing about the first attempt. Only a refusal settles both.
     const isInDoubt = error instanceof Failure && (error.isInDoubt || wasInDoubt);
-    const verb = isInDoubt ? 'may not have been' : 'was not';
+    const verdict = verdictOf(error, isInDoubt, done);
     line.className = 'error';
     line.hidden = form.isConnected;
     line.replaceChildren(element('a', {href: link}, name),
-      ` ${verb} ${done}. ${textOfError(error)} `, button('Dismiss', () => {
-        dismiss(page);
+      ` ${verdict}. ${textOfError(error)} `, button('Dismiss', () => {
+        line.remove(); // The doubt remains.
         byId('main').focus();
       }));
     failures.set(toHex(page), {line, doubt: isInDoubt ? change : null});
-    throw isInDoubt ? new Error(`The key ${verb} ${done}. ${textOfError(error)}`) : error;
+    if (error instanceof Conflict || !(isInDoubt || error instanceof Refusal)) throw error;
+    throw new Failure(0, `The key ${verdict}. ${textOfError(error)}`, isInDoubt);
   } finally {
     pending.delete(toHex(page));
   }
