@@ -182,6 +182,33 @@ static json_t *timeline_json(const struct service_settings *settings,
     return array;
 }
 
+/* The options that shape the load, besides those at the top of the result. The prefix only does so
+ * if it puts the keys into one tag. */
+static json_t *settings_json(const struct service_settings *settings)
+{
+    static const char *const policies[] = {[KV_POLICY_DEFAULT] = "exchange",
+                                           [KV_POLICY_EXCHANGE] = "exchange",
+                                           [KV_POLICY_MOVE] = "move",
+                                           [KV_POLICY_BORROW] = "borrow"};
+    json_t *json = json_object();
+
+    set(json, "seconds", integer(settings->seconds));
+    set(json, "policy", json_string(policies[settings->policy]));
+    set(json, "timeout_ms", integer(settings->timeout_ms));
+    set(json, "tagged", json_boolean(settings->prefix != NULL && settings->prefix[0] == '{'));
+    if (settings->kind == SERVICE_BANK) {
+        set(json, "accounts", integer(settings->accounts));
+        set(json, "audits_percent", integer(settings->audits_percent));
+        set(json, "interactive", integer(settings->interactive));
+        set(json, "moves_per_second", integer(settings->moves_per_second));
+        set(json, "pairs", json_boolean(settings->pairs));
+    } else if (settings->kind == SERVICE_CHIRPER) {
+        set(json, "follows", integer(settings->follows));
+        set(json, "regroup_ms", integer(settings->regroup_ms));
+    }
+    return json;
+}
+
 json_t *service_result_json(const struct service_settings *settings,
                             const struct service_result *result)
 {
@@ -210,6 +237,7 @@ json_t *service_result_json(const struct service_settings *settings,
         set(json, "scatter", json_boolean(settings->scatter));
         set(json, "warm", json_boolean(settings->warm));
     }
+    set(json, "settings", settings_json(settings));
     set(json, "cluster", json_pack("{so}", "partitions", integer(result->partition_count)));
     set(json, "clients", json_integer(settings->clients));
     set(json, "seed", integer(settings->seed));

@@ -15,6 +15,7 @@ struct group {
     const char *file;           /* the path of the first run */
     const char *name;           /* that path, or its last part if no other group has that */
     char load[PLOT_NAME_BYTES]; /* the name of its line in the plot of scaling */
+    json_t *shape;              /* the settings that are equal along that line */
     json_t *measured;
     json_t *results[PAGE_RESULTS_MAX];
     size_t count;
@@ -124,8 +125,22 @@ static const char *name_of(const struct page *page, const struct group *group)
     return file_name_of(group->file);
 }
 
-/* Runs are on one line of the scaling plot if they have the same load. Its rate and clients may
- * grow with the partitions. */
+/* Runs are on one line of the scaling plot if they have the same load. Its rate, clients and data
+ * may grow with the partitions, and its length may differ. The name tells multi_percent. */
+static json_t *shape_of(const json_t *result)
+{
+    static const char *const ignored[] = {"rate",       "clients", "threads",      "connections",
+                                          "records",    "users",   "communities",  "counters",
+                                          "accounts",   "shops",   "seconds",      "warmup_seconds",
+                                          "operations", "seed",    "multi_percent"};
+    json_t *shape = json_deep_copy(value_at(result, "settings"));
+
+    for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++) {
+        (void)json_object_del(shape, ignored[i]);
+    }
+    return shape;
+}
+
 static void name_load(const json_t *result, char ret[PLOT_NAME_BYTES])
 {
     const json_t *multi = value_at(result, "settings.multi_percent");
@@ -141,6 +156,41 @@ static void name_load(const json_t *result, char ret[PLOT_NAME_BYTES])
     } else {
         snprintf(ret, PLOT_NAME_BYTES, "%s", workload);
     }
+}
+
+/* Name a group's line by its load, and by each setting in which a load of that name differs. */
+static void name_line(const struct page *page, struct group *group)
+{
+    char name[PLOT_NAME_BYTES], other[PLOT_NAME_BYTES];
+    json_t *differing = json_object(), *value;
+    const char *key;
+
+    name_load(group->middle, name);
+    for (size_t i = 0; i < page->count; i++) {
+        name_load(page->groups[i].middle, other);
+        if (strcmp(name, other) != 0) {
+            continue;
+        }
+        json_object_foreach(group->shape, key, value)
+        {
+            if (!json_equal(value, json_object_get(page->groups[i].shape, key))) {
+                (void)json_object_set(differing, key, value);
+            }
+        }
+    }
+    memcpy(group->load, name, sizeof name);
+    json_object_foreach(differing, key, value)
+    {
+        char *text = json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT | JSON_REAL_PRECISION(6));
+        const size_t used = strlen(group->load);
+
+        snprintf(group->load + used, sizeof group->load - used, ", %s %s", key,
+                 json_is_string(value) ? json_string_value(value)
+                 : text != NULL        ? text
+                                       : "");
+        kv_free(text);
+    }
+    json_decref(differing);
 }
 
 static int compare_results(const void *a, const void *b)
@@ -176,9 +226,12 @@ static void group_results(struct page *page, json_t *const *results, const char 
         qsort(group->results, group->count, sizeof(json_t *), compare_results);
         group->middle = group->results[group->count / 2];
         group->name = name_of(page, group);
-        name_load(group->middle, group->load);
+        group->shape = shape_of(group->middle);
         group->low = throughput_of(group->results[0]);
         group->high = throughput_of(group->results[group->count - 1]);
+    }
+    for (size_t i = 0; i < page->count; i++) {
+        name_line(page, &page->groups[i]);
     }
     qsort(page->groups, page->count, sizeof *page->groups, compare_groups);
 }
@@ -306,10 +359,16 @@ static void draw_search(FILE *out, const struct group *groups, size_t count)
     plot_close(&plot);
 }
 
-static bool has_load(const struct group *groups, size_t count, const char *load)
+static bool have_one_load(const struct group *a, const struct group *b)
+{
+    return strcmp(a->load, b->load) == 0 &&
+           (a->shape == b->shape || json_equal(a->shape, b->shape));
+}
+
+static bool has_load(const struct group *groups, size_t count, const struct group *group)
 {
     for (size_t i = 0; i < count; i++) {
-        if (strcmp(groups[i].load, load) == 0) {
+        if (have_one_load(&groups[i], group)) {
             return true;
         }
     }
@@ -340,17 +399,14 @@ static void draw_scaling(FILE *out, const struct group *groups, size_t count)
     struct plot_line *linear = plot_line_add(&plot, "linear");
     linear->dashed = true;
     for (size_t i = first; i < count; i++) {
-        struct plot_line *line = NULL;
-        const char *name = groups[i].load;
+        struct plot_line *line = has_load(groups + first, i - first, &groups[i])
+                                     ? NULL
+                                     : plot_line_add(&plot, groups[i].load);
 
-        for (uint32_t k = 1; k < plot.line_count; k++) {
-            line = strcmp(plot.lines[k].name, name) == 0 ? &plot.lines[k] : line;
-        }
-        if (line == NULL && !has_load(groups + first, i - first, name)) {
-            line = plot_line_add(&plot, name);
-        }
-        if (line != NULL) {
-            plot_point_add(line, groups[i].partitions, throughput_of(groups[i].middle));
+        for (size_t k = i; line != NULL && k < count; k++) {
+            if (have_one_load(&groups[i], &groups[k])) {
+                plot_point_add(line, groups[k].partitions, throughput_of(groups[k].middle));
+            }
         }
         plot_point_add(linear, groups[i].partitions, best * groups[i].partitions);
     }
@@ -520,6 +576,7 @@ void page_write(FILE *out, json_t *const *results, const char *const *names, siz
     fputs("</body></html>\n", out);
     for (size_t i = 0; i < page.count; i++) {
         json_decref(page.groups[i].measured);
+        json_decref(page.groups[i].shape);
     }
     kv_free(page.groups);
 }
@@ -547,6 +604,7 @@ static json_t *page_result_of(json_t *result)
             (void)json_object_set(settings, copied[i], value);
         }
     }
+    (void)json_object_update(settings, json_object_get(result, "settings"));
     return json_pack("{so sO* so}", "settings", settings, "cluster",
                      json_object_get(result, "cluster"), "run", result);
 }

@@ -1,11 +1,33 @@
 """The page of kvbench report in Chromium."""
 import json
+import re
 
 from browser import Browser
 from rig import Case, run
 
 
 class Report(Case):
+    def test_only_equal_workloads_share_a_row_or_a_line(self):
+        def report(*results):
+            files = [self.work / str(number) / "run.json" for number in range(len(results))]
+            for file, result in zip(files, results):
+                file.parent.mkdir(exist_ok=True)
+                file.write_text(json.dumps(result))
+            return run("kvbench", "report", *files).stdout
+
+        self.start(1)
+        for tool, *options in (("chirper", "--follows", 2), ("counter", "--policy", "move"), ("counter", "-s", 2), ("bank", "--pairs")):
+            a, b = (json.loads(run("kvbench", tool, "-s", 1, "-c", 2, *(("-u", 50) if tool == "chirper" else ()), "--prefix", f"{options[0]}{len(more)}:",
+                                   *more, "-o", "json").stdout) for more in ((), options))
+            self.assertEqual([report(a, other).count("<tr><td>") for other in (a, b)], [1, 2], options)
+
+        base = json.loads(run("kvbench", "run", "-w", "a", "-n", 100, "--clients", 1, "--seconds", 1, "-o", "json").stdout)
+        for name, value, lines in ("clients", 9, ["a"]), ("driver", "redis", ["a, driver kv", "a, driver redis"]), (
+                "value_bytes", 7, [f"a, value_bytes {base['settings']['value_bytes']}", "a, value_bytes 7"]):
+            page = report(base, {**base, "settings": {**base["settings"], name: value}, "cluster": {"partitions": 8}})
+            legend = page.partition("<figcaption>")[2].partition("</figcaption>")[0]
+            self.assertEqual(re.findall(r">\s*(a(?:,[^<]*)?)</span>", legend), lines)
+
     def test_each_run_has_one_name_and_one_colour_on_any_screen(self):
         self.start(1)
         result = json.loads(run("kvbench", "run", "-w", "a", "-n", 100, "--clients", 1, "--seconds", 2, "-o", "json").stdout)
@@ -18,6 +40,7 @@ class Report(Case):
         report = self.work / "report.html"
         report.write_text(run("kvbench", "report", *files).stdout)
         page = Browser(self).open(report.as_uri())
+        page.shows("body", "Manifest")  # It follows the last plot.
         page.shows("section", "only the first 16 of the table's 18 rows")
         self.assertEqual(page.value("[...document.querySelectorAll('td:first-child')].map((each) => each.innerText)"), list(map(str, files)))
 
