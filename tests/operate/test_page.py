@@ -125,6 +125,19 @@ class Diagnosis(Case):
         self.addCleanup(os.kill, pid, signal.SIGCONT)
         until(blames_the_node)
 
+    def test_a_command_that_does_not_wait_says_that_the_node_may_hang(self):
+        self.start(3)
+        status = ask("cluster", "status")
+        pid = status["processes"][status["groups"][0]["leader"] - 1]["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        self.addCleanup(os.kill, pid, signal.SIGCONT)
+        for command in [self.spawn("kvctl", name, "--timeout", "1s") for name in ("status", "doctor")]:
+            text = command.stdout.read()
+            self.assertIn("node", text)
+            for line in text.splitlines():
+                if "reached from here" in line or "other nodes reach it" in line:
+                    self.assertIn("has hung for less than 3 s", line)
+
     def test_a_new_secured_cluster_has_refused_nobody(self):
         url = self.start(1, "--secure")[0] + "/status.json"
         began_ms = until(lambda: fetch_json(url))["time_ms"]
