@@ -8,7 +8,7 @@
  *
  * Invariants.
  *   BP3 A plan changes no wanted home of a bucket that is moving or resting.
- *   BP4 A plan is carried out only while the planner is on, and all its earlier moves have ended. */
+ *   BP4 A plan is carried out only while the planner is on and has no unfinished move. */
 #include <sys/param.h>
 
 #include "multicast/base/assert.h"

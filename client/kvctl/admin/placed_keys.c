@@ -277,7 +277,7 @@ static bool goes_to(const struct job *job, uint32_t i, uint32_t partition)
            (!has(job, KVCTL_OPTION_PREFIX) || job->movements[i].from != partition);
 }
 
-/* One lock refuses a whole MOVE, so its halves are sent again until only the locked keys are left. */
+/* One lock refuses a whole MOVE, so its halves are sent again until only locked keys are left. */
 static kv_status mark_unlocked(struct job *job, kv_op op, uint32_t *locked)
 {
     const kv_bytes *end = op.keys + op.count;

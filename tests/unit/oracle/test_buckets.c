@@ -386,7 +386,7 @@ CASE(nothing_moves_under_random_transfers)
     assert_int_equal(verdict_of(cluster), WIRE_PLAN_NO_PATTERN);
 }
 
-/* Partition 1 has `keys` of 200 accounts. A transfer reads its pair, writes it, and reads it again. */
+/* Partition 1 has `keys` of 200 accounts. A transfer uses its pair three times. */
 static uint64_t uneven_transfers(struct cluster *cluster)
 {
     static uint64_t sample;
