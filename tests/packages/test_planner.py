@@ -192,8 +192,8 @@ class Advice(Planned):
         self.assertNotIn("\x1b", text)
 
         with self.writing("queue:{1}:job{0}", "queue:{1}:state{0}"):
-            # For five seconds, the samples still have the tenants too.
-            tags = self.await_advice(lambda tags: tags["too_heavy"] and tags["visits"] < 2)
+            # For five seconds, the samples still have tenants too, and the stem 'queue' joins the keys of both loads.
+            tags = self.await_advice(lambda tags: tags["too_heavy"] and tags["too_heavy"]["stem"] != "queue" and tags["visits"] < 2)
         self.assertRegex(tags["too_heavy"]["stem"], "^queue:[012]$")
         self.assertEqual(tags["patterns"], [])
 
