@@ -104,6 +104,9 @@ bool csv_split(struct rows *rows, kv_slice text, struct csv_record *ret)
                text.data[at] != '\r';
              at++) {
             blank = blank && text.data[at] == ' ';
+            /* MySQL puts a backslash before a real tab or line break. */
+            at +=
+                text.data[at] == '\\' && at + 1 < text.size && rows_has_format(rows, "escaped-tsv");
         }
         ret->stray = ret->stray || (quoted && !blank);
         kv_buffer_append(&rows->csv.bytes, text.data + begin, quoted ? 0 : at - begin);

@@ -9,8 +9,8 @@
 /* Return the byte that a backslash and this letter stand for, or -1. */
 static int meaning_of(uint8_t letter)
 {
-    static const char letters[] = "\\bfnrtv0'";
-    static const char meanings[] = "\\\b\f\n\r\t\v\0'";
+    static const char letters[] = "\\bfnrtv0'\t\n\r";
+    static const char meanings[] = "\\\b\f\n\r\t\v\0'\t\n\r";
     const char *found = memchr(letters, letter, sizeof letters - 1);
     return found == NULL ? -1 : meanings[found - letters];
 }
@@ -63,11 +63,6 @@ bool csv_has_plain_backslash(kv_slice text)
     return false;
 }
 
-static bool has_escape(kv_slice cell)
-{
-    return cell.size > 1 && memchr(cell.data, '\\', cell.size - 1) != NULL;
-}
-
 void csv_check_escapes(struct rows *rows, const struct csv_record *record, kv_slice text)
 {
     const kv_slice key = csv_cell_of(rows, rows->csv.place[ROWS_COLUMN_KEY]);
@@ -85,7 +80,8 @@ void csv_check_escapes(struct rows *rows, const struct csv_record *record, kv_sl
     rows->csv.has_plain_backslash |= csv_has_plain_backslash(text);
     /* A writer that doubles quotes, or puts a line break in quotes, needs no escapes. */
     const bool is_quoting = record->escapes_quotes || record->may_hold_rows;
-    if (!rows->csv.has_plain_backslash && !is_quoting && (has_escape(key) || has_escape(value))) {
+    if (!rows->csv.has_plain_backslash && !is_quoting &&
+        (rows_has_byte(key, '\\') || rows_has_byte(value, '\\'))) {
         rows_doubt(rows, "its backslashes may be escapes, as in the text export of PostgreSQL or "
                          "MySQL; give --format escaped-tsv to decode them, or plain-tsv or "
                          "quoted-tsv to keep them");
