@@ -7,8 +7,8 @@
 /* Below this, the two wake-ups of a thread cost writers more than the wait costs readers. */
 #define SLOW_SYNC_US 1000
 
-/* This limit applies instead while reads dominate (node_load.h). */
-#define READING_SYNC_US 100
+/* This limit applies instead while reads dominate, or the loop is busy (node_load.h). */
+#define LOADED_SYNC_US 100
 
 /* One sync has a weight of 1/SMOOTHING in the smoothed time, and counts up to SAMPLE_US_MAX. So a
  * single hiccup of a fast disk changes nothing. */
@@ -31,7 +31,7 @@ bool node_is_dirty(const struct node *node)
 /* A stopping node does not wait on bell_fd, so it syncs on its own thread. */
 bool node_sync_is_beside(const struct node *node)
 {
-    const uint64_t least_us = node->load.reading ? READING_SYNC_US : SLOW_SYNC_US;
+    const uint64_t least_us = node->load.reading || node->load.busy ? LOADED_SYNC_US : SLOW_SYNC_US;
     return node->sync.running ||
            (node->sync.usual_us >= least_us && node->stop_by.us == KV_INSTANT_NEVER.us);
 }

@@ -46,6 +46,9 @@ if [ "${2:-}" = all ]; then
         ps=300 write=40 send=25 receive=12)
     expect "the same if 10 % of them span partitions" \
         "$(measure rate "${partly[@]}") / $(measure rate "${partly[@]}" $single)" ">= 0.93"
+    crowd=(clients=256 connections=256 ps=300 send=4 receive=2)
+    expect "puts on 256 connections with syncs of 0.6 ms, to those with 1 ms" \
+        "$(measure rate "${crowd[@]}" sync=600) / $(measure rate "${crowd[@]}" sync=1000)" ">= 1.05"
     tenants=(apart=1 partitions=8 clients=4096 connections=8 tenants=300)
     expect "unequal tenants on eight partitions, after 'partition even' to before" \
         "$(measure rate "${tenants[@]}" even=1) / $(measure rate "${tenants[@]}")" ">= 1.25"
