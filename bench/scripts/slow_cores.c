@@ -3,27 +3,34 @@
  *
  * It slows the clocks and timeouts of a process. In a node, the event loop also sleeps in
  * proportion to the CPU time that it has used. Timers, load and speed then agree as they would on
- * a core of the node's own. Other threads and clients pay nothing.
+ * a core of the node's own. Each I/O thread (pump.h) has another such core. Other threads and
+ * clients pay nothing. A gateway can be slowed like a node.
  *
  * slow_cores.py steers all processes through the file $KV_SLOW_FILE, and gives each node its id in
- * $KV_SLOW_NODE. Only the calls that kvd and libkv use on the default transport are covered. */
+ * $KV_SLOW_NODE. Only the calls that kvd, kvgate and libkv use on the default transport are
+ * covered. */
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
-#define NS_PER_SECOND INT64_C(1000000000)
-#define NODES_MAX     255
-#define ARGUMENTS_MAX 6 /* A system call has at most this many. */
+#define NS_PER_SECOND     INT64_C(1000000000)
+#define NODES_MAX         255
+#define THREAD_NAME_BYTES 16
+#define ARGUMENTS_MAX     6 /* A system call has at most this many. */
 
 /* A node pays only for this much CPU time or more, because each sleep cools its caches. */
 #define DEBT_NS_MIN 100000
@@ -48,10 +55,14 @@ struct control {
 static struct control unsteered;
 static volatile struct control *control = &unsteered;
 
-/* This is set only in the thread of a node's event loop, which alone uses the next two. */
-static thread_local volatile int64_t *used_ns __attribute__((tls_model("initial-exec")));
-static int64_t paid_cpu_ns;
-static int64_t busy_until_ns; /* the real time at which the imitated core has done its work */
+static bool is_node;
+
+static thread_local struct {
+    bool is_known, is_slow;
+    volatile int64_t *used_ns; /* This is set only in a node's event loop. */
+    int64_t paid_cpu_ns;
+    int64_t busy_until_ns; /* the real time at which the imitated core has done its work */
+} core __attribute__((tls_model("initial-exec")));
 
 __attribute__((constructor)) static void open_control(void)
 {
@@ -65,7 +76,20 @@ __attribute__((constructor)) static void open_control(void)
     }
     close(fd);
     control = mapped;
-    used_ns = id == 0 ? NULL : &control->used_ns[id];
+    is_node = core.is_slow = id != 0;
+    core.is_known = true;
+    core.used_ns = &control->used_ns[id];
+}
+
+/* An I/O thread has its name long before the slowdown begins. */
+static bool is_slow(void)
+{
+    char name[THREAD_NAME_BYTES] = "";
+    if (control->since_ns != 0 && !core.is_known) {
+        core.is_known = true;
+        core.is_slow = is_node && prctl(PR_GET_NAME, name) == 0 && strcmp(name, "kv-io") == 0;
+    }
+    return control->since_ns != 0 && core.is_slow;
 }
 
 static int64_t ns_of(const struct timespec *time)
@@ -94,22 +118,24 @@ static int64_t clock_factor(void)
 /* Sleeps until the imitated core has done the work that the real one has. */
 static void pay(void)
 {
-    if (used_ns == NULL || control->since_ns == 0) {
+    if (!is_slow()) {
         return;
     }
     const int64_t cpu_ns = real_ns(CLOCK_THREAD_CPUTIME_ID);
     const int64_t now_ns = real_ns(CLOCK_MONOTONIC);
-    if (paid_cpu_ns == 0) {
-        paid_cpu_ns = cpu_ns;
-        busy_until_ns = now_ns;
+    if (core.paid_cpu_ns == 0) {
+        core.paid_cpu_ns = cpu_ns;
+        core.busy_until_ns = now_ns;
     }
-    *used_ns += cpu_ns - paid_cpu_ns;
-    busy_until_ns += (cpu_ns - paid_cpu_ns) * control->cpu_factor;
-    paid_cpu_ns = cpu_ns;
-    if (busy_until_ns > now_ns + DEBT_NS_MIN * control->cpu_factor) {
-        const struct timespec until = timespec_of(busy_until_ns);
+    if (core.used_ns != NULL) {
+        *core.used_ns += cpu_ns - core.paid_cpu_ns;
+    }
+    core.busy_until_ns += (cpu_ns - core.paid_cpu_ns) * control->cpu_factor;
+    core.paid_cpu_ns = cpu_ns;
+    if (core.busy_until_ns > now_ns + DEBT_NS_MIN * control->cpu_factor) {
+        const struct timespec until = timespec_of(core.busy_until_ns);
         clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
-        paid_cpu_ns = real_ns(CLOCK_THREAD_CPUTIME_ID);
+        core.paid_cpu_ns = real_ns(CLOCK_THREAD_CPUTIME_ID);
     }
 }
 
@@ -117,8 +143,8 @@ static void pay(void)
 static void note_idle(int64_t since_ns)
 {
     const int64_t now_ns = real_ns(CLOCK_MONOTONIC);
-    if (used_ns != NULL && busy_until_ns < now_ns) {
-        busy_until_ns = MIN(now_ns, busy_until_ns + now_ns - since_ns);
+    if (is_slow() && core.busy_until_ns < now_ns) {
+        core.busy_until_ns = MIN(now_ns, core.busy_until_ns + now_ns - since_ns);
     }
 }
 
@@ -143,6 +169,21 @@ EXPORTED ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
     DECLARE_NEXT(sendmsg)
     pay();
     return next(fd, message, flags);
+}
+
+EXPORTED ssize_t send(int fd, const void *bytes, size_t size, int flags)
+{
+    DECLARE_NEXT(send)
+    pay();
+    return next(fd, bytes, size, flags);
+}
+
+/* Nor may another thread begin with it. */
+EXPORTED int eventfd_write(int fd, eventfd_t value)
+{
+    DECLARE_NEXT(eventfd_write)
+    pay();
+    return next(fd, value);
 }
 
 /* The event loops wait in epoll_pwait2, which they call by its number. */
@@ -201,6 +242,30 @@ EXPORTED int timerfd_settime(int fd, int flags, const struct itimerspec *wanted,
         later.it_value = timespec_of(control->since_ns + slowed_ns * clock_factor());
     }
     return next(fd, flags, &later, old);
+}
+
+/* Return the real time at which a slowed clock reaches `wanted`. Without this, a thread that waits
+ * for a deadline would find it passed, and spin. */
+static struct timespec real_deadline(clockid_t clock, const struct timespec *wanted)
+{
+    struct timespec now;
+    clock_gettime(clock, &now);
+    return timespec_of(real_ns(clock) + MAX(ns_of(wanted) - ns_of(&now), 0) * clock_factor());
+}
+
+EXPORTED int pthread_cond_clockwait(pthread_cond_t *condition, pthread_mutex_t *mutex,
+                                    clockid_t clock, const struct timespec *wanted)
+{
+    DECLARE_NEXT(pthread_cond_clockwait)
+    const struct timespec until = real_deadline(clock, wanted);
+    return next(condition, mutex, clock, &until);
+}
+
+/* The programs give their conditions the monotonic clock. */
+EXPORTED int pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *mutex,
+                                    const struct timespec *wanted)
+{
+    return pthread_cond_clockwait(condition, mutex, CLOCK_MONOTONIC, wanted);
 }
 
 /* NOLINTEND(readability-inconsistent-declaration-parameter-name) */

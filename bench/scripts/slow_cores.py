@@ -15,6 +15,26 @@ SINCE_NS, CLOCK_FACTOR, CPU_FACTOR, USED_NS = range(4)
 CONTROL_BYTES = 4096
 
 
+class Control:
+    """Steers the processes that have its `environment`."""
+
+    def __init__(self, programs: pathlib.Path, directory: pathlib.Path) -> None:
+        library = programs.parent / "bench/slow_cores.so"
+        if not library.exists():
+            raise SystemExit(f"{library} does not exist; run 'make everything' first")
+        with open(directory / "control", "w+b") as file:
+            file.truncate(CONTROL_BYTES)
+            self.fields = memoryview(mmap.mmap(file.fileno(), CONTROL_BYTES)).cast("q")
+        self.environment = {"LD_PRELOAD": str(library), "KV_SLOW_FILE": file.name}
+
+    def slow_down(self, cpu_factor: int, clock_factor: int) -> None:
+        """Gives each node cores with clock_factor / cpu_factor of the real speed. This works once."""
+        assert self.fields[SINCE_NS] == 0
+        self.fields[CPU_FACTOR] = cpu_factor
+        self.fields[CLOCK_FACTOR] = clock_factor
+        self.fields[SINCE_NS] = time.monotonic_ns() + 100_000_000  # No clock may step back.
+
+
 class Cluster(contextlib.ExitStack):
     """The cluster runs at full speed until slow_down. Leaving it ends all of its processes."""
 
@@ -22,16 +42,13 @@ class Cluster(contextlib.ExitStack):
         super().__init__()
         self.programs = programs.resolve()
         self.groups = [range(REPLICAS * group + 1, REPLICAS * (group + 1) + 1) for group in range(partitions + 1)]
-        library = self.programs.parent / "bench/slow_cores.so"
-        if not library.exists():
-            raise SystemExit(f"{library} does not exist; run 'make everything' first")
         try:
             self.directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="kv-bench-", dir="/dev/shm")))
-            with open(self.directory / "control", "w+b") as file:
-                file.truncate(CONTROL_BYTES)
-                self.control = memoryview(mmap.mmap(file.fileno(), CONTROL_BYTES)).cast("q")
-            self.environment = {"LD_PRELOAD": str(library), "KV_SLOW_FILE": file.name, "KVD_PROCEDURES": str(self.programs / "procedures"),
-                                **environment}
+            self.control = Control(self.programs, self.directory)
+            self.slow_down = self.control.slow_down
+            # An imitated machine has one core, so its node has no I/O threads.
+            self.environment = {**self.control.environment, "KVD_PROCEDURES": str(self.programs / "procedures"),
+                                "KV_IO_THREADS": "0", **environment}
             self._start_nodes()
         except BaseException:
             self.close()
@@ -69,17 +86,11 @@ class Cluster(contextlib.ExitStack):
         command = [str(self.programs / "kvctl"), *arguments, "--timeout", "60s", "-o", "json"]
         return json.loads(subprocess.check_output(command, cwd=self.directory, env=self.environment))
 
-    def slow_down(self, cpu_factor: int, clock_factor: int) -> None:
-        """Gives each node a core with clock_factor / cpu_factor of the real speed. This works once."""
-        assert self.control[SINCE_NS] == 0
-        self.control[CPU_FACTOR] = cpu_factor
-        self.control[CLOCK_FACTOR] = clock_factor
-        self.control[SINCE_NS] = time.monotonic_ns() + 100_000_000  # No clock may step back.
-
     def busy_seconds(self) -> list[list[float]]:
         """Returns, by group and replica, the imitated time that the node has worked since slow_down."""
-        scale = self.control[CPU_FACTOR] / max(self.control[CLOCK_FACTOR], 1) / 1e9
-        return [[self.control[USED_NS + node] * scale for node in group] for group in self.groups]
+        fields = self.control.fields
+        scale = fields[CPU_FACTOR] / max(fields[CLOCK_FACTOR], 1) / 1e9
+        return [[fields[USED_NS + node] * scale for node in group] for group in self.groups]
 
     def busiest_since(self, before: list[list[float]]) -> list[float]:
         """Returns, by group, the most that a replica has worked since that busy_seconds."""

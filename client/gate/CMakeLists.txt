@@ -64,7 +64,7 @@ kv_library(gate_servers
   redis/batch/priority.c redis/batch/queue.c redis/batch/round.c
   redis/batch/cursors.c redis/batch/listing.c redis/batch/recent.c redis/batch/room.c redis/batch/script.c redis/batch/task.c redis/batch/watched.c
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/struct.c redis/scripts/values.c
-  redis/server/key_counts.c redis/server/pubsub.c redis/server/read_keys.c redis/server/relay.c redis/server/scripts.c redis/server/sweeper.c redis/server/switches.c redis/server/waiters.c redis/server/wide.c
+  redis/server/key_counts.c redis/server/lending.c redis/server/pubsub.c redis/server/read_keys.c redis/server/relay.c redis/server/scripts.c redis/server/sweeper.c redis/server/switches.c redis/server/waiters.c redis/server/wide.c
   redis/server/backlog.c redis/server/channels.c redis/server/closing.c redis/server/connection.c redis/server/server.c redis/server/jobs.c redis/server/greeting.c
   redis/server/keyspace.c redis/server/procedures.c redis/server/info.c redis/server/sentinel.c redis/server/session.c redis/server/tracking.c redis/server/tracking_own.c
   http/http.c http/http_connections.c http/http_console.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c

@@ -40,6 +40,9 @@ void survey_close(struct survey *survey);
  * kv_inspect. */
 kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, json_t *question);
 
+/* Return a row for each gateway that any node has heard of. `saturated` is "loop", "io" or null. */
+json_t *survey_gateways(const struct survey *survey);
+
 /* Take a new survey in the place of *last, and make the view of the time between the two. *ret is
  * set for KV_OK only.
  *

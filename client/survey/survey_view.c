@@ -66,6 +66,22 @@ static json_t *text_of(const char *text)
     return text[0] == '\0' ? json_null() : survey_text(text, strlen(text));
 }
 
+static uint64_t percent_of(const json_t *figures, const char *cores)
+{
+    return (uint64_t)(100 * MIN(MAX(survey_number(figures, cores), 0), 1));
+}
+
+/* Add the load of a node's or a gateway's threads to its row. */
+static json_t *with_threads(json_t *row, const json_t *figures)
+{
+    const bool has_threads = survey_number(figures, "io_threads") > 0;
+    json_object_set_new(
+        row, "loop_percent",
+        known(json_object_get(figures, "loop_cores") != NULL, percent_of(figures, "loop_cores")));
+    json_object_set_new(row, "io_percent", known(has_threads, percent_of(figures, "io_cores")));
+    return row;
+}
+
 static json_t *node_row(struct view *view, uint32_t place)
 {
     const kv_cluster_status *status = view->now->status;
@@ -78,7 +94,7 @@ static json_t *node_row(struct view *view, uint32_t place)
     }
     view->open = view->open && (security[0] == '\0' || strcmp(security, "none") == 0);
     view->nodes_down += !node.reachable;
-    return json_pack(
+    json_t *row = json_pack(
         "{si ss so so so so so so}", "node", node.node, "state", node.reachable ? "up" : "down",
         "endpoint", text_of(node.endpoint), "version",
         text_of(kv_cluster_status_node_note(status, place, NOTE_VERSION)), "uptime_ms",
@@ -86,6 +102,7 @@ static json_t *node_row(struct view *view, uint32_t place)
         known(node.reachable, node.disk_free), "sync_p99_ms", quantile(&sync, 0.99), "refused",
         known(security[0] != '\0',
               strtoull(kv_cluster_status_node_note(status, place, NOTE_REFUSED), NULL, 10)));
+    return with_threads(row, json_object_get(view->now->answers[node.node], "machine"));
 }
 
 static json_t *group_row(struct view *view, uint32_t group)
@@ -338,21 +355,22 @@ json_t *survey_procedures(const struct survey *survey, size_t most, bool errors)
     return rows;
 }
 
-/* A gateway is listed if any node has heard of it. */
-static json_t *gateway_rows(const struct view *view)
+json_t *survey_gateways(const struct survey *survey)
 {
     json_t *rows = json_array();
     json_t *all = json_object();
     for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
-        json_object_update(all, json_object_get(view->now->answers[node], "gateways"));
+        json_object_update(all, json_object_get(survey->answers[node], "gateways"));
     }
     for (void *at = json_object_iter(all); at != NULL; at = json_object_iter_next(all, at)) {
         const json_t *heard = json_object_iter_value(at);
-        json_array_append_new(
-            rows, json_pack("{so so so sI}", "host", text_of(survey_word(heard, "host")),
-                            "listeners", text_of(survey_word(heard, "listeners")), "version",
-                            text_of(survey_word(heard, "version")), "connections",
-                            json_integer_value(json_object_get(heard, "connections"))));
+        json_t *row = json_pack("{so so so sI}", "host", text_of(survey_word(heard, "host")),
+                                "listeners", text_of(survey_word(heard, "listeners")), "version",
+                                text_of(survey_word(heard, "version")), "connections",
+                                json_integer_value(json_object_get(heard, "connections")));
+        json_object_set_new(with_threads(row, heard), "saturated",
+                            text_of(survey_word(heard, "saturated")));
+        json_array_append_new(rows, row);
     }
     json_decref(all);
     return rows;
@@ -533,7 +551,7 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
                               placement_row(&view, group, json_array_get(groups, group)));
     }
     json_t *tables =
-        json_pack("{so so so so so so so so}", "nodes", nodes, "gateways", gateway_rows(&view),
+        json_pack("{so so so so so so so so}", "nodes", nodes, "gateways", survey_gateways(now),
                   "links", survey_link_rows(now->status, LINK_ROWS_MAX), "groups", groups,
                   "commands", command_rows(&view), "procedures",
                   survey_procedures(now, PROCEDURE_ROWS_MAX, /* errors */ false), "locks",

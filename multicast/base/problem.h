@@ -128,8 +128,8 @@ enum problem_flag {
       "a node may need more than its memory limit")                                                \
     X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
     X(OVERLOADED, "overloaded", ADVICE, DOCTOR, PLAIN, "requests keep waiting for their turn")     \
-    X(LOOP_SATURATED, "loop_saturated", ADVICE, DOCTOR, NOTE,                                      \
-      "an event loop is saturated while its machine has idle cores")                               \
+    X(LOOP_SATURATED, "loop_saturated", ADVICE, NODE, NOTE,                                        \
+      "an event loop or an I/O thread is saturated while its machine has idle cores")              \
     X(DEAD_GRANT, "dead_grant", ADVICE, DOCTOR, PLAIN, "a grant opens no procedure")               \
     X(OLD_DEFAULTS, "old_defaults", ADVICE, DOCTOR, NOTE,                                          \
       "the cluster lacks a setting that new clusters begin with")                                  \

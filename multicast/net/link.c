@@ -99,6 +99,7 @@ static void hang_up(struct link *link)
                         NULL);
         names_lookup_destroy(&link->target->lookup);
     }
+    link_take_back(link);
     if (link->fd >= 0) {
         (void)epoll_ctl(link->set->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
         (void)close(link->fd);
@@ -507,6 +508,7 @@ void link_on_event(struct link *link, uint32_t events)
         return;
     }
     link->hung_up = link->hung_up || (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+    link_take_back(link); /* The epoll reports only the failure of a lent socket. */
     if (link->state == LINK_RELAY && !(link_relay_take_answer(link) && on_connected(link))) {
         return;
     }

@@ -16,6 +16,7 @@
 
 struct link;
 struct link_set;
+struct pumps;
 
 struct link_settings {
     size_t made_bytes_max;       /* limit on a made link's queue; further frames are dropped */
@@ -52,6 +53,10 @@ void link_set_look_again(struct link_set *set);
 void link_set_watch(struct link_set *set, int wake_fd);
 bool link_set_wait(struct link_set *set, uint64_t timeout_us);
 int link_set_fd(const struct link_set *set);
+
+/* As net_server_start_threads; and the threads, or NULL if there are none. */
+void link_set_start_threads(struct link_set *set, uint32_t count);
+struct pumps *link_set_threads(const struct link_set *set);
 
 /* This is net_client_reopen, for a set that accepts no links. */
 bool link_set_reopen(struct link_set *set);

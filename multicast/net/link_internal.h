@@ -9,6 +9,7 @@
 #include "multicast/base/prng.h"
 #include "multicast/net/link.h"
 #include "multicast/net/net_internal.h"
+#include "multicast/net/pump.h"
 #include "multicast/net/tls.h"
 #include "multicast/net/zmtp.h"
 
@@ -115,8 +116,11 @@ struct link {
     uint32_t place;
     uint32_t generation; /* counts connections: places and descriptors are used again */
     int fd;
-    struct tls *tls; /* NULL: plain, or not known yet */
-    uint32_t steps;  /* times that bytes of the handshake have come */
+    struct tls *tls;           /* NULL: plain, or not known yet */
+    uint32_t steps;            /* times that bytes of the handshake have come */
+    struct pump_socket *lent;  /* NULL: the loop reads and writes the socket itself */
+    struct pump_socket *ahead; /* was lent, and may have input that precedes the socket's */
+    uint32_t mark;             /* the state of pumps_advise */
     enum link_state state;
     enum link_input input;
     bool hung_up; /* so a short read does not mean that nothing more is to be learnt */
@@ -166,6 +170,8 @@ struct link_set {
     uint64_t shake_us; /* no step of a handshake before */
     uint64_t refused;
 
+    struct pumps *pumps; /* NULL: there are no I/O threads */
+
     struct link_relay *relay;       /* NULL: it relays nothing */
     union names_address last_relay; /* that has served one of its links */
 
@@ -182,7 +188,7 @@ struct link_set {
 
 /* The ids of epoll events other than links, whose ids are higher because they hold a generation.
  * The listeners' ids come before these, and those of further tunnels after. */
-enum { LINK_ID_TIMER = NAMES_ADDRESSES_MAX, LINK_ID_WAKE, LINK_ID_TUNNEL };
+enum { LINK_ID_TIMER = NAMES_ADDRESSES_MAX, LINK_ID_WAKE, LINK_ID_PUMPS, LINK_ID_TUNNEL };
 
 /* link.c: the life of a link. `why` is a fixed text. */
 struct link *link_of_id(const struct link_set *set, uint64_t id); /* in any state, or NULL */
@@ -227,6 +233,15 @@ void link_cut_stalled(struct link_set *set);
 bool link_write(struct link *link, enum link_priority priority, kv_slice head, kv_slice body);
 void link_write_on(struct link *link);
 void link_forget_output(struct link *link);
+/* As sendmsg, on any thread that has the socket; and queue what an I/O thread has not sent. */
+ssize_t link_send_parts(const struct link *link, struct iovec *parts, size_t count);
+void link_keep_unsent(struct link *link, kv_slice bytes);
+
+/* link_lend.c: lend or take back a link that is being used, in a set with threads; take it back
+ * if it is lent; the threads have rung. None of them fails a link. */
+void link_follow_crowd(struct link *link);
+void link_take_back(struct link *link);
+void link_set_on_news(struct link_set *set);
 
 /* link_accept.c */
 bool link_has_descriptors(int any);

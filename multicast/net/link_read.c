@@ -78,6 +78,7 @@ void link_forget_input(struct link *link)
     if (link->set->reading == link) {
         link->set->reading = NULL;
     }
+    pump_socket_destroy(&link->ahead);
     link_note_input(link, LINK_INPUT_NONE);
     release(link);
     zmtp_reader_close(&link->reader);
@@ -137,23 +138,59 @@ static ssize_t read_socket(struct link *link, size_t missing)
     return recvmsg(link->fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, 0);
 }
 
-static void decrypt(struct link *link)
+static const char broken_tls[] = "closed TLS, or its data was altered in transit";
+
+/* These bytes were not read straight into the memory of an unfinished frame. */
+static void set_input(struct link *link, kv_slice input)
 {
-    struct link_set *set = link->set;
-    const ssize_t size = tls_open(link->tls, set->input, set->opened);
-    if (size < 0) {
-        link_fail(link, "closed TLS, or its data was altered in transit");
-        return;
-    }
-    set->input = kv_slice_of(set->opened, (size_t)size);
+    link->set->input = input;
     if (zmtp_missing(&link->reader) > 0) {
         (void)zmtp_room(&link->reader); /* all at once, not piece by piece */
     }
 }
 
+static void decrypt(struct link *link)
+{
+    struct link_set *set = link->set;
+    const ssize_t size = tls_open(link->tls, set->input, set->opened);
+    if (size < 0) {
+        link_fail(link, broken_tls);
+        return;
+    }
+    set_input(link, kv_slice_of(set->opened, (size_t)size));
+}
+
+/* A link that was taken back stays ready, because its socket is read next. */
+static void collect(struct link *link)
+{
+    kv_slice input;
+    const ssize_t size = pump_receive(link->lent != NULL ? link->lent : link->ahead, &input);
+    if (size == 0 || (size < 0 && errno != EAGAIN)) {
+        link_fail(link, size < 0 && errno == EPROTO
+                            ? broken_tls
+                            : link_error_text(size == 0 ? ECONNRESET : errno));
+        return;
+    }
+    link_note_input(link, link->lent != NULL ? LINK_INPUT_NONE : LINK_INPUT_READY);
+    if (size < 0) {
+        pump_socket_destroy(&link->ahead);
+        return;
+    }
+    link->set->reading = link;
+    link->read_us = link->set->now_us;
+    set_input(link, input);
+}
+
 static void read_once(struct link *link)
 {
     struct link_set *set = link->set;
+    if (set->pumps != NULL) {
+        link_follow_crowd(link);
+        if (link->lent != NULL || link->ahead != NULL) {
+            collect(link);
+            return;
+        }
+    }
     const size_t missing = link->tls == NULL ? zmtp_missing(&link->reader) : 0;
     const ssize_t size = read_socket(link, missing);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) {

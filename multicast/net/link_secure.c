@@ -36,6 +36,7 @@ void link_dismiss(struct link *link, const char *why, kv_slice frame)
     if (link_id(link) != id) {
         return;
     }
+    link_take_back(link);
     if (link->hung_up) {
         link_close(link);
         return;
@@ -225,7 +226,10 @@ void link_set_secure(struct link_set *set, struct keys *keys, bool closed)
 kv_node_id link_set_would_lose(const struct link_set *set, const struct keys *keys)
 {
     for (uint32_t i = 0; i < set->link_count; i++) {
-        const struct link *link = set->links[i];
+        struct link *link = set->links[i];
+        if (link_who(link)->kind == KEYS_NODE) {
+            link_take_back(link); /* [IO1] Its session is asked. */
+        }
         if (link->state == LINK_OPEN && link_who(link)->kind == KEYS_NODE &&
             (link->target != NULL ? !tls_would_be_trusted(link->tls, keys)
                                   : link->trusted && !tls_would_trust(link->tls, keys))) {

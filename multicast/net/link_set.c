@@ -85,6 +85,7 @@ void link_set_destroy(struct link_set **set)
     for (uint32_t i = 0; i < closed->link_count; i++) {
         link_close(closed->links[i]);
     }
+    pumps_destroy(&closed->pumps);
     for (uint32_t i = 0; i < closed->link_count; i++) {
         kv_free(closed->links[i]);
     }
@@ -172,6 +173,9 @@ static void on_timer(struct link_set *set)
 /* Kernels before 5.11, and sandboxes of their time, count only in milliseconds. */
 static int await_events(struct link_set *set, struct epoll_event *events, uint64_t timeout_us)
 {
+    if (set->pumps != NULL) {
+        pumps_flush(set->pumps);
+    }
     if (timeout_us > 0 && !set->coarse) {
         const struct timespec time = net_timespec(timeout_us);
         const struct __kernel_timespec timeout = {time.tv_sec, time.tv_nsec};
@@ -201,6 +205,8 @@ static bool on_events(struct link_set *set, const struct epoll_event *events, in
             link_on_event(link, events[i].events);
         } else if (id < set->listener_count) {
             link_accept(set, set->listeners[id]);
+        } else if (id == LINK_ID_PUMPS) {
+            link_set_on_news(set);
         } else if (id >= LINK_ID_TUNNEL && id < LINK_ID_TUNNEL + LINK_TUNNELS_MAX) {
             link_relay_on_event(set, (uint32_t)(id - LINK_ID_TUNNEL));
         }

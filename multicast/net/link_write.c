@@ -63,8 +63,7 @@ void link_forget_output(struct link *link)
     link->output = (struct link_output){0};
 }
 
-/* Bytes that the kernel has taken; -1: the link has failed. */
-static ssize_t write_socket(struct link *link, struct iovec *parts, size_t count)
+ssize_t link_send_parts(const struct link *link, struct iovec *parts, size_t count)
 {
     const struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
     ssize_t size;
@@ -72,6 +71,14 @@ static ssize_t write_socket(struct link *link, struct iovec *parts, size_t count
         size = link->tls != NULL ? tls_send(link->tls, parts, count)
                                  : sendmsg(link->fd, &message, MSG_NOSIGNAL);
     } while (size < 0 && errno == EINTR);
+    return size;
+}
+
+/* Bytes that the kernel has taken; -1: the link has failed. */
+static ssize_t write_socket(struct link *link, struct iovec *parts, size_t count)
+{
+    KV_ASSERT(link->lent == NULL); /* [IO1] */
+    const ssize_t size = link_send_parts(link, parts, count);
     if (size >= 0) {
         link->output.written += (size_t)size;
         return size;
@@ -145,6 +152,35 @@ static void keep(struct link *link, enum link_priority priority, const struct io
     link->set->waiting_bytes += sizeof *frame + frame->size;
 }
 
+/* Some of these frames may have begun to leave, so nothing may overtake them. */
+void link_keep_unsent(struct link *link, kv_slice bytes)
+{
+    if (bytes.size > 0) {
+        link->output.written -= bytes.size;
+        keep(link, LINK_BEGUN, (struct iovec[]){{(void *)bytes.data, bytes.size}, {0}}, 0);
+    }
+}
+
+/* Return true if an I/O thread has taken the frame. Otherwise the link is not lent. */
+static bool hand_over(struct link *link, const struct iovec parts[2])
+{
+    const size_t size = parts[0].iov_len + parts[1].iov_len;
+    link_follow_crowd(link);
+    if (link->lent == NULL || !pump_send(link->lent, parts, 2)) {
+        link_take_back(link);
+        return false;
+    }
+    link->output.given += size;
+    link->output.written += size;
+    return true;
+}
+
+/* Ask for this before the kernel is asked, so that no byte counts as sent too early. */
+static uint64_t bytes_given_to_kernel(const struct link *link)
+{
+    return link->output.written - (link->lent == NULL ? 0 : pump_unsent(link->lent));
+}
+
 static void cut_fullest(struct link_set *set)
 {
     static const char why[] = "is not reading what is sent to it";
@@ -166,6 +202,9 @@ bool link_write(struct link *link, enum link_priority priority, kv_slice head, k
         return false;
     }
     struct iovec parts[2] = {{(void *)head.data, head.size}, {(void *)body.data, body.size}};
+    if (set->pumps != NULL && hand_over(link, parts)) {
+        return true;
+    }
     const bool at_once = link->state == LINK_OPEN && link->output.frames == 0;
     const ssize_t sent = at_once ? write_socket(link, parts, 2) : 0;
     if (sent < 0) {
@@ -235,10 +274,11 @@ bool link_is_congested(struct link *link)
     }
     net_pace_note_time(&output->pace, link->set->now_us);
     if (net_pace_is_exceeded(&output->pace, output->given) && link->state == LINK_OPEN) {
+        const uint64_t written = bytes_given_to_kernel(link);
         /* If the kernel does not tell, as under gVisor, all that it has accepted counts as sent. */
         (void)ioctl(link->fd, SIOCOUTQNSD, &unsent);
-        if (output->written > output->pace.left + (uint64_t)unsent) {
-            output->pace.left = output->written - (uint64_t)unsent;
+        if (written > output->pace.left + (uint64_t)unsent) {
+            output->pace.left = written - (uint64_t)unsent;
         }
     }
     /* A client may collect its answers later. That says nothing about its link. */
@@ -255,14 +295,15 @@ bool link_is_behind(struct link *link)
 {
     struct link_output *output = &link->output;
     const uint64_t now_us = kv_monotonic_us();
+    const uint64_t written = bytes_given_to_kernel(link);
     int unconfirmed = 0;
     note_time(output, now_us);
     if (link->state != LINK_OPEN || !has_old_bytes(output) ||
         ioctl(link->fd, SIOCOUTQ, &unconfirmed) != 0) {
         return false;
     }
-    if (output->written > output->confirmed + (uint64_t)unconfirmed) {
-        output->confirmed = output->written - (uint64_t)unconfirmed;
+    if (written > output->confirmed + (uint64_t)unconfirmed) {
+        output->confirmed = written - (uint64_t)unconfirmed;
         output->confirmed_us = now_us;
     }
     return has_old_bytes(output) && now_us - output->confirmed_us < LINK_STALL_US;

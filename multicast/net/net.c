@@ -16,6 +16,7 @@
 #include "multicast/net/net_faults.h"
 #include "multicast/net/net_note.h"
 #include "multicast/net/net_internal.h"
+#include "multicast/net/net_threads.h"
 
 /* The longest wait: a day is as good as for ever, and fits every type of time. */
 #define WAIT_US_MAX (86400 * KV_US_PER_S)
@@ -23,6 +24,7 @@
 struct net_server {
     const struct net_server_transport *transport;
     void *self;
+    struct pumps *threads; /* those of its links; NULL: there are none */
     struct net_counters counters;
     struct net_faults *faults; /* by node id, 0 for clients; NULL until the first one is set */
     char endpoint[NAMES_ENDPOINT_BYTES];
@@ -539,6 +541,26 @@ bool net_client_is_backed_up(const struct net_client *client, uint32_t slot)
     struct link *link =
         client->transport == &direct_client_transport ? direct_link_in(client->self, slot) : NULL;
     return link != NULL && link_is_congested(link);
+}
+
+void net_server_start_threads(struct net_server *server, uint32_t count)
+{
+    if (has_links(server)) {
+        link_set_start_threads(direct_set(server->self), count);
+        server->threads = link_set_threads(direct_set(server->self));
+    }
+}
+
+void net_server_flush(struct net_server *server)
+{
+    if (server->threads != NULL) {
+        pumps_flush(server->threads);
+    }
+}
+
+struct pump_load net_server_thread_load(const struct net_server *server)
+{
+    return pumps_load(server->threads);
 }
 
 void net_server_look_again(struct net_server *server)

@@ -362,3 +362,8 @@ ssize_t tls_send(struct tls *tls, const struct iovec *parts, size_t count)
     }
     return sound ? (ssize_t)taken : -1;
 }
+
+bool tls_has_unsent(const struct tls *tls)
+{
+    return tls != NULL && tls->output.size > 0;
+}

@@ -3,7 +3,7 @@
  *
  * Nothing blocks. Behind the handshake a read or a write is one system call, however many records
  * it has.
- * Threads. That of the link. Ownership. The socket stays the caller's; the keys are kept. */
+ * Threads. One at a time; any may call tls_who. Ownership. The socket stays the caller's; the keys are kept. */
 #ifndef KV_NET_TLS_H
 #define KV_NET_TLS_H
 
@@ -53,5 +53,8 @@ ssize_t tls_open(struct tls *tls, kv_slice sealed, uint8_t *plain);
 /* As sendmsg, but 0 instead of EAGAIN. What is encrypted counts as taken; call it again, with no
  * parts if need be, when the socket has room. */
 ssize_t tls_send(struct tls *tls, const struct iovec *parts, size_t count);
+
+/* Return true if encrypted bytes wait for that room. This takes NULL. */
+bool tls_has_unsent(const struct tls *tls);
 
 #endif

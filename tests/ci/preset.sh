@@ -16,6 +16,7 @@ compile() {
     cmake --build "$build" -j "$jobs" ${3:+--target} "${@:3}"
 }
 compile_asan() { compile asan-ubsan "" kv_installed kv_unit_tests kvsim-node; }
+for_tsan=(kv_installed procedures_unruly guest test_unit_pump test_unit_link_lend)
 ctest_options=(--output-on-failure --no-tests=error)
 
 case "$*" in
@@ -38,10 +39,11 @@ tsan)
     compile tsan --checks
     tests/ci/without_races.sh ctest --test-dir "$build" "${ctest_options[@]}" -j "$jobs" -LE soak
     ;;
-"tsan build") compile tsan "" kv_installed procedures_unruly ;;
+"tsan build") compile tsan "" "${for_tsan[@]}" ;;
 "tsan quick")
-    compile tsan "" kv_installed procedures_unruly
-    tests/ci/without_races.sh ctest --test-dir "$build" "${ctest_options[@]}" -R '^system\.(workers|backup|gate_http)$'
+    compile tsan "" "${for_tsan[@]}"
+    tests/ci/without_races.sh ctest --test-dir "$build" "${ctest_options[@]}" \
+        -R '^(system\.(workers|backup|gate_http|io_threads|threads\.(gate_(redis|promises|closing|secure|overload)|keys|slow_links|unread_output|secure\.survive_kills))|unit\.(pump|link_lend))$'
     ;;
 coverage)
     compile coverage --checks

@@ -145,6 +145,17 @@ foreach(test placement ranges oracle_away workers link_faults bank forks)
   kv_label(direct system.secure.${test})
 endforeach()
 
+# And with I/O threads that get every socket. tests/gate has those of the Redis listener.
+set(threads KV_IO_THREADS=2 KV_IO_EAGER=1)
+foreach(test addresses hostile_input keys link_faults slow_links survive_kills thin_line unread_output users watch)
+  kv_script(system threads.${test} ${test}.sh ENV ${threads})
+  kv_label(direct system.threads.${test})
+endforeach()
+foreach(test bank survive_kills)
+  kv_script(system threads.secure.${test} ${test}.sh ENV ${threads} KV_SECURE=1)
+  kv_label(direct system.threads.secure.${test})
+endforeach()
+
 # The manual's examples, of which those in C link against the library.
 set(library KV_LIBRARY=$<TARGET_FILE:kv_shared> KV_SANITIZE=${KV_SANITIZE})
 kv_script(system documented documented.sh ENV ${library})

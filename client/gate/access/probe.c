@@ -12,6 +12,7 @@
 #include "client/lib/admin/kv_inspect.h"
 #include "client/lib/kv_shared.h"
 #include "client/survey/survey.h"
+#include "multicast/net/pump_meter.h"
 #include "multicast/wire/message.h"
 
 /* A refusal takes one round trip. */
@@ -62,6 +63,20 @@ uint32_t gate_access_hash(const struct gate *gate)
     return XXH32(user, strlen(user), /* seed */ gate->tls != NULL);
 }
 
+/* HTTP has a thread for each connection, so only the Redis listener can be limited by one. */
+static void add_threads(const struct gate *gate, json_t *announcement)
+{
+    static const char *const limits[] = {
+        [PUMP_LIMIT_NONE] = NULL, [PUMP_LIMIT_LOOP] = "loop", [PUMP_LIMIT_THREAD] = "io"};
+    const struct gate_counters *counters = &gate->counters;
+    if (gate->redis_address != NULL) {
+        json_object_update_new(
+            announcement, json_pack("{sf sf si ss*}", "loop_cores", counters->loop_percent / 100.0,
+                                    "io_cores", counters->io_percent / 100.0, "io_threads",
+                                    (int)gate->io_threads, "saturated", limits[counters->limit]));
+    }
+}
+
 /* The nodes keep an announcement only in memory, so an idle cluster still writes nothing. */
 void gate_tell_nodes(const struct gate *gate, kv_client *client, const char *address,
                      const char *state, uint64_t candidate_us)
@@ -72,6 +87,7 @@ void gate_tell_nodes(const struct gate *gate, kv_client *client, const char *add
         "{ss so ss ss sI}", "ask", "gateway", "host", survey_text(host, strlen(host)), "listeners",
         gate->listeners, "version", GATE_VERSION, "connections", (json_int_t)gate->client_sockets);
     json_object_update_new(question, json_pack("{ss* ss*}", "redis", address, "sentinel", state));
+    add_threads(gate, question);
     if (candidate_us != 0) {
         json_object_set_new(question, "candidate_us", json_integer((json_int_t)candidate_us));
         json_object_set_new(question, "master_name",

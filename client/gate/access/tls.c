@@ -259,9 +259,14 @@ ssize_t gate_stream_receive(struct gate_stream *stream, void *bytes, size_t room
     if (stream->session == NULL) {
         return recv(stream->socket, bytes, room, 0);
     }
-    const int code = stream->shaking ? gnutls_handshake(stream->session) : 0;
-    stream->shaking = code < 0;
-    return as_system_call(code < 0 ? code : gnutls_record_recv(stream->session, bytes, room));
+    if (stream->shaking) {
+        const int code = gnutls_handshake(stream->session);
+        if (code < 0) {
+            return as_system_call(code);
+        }
+        stream->shaking = false;
+    }
+    return as_system_call(gnutls_record_recv(stream->session, bytes, room));
 }
 
 ssize_t gate_stream_send(struct gate_stream *stream, const uint8_t *bytes, size_t size)

@@ -36,11 +36,13 @@ gnutls_certificate_retrieve_function3 gate_tls_retrieve_cb;
  * has sent something other than TLS. Any thread. */
 void gate_tls_note_end(int socket);
 
-/* A socket that does not block, with or without TLS. One thread. */
+/* A socket that does not block, with or without TLS. One thread at a time reads and writes it. */
 struct gate_stream {
     int socket;               /* -1: closed */
     gnutls_session_t session; /* NULL: plain */
     bool shaking;
+    struct pump_socket *lent; /* NULL: no I/O thread has it (pump.h) */
+    uint32_t mark;            /* the state of pumps_advise */
 };
 
 /* Takes the socket; tls may be NULL. False: there is no memory, and it is closed. */

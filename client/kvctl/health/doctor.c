@@ -29,10 +29,6 @@
 #define RESERVES_LEAST 4
 /* An election takes two round trips and two syncs, and has to fit into its timeout. */
 #define ROUND_TRIPS_PER_ELECTION 3
-/* An event loop also waits for its syncs, so it is saturated before it uses a whole core. */
-#define LOOP_CORES_MAX 0.7
-/* Less than one, so that a machine with two cores gets the hint too. */
-#define IDLE_CORES_LEAST 0.5
 
 /* Longer than a burst, an election or a snapshot's pause. */
 #define QUEUE_LASTED_US_MAX 5e6
@@ -139,21 +135,6 @@ static void check_limits(struct doctor *doctor, const struct patient *patient)
              "(docs/operations/disks.md)",
              "node %u may need %.0f MiB under load, but its memory limit is %.0f MiB",
              patient->node.node, planned / MIB, limit / MIB);
-    }
-}
-
-static void check_cores(struct doctor *doctor, const struct patient *patient)
-{
-    const double used = json_number_value(machine_field(patient, "loop_cores"));
-    const double idle = json_number_value(machine_field(patient, "idle_cores"));
-    if (used >= LOOP_CORES_MAX && idle >= IDLE_CORES_LEAST) {
-        find(doctor, PROBLEM_LOOP_SATURATED,
-             "a node uses one core; if most commands have one key, add partitions, up to one for "
-             "each node ('kvctl partition add'); otherwise, or after that, run more nodes on each "
-             "machine (docs/operations/scaling.md)",
-             "node %u: its event loop is saturated (%.0f %% of a core), while its machine has %.1f "
-             "idle cores",
-             patient->node.node, 100 * used, idle);
     }
 }
 
@@ -482,6 +463,26 @@ static void check_defaults(struct doctor *doctor, const kv_client *client)
     kv_free(map);
 }
 
+static void check_gateways(struct doctor *doctor)
+{
+    json_t *rows = survey_gateways(doctor->survey);
+    doctor->check = "gateways";
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        const char *thread = survey_word(row, "saturated");
+        const bool is_loop = strcmp(thread, "loop") == 0;
+        if (thread[0] != '\0') {
+            find(doctor, PROBLEM_LOOP_SATURATED,
+                 is_loop ? "start another gateway, and spread the Redis clients over both"
+                         : "restart the gateway with more --io-threads",
+                 "the gateway on %s (%s): %s is saturated, while its machine has idle cores",
+                 survey_word(row, "host"), survey_word(row, "listeners"),
+                 is_loop ? "its event loop" : "an I/O thread");
+        }
+    }
+    json_decref(rows);
+}
+
 static void check_nodes(struct doctor *doctor)
 {
     static const struct {
@@ -495,7 +496,6 @@ static void check_nodes(struct doctor *doctor)
                   {"versions", check_version},
                   {"configuration", check_settings},
                   {"distance", check_distance},
-                  {"cores", check_cores},
                   {"queue", check_queue}};
     const uint32_t nodes = kv_cluster_status_nodes(doctor->survey->status);
     for (size_t c = 0; c < sizeof checks / sizeof checks[0]; c++) {
@@ -546,6 +546,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
     check_health(&doctor, inspect->target.config, inspect->client);
     check_answers(&doctor);
     check_nodes(&doctor);
+    check_gateways(&doctor);
     check_defaults(&doctor, inspect->client);
     list_formats(&doctor);
     list_backup(&doctor);

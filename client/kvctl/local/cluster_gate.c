@@ -264,6 +264,7 @@ static enum start start_with(struct kvctl_cluster *cluster, struct file_path *pr
     enum start result = START_EXITED;
     int attempt = 0;
     kvctl_gate_stop(cluster);
+    kvctl_process_share_cores(cluster->file.node_count);
     const bool had_ports = kvctl_gate_read_addresses(&cluster->local, &at);
     for (; attempt < START_ATTEMPTS_MAX && result == START_EXITED; attempt++) {
         if (attempt > 0 || !had_ports) {

@@ -183,6 +183,7 @@ static enum kvctl_exit spawn(struct run *run, uint32_t child, const char *const 
         (void)setsid(); /* Ctrl-C must not stop the node before the gateway */
         (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
         set_memory_share(child);
+        kvctl_process_share_cores(/* node_count */ 1);
         if (!kvctl_interrupted()) {
             execv(words[0], (char *const *)words);
             perror(words[0]);

@@ -22,6 +22,8 @@
 #include "client/kvctl/cli/target.h"
 #include "multicast/file/file.h"
 #include "multicast/file/file_facts.h"
+#include "multicast/file/resources.h"
+#include "multicast/net/pump.h"
 
 /* How often a process that shall end is looked at. */
 #define PROCESS_POLL_MS 5
@@ -229,6 +231,13 @@ static void name_procedures(const struct kvctl_local *local)
     char procedures[PATH_MAX];
     snprintf(procedures, sizeof(procedures), "%s/procedures", local->directory);
     (void)setenv("KVD_PROCEDURES", procedures, 0);
+}
+
+void kvctl_process_share_cores(uint32_t node_count)
+{
+    char count[sizeof "4294967295"];
+    snprintf(count, sizeof count, "%u", pump_threads_for(resources_cores() / (node_count + 1)));
+    (void)setenv(PUMP_THREADS_VARIABLE, count, /* replace */ 0);
 }
 
 /* posix_spawn may return before the kernel shows the new command line; until then the process

@@ -184,6 +184,7 @@ void node_facts(struct node *node, struct node_facts *ret);
 /* Return the node's settings with the defaults filled in, and its cluster file as last read. Both
  * are valid until the next iteration. */
 const struct node_settings *node_settings_in_force(const struct node *node);
+const struct net_server *node_server(const struct node *node);
 const struct node_config *node_file_in_force(const struct node *node);
 
 /* Return the name of a sample's user, which is valid until the next iteration. */

@@ -8,6 +8,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/net/net_bypass.h"
+#include "multicast/net/net_threads.h"
 
 /* An APPEND that overtakes entries of its group is rejected, and they are sent again. That is worth
  * it for this many bytes, which may have queued before the link was known to be slow. */
@@ -464,6 +465,7 @@ void node_outbox_send(struct node_outbox *outbox, bool synced)
             send_frames(outbox, (kv_node_id){i}, synced);
         }
     }
+    net_server_flush(outbox->net);
 }
 
 void node_outbox_forget_told(struct node_outbox *outbox)
@@ -497,6 +499,7 @@ void node_outbox_release(struct node_outbox *outbox)
             send_to_peer(outbox, (kv_node_id){i}, &outbox->held[i]);
         }
     }
+    net_server_flush(outbox->net);
 }
 
 kv_instant node_outbox_deadline(const struct node_outbox *outbox)

@@ -9,6 +9,7 @@
 #include "multicast/base/note.h"
 #include "multicast/file/file_stamp.h"
 #include "multicast/net/listen_choice.h"
+#include "multicast/net/net_threads.h"
 #include "multicast/node/membership/membership_internal.h"
 
 /* A replica that catches up gets no more while so much waits for its node. With one more burst
@@ -89,7 +90,10 @@ enum status node_links_open(struct node *node, struct node_error *error)
     } else if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "cannot listen on %.200s: %s", settings.listen,
                  why);
-    } else if (node->settings.relays) {
+    } else {
+        net_server_start_threads(node->net, node->settings.io_threads);
+    }
+    if (status == STATUS_OK && node->settings.relays) {
         net_server_relay(node->net, node->self);
     }
     for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {

@@ -6,3 +6,5 @@ kv_test(unit tls test_tls.c net_rig.c LIBS kv_keys_make -Wl,--wrap=time,--wrap=c
 kv_test(unit password test_password.c LIBS kv_net)
 kv_test(unit zmtp test_zmtp.c LIBS kv_zmtp)
 kv_test(unit socket_buffer test_socket_buffer.c LIBS kv_net)
+kv_test(unit pump test_pump.c LIBS kv_net -Wl,--wrap=clock_gettime)
+kv_test(unit link_lend test_link_lend.c LIBS kv_keys_make)

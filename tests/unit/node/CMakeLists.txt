@@ -22,7 +22,7 @@ kv_test(unit node_watch test_node_watch.c node_rig.c LIBS kv_node Threads::Threa
 kv_test(unit node_peer_record test_node_peer_record.c LIBS kv_node_peer_record)
 kv_test(unit node_outbox test_node_outbox.c
   LIBS kv_node -Wl,--wrap=net_server_send_peer,--wrap=net_server_waiting
-  -Wl,--wrap=net_server_bypass,--wrap=net_server_prepare_bypass)
+  -Wl,--wrap=net_server_bypass,--wrap=net_server_prepare_bypass,--wrap=net_server_flush)
 kv_test(unit node_stop test_node_stop.c LIBS kv_node)
 kv_test(unit node_spread test_node_spread.c LIBS kv_node_mesh)
 kv_test(unit node_mesh test_node_mesh.c LIBS kv_node_mesh)

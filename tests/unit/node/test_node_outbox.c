@@ -36,6 +36,9 @@ size_t __wrap_net_server_waiting(const struct net_server *server, kv_node_id pee
 
 bool __wrap_net_server_bypass(struct net_server *server, kv_node_id peer, kv_slice frame);
 void __wrap_net_server_prepare_bypass(struct net_server *server, kv_node_id peer);
+void __wrap_net_server_flush(struct net_server *server);
+
+void __wrap_net_server_flush(struct net_server *) {}
 
 bool __wrap_net_server_bypass(struct net_server *server, kv_node_id peer, kv_slice frame)
 {

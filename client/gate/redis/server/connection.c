@@ -32,6 +32,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "client/gate/redis/server/lending.h"
 #include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
 
@@ -106,6 +107,7 @@ void server_connection_drop(struct server_connection *connection)
     if (connection->stream.socket < 0) {
         return;
     }
+    server_lending_end(connection);
     ev_io_stop(connection->server->loop, &connection->io);
     ev_timer_stop(connection->server->loop, &connection->stalled);
     ev_timer_stop(connection->server->loop, &connection->nameless);
@@ -148,11 +150,9 @@ static size_t bytes_to_read(const struct server_connection *connection)
 }
 
 /* Input is counted at once, because all connections are read before any has its turn. */
-static void receive(struct server_connection *connection)
+void server_connection_on_input(struct server_connection *connection, const void *bytes,
+                                ssize_t size)
 {
-    uint8_t bytes[READ_BYTES];
-    gate_fit_socket(connection->server->gate, connection->stream.socket, &connection->buffer_bytes);
-    const ssize_t size = gate_stream_receive(&connection->stream, bytes, bytes_to_read(connection));
     if (size > 0) {
         kv_buffer_append(&connection->input, bytes, (size_t)size);
         count_memory(connection);
@@ -164,10 +164,25 @@ static void receive(struct server_connection *connection)
     }
 }
 
+static void receive(struct server_connection *connection)
+{
+    uint8_t bytes[READ_BYTES];
+    gate_fit_socket(connection->server->gate, connection->stream.socket, &connection->buffer_bytes);
+    const ssize_t size = gate_stream_receive(&connection->stream, bytes, bytes_to_read(connection));
+    server_connection_on_input(connection, bytes, size);
+}
+
 static void transmit(struct server_connection *connection)
 {
     struct ev_loop *loop = connection->server->loop;
     if (unsent(connection) == 0) {
+        return;
+    }
+    if (server_lending_send(
+            connection,
+            kv_slice_of(connection->output.data + connection->output_sent, unsent(connection)))) {
+        connection->output_sent += unsent(connection);
+        compact(&connection->output, &connection->output_sent);
         return;
     }
     const ssize_t size = gate_stream_send(
@@ -394,7 +409,8 @@ static void await(struct server_connection *connection)
     const int events =
         (reads ? EV_READ : 0) |
         (unsent(connection) > 0 || gate_stream_wants_room(&connection->stream) ? EV_WRITE : 0);
-    if (events != (connection->io.events & (EV_READ | EV_WRITE))) {
+    if (connection->stream.lent == NULL &&
+        events != (connection->io.events & (EV_READ | EV_WRITE))) {
         ev_io_stop(connection->server->loop, &connection->io);
         ev_io_modify(&connection->io, events);
         ev_io_start(connection->server->loop, &connection->io);
@@ -416,6 +432,9 @@ void server_connection_iterate(struct server_connection *connection)
     server_tracking_send(connection);
     take_requests(connection);
     transmit(connection);
+    if (connection->ending || connection->input.size - connection->input_taken >= READ_BYTES) {
+        server_lending_end(connection);
+    }
     count_memory(connection);
     if (connection->memory > NAMELESS_BYTES_MAX && is_nameless(connection)) {
         server_connection_drop(connection);

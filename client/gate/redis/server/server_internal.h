@@ -5,9 +5,8 @@
  *   connection.c  bytes in and out, and their limits
  *   session.c     which command may begin; MULTI and WATCH; replies in order
  *   backlog.c     which connection goes next in overload
- *   jobs.c        threads for commands that block
  *
- * Each of the other files has a family of commands, or work in the background.
+ * Each of the other files has a family of commands, a kind of thread, or work in the background.
  *
  * Callbacks only note that a connection has work (server_touch). It is served, and perhaps freed,
  * before the loop next waits. */
@@ -185,6 +184,7 @@ struct server {
     STAILQ_HEAD(server_touched, server_connection) touched;
     LIST_HEAD(, server_tenant) tenants;
     struct server_jobs *jobs;
+    struct server_lending *lending;
     struct server_waiters *waiters;
     struct server_pubsub *pubsub;
     struct server_sweeper *sweeper;
