@@ -587,7 +587,7 @@ func (tx *Tx) scan(keys Range) (entries []Entry, err error) {
 		if err := tx.send(keys.pageRequest(rows, tx.snapshot), &p); err != nil {
 			return nil, err
 		}
-		for _, entry := range p.entries() {
+		for _, entry := range p.entries {
 			if w, written := tx.writes[entry.Key]; !written || w.adds {
 				entries = append(entries, entry)
 			}

@@ -178,7 +178,7 @@ func random(size int) []byte {
 	return b
 }
 
-func shorter[T int | time.Duration](a, b T) T {
+func shorter[T int | int64 | time.Duration](a, b T) T {
 	if a < b {
 		return a
 	}

@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -12,6 +13,18 @@ from rig import Wire, client, kvctl, ordered_commands, program, until
 from web import WebCase, add_user
 
 MIB = 2**20
+PACKED = "application/vnd.kv.rows"
+
+
+def bytes_of(data):
+    return data.encode() if isinstance(data, str) else bytes.fromhex(data["hex"])
+
+
+def unpack_rows(rest):
+    while rest:
+        sizes = struct.unpack_from(">III", rest)
+        yield struct.unpack_from("12x%ds%ds%ds" % sizes, rest)
+        rest = rest[12 + sum(sizes):]
 
 
 class Listings(WebCase):
@@ -25,6 +38,32 @@ class Listings(WebCase):
                 page = self.expect(200, "GET", f"/v1/keys?prefix=large/&limit={limit}{order}")
                 self.assertTrue(page["result"] == wanted[:limit], (limit, order))
                 self.assertEqual("cursor" in page, limit < len(rows))
+
+    def listing(self, query, accept):
+        response = self.send("GET", "/v1/keys?" + query, Accept=accept).getresponse()
+        return response.status, response.getheader("Content-Type"), response.read()
+
+    def test_a_packed_page_has_the_rows_and_bounds_of_the_json(self):
+        with client(self.gate.redis) as redis:
+            redis.mset({b"\0": "first", "p/empty": "", b"p/\xff\n": bytes(range(256)), "p/text": '"€\n', b"\xff\xff": "last"})
+            redis.mset({f"q/{i}": os.urandom(MIB // 2) for i in range(5)})
+            redis.rpush("p/list", *range(2000))  # Its pages are reserved keys, which a listing goes around.
+        snapshot = self.expect(200, "GET", "/v1/keys?snapshot=new&limit=1")["snapshot"]
+        ranges = "prefix=p/", "prefix=none/", "prefix=q/&limit=4", "prefix=p/&limit=2", "to=a&all=true&limit=3", "limit=2&to=a", "from=p/&limit=100"
+        for query in map("&".join, itertools.product(ranges, ("reverse=false", "reverse=true", "keys_only=true"), ("versions=true", "snapshot=" + snapshot))):
+            with self.subTest(query):
+                wanted = self.expect(200, "GET", "/v1/keys?" + query)
+                status, kind, body = self.listing(query, PACKED)
+                line, rest = body.split(b"\n", 1)
+                fields = {name: wanted[name] for name in ("status", "more", "next", "cursor", "snapshot", "digest") if name in wanted}
+                self.assertEqual((status, kind, json.loads(line)), (200, PACKED, fields | {"rows_bytes": len(rest)}))
+                rows = [(bytes_of(row[0]), b"".join(map(bytes_of, row[1:])), version.encode()) for row, version in zip(wanted["result"], wanted["versions"])]
+                self.assertTrue(list(unpack_rows(rest)) == rows)
+        for query, accept, wanted in (("prefix=p/&count=true", PACKED, 200), ("delimiter=/&prefix=p", PACKED, 200), ("limit=0", PACKED, 400),
+                                      ("prefix=p/", PACKED + ";q=0, */*", 200), ("prefix=p/", "*/*", 200)):
+            status, kind, body = self.listing(query, accept)
+            self.assertEqual((status, kind), (wanted, "application/json"), query)
+            self.assertIn("status", json.loads(body))
 
     def test_listings_that_wait_share_a_client_and_leave_room_for_others(self):
         gate = self.another_gate("--timeout=60s", listeners=("http",))

@@ -157,6 +157,9 @@ const char *http_header(const struct http_request *request, const char *name);
  * invalid. */
 bool http_decode(const char *text, struct kv_buffer *ret);
 
+/* Return whether the header Accept names this type, and not with a weight of zero. */
+bool http_accepts(const struct http_request *request, const char *type);
+
 /* Decode a parameter of the query in the same way. False: the query does not have it. */
 bool http_parameter(const struct http_request *request, const char *name, struct kv_buffer *ret);
 
@@ -196,6 +199,10 @@ void http_send_answer(struct http_request *request, kv_status status, bool wrote
 void http_send_failure(struct http_request *request, kv_status status, bool wrote);
 void http_send_stream(struct http_request *request, const char *type,
                       bool (*more)(struct http_request *request));
+
+/* Respond with a line of JSON, which is freed, and then the rows in the request's `output`. */
+#define HTTP_PACKED_TYPE "application/vnd.kv.rows"
+void http_send_packed(struct http_request *request, json_t *head);
 
 /* ---- http_lines.c ---- */
 

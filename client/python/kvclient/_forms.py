@@ -2,7 +2,7 @@
 """Gives a method that is written as a coroutine its blocking form, and its form for asyncio.
 
 The blocking form of an object whose `_blocks` is false returns the coroutine instead of running it.
-A method that iterates yields lists, which both forms take apart.
+A method that iterates yields batches, which both forms take apart.
 """
 
 import asyncio
@@ -11,8 +11,7 @@ import inspect
 import sys
 import types
 import weakref
-from collections import deque
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Concatenate, Literal, ParamSpec, TypeVar, cast
 
@@ -46,7 +45,7 @@ def blocking(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
 
 
 def generated(
-    method: Callable[P, AsyncGenerator[list[T], None]],
+    method: Callable[P, AsyncGenerator[Iterable[T], None]],
 ) -> Callable[P, Generator[T, None, None]]:
     return driven(method, unbatched)
 
@@ -159,7 +158,7 @@ def streamed(
     return run
 
 
-def unbatched(batches: AsyncGenerator[list[T], None]) -> Generator[T, None, None]:
+def unbatched(batches: AsyncGenerator[Iterable[T], None]) -> Generator[T, None, None]:
     hooks = sys.get_asyncgen_hooks()
     sys.set_asyncgen_hooks(None, None)  # Or an event loop of this thread would close it.
     step = batches.asend(None)
@@ -179,10 +178,10 @@ class Stream(AsyncGenerator[T, None]):
     It ends only if the task that has made it turns out to be the one that was cancelled.
     """
 
-    def __init__(self, batches: AsyncGenerator[list[T], None]) -> None:
+    def __init__(self, batches: AsyncGenerator[Iterable[T], None]) -> None:
         self._batches = batches
-        self._ready: deque[T] = deque()
-        self._step: asyncio.Future[list[T]] | None = None
+        self._ready: Iterator[T] = iter(())
+        self._step: asyncio.Future[Iterable[T]] | None = None
         self._phase: Literal["read", "left", "ended"] = "read"
         self._closing: asyncio.Future[None] | None = None
         self._disown: Callable[[], object] = lambda: None
@@ -205,7 +204,9 @@ class Stream(AsyncGenerator[T, None]):
         if self._phase == "ended":
             raise Unavailable("ABORTED", "the task that began this iteration was cancelled")
         self._phase = "read"
-        while not self._ready:
+        while True:
+            for element in self._ready:
+                return element
             step = self._step = self._step or asyncio.ensure_future(anext(self._batches))
             try:
                 await asyncio.wait([step])
@@ -215,11 +216,10 @@ class Stream(AsyncGenerator[T, None]):
                 raise
             if step is self._step:
                 self._step = None
-                self._ready += step.result()
-        return self._ready.popleft()
+                self._ready = iter(step.result())
 
     async def athrow(self, kind: Any, value: Any = None, traceback: Any = None) -> T:
-        self._ready.clear()
+        self._ready = iter(())
         if step := self._step:
             self._step = None
             step.cancel()
