@@ -18,6 +18,7 @@ if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
 endif()
 
 kv_script(system hardened hardened.sh)
+kv_script(system kvctl_start kvctl_start.sh)
 
 # A client of tests/gate/test_role.py.
 kv_program(gateway_role gateway_role.c LIBS kv_client)

@@ -20,6 +20,7 @@ pid_t kvctl_bystander_start(void)
         closefrom(0);
         int ends[2]; /* These become its stdin and stdout, so it waits forever. */
         if (pipe(ends) == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent) {
+            (void)setenv("LC_ALL", "C", 1); /* Otherwise it maps a dozen files of a locale. */
             (void)execl("/bin/cat", "cat", (char *)NULL);
         }
         _exit(EXIT_FAILURE);
