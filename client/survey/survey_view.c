@@ -370,6 +370,10 @@ json_t *survey_gateways(const struct survey *survey)
                                 json_integer_value(json_object_get(heard, "connections")));
         json_object_set_new(with_threads(row, heard), "saturated",
                             text_of(survey_word(heard, "saturated")));
+        json_object_set_new(
+            row, "io_threads",
+            known(json_object_get(heard, "io_threads") != NULL,
+                  (uint32_t)json_integer_value(json_object_get(heard, "io_threads"))));
         json_array_append_new(rows, row);
     }
     json_decref(all);

@@ -236,6 +236,8 @@ void link_forget_output(struct link *link);
 /* As sendmsg, on any thread that has the socket; and queue what an I/O thread has not sent. */
 ssize_t link_send_parts(const struct link *link, struct iovec *parts, size_t count);
 void link_keep_unsent(struct link *link, kv_slice bytes);
+/* Fail the fullest links while all queues together exceed their limit. */
+void link_set_keep_limit(struct link_set *set);
 
 /* link_lend.c: lend or take back a link that is being used, in a set with threads; take it back
  * if it is lent; the threads have rung. None of them fails a link. */

@@ -213,6 +213,9 @@ static bool on_events(struct link_set *set, const struct epoll_event *events, in
         woken = woken || id == LINK_ID_WAKE;
         timer = timer || id == LINK_ID_TIMER;
     }
+    if (set->pumps != NULL) {
+        link_set_keep_limit(set); /* [IO3] Links that were taken back have brought their output. */
+    }
     if (timer) {
         on_timer(set); /* last: what has happened meanwhile is not late */
     }

@@ -193,6 +193,13 @@ static void cut_fullest(struct link_set *set)
     link_fail(fullest, why);
 }
 
+void link_set_keep_limit(struct link_set *set)
+{
+    while (set->waiting_bytes > set->settings.waiting_bytes_max) {
+        cut_fullest(set);
+    }
+}
+
 bool link_write(struct link *link, enum link_priority priority, kv_slice head, kv_slice body)
 {
     struct link_set *set = link->set;
@@ -215,9 +222,7 @@ bool link_write(struct link *link, enum link_priority priority, kv_slice head, k
         return true;
     }
     keep(link, priority, parts, (size_t)sent);
-    while (set->waiting_bytes > set->settings.waiting_bytes_max) {
-        cut_fullest(set);
-    }
+    link_set_keep_limit(set);
     return link->output.frames > 0;
 }
 

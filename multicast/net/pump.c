@@ -112,12 +112,12 @@ uint32_t pump_threads_for(uint32_t cores)
     return cores < CORES_MIN ? 0 : MIN(cores / 2, DEFAULT_THREADS_MAX);
 }
 
-bool pump_threads_choose(const char *option, uint32_t *ret)
+bool pump_threads_read(const char *option, uint32_t *ret)
 {
     const char *variable = getenv(PUMP_THREADS_VARIABLE);
     const char *otherwise = variable == NULL || variable[0] == '\0' ? "auto" : variable;
     const kv_slice text = kv_slice_of_text(option != NULL ? option : otherwise);
-    uint64_t count = pump_threads_for(resources_cores());
+    uint64_t count = PUMP_THREADS_AUTO;
     const bool is_valid = kv_slice_equal(text, kv_slice_of_text("auto")) ||
                           kv_decimal_parse(text, PUMP_THREADS_MAX, &count);
     *ret = (uint32_t)count;

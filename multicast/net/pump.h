@@ -29,6 +29,9 @@
 /* Beyond this many threads, the loop is always the limit. */
 #define PUMP_THREADS_MAX 16
 
+/* This stands for a number that pump_threads_for is to choose. */
+#define PUMP_THREADS_AUTO UINT32_MAX
+
 /* In the environment: the number of threads, unless an option gives it. */
 #define PUMP_THREADS_VARIABLE "KV_IO_THREADS"
 #define PUMP_THREADS_FORM     "auto or a number from 0 to 16"
@@ -49,8 +52,9 @@
 /* Return the number of threads that suits a process with so many cores. */
 uint32_t pump_threads_for(uint32_t cores);
 
-/* Read an option's value, or $KV_IO_THREADS if that is NULL. False: it is not PUMP_THREADS_FORM. */
-bool pump_threads_choose(const char *option, uint32_t *ret);
+/* Read an option's value, or $KV_IO_THREADS if that is NULL. The result may be PUMP_THREADS_AUTO.
+ * False: the text is not PUMP_THREADS_FORM. */
+bool pump_threads_read(const char *option, uint32_t *ret);
 
 struct pump_calls {
     /* As recv, with PUMP_READ_BYTES of room. It leaves nothing unread outside of the kernel. */

@@ -15,7 +15,7 @@ struct kvd_options {
     uint16_t level_max; /* to which this node lets its cluster rise: $KV_LEVEL_MAX */
     const char *config_path, *directory, *listen, *join, *identity, *transport_name;
     const char *io_threads_text;
-    uint32_t io_threads;                /* chosen by that text, the environment or the cores */
+    uint32_t io_threads; /* from that text or the environment; may be PUMP_THREADS_AUTO */
     const struct wire_directory *joins; /* the cluster map obtained through `join` */
     const char *check_directory;        /* kvd check */
     const char *init_directory;         /* kvd init */

@@ -29,8 +29,8 @@ def wake_ups(pid):
     return sum(int(line.split()[1]) for line in lines if line.startswith("voluntary_ctxt_switches"))
 
 
-def node_pid():
-    return int(pathlib.Path(os.environ["KV_CLUSTER"], "node-1/pid").read_text())
+def pid_of(name):
+    return int(pathlib.Path(os.environ["KV_CLUSTER"], name, "pid").read_text())
 
 
 class Threads(Case):
@@ -59,7 +59,19 @@ class Threads(Case):
                 done = subprocess.run([program(words[0]), *words[1:], *option], capture_output=True, text=True,
                                       env={**os.environ, "KV_IO_THREADS": variable}, timeout=PATIENCE_S)
                 self.assertEqual(done.returncode, 2)
-                self.assertIn("must be auto or a number from 0 to 16", done.stderr)
+                self.assertIn("must be auto or a number from 0 to 16", done.stderr.splitlines()[-1])
+        done = subprocess.run([program("kvd"), "--dev", "--io-threads=1", "--transport=zeromq"], capture_output=True, timeout=PATIENCE_S)
+        self.assertEqual(done.returncode, 2)
+
+    def test_without_an_option_the_processes_of_one_machine_divide_its_cores(self):
+        self.need_shim()
+        sixteen = {"LD_PRELOAD": program("libmany_cores.so"), "KV_IO_THREADS": "", "KV_CGROUP_ROOT": self.work}
+        self.assertEqual(len(io_threads(self.start_gate(sixteen).process.pid)), 4)
+        with unittest.mock.patch.dict(os.environ, {**sixteen, "KV_CLUSTER": self.work + "/three"}):
+            del os.environ["KV_IO_THREADS"]
+            self.addCleanup(kvctl, "cluster", "destroy", env=dict(os.environ))
+            kvctl("cluster", "start", "--nodes", 3, "--timeout=60s")
+            self.assertEqual([len(io_threads(pid_of(name))) for name in ("node-1", "gate")], [2, 2])
 
     def test_threads_serve_a_crowd_and_leave_a_lone_client_to_the_loop(self):
         self.need_shim()
@@ -118,7 +130,7 @@ class Threads(Case):
         self.addCleanup(kvctl, "cluster", "restart", 1)
         with unittest.mock.patch.dict(os.environ, {**THREADS, **busy(0.9)}):
             kvctl("cluster", "restart", 1)
-        self.assertEqual(len(io_threads(node_pid())), 2)
+        self.assertEqual(len(io_threads(pid_of("node-1"))), 2)
         gate = self.start_gate({**THREADS, **busy(0.8)})
         until(lambda: f"(redis {gate.redis}): its event loop is saturated" in kvctl("doctor", check=False), pause_s=0.2)
         until(lambda: "node 1: its event loop is saturated" in kvctl("status"), pause_s=0.2)

@@ -20,7 +20,7 @@ struct gate_counters {
     _Atomic uint64_t http_responses[6]; /* by the first digit of the status */
     _Atomic int64_t identity_ends_s;    /* Unix time; 0: the gateway has no certificate */
     /* The Redis listener's figures of pump_meter.h, and its enum pump_limit. */
-    _Atomic uint32_t loop_percent, io_percent, limit;
+    _Atomic uint32_t io_threads, loop_percent, io_percent, limit;
 };
 
 /* The size of notify-keyspace-events: Redis has 15 letters. */
@@ -49,7 +49,7 @@ struct gate {
     const char *redis_address;      /* sentinel_address, or else the Redis listener's; NULL: none */
     const char *master_name;        /* a second name for SENTINEL; NULL: none */
     uint64_t idle_timeout_ms;       /* for Redis clients; 0: none. The main thread's alone. */
-    uint32_t io_threads;            /* for Redis clients (pump.h) */
+    uint32_t io_threads;            /* for Redis clients, as pump_threads_read gives it */
     bool paging;                    /* large collections become pages */
     bool agrees_on_master;          /* with other gateways; see switches.h */
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */

@@ -70,10 +70,11 @@ static void add_threads(const struct gate *gate, json_t *announcement)
         [PUMP_LIMIT_NONE] = NULL, [PUMP_LIMIT_LOOP] = "loop", [PUMP_LIMIT_THREAD] = "io"};
     const struct gate_counters *counters = &gate->counters;
     if (gate->redis_address != NULL) {
-        json_object_update_new(
-            announcement, json_pack("{sf sf si ss*}", "loop_cores", counters->loop_percent / 100.0,
-                                    "io_cores", counters->io_percent / 100.0, "io_threads",
-                                    (int)gate->io_threads, "saturated", limits[counters->limit]));
+        json_object_update_new(announcement, json_pack("{sf sf si ss*}", "loop_cores",
+                                                       counters->loop_percent / 100.0, "io_cores",
+                                                       counters->io_percent / 100.0, "io_threads",
+                                                       (int)counters->io_threads, "saturated",
+                                                       limits[counters->limit]));
     }
 }
 

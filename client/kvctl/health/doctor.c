@@ -339,11 +339,12 @@ static void list_resources(struct doctor *doctor)
             (void)snprintf(limit, sizeof limit, "%.0f MiB",
                            survey_number(machine, "memory_limit_bytes") / MIB);
         }
-        json_t *text = json_sprintf("node %u: cores %.0f, memory limit %s, write buffer %.0f MiB, "
-                                    "recent changes for watches %g MiB a partition",
-                                    patient.node.node, survey_number(machine, "cores"), limit,
-                                    survey_number(machine, "write_buffer_bytes") / MIB,
-                                    survey_number(machine, "watch_ring_bytes") / MIB);
+        json_t *text = json_sprintf(
+            "node %u: cores %.0f, memory limit %s, write buffer %.0f MiB, "
+            "recent changes for watches %g MiB a partition, I/O threads %.0f",
+            patient.node.node, survey_number(machine, "cores"), limit,
+            survey_number(machine, "write_buffer_bytes") / MIB,
+            survey_number(machine, "watch_ring_bytes") / MIB, survey_number(machine, "io_threads"));
         json_array_append_new(doctor->findings, json_pack("{ss ss so}", "verdict", "ok", "check",
                                                           "resources", "finding", text));
     }
@@ -474,7 +475,7 @@ static void check_gateways(struct doctor *doctor)
         if (thread[0] != '\0') {
             find(doctor, PROBLEM_LOOP_SATURATED,
                  is_loop ? "start another gateway, and spread the Redis clients over both"
-                         : "restart the gateway with more --io-threads",
+                         : "restart the gateway with more --io-threads than 'kvctl top' shows",
                  "the gateway on %s (%s): %s is saturated, while its machine has idle cores",
                  survey_word(row, "host"), survey_word(row, "listeners"),
                  is_loop ? "its event loop" : "an I/O thread");

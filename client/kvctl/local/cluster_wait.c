@@ -140,7 +140,6 @@ enum kvctl_exit kvctl_cluster_start_node(struct kvctl_cluster *cluster, uint32_t
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
-    kvctl_process_share_cores(cluster->file.node_count);
     cluster->pids[place] =
         kvctl_process_start(local, node, &cluster->logs[place], error, sizeof(error));
     return cluster->pids[place] != 0 ? KVCTL_EXIT_OK

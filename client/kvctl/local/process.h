@@ -50,8 +50,8 @@ bool kvctl_process_is_current(const struct kvctl_local *local, uint32_t node);
 /* Find kvd: given, next to this program, or in PATH. False: error says where it was looked for. */
 bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, size_t error_size);
 
-/* The nodes and the gateway that are started from now on share this machine, so each gets the I/O
- * threads for its part of the cores, unless the user has chosen a number. */
+/* A gateway cannot see that it shares this machine with so many nodes. So give the processes that
+ * are started from now on the I/O threads for a share of the cores, unless the user has chosen. */
 void kvctl_process_share_cores(uint32_t node_count);
 
 /* Start a node in a session of its own and write its pid file. Returns the pid, 0 on failure

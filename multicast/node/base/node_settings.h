@@ -25,7 +25,7 @@ struct node_settings {
     /* An empty node starts with this cluster map of another node. It may be NULL. */
     const struct wire_directory *joins;
     enum net_transport transport;
-    uint32_t io_threads; /* pump.h; 0: the loop does its own I/O */
+    uint32_t io_threads; /* pump.h; 0: the loop does its own I/O; may be PUMP_THREADS_AUTO */
     /* This is the identity file (node_auth.h), which need not exist. With NULL the node knows no
      * certificates or users. */
     const char *key_path;

@@ -8,6 +8,7 @@
 
 #include "multicast/base/note.h"
 #include "multicast/file/file_stamp.h"
+#include "multicast/file/resources.h"
 #include "multicast/net/listen_choice.h"
 #include "multicast/net/net_threads.h"
 #include "multicast/node/membership/membership_internal.h"
@@ -63,6 +64,22 @@ static const char *other_host(const struct node_config *config, const char *own)
     return "";
 }
 
+/* The nodes whose endpoints have this one's host share its cores. */
+static uint32_t io_threads_of(const struct node_settings *settings, const char *own)
+{
+    const struct node_config *config = settings->config;
+    struct names_endpoint here, there;
+    uint32_t count = 0;
+    if (settings->io_threads != PUMP_THREADS_AUTO) {
+        return settings->io_threads;
+    }
+    for (uint32_t i = 0; i < config->node_count && names_parse(own, &here); i++) {
+        count +=
+            names_parse(config->nodes[i].endpoint, &there) && strcmp(here.host, there.host) == 0;
+    }
+    return pump_threads_for(resources_cores() / (count == 0 ? 1 : count));
+}
+
 enum status node_links_open(struct node *node, struct node_error *error)
 {
     const struct node_config_node *self = node_config_find(node->settings.config, node->self);
@@ -91,7 +108,7 @@ enum status node_links_open(struct node *node, struct node_error *error)
         snprintf(error->text, sizeof error->text, "cannot listen on %.200s: %s", settings.listen,
                  why);
     } else {
-        net_server_start_threads(node->net, node->settings.io_threads);
+        net_server_start_threads(node->net, io_threads_of(&node->settings, self->endpoint));
     }
     if (status == STATUS_OK && node->settings.relays) {
         net_server_relay(node->net, node->self);

@@ -156,6 +156,21 @@ CASE(a_client_that_does_not_read_meets_the_limits_of_the_loop)
     assert_true(given - link->output.written <= server->waiting_bytes);
 }
 
+CASE(output_that_comes_back_counts_against_the_limit_of_all_links)
+{
+    struct link *link = lent_link();
+    const uint64_t id = link_id(link);
+    server->settings.waiting_bytes_max = PUMP_OUTPUT_BYTES_MAX / 8;
+    assert_int_equal(
+        setsockopt(link_socket(link), SOL_SOCKET, SO_SNDBUF, &(int){16384}, sizeof(int)), 0);
+    assert_true(link_send(link, NET_PROMPT, kv_slice_of(pattern, PUMP_OUTPUT_BYTES_MAX - 100)));
+    assert_non_null(link->lent);
+    while (link_find(server, id) != NULL) {
+        await();
+        assert_true(server->waiting_bytes <= server->settings.waiting_bytes_max);
+    }
+}
+
 CASE(the_last_frame_before_a_close_arrives_in_both_directions)
 {
     kv_slice frame;

@@ -260,12 +260,12 @@ CASE(small_machines_get_no_threads_unless_the_user_says_so)
     for (size_t i = 0; i < sizeof by_cores / sizeof by_cores[0]; i++) {
         assert_int_equal(pump_threads_for(by_cores[i][0]), by_cores[i][1]);
     }
-    assert_true(pump_threads_choose(NULL, &count) && count == pump_threads_for(resources_cores()));
+    assert_true(pump_threads_read(NULL, &count) && count == PUMP_THREADS_AUTO);
     assert_int_equal(setenv(PUMP_THREADS_VARIABLE, "7", 1), 0);
-    assert_true(pump_threads_choose(NULL, &count) && count == 7);
-    assert_true(pump_threads_choose("0", &count) && count == 0);
-    assert_true(pump_threads_choose("auto", &count) && count != 7);
-    assert_false(pump_threads_choose("17", &count) || pump_threads_choose("", &count));
+    assert_true(pump_threads_read(NULL, &count) && count == 7);
+    assert_true(pump_threads_read("0", &count) && count == 0);
+    assert_true(pump_threads_read("auto", &count) && count == PUMP_THREADS_AUTO);
+    assert_false(pump_threads_read("17", &count) || pump_threads_read("", &count));
 }
 
 /* The arguments are the cores that were used or idle during one second. */

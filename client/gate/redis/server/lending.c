@@ -146,15 +146,18 @@ static void period_cb(struct ev_loop *, ev_timer *period, int)
     pump_meter_measure(&lending->meter, resources_times(), &load, kv_now_us());
     counters->loop_percent = (uint32_t)(100 * lending->meter.loop_cores);
     counters->io_percent = (uint32_t)(100 * lending->meter.io_cores);
+    counters->io_threads = load.threads;
     counters->limit = pump_meter_limit(&lending->meter);
 }
 
 struct server_lending *server_lending_new(struct server *server)
 {
     static const struct pump_calls calls = {.receive = receive, .send = transmit};
+    const uint32_t wanted = server->gate->io_threads;
+    const uint32_t count =
+        wanted == PUMP_THREADS_AUTO ? pump_threads_for(resources_cores()) : wanted;
     struct server_lending *lending = kv_alloc(sizeof *lending);
-    *lending = (struct server_lending){.server = server,
-                                       .pumps = pumps_new(server->gate->io_threads, &calls)};
+    *lending = (struct server_lending){.server = server, .pumps = pumps_new(count, &calls)};
     ev_timer_init(&lending->period, period_cb, 0, (double)PUMP_METER_PERIOD_US / KV_US_PER_S);
     lending->period.data = lending;
     ev_timer_start(server->loop, &lending->period);
