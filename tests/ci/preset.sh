@@ -43,7 +43,7 @@ tsan)
 "tsan quick")
     compile tsan "" "${for_tsan[@]}"
     tests/ci/without_races.sh ctest --test-dir "$build" "${ctest_options[@]}" \
-        -R '^(system\.(workers|backup|gate_http|io_threads|threads\.(gate_(redis|promises|closing|secure|overload)|keys|slow_links|unread_output|secure\.survive_kills))|unit\.(pump|link_lend))$'
+        -R '^(system\.(workers|backup|gate_http|io_threads|threads\.(gate_(redis|promises|closing|secure|overload)|keys|slow_links|secure\.survive_kills))|unit\.(pump|link_lend))$'
     ;;
 coverage)
     compile coverage --checks

@@ -91,9 +91,11 @@ class Threads(Case):
         gate = self.start_gate(EAGER)
         wire, value = self.connect(gate), os.urandom(100_000)
         self.assertEqual(wire("SET", "large", value), b"+OK")
-        wire.send(b"".join(pack("GET", "large") + pack("ECHO", i) for i in range(100)))
+        other = self.connect(gate)
+        for i in range(100):  # One by one, so that a thread has the reply for which the kernel has no room.
+            wire.send(pack("GET", "large") + pack("ECHO", i))
+            self.assertEqual(other("STRLEN", "large"), b":100000")
         wire.socket.shutdown(socket.SHUT_WR)
-        self.assertEqual(self.connect(gate)("STRLEN", "large"), b":100000")
         for i in range(100):
             self.assertEqual((wire.read(), wire.read()), (b"$" + value, b"$%d" % i))
         self.assertEqual(wire.file.read(), b"")

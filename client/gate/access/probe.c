@@ -74,7 +74,7 @@ static void add_threads(const struct gate *gate, json_t *announcement)
                                                        counters->loop_percent / 100.0, "io_cores",
                                                        counters->io_percent / 100.0, "io_threads",
                                                        (int)counters->io_threads, "saturated",
-                                                       limits[counters->limit]));
+                                                       limits[atomic_load(&counters->limit)]));
     }
 }
 
