@@ -14,6 +14,7 @@ import subprocess
 from rig import PATIENCE_S, Case, kvctl, program
 
 NUMBERS = ("--key-column=1", "--value-column=2")
+NAMED = ("--key-column=key", "--value-column=value")
 MIB = 1 << 20
 LETTERS = {"utf-8": "é键😀", "utf-8-sig": "é键😀", "utf-16": "é键😀", "utf-32": "é键😀",
            "windows-1251": "Ключ", "windows-1252": "éü", "windows-1258": "ơư", "cp932": "表ソ", "shift_jis": "表ソ〜~"}
@@ -168,6 +169,13 @@ class Inputs(Case):
             ('{"op":"delete","k":"a","v":"1"}', {"a": "1"}, "not deleted", "--key-column=k", "--value-column=v"),
             ('{"encoding":"base64","k":"a","v":"MQ=="}', {"a": "MQ=="}, "stored undecoded", "--key-column=k", "--value-column=v"),
             *((f"key,value,{name}\na,1,x\na,2,y", {"a": "2"}, f"unused column ({name})") for name in ("exchange", "timezone", "creator")),
+            *(("key,index,value\nq,0,a\nq,1,b", {"q": "b"}, "unused column (index)", *named) for named in ((), NAMED)),
+            ('{"key":"q","index":0,"value":"a"}\n{"key":"q","index":1,"value":"b"}', {"q": "b"}, "unused column (index)"),
+            ("key,id,value\ns,1-0,a\ns,2-0,b", {"s": "b"}, "unused column (id)"),
+            *((f"key,value,{name}\na,1,1\na,2,2", {"a": "2"}, f"unused column ({name})") for name in (
+                "created_by", "time_zone", "tenant_id", "candidate", "points")),
+            *((f"key,value,{name}\na,1,put\na,,delete", {"a": ""}, "line 3: it deletes the key", *NAMED) for name in ("action", "event", "verb")),
+            ("key,value,deleted_time\na,1,\na,,2024", {"a": ""}, "line 3: it deletes the key", *NAMED),
             ("key,value,shop\na,1,x\na,1,y\na,2,x", {"a": "2"}, "line 4: it would replace"),
             ('{"key":"a","flags":0,"value":"MQ==","Session":"adf4"}', {"a": "1"}, "would never expire", "--format=consul"),
             ("key,value,score\na,x,1\na,y,2", {"a": "y"}, "unused column (score)"),
@@ -199,8 +207,29 @@ class Inputs(Case):
                 self.assertIn(cause, err)
                 self.check(data, ["import", "-", "--anyway", *options], rows, "")
 
+    def test_no_part_of_a_row_that_mysql_has_escaped_is_stored(self):
+        for row in ("a\tDear Ann\\\nthanks\t2024", "a\tDear Ann\r\\\nthanks\t2024", "a\\\nthanks\tx\t2024", "a\t1\tnote\\\n\\\nthanks\tx\t2024"):
+            with self.subTest(row):
+                self.check(f"key\tvalue\tyear\nb\tx\t2025\n{row}\nc\ty\tC:\\\\\n", ["import", "-"], {"b": "x", "c": "y"}, "--format escaped-tsv", 1)
+        self.check("b\tx\t2025\na\tDear Ann\\\nthanks\t2024\n", ["import", "-", *NUMBERS], {}, "lines 2 to 3: backslashes", 1)
+        self.check("1\tnote\\\txk\txkey\tval\n", ["import", "-", "--key-column=3", "--value-column=4"], {}, "--format escaped-tsv", 1)
+
+    def test_an_oversized_row_with_escaped_line_breaks_is_one_fault(self):
+        data = "key\tvalue\na\t1\nb\t" + ("x" * 100000 + "\r\\\n") * 200 + "\\\\\nc\t3"
+        self.check(data, ["import", "-", "--format=escaped-tsv"], {"a": "1", "c": "3"}, "at most", 1)
+        self.assertEqual(re.findall(r"line (\d+):", run(data, "import", "-", "--format=escaped-tsv", "--dry-run")[2]), ["3"])
+
     def test_a_clean_file_gets_no_warning(self):
         for data, rows, *options in [
+            ("key\tvalue\tyear\na\tDear Ann,\r\\nthanks\t2024\n", {"a": "Dear Ann,\r\nthanks"}, "--format=escaped-tsv"),
+            ("a\tone\r\\\ntwo\nb\tx\r\n", {"a": "one\r\ntwo", "b": "x\r"}, "--format=escaped-tsv", *NUMBERS),
+            ("a\tone\\\r\ntwo\r\nb\tx\ry\r\n", {"a": "one\r\ntwo", "b": "x\ry"}, "--format=escaped-tsv", *NUMBERS),
+            ("key\tvalue\tpath\na\t1\tC:\\\nb\t2\tC:\\Users", {"a": "1", "b": "2"}),
+            *((f"key,value,{name}\na,1,1\na,2,2", {"a": "2"}) for name in (
+                "updatetime createtime modtime lastupdate last_update last_change createdon modifiedon modification inserted_at "
+                "update_ts seq_no rownum row_number event_id commit_time timestamp_ms UPDATEDAT _id").split()),
+            ("key,value,action\na,1,delete\nb,2,put", {"a": "1", "b": "2"}, *NAMED),
+            *((f"key,value,{name}\na,[1],no\nb,[INFO] hi,no", {"a": "[1]", "b": "[INFO] hi"}, *NAMED) for name in ("member", "field")),
             ("key, value\na, 1", {"a": "1"}),
             ('[["a","1"]]', {"a": "1"}, *NUMBERS),
             (b"a=\xe9", {"a": "é"}, "--format=properties", "--charset=ISO-8859-1"),

@@ -364,7 +364,8 @@ enum rows_found rows_next(struct rows *rows)
         kv_buffer_clear(&row->key);
         kv_buffer_clear(&row->value);
         rows->repeats.identity = 0;
-        rows->repeats.is_element = false;
+        rows->repeats.is_of_list = false;
+        rows->repeats.objection = NULL;
         rows->repeats.names[0] = '\0';
         found = heed_doubt(rows, rows->next(rows));
         const size_t rest = rows_rest(rows).size;

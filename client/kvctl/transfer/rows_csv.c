@@ -81,6 +81,43 @@ static size_t take_quoted(struct rows *rows, kv_slice text, size_t at, struct cs
     }
 }
 
+/* Return true if a backslash makes this byte text. MySQL puts one before a real tab or line break,
+ * which may be CR LF. `escape` is as in struct rows_skip. */
+static bool take_escaped(uint8_t *escape, uint8_t byte)
+{
+    const bool is_escaped = *escape == '\\' || (*escape == '\r' && byte == '\n');
+    *escape = byte == (is_escaped ? '\r' : '\\') ? byte : 0;
+    return is_escaped;
+}
+
+/* MySQL does not escape a CR. So in escaped TSV that is text, except before the LF of a file whose
+ * first row ends with both. */
+static bool ends_escaped_row(struct rows *rows, kv_slice rest)
+{
+    const bool is_lf = rest.data[0] == '\n';
+    const bool is_crlf = rest.data[0] == '\r' && rest.size > 1 && rest.data[1] == '\n';
+    if (rows->csv.line_end == ROWS_LINE_UNKNOWN && (is_lf || is_crlf)) {
+        rows->csv.line_end = is_lf ? ROWS_LINE_LF : ROWS_LINE_CRLF;
+    }
+    return is_lf || (is_crlf && rows->csv.line_end == ROWS_LINE_CRLF);
+}
+
+/* Return the place of the separator or line end after the unquoted text that begins here. */
+static size_t end_of_cell(struct rows *rows, kv_slice text, size_t at)
+{
+    for (uint8_t escape = 0; at < text.size; at++) {
+        const uint8_t byte = text.data[at];
+        const bool is_separator = byte == (uint8_t)rows->csv.separator;
+        if (rows->csv.is_escaped
+                ? !take_escaped(&escape, byte) &&
+                      (is_separator || ends_escaped_row(rows, rows_after(text, at)))
+                : is_separator || byte == '\n' || byte == '\r') {
+            break;
+        }
+    }
+    return at;
+}
+
 bool csv_split(struct rows *rows, kv_slice text, struct csv_record *ret)
 {
     const uint8_t separator = (uint8_t)rows->csv.separator;
@@ -100,13 +137,8 @@ bool csv_split(struct rows *rows, kv_slice text, struct csv_record *ret)
             at < text.size && text.data[at] == '"' && rows->csv.quotes != ROWS_QUOTES_TEXT;
         const size_t begin = at = quoted ? take_quoted(rows, text, at + 1, ret) : at;
         bool blank = true;
-        for (; at < text.size && text.data[at] != separator && text.data[at] != '\n' &&
-               text.data[at] != '\r';
-             at++) {
+        for (const size_t end = end_of_cell(rows, text, at); at < end; at++) {
             blank = blank && text.data[at] == ' ';
-            /* MySQL puts a backslash before a real tab or line break. */
-            at +=
-                text.data[at] == '\\' && at + 1 < text.size && rows_has_format(rows, "escaped-tsv");
         }
         ret->stray = ret->stray || (quoted && !blank);
         kv_buffer_append(&rows->csv.bytes, text.data + begin, quoted ? 0 : at - begin);
@@ -126,6 +158,9 @@ bool csv_split(struct rows *rows, kv_slice text, struct csv_record *ret)
 
 bool csv_skips_byte(const struct rows *rows, struct rows_skip *skip, uint8_t byte)
 {
+    if (rows->csv.is_escaped) {
+        return take_escaped(&skip->escape, byte) || byte != '\n';
+    }
     const bool is_quote = byte == '"' && rows->csv.quotes != ROWS_QUOTES_TEXT;
     if (skip->cell == ROWS_CELL_QUOTED) { /* A doubled quote closes the cell and opens it again. */
         skip->cell = is_quote ? ROWS_CELL_START : ROWS_CELL_QUOTED;
@@ -141,7 +176,7 @@ bool csv_skips_byte(const struct rows *rows, struct rows_skip *skip, uint8_t byt
 void csv_use_separator(struct rows *rows, char separator)
 {
     rows->csv.separator = separator;
-    if (rows_has_format(rows, "plain-tsv") || rows_has_format(rows, "escaped-tsv")) {
+    if (rows_has_format(rows, "plain-tsv") || rows->csv.is_escaped) {
         rows->csv.quotes = ROWS_QUOTES_TEXT;
     } else if (separator == '\t' && !rows_has_format(rows, "quoted-tsv")) {
         rows->csv.quotes = ROWS_QUOTES_DOUBTED;
@@ -182,7 +217,7 @@ static bool take_cell(const struct rows *rows, enum rows_column column, struct k
 static enum rows_found take_cells(struct rows *rows)
 {
     const uint32_t *place = rows->csv.place;
-    if (rows_has_format(rows, "escaped-tsv")) {
+    if (rows->csv.is_escaped) {
         if (!csv_unescape(csv_cell_of(rows, place[ROWS_COLUMN_KEY]), &rows->row.key) ||
             !csv_unescape(csv_cell_of(rows, place[ROWS_COLUMN_VALUE]), &rows->row.value)) {
             return rows_say(rows, ROWS_BAD_ROW,

@@ -23,6 +23,7 @@ struct csv_record {
     bool unclosed, stray; /* a quote; text after a closing quote */
     bool may_hold_rows;   /* a quoted cell of TSV has both a line break and a tab */
     bool escapes_quotes;  /* a quoted cell has a doubled quote */
+    bool may_be_cut;      /* MySQL would have meant a tab or line break at or in it as text */
     bool value_quoted;
     bool quotes_needless;      /* the key or value is in quotes that TSV does not need */
     uint32_t padded, unpadded; /* cells after a separator, with and without skipped spaces */
@@ -68,6 +69,9 @@ bool csv_unescape(kv_slice cell, struct kv_buffer *ret);
 
 /* Return true if this text of TSV has a backslash that no database would write as an escape. */
 bool csv_has_plain_backslash(kv_slice text);
+
+/* Set may_be_cut of the record at the start of this text. Call it for each record in turn. */
+void csv_note_cuts(struct rows *rows, struct csv_record *record, kv_slice text);
 
 /* Doubt the record that was just split from this text if its backslashes may be escapes. */
 void csv_check_escapes(struct rows *rows, const struct csv_record *record, kv_slice text);

@@ -63,11 +63,31 @@ bool csv_has_plain_backslash(kv_slice text)
     return false;
 }
 
+void csv_note_cuts(struct rows *rows, struct csv_record *record, kv_slice text)
+{
+    if (rows->csv.quotes != ROWS_QUOTES_DOUBTED) {
+        return;
+    }
+    const size_t end = record->text_size;
+    /* A database leaves the CR of a value's CR LF as it is, and escapes the LF. */
+    bool continues = end + 1 < text.size && memcmp(text.data + end, "\r\\", 2) == 0;
+    for (size_t at = 0; at < end; at++) {
+        if (text.data[at] == '\\') {
+            at++;
+            continues |= at == end;
+            record->may_be_cut |= at < end && text.data[at] == '\t';
+        }
+    }
+    record->may_be_cut |= continues || rows->csv.may_continue;
+    rows->csv.may_continue = continues;
+}
+
 void csv_check_escapes(struct rows *rows, const struct csv_record *record, kv_slice text)
 {
     const kv_slice key = csv_cell_of(rows, rows->csv.place[ROWS_COLUMN_KEY]);
     const kv_slice value = csv_cell_of(rows, rows->csv.place[ROWS_COLUMN_VALUE]);
-    if (rows->csv.place[ROWS_COLUMN_ESCAPE] != 0 || !rows_has_byte(text, '\\')) {
+    if (rows->csv.place[ROWS_COLUMN_ESCAPE] != 0 ||
+        !(record->may_be_cut || rows_has_byte(text, '\\'))) {
         return;
     }
     if (rows->csv.separator != '\t' && is_null(value) && !record->value_quoted) {
@@ -81,9 +101,9 @@ void csv_check_escapes(struct rows *rows, const struct csv_record *record, kv_sl
     /* A writer that doubles quotes, or puts a line break in quotes, needs no escapes. */
     const bool is_quoting = record->escapes_quotes || record->may_hold_rows;
     if (!rows->csv.has_plain_backslash && !is_quoting &&
-        (rows_has_byte(key, '\\') || rows_has_byte(value, '\\'))) {
-        rows_doubt(rows, "its backslashes may be escapes, as in the text export of PostgreSQL or "
-                         "MySQL; give --format escaped-tsv to decode them, or plain-tsv or "
-                         "quoted-tsv to keep them");
+        (record->may_be_cut || rows_has_byte(key, '\\') || rows_has_byte(value, '\\'))) {
+        rows_doubt(rows, "backslashes in or next to it may be escapes, as in the text export of "
+                         "PostgreSQL or MySQL; give --format escaped-tsv to decode them, or "
+                         "plain-tsv or quoted-tsv to keep them");
     }
 }

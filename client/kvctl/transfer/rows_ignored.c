@@ -25,21 +25,28 @@
 
 enum test { IS_SET, IS_LISTED, IS_DATABASE, IS_PRESENT };
 
+#define ELEMENTS                                                                                   \
+    "its key has the elements of a collection, but would be stored as one "                        \
+    "string; " ROWS_REDIS_ADVICE
+#define DELETES_EARLIER "it deletes the key of an earlier row, but " NOT_DELETED
+
 static const struct kind {
     const char *names, *stems; /* whole names, and parts of names */
     enum test test;            /* the values that have the effect */
     bool is_certain;           /* the kind counts also if the columns are named */
-    bool is_of_element;        /* if they are, it counts once a key has several elements */
+    const char *objection;     /* if they are, this is the doubt once the key repeats */
+    bool is_of_list;           /* or once the value is an array */
     const char *values;
     const char *effect;
 } kinds[] = {
     {" lease leaseid ", " ttl expir maxage timetolive validuntil ephemeral ", IS_SET,
      .effect = "the key would never expire; give " ROWS_TTL " or " ROWS_EXPIRES
                " instead, in milliseconds"},
-    {" tombstone removed ", " delet ", IS_SET, .effect = NOT_DELETED},
+    {" tombstone removed ", " delet ", IS_SET, .objection = DELETES_EARLIER, .effect = NOT_DELETED},
     {" op operation ", "", IS_LISTED, .is_certain = true, .values = DELETIONS,
      .effect = NOT_DELETED},
-    {" type action event verb ", "", IS_LISTED, .values = DELETIONS, .effect = NOT_DELETED},
+    {" type action event verb ", "", IS_LISTED, .objection = DELETES_EARLIER, .values = DELETIONS,
+     .effect = NOT_DELETED},
     {" encoding valueencoding keyencoding contentencoding compression ", "", IS_LISTED,
      .is_certain = true, .values = " base64 base64url b64 hex escape gzip zlib zstd snappy lz4 ",
      .effect = NOT_DECODED},
@@ -49,26 +56,29 @@ static const struct kind {
                "there; " ROWS_REDIS_ADVICE},
     {TYPE_NAMES, "", IS_LISTED, .is_certain = true, .values = " hash zset sortedset rejsonrl ",
      .effect = NO_COLLECTION},
-    {TYPE_NAMES, "", IS_LISTED, .is_of_element = true, .values = " list set stream ",
-     .effect = NO_COLLECTION},
-    {" field member ", "", IS_PRESENT, .is_of_element = true,
+    {TYPE_NAMES, "", IS_LISTED, .objection = ELEMENTS, .is_of_list = true,
+     .values = " list set stream ", .effect = NO_COLLECTION},
+    {" field member ", "", IS_PRESENT, .objection = ELEMENTS,
      .effect = "each row would replace its whole key with a string, and add to no "
                "collection; " ROWS_REDIS_ADVICE},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])
 
-/* A column's meanings have a bit for each kind, and this one. */
+/* A column's meanings have a bit for each kind, and these. An `id` identifies unless it is a whole
+ * number, as that of a database's row is. */
 #define IDENTIFIES (1U << KINDS)
+#define MAY_NUMBER (2U << KINDS)
 
-/* These columns say when or how a row was written. Rows of one key that differ only in them are a
- * log of changes, of which the last one is meant. */
-#define LOG_NAMES                                                                                  \
-    " op operation action event verb ts rev seq sequence offset lsn id rowid index createdat "     \
-    "updatedat modifiedat lastmodified expiresat "
+/* Some columns say when or how a row was written. Rows of one key that differ only in them are a
+ * log of changes, of which the last one is meant. The end of a name says what its column holds: a
+ * time in "commit_time" and "lastupdated_at", but not in "time_zone" or "created_by". So the name
+ * must end with one of these words, and any of the fillers may stand around that. */
 #define LOG_WORDS                                                                                  \
-    " time date timestamp datetime mtime ctime version revision created creation modified "        \
-    "updated changed ttl expires expiry expiration "
+    " time date datetime timestamp mtime ctime ts create created creation insert inserted update " \
+    "updated mod modified modification change changed version rev revision seq sequence offset "   \
+    "lsn row event op operation action verb ttl expires expiry expiration "
+#define LOG_FILLERS " last at on in id no nr num number index utc s sec seconds ms millis us ns "
 
 /* The spelling of the lists, with its spaces. */
 struct word {
@@ -143,18 +153,31 @@ static bool has_stem(kv_slice name, const char *stems)
 }
 
 /* pandas writes the number of each row into a column without a name. */
-static bool is_of_log(kv_slice name, const struct word *word)
+static bool is_of_log(kv_slice name)
 {
-    for (size_t at = 0, end = 1; at < name.size; at = end++) {
-        while (continues_word(name, end)) {
-            end++;
+    /* This says of each place what the name has from there to its end. */
+    enum { OTHER, FILLERS, LOG } rest[WORD_BYTES_MAX + 1] = {};
+    if (name.size == 0 || name.size > WORD_BYTES_MAX) {
+        return name.size == 0;
+    }
+    rest[name.size] = FILLERS;
+    for (size_t end = name.size; end > 0; end--) {
+        if (!isalpha(name.data[end - 1])) {
+            rest[end - 1] = rest[end];
         }
-        const struct word part = word_of(kv_slice_of(name.data + at, end - at));
-        if (has(LOG_WORDS, &part)) {
-            return true;
+        for (size_t at = end; rest[end] != OTHER && at-- > 0 && isalpha(name.data[at]);) {
+            const struct word part = word_of(kv_slice_of(name.data + at, end - at));
+            if (has(LOG_WORDS, &part)) {
+                rest[at] = LOG;
+            } else if (has(LOG_FILLERS, &part) && rest[at] != LOG) {
+                rest[at] = rest[end];
+            }
+            if (rest[at] == LOG && !continues_word(name, at)) {
+                return true;
+            }
         }
     }
-    return name.size == 0 || has(LOG_NAMES, word);
+    return false;
 }
 
 static bool are_named(const struct rows *rows)
@@ -167,9 +190,10 @@ uint32_t rows_meanings_of(const struct rows *rows, kv_slice name)
     /* Consul's session is a lease. */
     const bool is_lease = rows->json.writer == ROWS_WRITER_CONSUL && rows_is_named(name, "session");
     const struct word word = word_of(is_lease ? kv_slice_of_text("lease") : name);
-    uint32_t meanings = is_of_log(name, &word) ? 0 : IDENTIFIES;
+    uint32_t meanings = is_of_log(name) ? 0 : IDENTIFIES;
+    meanings |= has(" id ", &word) ? MAY_NUMBER : 0;
     for (size_t i = 0; i < KINDS; i++) {
-        if ((!are_named(rows) || kinds[i].is_certain || kinds[i].is_of_element) &&
+        if ((!are_named(rows) || kinds[i].is_certain || kinds[i].objection != NULL) &&
             (has(kinds[i].names, &word) || has_stem(name, kinds[i].stems))) {
             meanings |= 1U << i;
         }
@@ -185,6 +209,16 @@ static bool is_set(kv_slice value, const struct word *word)
            !rows_is_named(value, "-1") && !rows_is_named(value, "\"-1\"") &&
            strncmp(word->text, " 00010101", strlen(" 00010101")) != 0 &&
            strncmp(word->text, " 99991231", strlen(" 99991231")) != 0;
+}
+
+/* In JSON, a number may have quotes. */
+static bool is_whole(kv_slice value)
+{
+    size_t at = 0;
+    while (at < value.size && (isdigit(value.data[at]) || value.data[at] == '"')) {
+        at++;
+    }
+    return at == value.size;
 }
 
 static bool has_effect(const struct kind *kind, kv_slice value, const struct word *word)
@@ -213,8 +247,9 @@ void rows_check_unused(struct rows *rows, kv_slice name, uint32_t meanings, kv_s
         if ((meanings & 1U << i) == 0 || !has_effect(&kinds[i], value, &word)) {
             continue;
         }
-        if (kinds[i].is_of_element && are_named(rows)) {
-            rows->repeats.is_element = true;
+        if (kinds[i].objection != NULL && are_named(rows)) {
+            rows->repeats.objection = kinds[i].objection;
+            rows->repeats.is_of_list |= kinds[i].is_of_list;
         } else {
             rows_doubt(
                 rows, "'%s' cannot be imported, so %s%s", csv_show_line(name).text, kinds[i].effect,
@@ -222,7 +257,7 @@ void rows_check_unused(struct rows *rows, kv_slice name, uint32_t meanings, kv_s
                                     : "; to ignore it, give both --key-column and --value-column");
         }
     }
-    if ((meanings & IDENTIFIES) != 0) {
+    if ((meanings & IDENTIFIES) != 0 && !((meanings & MAY_NUMBER) != 0 && is_whole(value))) {
         rows_note_identity(rows, name, value);
     }
 }

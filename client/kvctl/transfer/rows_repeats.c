@@ -87,9 +87,8 @@ void rows_check_repeat(struct rows *rows)
     maybe_grow(repeats);
     struct rows_seen *slot = find_slot(repeats, seen.key);
     const bool is_array = row->value.size > 0 && row->value.data[0] == '[';
-    if (repeats->is_element && (slot->key != 0 || is_array)) {
-        rows_doubt(rows, "its key has the elements of a collection, but would be stored as one "
-                         "string; " ROWS_REDIS_ADVICE);
+    if (repeats->objection != NULL && (slot->key != 0 || (repeats->is_of_list && is_array))) {
+        rows_doubt(rows, "%s", repeats->objection);
     } else if (slot->key == 0 && repeats->key_count < KEYS_MAX) {
         *slot = seen;
         repeats->key_count++;

@@ -183,10 +183,11 @@ static enum rows_found next_record(struct rows *rows)
         return rows_say(rows, ROWS_BAD_FILE, "a quote is not closed%s",
                         rows->csv.quotes == ROWS_QUOTES_DOUBTED ? "; " CSV_PLAIN_TSV_ADVICE : "");
     }
+    csv_note_cuts(rows, &record, text);
     rows_pass(rows, record.size);
     const kv_slice written = kv_slice_of(text.data + mark, record.text_size - mark);
     const bool is_end_mark = /* PostgreSQL's */
-        rows_has_format(rows, "escaped-tsv") && kv_slice_equal(written, kv_slice_of_text("\\."));
+        rows->csv.is_escaped && kv_slice_equal(written, kv_slice_of_text("\\."));
     if (record.count == 0 || is_end_mark || take_later_header(rows, &record, written)) {
         return ROWS_SKIPPED;
     }
@@ -573,6 +574,7 @@ enum rows_found rows_begin_csv(struct rows *rows, const char *separators)
     char candidates[8];
     rows->skips = csv_skips_byte;
     rows->next = next_record;
+    rows->csv.is_escaped = rows_has_format(rows, "escaped-tsv");
     rows->csv.has_plain_backslash = csv_has_plain_backslash(rows_rest(rows));
     pass_blank_lines(rows);
     const char declared = take_declared_separator(rows);
