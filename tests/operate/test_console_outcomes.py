@@ -358,4 +358,64 @@ class LostAnswers(Console):
         for label in "All keys", "Dismiss", "k":
             self.page.click(label)
         self.press("Delete", "Delete this key?")
-        self.press("Delete it", "may not have been deleted. Busy", "busy")
+        self.press("Delete it", "The key was not deleted. Busy", "busy")
+        self.assertEqual(self.page.value("deliver()"), 422)
+
+    def test_a_later_form_knows_of_a_delete_in_doubt(self):
+        def delete_and_return(fate):
+            self.press("Delete", "Delete this key?")
+            self.press("Delete it", "may not have been deleted", fate)
+            self.page.click("All keys")
+            self.page.shows("#key", "Choose a key")
+            if fate == "lost":
+                kvctl("put", "k", "again")
+            self.page.click("k", "#outcomes a")
+            self.page.shows("#key", "Set TTL")
+            self.press("Delete", "Delete this key?")
+
+        delete_and_return("late")
+        self.assertEqual(self.page.value("deliver()"), 200)
+        self.press("Delete it", "k was deleted.")
+        kvctl("put", "k", 10)
+        self.page.shows("#key pre", "10")
+        delete_and_return("lost")
+        self.press("Delete it", "k was deleted.")
+        kvctl("get", "k", code=3)
+
+    def test_cancel_finds_out_and_keeps_the_notice_until_then(self):
+        self.press("Delete", "Delete this key?")
+        self.press("Delete it", "may not have been deleted", "late")
+        self.page.value("{ const send = window.reach = fetch; window.fetch = (url, options) => "
+                        "(options.method === 'DELETE' ? Promise.reject(new TypeError('no answer')) : send(url, options)); }")
+        self.press("Cancel", "Set TTL")
+        self.assertIn("k may not have been deleted", self.page.text("#outcomes"))
+        self.page.value("void (window.fetch = reach)")
+        self.page.shows("#outcomes", "k was not deleted")
+        self.assertNotIn("may not", self.page.text("#outcomes"))
+        self.assertEqual(self.page.value("deliver()"), 422)
+        self.press("Edit", "Cancel")
+        self.press("Save", "may not have been saved", "lost", "20")
+        self.press("Cancel", "k was saved by your earlier attempt")
+
+    def test_the_question_about_json_hides_no_save(self):
+        self.press("Edit", "Cancel")
+        self.press("Save", "This is not saved yet", typed="1,000")
+        self.press("Save anyway", "may not have been saved", "lost")
+        self.press("Save", "k was saved.")
+        kvctl("put", "k", 10)
+        self.page.shows("#key pre", "10")
+        self.press("Edit", "Cancel")
+        self.press("Save", "may not have been saved", "lost", "20")
+        self.press("Save", "This is not saved yet", typed="2,000")
+        self.page.shows("#outcomes", "k was saved by your earlier attempt")
+        self.press("Save anyway", "k was saved.")
+        self.holds("k", b"2,000")
+
+    def test_a_new_key_is_told_after_its_name_has_been_changed(self):
+        self.page.click("New key")
+        self.page.shows("#key h2", "New key")
+        self.page.fill("#key input", "first")
+        self.press("Save", "may not have been saved", "lost", "1")
+        self.page.fill("#key input", "k")
+        self.press("Save", "because the key exists")
+        self.page.shows("#outcomes", "first was saved by your earlier attempt")

@@ -4,11 +4,11 @@ import {encode, fromHex, hexLines, nameOf, parseName, textOf, toHex} from './byt
 import {collectionOf} from './collection.js';
 import {keepEndings} from './diff.js';
 import {
-  button, element, errorLine, hasLostFocus, notice, row, stack, takeKeys, textOfError,
+  button, element, errorLine, hasLostFocus, holding, notice, row, stack, takeKeys, textOfError,
 } from './dom.js';
 import {expiryField, expiryFor, ttlOf} from './ttl.js';
 import {viewOf} from './value.js';
-import {Attempts, Conflict, dismiss, pending, perform} from './writes.js';
+import {Attempts, Conflict, giveUp, pending, perform} from './writes.js';
 
 /** @typedef {import('./api.js').Entry} Entry */
 
@@ -97,8 +97,8 @@ export class Editor {
     this.close = close;
     /** @type {Draft} */
     this.draft = drafts.get(toHex(key)) || {
-      base: entry, name: nameOf(prefix), expiry: expiryFor(entry), attempts: new Attempts(),
-      ...formOf(entry ? entry.value : new Uint8Array(), false),
+      base: entry, name: nameOf(prefix), expiry: expiryFor(entry),
+      attempts: new Attempts(key, 'saved'), ...formOf(entry ? entry.value : new Uint8Array(), false),
     };
     const draft = this.draft;
     this.name = element('input', {class: 'name', autocapitalize: 'none', value: draft.name});
@@ -164,8 +164,25 @@ export class Editor {
   end(saved) {
     // Another user may have begun a draft while the answer was on its way.
     if (drafts.get(toHex(this.key)) === this.draft) drafts.delete(toHex(this.key));
-    if (!saved) dismiss(this.key);
+    if (!saved) giveUp(this.key);
     this.close(saved);
+  }
+
+  /**
+   * Return why a value that would replace JSON is none, or null. An earlier save may have replaced
+   * the JSON already.
+   * @param {Entry} base @param {Uint8Array} value
+   */
+  async faultOfReplacing(base, value) {
+    const [attempts, fault] = [this.draft.attempts, jsonFaultOf(value)];
+    if (fault === null || jsonFaultOf(base.value) !== null) return null;
+    if (attempts.doubt) {
+      await holding(this.node, () => attempts.settle()).catch((error) => {
+        throw new Error(`Your earlier attempt may have been executed. ${textOfError(error)}`);
+      });
+    }
+    const saved = attempts.success?.write.value;
+    return saved && jsonFaultOf(saved) !== null ? null : fault;
   }
 
   /** @param {Entry | null} base @returns {Promise<void>} */
@@ -173,9 +190,9 @@ export class Editor {
     const version = base ? base.version : '';
     const target = this.key.length > 0 ? this.key : parseName(this.name.value);
     if (target.length === 0) throw new Error('Give the key a name.');
-    const [value, ttl] = [valueOf(this.draft), ttlOf(this.draft.expiry)];
-    const replacesJson = base !== null && jsonFaultOf(base.value) === null;
-    const fault = replacesJson && !isConfirmed ? jsonFaultOf(value) : null;
+    const write = {key: target, version, value: valueOf(this.draft), ttl: ttlOf(this.draft.expiry)};
+    const isAgreed = isConfirmed || this.draft.attempts.repeats(write);
+    const fault = base && !isAgreed ? await this.faultOfReplacing(base, write.value) : null;
     if (fault !== null) {
       const anyway = () => this.submit(base, /* isConfirmed */ true);
       this.question.replaceChildren(
@@ -184,8 +201,7 @@ export class Editor {
       return this.question.scrollIntoView({block: 'nearest'});
     }
     try {
-      await perform(this.node, this.key, target, 'saved',
-        () => this.draft.attempts.save({key: target, version, value, ttl}));
+      await perform(this.node, this.key, target, 'saved', () => this.draft.attempts.save(write));
       this.end(target);
     } catch (error) {
       if (error instanceof Conflict) return this.showConflict(base, error);

@@ -12,7 +12,7 @@ import {linkTo} from './place.js';
 import {expiryField, expiryFor, expiryText, ttlOf} from './ttl.js';
 import {limitText, reachesAll, readRights, user} from './user.js';
 import {differenceOf, viewOf} from './value.js';
-import {Attempts, Conflict, dismiss, pending, perform} from './writes.js';
+import {Attempts, Conflict, giveUp, pending, perform} from './writes.js';
 
 // No watch tells of a lock or a move, so those are polled. A busy key is read once in each TICK_MS.
 const POLL_MS = 2000;
@@ -293,7 +293,7 @@ export class KeyView {
   ask(question, label, done, write, force) {
     const [form, errors, further] = [stack(), errorLine(), row()];
     const cancel = button('Cancel', () => {
-      dismiss(this.key);
+      giveUp(this.key);
       this.finish(false);
     });
     /** @param {() => Promise<string | void>} chosen @returns {Promise<void>} */
@@ -319,7 +319,7 @@ export class KeyView {
 
   /** @param {Entry} entry */
   remove(entry) {
-    const attempts = new Attempts();
+    const attempts = new Attempts(this.key, 'deleted');
     /** @param {string} version */
     const write = (version) => attempts.save({key: this.key, version, value: null, ttl: null});
     this.ask([viewOf(entry.value, this.choice), notice('Delete this key?')], 'Delete it', 'deleted',
@@ -332,7 +332,8 @@ export class KeyView {
    * @param {Entry | null} base @param {Uint8Array} value
    */
   askToStore(question, label, done, base, value) {
-    const [expiry, attempts, version] = [expiryFor(base), new Attempts(), base ? base.version : ''];
+    const [expiry, version] = [expiryFor(base), base ? base.version : ''];
+    const attempts = new Attempts(this.key, done);
     this.ask([...question, expiryField(expiry, base !== null)], label, done,
       () => attempts.save({key: this.key, version, value, ttl: ttlOf(expiry)}));
   }

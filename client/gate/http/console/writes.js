@@ -2,10 +2,14 @@
 // A failure stays there until the user deals with it. While its form is shown, only that tells it.
 import {Failure, read, replace} from './api.js';
 import {compare, nameOf, toHex} from './bytes.js';
-import {button, byId, element, holding, textOfError} from './dom.js';
+import {button, byId, element, holding, pause, textOfError} from './dom.js';
 import {linkTo} from './place.js';
 
 const SUCCESS_MS = 8000;
+
+// After Cancel, the page asks this often for the outcome of a write whose answer was lost.
+const SETTLE_TRIES_MAX = 100;
+const SETTLE_PAUSE_MS = 2000;
 
 // No key has this version, because a version begins with the time of its write.
 const UNUSED_VERSION = '00000000000000010001';
@@ -24,6 +28,14 @@ export const pending = new Map();
  * @type {Map<string, {line: HTMLElement, doubt: string | null}>}
  */
 const failures = new Map();
+
+/** @typedef {{write: Write, slot: string | null, attempts: Attempts}} Doubt */
+
+/**
+ * The writes whose answers were lost, likewise. They outlive their forms, but not their user.
+ * @type {Map<string, Doubt>}
+ */
+let doubts = new Map();
 
 /** A write that has not been executed, of a form that has no attempt in doubt. */
 class Refusal extends Error {
@@ -66,16 +78,39 @@ async function outcomeOf(write, slot) {
   }
 }
 
+/** @param {HTMLElement} line @param {Uint8Array} key @param {string} outcome follows the name */
+function showOutcome(line, key, outcome) {
+  line.className = 'notice done';
+  line.replaceChildren(element('span', {class: 'name'}, nameOf(key)), ` ${outcome}.`);
+  setTimeout(() => line.remove(), SUCCESS_MS);
+}
+
 /**
  * The writes of one form. Only a write's receipt shows that it has been executed, because another
- * writer may have stored an equal value. Nothing is written while an attempt is in doubt.
+ * writer may have stored an equal value. Nothing is written while an attempt on its page is in
+ * doubt, even one of an earlier form.
  */
 export class Attempts {
-  constructor() {
-    /** @type {{write: Write, slot: string | null} | null} */
-    this.doubt = null;
+  /** @param {Uint8Array} page @param {string} done are as for `perform` */
+  constructor(page, done) {
+    this.page = page;
+    this.done = done;
     /** @type {{write: Write, version: string} | null} the last one that proved to be executed */
     this.success = null;
+  }
+
+  get doubt() {
+    return doubts.get(toHex(this.page));
+  }
+
+  /**
+   * Return true if this is the write in doubt once more. Another form may show a later version.
+   * @param {Write} write
+   */
+  repeats(write) {
+    const doubt = this.doubt;
+    return doubt !== undefined && haveOneEffect(doubt.write, write) &&
+      (doubt.attempts === this || doubt.write.version === write.version);
   }
 
   /**
@@ -83,12 +118,13 @@ export class Attempts {
    * @returns {Promise<string | null>} as `replace` does
    */
   async send(write, slot = toHex(crypto.getRandomValues(new Uint8Array(16)))) {
+    const doubtsOfUser = doubts;
     try {
       return await replace(write, slot);
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       if (error.isInDoubt) {
-        this.doubt = {write, slot};
+        doubtsOfUser.set(toHex(this.page), {write, slot, attempts: this});
       } else if (error.code === 'NO_SPACE' && write.value === null && slot !== null) {
         return this.send(write, null); // A delete needs less free space without a receipt.
       }
@@ -96,27 +132,38 @@ export class Attempts {
     }
   }
 
-  /** End the doubt, if there is one. Return its write if that has been executed. */
-  async settle() {
-    if (!this.doubt) return null;
-    const {write, slot} = this.doubt;
+  /**
+   * End the doubt, if there is one, and return true if its write has been executed. The outcome
+   * gets a line of its own, unless that of the next write will tell it.
+   * @param {Write} [next]
+   */
+  async settle(next) {
+    const doubt = this.doubt;
+    if (!doubt) return false;
+    const {write, slot, attempts} = doubt;
+    const isCovered = next && (this.repeats(next) ||
+      (attempts === this && compare(write.key, next.key) === 0));
     const version = await outcomeOf(write, slot).catch((error) => {
       throw new Failure(0, textOfError(error), /* isInDoubt */ true);
     });
-    this.doubt = null;
-    if (version === null) return null;
-    this.success = {write, version};
-    return write;
+    if (version !== null) attempts.success = {write, version};
+    if (this.doubt !== doubt) return version !== null; // Another call was faster.
+    doubts.delete(toHex(this.page));
+    dismiss(this.page);
+    if (!next || (version !== null && !isCovered)) {
+      showOutcome(byId('outcomes').appendChild(element('p', {})), write.key,
+        `was ${version === null ? 'not ' : ''}${attempts.done} by your earlier attempt`);
+    }
+    return version !== null;
   }
 
   /**
-   * Set or delete a key, or throw a Conflict. It may return the outcome, as `perform` takes it.
-   * @param {Write} write @returns {Promise<string | void>}
+   * Set or delete a key, or throw a Conflict.
+   * @param {Write} write
    */
   async save(write) {
-    const wasInDoubt = this.doubt !== null;
-    const executed = await this.settle();
-    if (executed && haveOneEffect(executed, write)) return undefined;
+    const [wasInDoubt, isRepeat] = [this.doubt !== undefined, this.repeats(write)];
+    if (await this.settle(write) && isRepeat) return;
     const success = this.success;
     const own = success && compare(success.write.key, write.key) === 0 ? success : null;
     // The version in the way may be the form's own. It lacks the TTL that the form means to keep,
@@ -124,8 +171,7 @@ export class Attempts {
     const mayFollow = own && (write.ttl !== null || own.write.ttl === null);
     try {
       for (const version of [...(mayFollow && own.version ? [own.version] : []), write.version]) {
-        if (await this.send({...write, version}) === null) continue;
-        return success && !own ? `was saved, and so was ${nameOf(success.write.key)}` : undefined;
+        if (await this.send({...write, version}) !== null) return;
       }
     } catch (error) {
       if (this.doubt || !(wasInDoubt || own)) throw error;
@@ -149,9 +195,25 @@ function verdictOf(error, isInDoubt, done) {
 }
 
 /** @param {Uint8Array} page */
-export function dismiss(page) {
+function dismiss(page) {
   failures.get(toHex(page))?.line.remove();
   failures.delete(toHex(page));
+}
+
+/**
+ * Call this when a form is cancelled. That does not stop a write in doubt, so its notice stays
+ * until the outcome is known.
+ * @param {Uint8Array} page
+ */
+export async function giveUp(page) {
+  const [failure, doubt] = [failures.get(toHex(page)), doubts.get(toHex(page))];
+  if (failure?.doubt) failure.line.hidden = false;
+  else dismiss(page);
+  if (doubt?.slot === null) doubts.delete(toHex(page)); // No receipt could tell its outcome.
+  for (let tries = 0; doubt && tries < SETTLE_TRIES_MAX; tries++) {
+    if (doubt.attempts.doubt !== doubt) return;
+    await doubt.attempts.settle().catch(() => pause(SETTLE_PAUSE_MS, new AbortController().signal));
+  }
 }
 
 /** Call this when a key's form has been left. */
@@ -161,6 +223,7 @@ export function showFailures() {
 
 export function forgetOutcomes() {
   failures.clear();
+  doubts = new Map();
   byId('outcomes').replaceChildren();
 }
 
@@ -184,10 +247,7 @@ export async function perform(form, page, key, done, write) {
   byId('outcomes').append(line);
   pending.set(toHex(page), writing.catch(() => {}));
   try {
-    const outcome = await writing;
-    line.className = 'notice done';
-    setTimeout(() => line.remove(), SUCCESS_MS);
-    line.replaceChildren(name, ` ${outcome || `was ${done}`}.`);
+    showOutcome(line, key, await writing || `was ${done}`);
   } catch (error) {
     // A repeat that fails says nothing about the first attempt. Only a refusal settles both.
     const isInDoubt = error instanceof Failure && (error.isInDoubt || wasInDoubt);
