@@ -5,7 +5,7 @@ import signal
 import subprocess
 
 from browser import SCREENSHOTS, Browser
-from rig import Case, ask, fetch_json, kill, kvctl, run, until
+from rig import Case, ask, fetch_json, kill, kvctl, restart, run, until
 
 
 class Page(Case):
@@ -110,6 +110,18 @@ class Diagnosis(Case):
         self.assertNotIn("node replace", page.text("#problems") + kvctl("doctor", code=None, timeout="2s").stdout)
         self.assertIn("\nlocks: unknown", kvctl("top", timeout="1s").stdout)
 
+    def test_calls_that_a_restart_has_forgotten_are_not_called_none(self):
+        urls = self.start(3, "--partitions", 1)
+        (self.work / "p.lua").write_text("function f() return 1 end")
+        kvctl("procedures", "load", self.work / "p.lua")
+        leader = ask("cluster", "status")["groups"][1]["leader"]
+        kvctl("call", "{t}", "p.f")
+        page = Browser(self).open(urls[leader % 3])
+        page.shows("#procedures", "p.f")
+        kill(leader)
+        restart(leader)
+        page.shows("#procedures", f"none since node {leader} last started")
+
     def test_a_node_that_hangs_is_never_blamed_on_the_network(self):
         def blames_the_node():
             view = fetch_json(url + "/status.json")
@@ -135,7 +147,7 @@ class Diagnosis(Case):
             text = command.stdout.read()
             self.assertIn("node", text)
             for line in text.splitlines():
-                if "reached from here" in line or "other nodes reach it" in line:
+                if "from here" in line or "other nodes reach it" in line:
                     self.assertIn("has hung for less than 3 s", line)
 
     def test_a_new_secured_cluster_has_refused_nobody(self):

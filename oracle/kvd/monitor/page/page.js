@@ -59,10 +59,18 @@ function table(rows) {
   return element('table', element('thead', element('tr', ...heads)), element('tbody', ...lines));
 }
 
+// A node forgets these rows when it restarts, so "none" is only certain since the last start.
+/** @param {string} name @param {Row[]} nodes */
+function noneOf(name, nodes) {
+  if (!['procedures', 'slow'].includes(name) || nodes.length === 0) return 'none';
+  const last = nodes.reduce((a, b) => (b.uptime_ms < a.uptime_ms ? b : a));
+  return `none since node ${last.node} last started`;
+}
+
 // An empty table means "none" only if all who could know of a row have answered.
-/** @param {Row[]} rows @param {string | undefined} gap */
-function tableWithGap(rows, gap) {
-  if (rows.length === 0) return [element('small', gap ?? 'none')];
+/** @param {Row[]} rows @param {string | undefined} gap @param {string} none */
+function tableWithGap(rows, gap, none) {
+  if (rows.length === 0) return [element('small', gap ?? none)];
   return gap ? [table(rows), element('small', gap)] : [table(rows)];
 }
 
@@ -194,7 +202,9 @@ function draw(view) {
   setItems('advice', view.advice);
   document.querySelectorAll('figure').forEach(plot);
   picture(view);
-  for (const [name, rows] of Object.entries(view.tables)) setTables(name, tableWithGap(rows, view.gaps[name]));
+  for (const [name, rows] of Object.entries(view.tables)) {
+    setTables(name, tableWithGap(rows, view.gaps[name], noneOf(name, view.tables.nodes)));
+  }
 }
 
 async function refresh() {
