@@ -158,7 +158,8 @@ static void name_load(const json_t *result, char ret[PLOT_NAME_BYTES])
     }
 }
 
-/* Name a group's line by its load, and by each setting in which a load of that name differs. */
+/* Name a group's line by its load, and by each setting in which a load of that name differs.
+ * A setting is null if it does not apply. */
 static void name_line(const struct page *page, struct group *group)
 {
     char name[PLOT_NAME_BYTES], other[PLOT_NAME_BYTES];
@@ -173,7 +174,8 @@ static void name_line(const struct page *page, struct group *group)
         }
         json_object_foreach(group->shape, key, value)
         {
-            if (!json_equal(value, json_object_get(page->groups[i].shape, key))) {
+            if (!json_is_null(value) &&
+                !json_equal(value, json_object_get(page->groups[i].shape, key))) {
                 (void)json_object_set(differing, key, value);
             }
         }
@@ -581,6 +583,22 @@ void page_write(FILE *out, json_t *const *results, const char *const *names, siz
     kv_free(page.groups);
 }
 
+/* The results of 0.13 lack these settings, so they are taken to have had that release's defaults. */
+static void add_unrecorded(json_t *settings, const char *tool)
+{
+    json_t *defaults =
+        json_pack("{ss si sb}", "policy", "exchange", "timeout_ms", 5000, "tagged", false);
+
+    if (strcmp(tool, "kvbench bank") == 0) {
+        (void)json_object_update_new(defaults,
+                                     json_pack("{si si si sb}", "audits_percent", 5, "interactive",
+                                               0, "moves_per_second", 10, "pairs", false));
+    } else if (strcmp(tool, "kvbench chirper") == 0) {
+        (void)json_object_update_new(defaults, json_pack("{si si}", "follows", 8, "regroup_ms", 0));
+    }
+    (void)json_object_update_missing_new(settings, defaults);
+}
+
 /* Gives the result of an application the form of a run. Anything else, also NULL, is returned as it
  * is. It takes over the reference, and returns one. */
 static json_t *page_result_of(json_t *result)
@@ -605,6 +623,7 @@ static json_t *page_result_of(json_t *result)
         }
     }
     (void)json_object_update(settings, json_object_get(result, "settings"));
+    add_unrecorded(settings, text_at(result, "tool"));
     return json_pack("{so sO* so}", "settings", settings, "cluster",
                      json_object_get(result, "cluster"), "run", result);
 }

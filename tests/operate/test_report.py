@@ -15,18 +15,24 @@ class Report(Case):
                 file.write_text(json.dumps(result))
             return run("kvbench", "report", *files).stdout
 
+        def legend_of(*results):
+            legend = report(*results).partition("<figcaption>")[2].partition("</figcaption>")[0]
+            return [name for name in re.findall(r">\s*([a-z][^<]*)</span>", legend) if name != "linear"]
+
         self.start(1)
         for tool, *options in (("chirper", "--follows", 2), ("counter", "--policy", "move"), ("counter", "-s", 2), ("bank", "--pairs")):
             a, b = (json.loads(run("kvbench", tool, "-s", 1, "-c", 2, *(("-u", 50) if tool == "chirper" else ()), "--prefix", f"{options[0]}{len(more)}:",
                                    *more, "-o", "json").stdout) for more in ((), options))
             self.assertEqual([report(a, other).count("<tr><td>") for other in (a, b)], [1, 2], options)
+            old = {name: value for name, value in a.items() if name not in ("settings", "seed")}
+            self.assertEqual(len(legend_of(a, {**old, "cluster": {"partitions": 8}})), 1, options)
 
         base = json.loads(run("kvbench", "run", "-w", "a", "-n", 100, "--clients", 1, "--seconds", 1, "-o", "json").stdout)
         for name, value, lines in ("clients", 9, ["a"]), ("driver", "redis", ["a, driver kv", "a, driver redis"]), (
                 "value_bytes", 7, [f"a, value_bytes {base['settings']['value_bytes']}", "a, value_bytes 7"]):
-            page = report(base, {**base, "settings": {**base["settings"], name: value}, "cluster": {"partitions": 8}})
-            legend = page.partition("<figcaption>")[2].partition("</figcaption>")[0]
-            self.assertEqual(re.findall(r">\s*(a(?:,[^<]*)?)</span>", legend), lines)
+            self.assertEqual(legend_of(base, {**base, "settings": {**base["settings"], name: value}, "cluster": {"partitions": 8}}), lines)
+        paced = {**base, "settings": {**base["settings"], "loop": "open", "arrivals": "poisson"}, "cluster": {"partitions": 8}}
+        self.assertEqual(legend_of(base, paced), ["a, loop closed", "a, loop open, arrivals poisson"])
 
     def test_each_run_has_one_name_and_one_colour_on_any_screen(self):
         self.start(1)
