@@ -1,4 +1,5 @@
 """Series of backups, restores into other shapes, and clients that outlive their cluster."""
+import itertools
 import json
 import os
 import pty
@@ -159,3 +160,15 @@ class Backups(Case):
         self.assertIn("restore", watch.stderr.read())
         until(lambda: stream.readline() == b"")
         self.assertEqual(kvctl("get", "k").stdout, "saved\n")
+
+
+class SlowLinks(Case):
+    def test_a_backup_that_misses_its_marker_names_the_cause(self):
+        def failure():
+            done = kvctl("backup", self.work / f"{next(numbers)}.kvb", code=None)
+            return "could not take its snapshot" in done.stderr and done.stderr
+
+        faults, numbers = self.work / "faults", itertools.count()
+        kvctl("cluster", "start", "--nodes", 3, "--replicas", 1, "--partitions", 2, env={**os.environ, "KV_LINK_FAULTS": str(faults)})
+        faults.write_text("3 delay_us=2200000\n")  # A group pauses for 2 s.
+        self.assertRegex(until(failure, "a missed marker"), r"group \d could not take its snapshot, because .* within the 2 s .* slow links")
