@@ -258,7 +258,10 @@ static void end_with(const struct node_port *port, uint64_t token, enum wire_out
 
 void node_port_refuse_read(const struct node_port *port, uint64_t token)
 {
-    end_with(port, token, WIRE_OUTCOME_MALFORMED);
+    const struct net_route *route = &running_read(port->member, token)->route;
+    end_with(port, token,
+             node_lags_in_level(port->node, port->member, route) ? WIRE_OUTCOME_BUSY
+                                                                 : WIRE_OUTCOME_MALFORMED);
 }
 
 void node_port_defer_read(const struct node_port *port, uint64_t token)

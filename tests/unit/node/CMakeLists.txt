@@ -17,7 +17,8 @@ kv_test(unit node_heavy test_node_heavy.c node_rig.c LIBS kv_node
 kv_test(unit node_lines test_node_lines.c node_rig.c LIBS kv_node -Wl,--wrap=net_server_has_lost)
 kv_test(unit node_load test_node_load.c LIBS kv_node)
 kv_test(unit node_pace test_node_pace.c LIBS kv_node)
-kv_test(unit node_reads test_node_reads.c node_rig.c LIBS kv_node -Wl,--wrap=net_server_has_lost)
+kv_test(unit node_reads test_node_reads.c node_rig.c
+  LIBS kv_node -Wl,--wrap=net_server_has_lost,--wrap=node_outbox_answer)
 kv_test(unit node_watch test_node_watch.c node_rig.c LIBS kv_node Threads::Threads)
 kv_test(unit node_peer_record test_node_peer_record.c LIBS kv_node_peer_record)
 kv_test(unit node_outbox test_node_outbox.c

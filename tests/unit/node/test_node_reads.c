@@ -14,6 +14,22 @@ bool __wrap_net_server_has_lost(const struct net_server *server, const struct ne
     return false;
 }
 
+void __real_node_outbox_answer(struct node_outbox *outbox, const struct net_route *route,
+                               const struct wire_message *message);
+void __wrap_node_outbox_answer(struct node_outbox *outbox, const struct net_route *route,
+                               const struct wire_message *message);
+
+static enum wire_outcome last_outcome;
+
+void __wrap_node_outbox_answer(struct node_outbox *outbox, const struct net_route *route,
+                               const struct wire_message *message)
+{
+    if (message->kind == WIRE_MESSAGE_REPLY) {
+        last_outcome = message->as.reply.outcome;
+    }
+    __real_node_outbox_answer(outbox, route, message);
+}
+
 static uint64_t park(void *state, const struct node_port *port, uint64_t token, kv_slice body)
 {
     (void)port, (void)body;
@@ -125,6 +141,55 @@ CASE(a_former_leader_tells_of_no_write_while_another_may_lead)
     assert_false(tells(node, member));
     node->now.us++;
     assert_true(tells(node, member));
+    node_rig_close(&rig);
+}
+
+static struct node_application_status status_at_base(const void *state)
+{
+    (void)state;
+    return (struct node_application_status){.level.number = WIRE_LEVEL_BASE};
+}
+
+/* Return the outcome with which the node answers a request that its application cannot take. */
+static enum wire_outcome refusal_of(struct node *node, struct node_member *member, uint16_t version,
+                                    enum wire_request_mode mode)
+{
+    const struct net_route route = {.size = 1, .version = version};
+    const struct wire_request request = {.mode = mode};
+    const struct node_offer offer = {.route = &route, .request = &request};
+    last_outcome = 0;
+    if (mode == WIRE_REQUEST_ORDERED) {
+        (void)node_on_ordered(node, member, &offer);
+    } else if (mode == WIRE_REQUEST_STALE) {
+        (void)node_on_stale_read(node, member, &offer);
+    } else {
+        node_read_begin(node, member, &route, &request);
+    }
+    while (last_outcome == 0) {
+        (void)node_turn(node);
+    }
+    return last_outcome;
+}
+
+CASE(a_replica_below_a_known_level_calls_no_request_malformed)
+{
+    static const enum wire_request_mode modes[] = {WIRE_REQUEST_ORDERED, WIRE_REQUEST_READ,
+                                                   WIRE_REQUEST_STALE};
+    struct node_rig rig;
+    struct node_application_ops ops = node_rig_ops();
+    struct node_member *member = open_leader(&rig);
+    struct node *node = rig.node;
+    ops.status = status_at_base;
+    member->application.ops = &ops;
+    node->settings.level_max = WIRE_LEVEL_BASE;
+    for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
+        node->level.number = WIRE_LEVEL_BASE;
+        assert_int_equal(refusal_of(node, member, WIRE_LEVEL_BASE, modes[i]),
+                         WIRE_OUTCOME_MALFORMED);
+        assert_int_equal(refusal_of(node, member, WIRE_VERSION, modes[i]), WIRE_OUTCOME_BUSY);
+        node->level.number = WIRE_VERSION;
+        assert_int_equal(refusal_of(node, member, WIRE_LEVEL_BASE, modes[i]), WIRE_OUTCOME_BUSY);
+    }
     node_rig_close(&rig);
 }
 
