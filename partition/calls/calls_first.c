@@ -8,6 +8,7 @@
  *     because its turn cannot tell whether a call of that key's tag has used a later time.
  *
  * Tests. tests/sim/node/scripts.c, tests/gate/test_first_runs.py */
+#include "multicast/wire/level.h"
 #include "partition/calls/calls_internal.h"
 
 static kv_slice key_of(const struct calls_touch *touch)
@@ -104,7 +105,8 @@ void calls_first_end(struct calls_task *task)
     calls_result_begin(&first->results,
                        &(struct calls_result){kv_buffer_slice(&batch->outcome),
                                               batch->timestamp.clock, task->uses_time,
-                                              .secret = {first->secret, sizeof first->secret}});
+                                              .secret = {first->secret, sizeof first->secret},
+                                              .may_overtake = batch->level >= WIRE_LEVEL_FINDING});
     write_reads(task, &first->results);
     end->size = first->results.size - end->at;
     end->kind = end->size <= CALLS_RESULT_BYTES_MAX ? CALLS_FIRST_DONE : CALLS_FIRST_UNFIT;

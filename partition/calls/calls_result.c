@@ -11,6 +11,9 @@ static_assert(CALLS_SECRET_BYTES == crypto_shorthash_siphash24_KEYBYTES, "the se
 
 void calls_result_begin(struct kv_buffer *ret, const struct calls_result *result)
 {
+    if (result->may_overtake) {
+        wire_pack_bool(ret, true);
+    }
     wire_pack_bytes(ret, result->outcome);
     wire_pack_uint(ret, result->time.value);
     wire_pack_bool(ret, result->uses_time);
@@ -36,6 +39,7 @@ void calls_result_add(struct kv_buffer *ret, struct calls_read read)
 bool calls_result_open(kv_slice bytes, struct calls_result *ret)
 {
     ret->reads = wire_reader_of(bytes);
+    ret->may_overtake = wire_take_bool(&ret->reads, true);
     ret->outcome = wire_read_bytes(&ret->reads, KV_VALUE_BYTES_MAX);
     ret->time.value = wire_read_uint(&ret->reads, INT64_MAX);
     ret->uses_time = wire_read_bool(&ret->reads);

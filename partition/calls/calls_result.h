@@ -3,7 +3,8 @@
  * slices borrow. [docs/internals/protocol/first-runs.md]
  *
  * A result is msgpack: the outcome of a batch of this one call, its time, whether it has used that
- * time, and a secret. Then comes each of its *reads*:
+ * time, and a secret. A `true` precedes those if it may overtake open calls. Then comes each of its
+ * *reads*:
  *
  *     key, fingerprint        a row that it has read; the fingerprint of an absent row is 0
  *     true, from, to, digest  the part of a range that a listing has covered
@@ -32,6 +33,7 @@ struct calls_result {
     bool uses_time;
     kv_slice secret;
     struct wire_reader reads;
+    bool may_overtake; /* [FR1] Leaders set this from WIRE_LEVEL_FINDING on. */
 };
 
 struct calls_read {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A comment begins with its subject, or with a verb that tells the reader what a function does. This
 # rejects the usual openings of those that do not. The node's files also use standard words.
-# A citation also says its rule in a few words, as in /* [FR1] no older call is open */.
+# A citation also says its rule in a few words, as in /* [FR2] no row that was read has expired */.
 # The files of the first release are exempt.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

@@ -382,8 +382,8 @@ void first_queue_release(struct first_queues *queues, const struct node_port *po
     resume(port, call);
 }
 
-struct kv_tag_facts first_queue_inspect(const struct application *application,
-                                        struct first_queue *queue)
+/* [FR6] Return what is known of the queue's tag, and begin a rest if that uses the log. */
+static struct kv_tag_facts inspect(const struct application *application, struct first_queue *queue)
 {
     const struct kv_tag_facts facts = facts_of(application, first_queue_tag(queue));
     if (facts.uses_log && !queue->rests && !queue->has_held) {
@@ -429,8 +429,8 @@ static void follow(struct application *application, const struct node_port *port
 static bool serve_writes(struct application *application, const struct node_port *port,
                          struct first_queue *queue)
 {
-    const struct kv_tag_facts facts = first_queue_inspect(application, queue);
     follow(application, port, queue);
+    const struct kv_tag_facts facts = inspect(application, queue);
     for (struct first_queue_call *call = first_queue_head(queue, FIRST_QUEUE_WAITING), *next;
          call != NULL && queue->batch == NULL; call = next) {
         next = TAILQ_NEXT(call, link);

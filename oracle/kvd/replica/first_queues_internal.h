@@ -77,9 +77,6 @@ void first_queue_release(struct first_queues *queues, const struct node_port *po
                          struct first_queue_call *call);
 void first_queue_defer_read(struct application *application, const struct node_port *port,
                             uint64_t token);
-/* [FR6] Return what is known of the queue's tag, and begin a rest if that uses the log. */
-struct kv_tag_facts first_queue_inspect(const struct application *application,
-                                        struct first_queue *queue);
 
 /* ---- first_queues_run.c ---- */
 

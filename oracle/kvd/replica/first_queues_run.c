@@ -179,9 +179,7 @@ static void end_write(struct application *application, const struct node_port *p
         const uint32_t hash = kv_message_key_hash(&call->key);
         application->first_queues.needs_space[hash % FIRST_QUEUES_REFUSED] = hash;
     }
-    if (!call->queue->rests) { /* Otherwise it has read writes that will not be applied. */
-        kv_buffer_append(&call->offer.result, result.data, result.size);
-    }
+    kv_buffer_append(&call->offer.result, result.data, result.size);
     first_queue_release(&application->first_queues, port, call);
 }
 
@@ -196,9 +194,6 @@ void first_queues_on_batch(struct application *application, const struct node_po
     queue->batch = NULL;
     queue->time = batch->timestamp.clock;
     queue->took_ns = batch->took_ns;
-    if (!queue->reads) {
-        (void)first_queue_inspect(application, queue);
-    }
     for (uint32_t i = 0; i < batch->plan.count; i++) {
         struct first_queue_call *next = TAILQ_NEXT(call, link);
         const struct calls_first_end *end = &batch->first->ends[i];

@@ -3,9 +3,10 @@
  * [docs/internals/protocol/first-runs.md]
  *
  * FR1 A result takes the whole tag, as a batch does. It *holds* if each of its reads gives the same
- *     at its turn, each of its sums can be made, no older call of the tag is open, and it is not
- *     outdated (FR3). Its outcome is then applied. Otherwise it *misses*, and the call runs from
- *     the log. Nothing else that the leader has assumed matters for safety.
+ *     at its turn, each of its sums can be made, and it is not outdated (FR3). Its outcome is then
+ *     applied. Otherwise it *misses*, and the call runs from the log. Nothing else that the leader
+ *     has assumed matters for safety. A result may overtake the tag's open calls, whose callers
+ *     have no answer yet. One from below WIRE_LEVEL_FINDING misses behind those.
  * FR2 A call that has used its time must not contradict it. So its result also misses if a row of
  *     its reads has expired between that time and its turn. The removal of an expired row raises
  *     the tag's mark to its date, and a loan raises the mark of the lent key's tag to its
@@ -195,14 +196,12 @@ bool kv_result_holds(struct kv_machine *machine, bool takes_effect, struct calls
         return false;
     }
     const struct calls_tag *tag = find_tag(machine, check.tag);
-    const bool is_held = (tag == NULL || tag->open == 0) && /* [FR1] no older call is open */
-                         holds(&check, calls->footprint.result, ret) &&
-                         check.result.time.value <= check.at.clock.value;
+    const bool is_held = holds(&check, calls->footprint.result, ret) &&
+                         check.result.time.value <= check.at.clock.value &&
+                         (check.result.may_overtake || tag == NULL || tag->open == 0);
     calls->held += takes_effect && is_held;
     calls->missed += takes_effect && !is_held;
     if (takes_effect && is_held) {
-        /* [FR1] A result overtakes no open call, so the tag has only parked ones. */
-        KV_ASSERT(tag == NULL || tag->open == 0);
         calls_marks_raise(&calls->table.marks, check.tag, use_of(&check, ret));
     }
     return is_held;

@@ -18,7 +18,7 @@ static const uint8_t secret[CALLS_SECRET_BYTES] = "0123456789abcde";
 struct guess {
     struct calls_read read; /* without a key: none */
     uint64_t version, time_us, end_ms;
-    bool uses_time;
+    bool uses_time, may_overtake;
 };
 
 static int setup_level(void **state)
@@ -55,7 +55,8 @@ static bool holds_for(kv_slice key, struct guess guess)
         &result, &(struct calls_result){kv_buffer_slice(&outcome),
                                         {guess.time_us == 0 ? together->clock - 1 : guess.time_us},
                                         guess.uses_time,
-                                        .secret = {secret, sizeof secret}});
+                                        .secret = {secret, sizeof secret},
+                                        .may_overtake = guess.may_overtake});
     if (guess.read.key.size > 0) {
         calls_result_add(&result, guess.read);
     }
@@ -121,9 +122,10 @@ CASE(a_sum_is_made_at_the_turn_unless_it_cannot_be)
     assert_misses((struct guess){.read = sum});
 }
 
-CASE(a_result_does_not_overtake_a_call_that_has_missed)
+CASE(a_result_overtakes_a_call_that_has_missed_only_if_it_says_so)
 {
     assert_false(holds((struct guess){.read = row(READ, "other")}));
+    assert_true(holds((struct guess){.may_overtake = true}));
     assert_false(holds((struct guess){0}));
 }
 
