@@ -115,8 +115,7 @@ function procedures.payment(request)
   local function key_of(table_name)
     return format("{tpcc.%d}%s/%02d/%04d", request.customer_w, table_name, request.customer_d, c)
   end
-  local names = {"warehouse", format("district/%02d", d), key_of("customer"), key_of("account"),
-    "warehouse-paid", format("district-paid/%02d", d)}
+  local names = {"warehouse", format("district/%02d", d), key_of("customer"), key_of("account")}
   local rows = read(names)
 
   local balance, paid, payments, deliveries, remarks = four(rows[4])
@@ -126,8 +125,8 @@ function procedures.payment(request)
   local place = match(rows[1], " (.*)"):sub(1, NOTE_BYTES // 2) .. match(rows[2], " (.*)"):sub(1, NOTE_BYTES // 2)
   kv.put_bytes(format("%s/%018d", key_of("history"), request.id),
     format("%d %d %d %d %d %s", request.id, w, d, amount, request.time, place))
-  kv.put(names[5], first_number(rows[5]) + amount)
-  kv.put(names[6], first_number(rows[6]) + amount)
+  kv.add("warehouse-paid", amount)
+  kv.add(format("district-paid/%02d", d), amount)
   return balance - amount
 end
 

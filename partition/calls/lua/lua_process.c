@@ -7,7 +7,8 @@
  *      line itself. The process exits after either.
  * LP24 After a short call that had to ask for rows, the process *scouts*. It runs the remaining
  *      calls of that procedure up to their first unknown rows, forgets those runs, and asks for all
- *      these rows at once. It does so as often as that call has asked.
+ *      these rows at once. It does so as often as that call has asked. The next HABIT_MESSAGES
+ *      messages that begin with that procedure are scouted from their first call on.
  *
  * Tests. tests/unit/calls/test_lua_limits.c, tests/unit/calls/test_lua_host.c */
 #include "partition/calls/lua/lua_process.h"
@@ -22,6 +23,7 @@
 #include <sys/prctl.h>
 #include <sys/time.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "multicast/base/assert.h"
 #include "multicast/base/clock.h"
@@ -46,6 +48,8 @@
 #define SCOUT_NS_MAX     30000
 #define SCOUT_CALLS_MIN  3
 #define SCOUT_ROUNDS_MAX 4
+/* [LP24] After so many messages, a call runs alone again, to show whether scouting still pays. */
+#define HABIT_MESSAGES 64
 
 #ifdef __SANITIZE_THREAD__
 /* ThreadSanitizer would hold a signal back until the loop has ended. */
@@ -78,8 +82,14 @@ static struct {
     kv_slice scouted_function;
     bool has_peeked;
     size_t used;
-    uint8_t room[LUA_AHEAD_BYTES + (size_t)(TURNS_CALLS_MAX + 2) * WIRE_TAG_BYTES_MAX];
+    uint8_t room[2 * LUA_AHEAD_BYTES + (size_t)(TURNS_CALLS_MAX + 2) * WIRE_TAG_BYTES_MAX];
 } pipeline;
+
+/* [LP24] The procedure that was last found worth scouting. */
+static struct habit {
+    uint64_t procedure; /* as procedure_of gives it */
+    uint32_t rounds, messages_left;
+} habit;
 
 static_assert(WIRE_NAME_BYTES_MAX + WIRE_USER_NAME_BYTES_MAX <= WIRE_TAG_BYTES_MAX,
               "the room has space for the names");
@@ -222,12 +232,21 @@ static void forget_pipeline(void)
     pipeline.count = pipeline.next = pipeline.rounds = pipeline.rounds_spent = pipeline.scouted = 0;
 }
 
+static uint64_t procedure_of(const struct lua_frame *call)
+{
+    return XXH3_64bits_withSeed(call->first.data, call->first.size, pipeline.program.number);
+}
+
 /* [LP24] A call has ended, and more follow. */
 static void plan_scouts(void)
 {
     if (pipeline.asks > 0 && pipeline.count - pipeline.next >= SCOUT_CALLS_MIN &&
         pipeline.rounds_spent + pipeline.asks <= SCOUT_ROUNDS_MAX &&
         kv_monotonic_ns() - pipeline.began_ns < SCOUT_NS_MAX) {
+        if (pipeline.rounds_spent == 0) {
+            habit = (struct habit){procedure_of(&pipeline.calls[pipeline.next - 1]), pipeline.asks,
+                                   HABIT_MESSAGES};
+        }
         pipeline.rounds = pipeline.asks;
         pipeline.rounds_spent += pipeline.asks;
         pipeline.scouted_function = pipeline.calls[pipeline.next - 1].first;
@@ -371,6 +390,19 @@ static kv_slice keep(kv_slice bytes)
     return kv_slice_of(bytes.size == 0 ? copy : memcpy(copy, bytes.data, bytes.size), bytes.size);
 }
 
+/* [LP24] The first call then runs after an exchange, so its argument needs a copy too. */
+static void maybe_scout_by_habit(void)
+{
+    struct lua_frame *first = &pipeline.calls[0];
+    if (pipeline.count >= SCOUT_CALLS_MIN && habit.messages_left > 0 &&
+        first->second.size <= LUA_AHEAD_BYTES && habit.procedure == procedure_of(first)) {
+        habit.messages_left--;
+        first->second = keep(first->second);
+        pipeline.rounds = pipeline.rounds_spent = habit.rounds;
+        pipeline.scouted_function = first->first;
+    }
+}
+
 static void take_message(void)
 {
     struct wire_reader frames = wire_reader_of(lua_message_frames(&child.in));
@@ -397,6 +429,7 @@ static void take_message(void)
             pipeline.callers[pipeline.count] = (struct lua_frame){0};
         }
     }
+    maybe_scout_by_habit();
 }
 
 /* [LP24] Return the call to run now, for itself or as a scout. */
