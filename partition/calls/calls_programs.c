@@ -197,11 +197,11 @@ static struct check *check_of(struct calls_programs *programs, struct wire_progr
 struct calls_check calls_programs_check(struct calls_programs *programs,
                                         struct wire_program program)
 {
-    struct calls_check result = {CALLS_CHECK_RUNNING, ""};
+    struct calls_check result = {.phase = CALLS_CHECK_RUNNING};
     if (!wire_program_is_name(program.name) || program.source.size > WIRE_PROGRAMS_BYTES_MAX) {
         return (struct calls_check){CALLS_CHECK_FAULTY,
-                                    "a program has at most 512 KiB, and its name at most 31 "
-                                    "letters, digits, '_' and '-'"};
+                                    .text = "a program has at most 512 KiB, and its name at most "
+                                            "31 letters, digits, '_' and '-'"};
     }
     pthread_mutex_lock(&programs->mutex);
     struct check *check = check_of(programs, program);

@@ -9,10 +9,12 @@
  *      *offender*, until it has stopped doing so for a while or the table changes. One that keeps
  *      doing so is reported. Batches that call an offender get at most half of the processes, and
  *      after each, other batches go first for as long as it took. An only process is kept for them.
+ * LP25 A check says whether the top level has used something that the previous release lacks. Such
+ *      a file is refused until the cluster's level rules out that a node of that release leads.
  *
  * Threads. Any. Only calls_programs_work blocks.
  *
- * Tests. tests/unit/calls/test_lua_host.c */
+ * Tests. tests/unit/calls/test_lua_host.c, tests/unit/calls/test_lua_calls.c */
 #ifndef PARTITION_CALLS_CALLS_PROGRAMS_H
 #define PARTITION_CALLS_CALLS_PROGRAMS_H
 
@@ -28,9 +30,14 @@ enum calls_check_phase {
     CALLS_CHECK_REFUSED /* text: why this node cannot run programs */
 };
 
+#define CALLS_CHECK_FEATURE_BYTES 64
+
 struct calls_check {
     enum calls_check_phase phase;
     char text[CALLS_CHECK_TEXT_BYTES];
+    /* [LP25] A good program may use a feature that nodes have only from this level on; else 0. */
+    uint16_t level;
+    char feature[CALLS_CHECK_FEATURE_BYTES];
 };
 
 struct calls_programs;

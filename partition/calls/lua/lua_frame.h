@@ -14,7 +14,7 @@
 #include "multicast/wire/reader.h"
 
 /* kvd is a Lua process if this is its only argument. The number changes with the frames. */
-#define LUA_PROCESS_OPTION "--lua-process=4"
+#define LUA_PROCESS_OPTION "--lua-process=5"
 
 /* One kv.get or kv.list returns at most this much, as any command does. */
 #define LUA_REPLY_BYTES_MAX ((size_t)4 * 1024 * 1024)
@@ -58,6 +58,7 @@ enum lua_kind {
     LUA_FRAME_TTL,          /* a key; the reply is a ROW with its milliseconds left, or -1 */
     LUA_FRAME_SIGNAL,       /* the signal; nothing; how many calls it wakes */
     LUA_FRAME_PRINT,        /* nothing; a line */
+    LUA_FRAME_LEVEL,        /* only in a check: nothing; a feature; the level that it needs */
 
     /* Each of these ends a call or a check, and has its text in `second`. */
     LUA_FRAME_ANSWER,

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "multicast/wire/level.h"
 #include "partition/calls/calls_programs.h"
 #include "partition/calls/lua/lua_internal.h"
 #include "partition/calls/lua/lua_json.h"
@@ -43,6 +44,23 @@ static const char *const withheld[] = {
     "collectgarbage", "coroutine", "debug",   "dofile",  "io",  "load",
     "loadfile",       "os",        "package", "require", "warn"};
 
+/* These have a bit for each withheld name, and describe the last run of a top level. */
+static struct {
+    uint32_t stand_ins;
+    uint32_t last_read; /* the last name that it has read as nil */
+} top_level;
+
+static int on_missing_global(lua_State *lua)
+{
+    const char *name = lua_type(lua, 2) == LUA_TSTRING ? lua_tostring(lua, 2) : "";
+    for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
+        if (strcmp(name, withheld[i]) == 0) {
+            top_level.last_read = 1U << i;
+        }
+    }
+    return 0;
+}
+
 static int on_unknown_global(lua_State *lua)
 {
     const char *name = luaL_tolstring(lua, 2, NULL);
@@ -60,8 +78,13 @@ static int on_withheld_call(lua_State *lua)
     return luaL_error(lua, WHY_WITHHELD, lua_tostring(lua, lua_upvalueindex(1)));
 }
 
+/* A file such as io.stderr has functions of its own, so its library stands in for it too. */
 static int on_withheld_field(lua_State *lua)
 {
+    if (lua_type(lua, 2) == LUA_TSTRING && strncmp(lua_tostring(lua, 2), "std", 3) == 0) {
+        lua_settop(lua, 1);
+        return 1;
+    }
     lua_pushvalue(lua, lua_upvalueindex(1));
     lua_pushcclosure(lua, on_withheld_call, 1);
     return 1;
@@ -388,7 +411,8 @@ static void freeze_globals(lua_State *lua)
     set_metamethod(lua, LIBRARY, "__index");
 }
 
-/* Return the bit of the withheld library that a failed thread has tried to index, or else 0. */
+/* Return the bit of the withheld library that a failed thread has tried to index, or else 0. A
+ * local variable of another name is taken for a copy of the library that was read last. */
 static uint32_t find_indexed_library(lua_State *thread)
 {
     const char *error = lua_type(thread, -1) == LUA_TSTRING ? lua_tostring(thread, -1) : "";
@@ -399,7 +423,7 @@ static uint32_t find_indexed_library(lua_State *thread)
             return 1U << i;
         }
     }
-    return 0;
+    return nil != NULL && strstr(nil, "(local '") != NULL ? top_level.last_read : 0;
 }
 
 /* Return a new interpreter, whose THREAD is ready to run the top level. */
@@ -411,6 +435,10 @@ static lua_State *load_program(kv_slice name, kv_slice source, uint32_t stand_in
     lua_atpanic(lua, on_panic);
     open_libraries(lua);
     add_stand_ins(lua, stand_ins);
+    lua_pushcfunction(lua, on_missing_global);
+    set_metamethod(lua, LIBRARY, "__index");
+    top_level.stand_ins = stand_ins;
+    top_level.last_read = 0;
     lua_State *thread = lua_newthread(lua);
     snprintf(file, sizeof file, "@%.*s.lua", (int)name.size, (const char *)name.data);
     if (luaL_loadbufferx(lua, (const char *)code.data, code.size, file, "t") != LUA_OK) {
@@ -489,6 +517,16 @@ static int compare_names(const void *left, const void *right)
     return strcmp(*(const char *const *)left, *(const char *const *)right);
 }
 
+/* [LP25] A node of 0.13 would fail at such a top level. */
+static void tell_level(void)
+{
+    if (top_level.stand_ins != 0) {
+        child_tell((struct lua_frame){
+            LUA_FRAME_LEVEL, .second = kv_slice_of_text("taking a function of a missing library"),
+            .number = WIRE_LEVEL_FINDING});
+    }
+}
+
 [[noreturn]] void program_check(kv_slice name, kv_slice source)
 {
     const char *names[CALLS_CHECK_TEXT_BYTES / 2];
@@ -510,6 +548,7 @@ static int compare_names(const void *left, const void *right)
         child_fail(LUA_FRAME_ERROR, "the file has no procedure; define a global function, or "
                                     "return a table of functions");
     }
+    tell_level();
     qsort(names, count, sizeof *names, compare_names);
     char *end = text;
     for (size_t i = 0; i < count; i++) {

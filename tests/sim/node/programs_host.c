@@ -81,5 +81,5 @@ OS_WRAP(calls_scripts_check, void,
         __real_calls_scripts_check(programs, program, ret);
         return;
     }
-    *ret = (struct calls_check){CALLS_CHECK_GOOD, PROCEDURES_COUNT " " PROCEDURES_SCRIPT};
+    *ret = (struct calls_check){CALLS_CHECK_GOOD, .text = PROCEDURES_COUNT " " PROCEDURES_SCRIPT};
 }

@@ -2,6 +2,7 @@
 /* Lua procedures in real processes: the functions of `kv`, JSON, and the errors for mistakes. */
 #include <stdlib.h>
 
+#include "multicast/wire/level.h"
 #include "partition/engine/old_logs.h"
 #include "tests/unit/calls/lua_fixture.h"
 
@@ -249,6 +250,11 @@ CASE(the_top_level_may_take_a_withheld_function_that_it_does_not_call)
                  "function now() return time() end");
     assert_string_equal(fixture_call("p.f", ""), "OK true");
     assert_has(fixture_call("p.now", ""), "p.lua:5: 'os' is not available");
+    const struct calls_check copied =
+        fixture_check("local o = os local time, write = o.time, io.stderr.write function f() end");
+    assert_int_equal(copied.phase, CALLS_CHECK_GOOD);
+    assert_int_equal(copied.level, WIRE_LEVEL_FINDING);
+    assert_int_equal(fixture_check("local time = os and os.time function f() end").level, 0);
     const struct calls_check called = fixture_check("local began = os.time()");
     assert_has(called.text, "'os' is not available");
     const struct calls_check own = fixture_check("local io\nlocal write = io.write");
