@@ -4,6 +4,7 @@
 
 #include "client/core/client_closing.h"
 #include "client/lib/admin/kv_inspect.h"
+#include "client/lib/operations/kv_finding.h"
 #include "client/lib/snapshots/kv_snapshot_internal.h"
 
 /* Enough for a change of leader. A lock whose withdrawal is lost keeps its keys for its ttl. */
@@ -25,9 +26,11 @@ static void kv_free_client(kv_client *client)
     kv_bundles_close(&client->bundles);
     kv_coalesce_close(&client->coalesce);
     kv_sequence_close(&client->sequence);
+    kv_findings_destroy(&client->findings);
     while (client->calls != NULL) {
         struct kv_call *call = client->calls;
         client->calls = call->older;
+        kv_finding_destroy(&call->finding);
         kv_free(call->place_of);
         kv_free(call);
     }

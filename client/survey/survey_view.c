@@ -307,7 +307,7 @@ static json_t *command_rows(struct view *view)
 
 static void add_procedure(json_t *sum, const json_t *row, bool errors)
 {
-    static const char *const counts[] = {"calls", "refusals", "errors"};
+    static const char *const counts[] = {"calls", "refusals", "errors", "rounds"};
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
         const double count = survey_number(sum, counts[i]) + survey_number(row, counts[i]);
         json_object_set_new(sum, counts[i], json_integer((json_int_t)count));

@@ -2,7 +2,7 @@ kv_core(kv_calls calls_batch.c calls_callers.c calls_check.c calls_closer.c call
   calls_table.c calls_window.c LIBS kv_engine kv_turns PkgConfig::SODIUM PkgConfig::XXHASH)
 kv_core(kv_calls_imports calls_imports.c LIBS kv_base)
 kv_core(kv_lua_frame lua/lua_frame.c LIBS kv_wire)
-kv_library(kv_calls_host calls_ahead.c calls_crash.c calls_first.c calls_host.c calls_inside.c calls_list.c calls_modules.c
+kv_library(kv_calls_host calls_ahead.c calls_crash.c calls_finding.c calls_first.c calls_host.c calls_inside.c calls_list.c calls_modules.c
   calls_notes.c calls_probe.c calls_process.c calls_programs.c calls_receipt.c calls_run.c calls_scripts.c
   calls_crashes.c
   LIBS kv_calls kv_lua_frame kv_calls_imports kv_turns_runner kv_file kv_resources PkgConfig::SODIUM ${CMAKE_DL_LIBS})

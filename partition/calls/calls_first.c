@@ -10,6 +10,7 @@
  * Tests. tests/sim/node/scripts.c, tests/gate/test_first_runs.py */
 #include "multicast/wire/level.h"
 #include "partition/calls/calls_internal.h"
+#include "partition/command/needs.h"
 
 static kv_slice key_of(const struct calls_touch *touch)
 {
@@ -107,11 +108,16 @@ void calls_first_end(struct calls_task *task)
                                               batch->timestamp.clock, task->uses_time,
                                               .secret = {first->secret, sizeof first->secret},
                                               .may_overtake = batch->level >= WIRE_LEVEL_FINDING});
-    write_reads(task, &first->results);
+    end->has_needs = wire_is_needs(task->receipt.bits);
+    if (end->has_needs) { /* [FK2] A NEEDS has no reads. A full disk lets a removal pass. */
+        end->only_removes = !task->finding.has_stored;
+    } else {
+        write_reads(task, &first->results);
+    }
     end->size = first->results.size - end->at;
     end->kind = end->size <= CALLS_RESULT_BYTES_MAX ? CALLS_FIRST_DONE : CALLS_FIRST_UNFIT;
     end->answer_bytes = task->text.size;
-    end->read_cost = task->read_cost;
+    end->read_cost = end->has_needs ? 0 : task->read_cost;
     end->has_offended = task->has_offended;
     end->uses_time = task->uses_time;
 }

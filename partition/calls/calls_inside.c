@@ -12,6 +12,7 @@
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_scripts.h"
 #include "partition/command/kv_number.h"
+#include "partition/command/needs.h"
 #include "partition/engine/old_logs.h"
 
 /* A call is charged this much memory for each block, and for each row in addition to its name.
@@ -155,7 +156,7 @@ static kv_slice allowed_key(struct calls_task *task, const char *text, bool writ
 {
     const struct calls_batch *batch = task->attempt->batch;
     const kv_slice key = kv_slice_of_text(text);
-    const struct calls_loan *loan = calls_batch_loan(batch, key);
+    const struct calls_loan *loan = batch->loan_count == 0 ? NULL : calls_finding_loan(task, key);
     require(task, key.size <= KV_KEY_BYTES_MAX, "a key may have at most 480 bytes");
     if (writes) {
         require_right_to(task, WHY_READ_ONLY("write"));
@@ -164,8 +165,11 @@ static kv_slice allowed_key(struct calls_task *task, const char *text, bool writ
                      : loan->is_writable || !writes) {
         return key;
     }
-    const char *remedy = wire_has_tag(key) ? "not borrowed; borrow it with the call"
-                                           : "not borrowed; give it a hash tag, and borrow it";
+    const kv_slice reach = task->finding.reach;
+    const char *remedy = !wire_has_tag(key) ? "not borrowed; give it a hash tag, and borrow it"
+                         : reach.size > 0 && !wire_reach_has(reach, key)
+                             ? "not borrowed; add it to kv.borrow, or borrow it with the call"
+                             : "not borrowed; borrow it with the call";
     size_t shown = key.size > SHOWN_BYTES ? SHOWN_BYTES : key.size;
     while (shown > 0 && (text[shown] & 0xc0) == 0x80) { /* Do not cut a UTF-8 character. */
         shown--;
@@ -598,6 +602,9 @@ static void finish_answer(struct calls_task *task)
     const kv_slice shown = calls_receipt_shown(&task->asked->asked, task->receipt.bits,
                                                kv_slice_of(task->answer.data, task->answer.size));
     task->answer = (kv_text){(const char *)shown.data, shown.size};
+    if (task->asked->asked.finds != 0) {
+        calls_finding_add_trailer(task);
+    }
 }
 
 void calls_inside_run(struct calls_task *task)
@@ -617,6 +624,9 @@ void calls_inside_run(struct calls_task *task)
     if (setjmp(task->out) == 0) {
         run_procedure(task);
     }
+    if (task->finding.count > 0) {
+        calls_finding_end(task);
+    }
     if (task->attempt->batch->is_lua) {
         calls_scripts_end(task);
         spare_disk(task);
@@ -633,6 +643,8 @@ void calls_inside_forget(struct calls_task *task)
     kv_buffer_close(&task->page);
     kv_buffer_close(&task->changes);
     kv_buffer_close(&task->listings);
+    kv_buffer_close(&task->finding.needs);
+    task->finding = (struct calls_finding){0};
     while (task->blocks != NULL) {
         struct calls_block *block = task->blocks;
         task->blocks = block->next;

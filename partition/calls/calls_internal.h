@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome,
  * calls_inside.c what a procedure can do, calls_list.c its listings, calls_receipt.c its
- * receipt, calls_first.c its result, and calls_ahead.c the threads of the mode `auto`. */
+ * receipt, calls_finding.c the keys that it needs, calls_first.c its result, and calls_ahead.c the
+ * threads of the mode `auto`. */
 #ifndef PARTITION_CALLS_CALLS_INTERNAL_H
 #define PARTITION_CALLS_CALLS_INTERNAL_H
 
@@ -62,7 +63,7 @@ struct calls_task {
     const struct calls_call *asked;
     struct turns_name *names;
     enum wire_verdict verdict;
-    uint8_t kind; /* WIRE_RECEIPT_ERROR or WIRE_RECEIPT_JSON, if it is DECLINED so */
+    uint8_t kind; /* WIRE_RECEIPT_ERROR, WIRE_RECEIPT_JSON or WIRE_NEEDS, if it is DECLINED so */
     struct kv_buffer text, signals;
     struct kv_buffer error; /* the beginning of the text of its mistake or limit */
     struct turns_row row;
@@ -86,6 +87,13 @@ struct calls_task {
     bool uses_time, is_unfit, has_offended;
     size_t read_cost;
     struct kv_buffer listings; /* as reads */
+    struct calls_finding {
+        kv_slice reach;         /* [FK1] a list of needs.h */
+        bool knows_reach;       /* The program has run, so an empty reach is its own. */
+        struct kv_buffer needs; /* [FK2] a list of `count` keys */
+        uint32_t count;
+        bool has_stored; /* The run has put or added something, perhaps only by a note. */
+    } finding;
     struct kv_prng prng;
     struct calls_script *script; /* NULL unless it is a Lua call that uses a process */
 };
@@ -173,6 +181,25 @@ void calls_receipt_write(struct calls_task *task);
 
 /* [GR3] Return what a caller may see of the text of an answer with these bits. */
 kv_slice calls_receipt_shown(const struct wire_call *call, uint8_t bits, kv_slice text);
+
+/* ---- calls_finding.c ---- */
+
+enum calls_found {
+    CALLS_FOUND_USABLE, /* Use the key as usual, which may fail. */
+    CALLS_FOUND_SKIP,   /* The call needs the key. Leave out this write, and go on. */
+    CALLS_FOUND_STOP    /* The call needs the key, and cannot go on without its value. */
+};
+/* [FK2] The call is about to use a whole key as WIRE_NEED_READS or WIRE_NEED_WRITES. This may end
+ * the call. */
+enum calls_found calls_finding_note(struct calls_task *task, kv_slice key, uint8_t use);
+/* [FK1] Return the loan of a key, if the call may use it; or else NULL. */
+const struct calls_loan *calls_finding_loan(const struct calls_task *task, kv_slice key);
+/* [FK4] Return WIRE_NEED_IS_FIXED, WIRE_NEED_IS_SECRET or 0 for a key that the call has found. */
+uint8_t calls_finding_secrecy(const struct calls_task *task, kv_slice key);
+/* Make a call into a NEEDS, after a procedure that has noted keys has ended. */
+void calls_finding_end(struct calls_task *task);
+/* Give a finished answer the trailer that is due, if any. */
+void calls_finding_add_trailer(struct calls_task *task);
 
 /* ---- calls_first.c ---- */
 

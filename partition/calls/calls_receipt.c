@@ -4,8 +4,8 @@
  *
  * RC2 The receipt has the slot's number, a hash of the request, and the procedure's answer. A call
  *     with the same number and hash gets that answer, and its procedure does not run. Nor does it
- *     with another hash, or a lower number. The hash covers the borrowed keys, so whoever gets a
- *     stored answer has just been allowed to borrow them.
+ *     with another hash, or a lower number. The hash covers the keys that the caller has listed, so
+ *     whoever gets a stored answer has just been allowed to borrow them.
  * RC3 A procedure's refusal or mistake is stored too, without its writes and signals. Otherwise a
  *     late copy could succeed after the caller has heard of it. Any other failure may pass, and
  *     leaves no receipt.
@@ -15,15 +15,20 @@
  *     receipt. So the leader looks for the receipt when the call arrives, and answers a repeat
  *     without ordering it (admit.c). A freeze refuses no call whose first copy may still be
  *     running.
+ * FK5 The hash omits found keys, because a repeat begins without them. Instead the answer is stored
+ *     with the found keys that the call has read. A repeat that lacks one gets a NEEDS, and so has
+ *     its rights checked too. If it cannot be told that key, it gets no text.
  *
- * Tests. tests/unit/calls/test_receipts.c, tests/sim/node/scripts.c, tests/sim/gate/requests.c;
- *        the planted bug rc2_receipt_ignored */
+ * Tests. tests/unit/calls/test_receipts.c, tests/sim/node/scripts.c, tests/sim/gate/requests.c,
+ *        tests/gate/test_finding.py; the planted bug rc2_receipt_ignored */
 #include <sodium.h>
+#include <stdlib.h>
 
 #include "multicast/base/little_endian.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/command/borrowing.h"
 #include "partition/command/footprint.h"
+#include "partition/command/needs.h"
 
 #define WHY_ANOTHER "the slot or idempotency key was used for another call on this tag"
 
@@ -54,8 +59,10 @@ static struct calls_receipt_head head_of(const struct wire_call *call,
     hash_piece(&state, call->argument);
     hash_piece(&state, call->names);
     for (uint32_t i = 0; i < loan_count; i++) {
-        hash_piece(&state, loans[i].row.key);
-        crypto_generichash_update(&state, &(uint8_t){loans[i].is_writable}, 1);
+        if (!loans[i].is_found) {
+            hash_piece(&state, loans[i].row.key);
+            crypto_generichash_update(&state, &(uint8_t){loans[i].is_writable}, 1);
+        }
     }
     crypto_generichash_final(&state, head.hash, sizeof head.hash);
     return head;
@@ -63,13 +70,64 @@ static struct calls_receipt_head head_of(const struct wire_call *call,
 
 kv_slice calls_receipt_shown(const struct wire_call *call, uint8_t bits, kv_slice text)
 {
-    return call->caller.has_only_grant && (bits & WIRE_RECEIPT_ERROR) != 0
+    return call->caller.has_only_grant && (bits & WIRE_RECEIPT_ERROR) != 0 && !wire_is_needs(bits)
                ? kv_slice_of_text(WHY_HIDDEN)
                : text;
 }
 
+/* A call that has met its own receipt. */
+struct repeat {
+    const struct wire_call *call;
+    const struct calls_loan *loans; /* ascending */
+    uint32_t loan_count;
+};
+
+static int compare_loan(const void *key, const void *loan)
+{
+    return kv_slice_compare(*(const kv_slice *)key, ((const struct calls_loan *)loan)->row.key);
+}
+
+static bool has_borrowed(const struct repeat *repeat, kv_slice key)
+{
+    const struct calls_loan *loan =
+        repeat->loan_count == 0
+            ? NULL
+            : bsearch(&key, repeat->loans, repeat->loan_count, sizeof *loan, compare_loan);
+    return loan != NULL && !loan->is_guess;
+}
+
+/* [FK5] Return the bits of a repeat's answer, and its text. If those are WIRE_NEEDS, the empty list
+ * *ret_needs gets the keys. */
+static uint8_t recall(const struct repeat *repeat, kv_slice receipt, kv_slice *ret,
+                      struct kv_buffer *ret_needs)
+{
+    const struct wire_call *call = repeat->call;
+    const uint8_t stored = receipt.data[WIRE_RECEIPT_HEAD_BYTES - 1];
+    const uint8_t bits = WIRE_RECEIPT_REPEATED | (stored & (uint8_t)~WIRE_RECEIPT_TRAILER);
+    *ret =
+        kv_slice_of(receipt.data + WIRE_RECEIPT_HEAD_BYTES, receipt.size - WIRE_RECEIPT_HEAD_BYTES);
+    kv_slice list = (stored & WIRE_RECEIPT_TRAILER) != 0 ? wire_trailer_take(ret) : (kv_slice){0};
+    for (struct wire_need need; wire_needs_next(&list, &need);) {
+        if (has_borrowed(repeat, need.key)) {
+            continue;
+        }
+        if (call->caller.has_only_grant && (need.use & WIRE_NEED_IS_FIXED) == 0) {
+            need.use |= WIRE_NEED_IS_SECRET;
+        }
+        ret->size = 0;
+        if (call->finds == 0 ||
+            ((need.use & WIRE_NEED_IS_SECRET) != 0 && (call->finds & WIRE_FINDS_DIRECT) != 0)) {
+            kv_buffer_clear(ret_needs);
+            return bits | WIRE_RECEIPT_NO_TEXT;
+        }
+        wire_needs_append(ret_needs, need);
+    }
+    return ret_needs->size > 0 ? WIRE_NEEDS : bits;
+}
+
 /* [RC6] The loans are those that kv_borrow_take would make. */
-uint8_t calls_receipt_repeat(const struct wire_command *command, kv_slice receipt, kv_slice *ret)
+uint8_t calls_receipt_repeat(const struct wire_command *command, kv_slice receipt,
+                             struct kv_buffer *ret)
 {
     const struct wire_call call = wire_command_call(command);
     struct calls_receipt_head stored;
@@ -84,19 +142,25 @@ uint8_t calls_receipt_repeat(const struct wire_command *command, kv_slice receip
         if (i != command->steps[WIRE_BORROWING_CALL].key) {
             loans[loan_count++] =
                 (struct calls_loan){.row.key = command->keys[i],
-                                    .is_writable = wire_command_use(command, i) != WIRE_USE_READ};
+                                    .is_writable = wire_command_use(command, i) != WIRE_USE_READ,
+                                    .is_found = wire_command_has_found(command, i)};
         }
     }
     const struct calls_receipt_head head = head_of(&call, loans, loan_count);
-    kv_free(loans);
+    kv_slice text = {0};
     memcpy(&stored, receipt.data, sizeof stored);
-    if (memcmp(stored.hash, head.hash, sizeof head.hash) != 0) {
-        return 0;
+    const uint8_t bits =
+        memcmp(stored.hash, head.hash, sizeof head.hash) == 0
+            ? recall(&(struct repeat){&call, loans, loan_count}, receipt, &text, ret)
+            : 0;
+    kv_free(loans);
+    if (wire_is_needs(bits)) {
+        wire_trailer_seal(ret);
+    } else {
+        text = calls_receipt_shown(&call, bits, text);
+        kv_buffer_append(ret, text.data, text.size);
     }
-    *ret = calls_receipt_shown(
-        &call, stored.bits,
-        kv_slice_of(receipt.data + sizeof stored, receipt.size - sizeof stored));
-    return WIRE_RECEIPT_REPEATED | stored.bits;
+    return bits;
 }
 
 bool calls_receipt_answers(struct calls_task *task)
@@ -123,9 +187,32 @@ bool calls_receipt_answers(struct calls_task *task)
         task->answer = kv_text_of(WHY_ANOTHER);
         return true;
     }
-    receipt->bits = WIRE_RECEIPT_REPEATED | stored.bits;
-    task->answer = (kv_text){value.data + sizeof stored, value.size - sizeof stored};
+    kv_slice text;
+    const struct repeat repeat = {&task->asked->asked, batch->loans, batch->loan_count};
+    const uint8_t bits =
+        recall(&repeat, kv_slice_of(value.data, value.size), &text, &task->finding.needs);
+    task->finding.count = wire_is_needs(bits); /* Only whether there are any matters now. */
+    receipt->bits = wire_is_needs(bits) ? 0 : bits;
+    task->answer = (kv_text){(const char *)text.data, text.size};
     return true;
+}
+
+/* [FK5] Append the trailer with the found keys that the call has read, if there are any. */
+static void list_found_reads(const struct calls_task *task, struct kv_buffer *ret)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    for (const struct calls_touch *touch = batch->loan_count == 0 ? NULL : task->touches;
+         touch != NULL; touch = touch->hh.next) {
+        const kv_slice key = kv_slice_of(touch->row->key, touch->row->hh.keylen);
+        const struct calls_loan *loan = touch->is_read ? calls_batch_loan(batch, key) : NULL;
+        if (loan != NULL && loan->is_found) {
+            wire_needs_append(
+                ret, (struct wire_need){key, WIRE_NEED_READS | calls_finding_secrecy(task, key)});
+        }
+    }
+    if (ret->size > 0) {
+        wire_trailer_seal(ret);
+    }
 }
 
 void calls_receipt_write(struct calls_task *task)
@@ -146,13 +233,24 @@ void calls_receipt_write(struct calls_task *task)
         receipt->head.bits |= WIRE_RECEIPT_DECLINED | task->kind;
     }
     receipt->bits = WIRE_RECEIPT_WRITTEN | receipt->head.bits;
-    const bool keeps_text = task->answer.size <= WIRE_RECEIPT_ANSWER_BYTES &&
-                            calls_task_fits(task, /* more_bytes */ task->answer.size);
+    struct kv_buffer trailer = {0};
+    list_found_reads(task, &trailer);
+    const bool keeps_text =
+        task->answer.size <= WIRE_RECEIPT_ANSWER_BYTES &&
+        trailer.size <= WIRE_RECEIPT_ANSWER_BYTES &&
+        calls_task_fits(task, /* more_bytes */ task->answer.size + trailer.size);
     const size_t text_size = keeps_text ? task->answer.size : 0;
-    receipt->head.bits |= keeps_text ? 0 : WIRE_RECEIPT_NO_TEXT;
-    char *value = calls_inside_allocate(task, sizeof receipt->head + text_size);
+    const size_t size = sizeof receipt->head + text_size + (keeps_text ? trailer.size : 0);
+    char *value = calls_inside_allocate(task, size);
+    if (!keeps_text) {
+        receipt->head.bits |= WIRE_RECEIPT_NO_TEXT;
+    } else if (trailer.size > 0) {
+        receipt->head.bits |= WIRE_RECEIPT_TRAILER;
+        memcpy(value + size - trailer.size, trailer.data, trailer.size);
+    }
+    kv_buffer_close(&trailer);
     memcpy(mempcpy(value, &receipt->head, sizeof receipt->head), task->answer.data, text_size);
-    receipt->touch->value = (kv_text){value, sizeof receipt->head + text_size};
+    receipt->touch->value = (kv_text){value, size};
     receipt->touch->end_ms = calls_inside_date(task, WIRE_RECEIPT_MS);
     receipt->touch->changed = true;
 }

@@ -79,7 +79,7 @@ struct calls_first {
         } kind;
         size_t at, size; /* the result's place in `results` */
         size_t answer_bytes, read_cost;
-        bool only_removes, has_offended, uses_time;
+        bool only_removes, has_offended, uses_time, has_needs;
     } ends[TURNS_CALLS_MAX];
 };
 

@@ -18,7 +18,8 @@ enum {
     SAVED_RECEIPT = 2,
     SAVED_READ_ONLY = 4,
     SAVED_CALLER = 8,
-    SAVED_ONLY_GRANT = 16
+    SAVED_ONLY_GRANT = 16,
+    SAVED_FINDS = 32 /* times the call's three bits `finds` */
 };
 #define SAVED_MARKS (UINT32_C(1) << 31)
 
@@ -289,7 +290,8 @@ static void save_entry(kv_slice tag, const struct calls_entry *entry, struct kv_
                             (asked->receipt.size > 0 ? SAVED_RECEIPT : 0) |
                             (asked->is_read_only ? SAVED_READ_ONLY : 0) |
                             (asked->caller.name.size > 0 ? SAVED_CALLER : 0) |
-                            (asked->caller.has_only_grant ? SAVED_ONLY_GRANT : 0));
+                            (asked->caller.has_only_grant ? SAVED_ONLY_GRANT : 0) |
+                            asked->finds * SAVED_FINDS);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         kv_le_write_u32(ret, (uint32_t)texts[i].size);
         kv_buffer_append(ret, texts[i].data, texts[i].size);
@@ -353,6 +355,7 @@ bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader)
         call.asked.names = load_text(reader, KV_VALUE_BYTES_MAX);
         const kv_slice signal = load_text(reader, KV_VALUE_BYTES_MAX);
         call.asked.is_read_only = (flags & SAVED_READ_ONLY) != 0;
+        call.asked.finds = flags / SAVED_FINDS;
         if ((flags & SAVED_RECEIPT) != 0) {
             call.asked.receipt =
                 kv_slice_of(kv_le_read_bytes(reader, WIRE_RECEIPT_BYTES), WIRE_RECEIPT_BYTES);

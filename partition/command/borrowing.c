@@ -37,6 +37,26 @@ bool wire_borrowing_fits(const struct wire_command *command)
            command->ttl_ms == 0 && !wire_command_has_session(command) && steps_fit(command);
 }
 
+void wire_finding_pack(struct kv_buffer *packer, const struct wire_command *command)
+{
+    wire_pack_uint(packer, command->finds);
+    wire_pack_bytes(packer, command->found.marks);
+    wire_pack_bytes(packer, command->found.names);
+}
+
+/* A call that waits finds no keys, because its NEEDS would use up a signal. */
+void wire_finding_read(struct wire_reader *reader, struct wire_command *ret)
+{
+    const bool borrows = wire_command_borrows(ret);
+    ret->finds =
+        (uint8_t)wire_read_uint(reader, WIRE_FINDS_KEYS | WIRE_FINDS_REACH | WIRE_FINDS_DIRECT);
+    ret->found.marks = wire_read_bytes(reader, borrows ? ret->key_count : 0);
+    ret->found.names = wire_read_bytes(reader, borrows ? KV_VALUE_BYTES_MAX : 0);
+    wire_reader_require(
+        reader, (ret->finds & WIRE_FINDS_KEYS) != 0 && ret->number == 0 &&
+                    (ret->found.marks.size == 0 || ret->found.marks.size == ret->key_count));
+}
+
 void wire_borrowing_plan_encode(const struct wire_borrowing_plan *plan, struct kv_buffer *ret)
 {
     if (plan->result.size > 0) {

@@ -37,6 +37,18 @@ static inline kv_slice wire_command_called_tag(const struct wire_command *comman
     return command->op == WIRE_OP_CALL ? command->keys[0] : (kv_slice){0};
 }
 
+/* Return whether key i of a borrowing call was found or remembered, and not listed. */
+static inline bool wire_command_has_found(const struct wire_command *command, uint32_t i)
+{
+    return command->finds != 0 && command->found.marks.size > 0 &&
+           command->found.marks.data[i] != 0;
+}
+
+/* Append or read the fields `finds` and `found`. The rest of the command must have been read. */
+#define WIRE_FINDING_FIELDS 3
+void wire_finding_pack(struct kv_buffer *packer, const struct wire_command *command);
+void wire_finding_read(struct wire_reader *reader, struct wire_command *ret);
+
 /* Return whether a TXN that begins with CALL has the form above. */
 bool wire_borrowing_fits(const struct wire_command *command);
 

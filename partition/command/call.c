@@ -57,6 +57,8 @@ void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct 
     command->receipt = call.receipt;
     command->is_read_only = call.is_read_only;
     command->caller = call.caller;
+    command->finds = call.finds;
+    command->found = (struct wire_found){0};
 }
 
 struct wire_call wire_command_call(const struct wire_command *command)
@@ -67,12 +69,16 @@ struct wire_call wire_command_call(const struct wire_command *command)
         const struct wire_step *call = &command->steps[WIRE_BORROWING_CALL];
         return (struct wire_call){.procedure = call->expected,
                                   .argument = call->value,
+                                  .names =
+                                      command->finds != 0 ? command->found.names : (kv_slice){0},
                                   .receipt = command->receipt,
                                   .is_read_only = command->is_read_only,
-                                  .caller = caller};
+                                  .caller = caller,
+                                  .finds = command->finds};
     }
     return (struct wire_call){command->values[0], command->values[1],    command->values[2],
-                              command->receipt,   command->is_read_only, caller};
+                              command->receipt,   command->is_read_only, caller,
+                              command->finds};
 }
 
 size_t wire_call_bytes(const struct wire_call *call)

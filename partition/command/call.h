@@ -70,6 +70,7 @@ struct wire_call {
     kv_slice receipt; /* the field of receipt.h; empty: the call takes none */
     bool is_read_only;
     struct wire_caller caller;
+    uint8_t finds; /* bits of enum wire_finds */
 };
 void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct wire_call call,
                              uint32_t wait_ms);

@@ -39,7 +39,7 @@ enum {
 #define WIRE_RECEIPT_HEAD_BYTES 25
 
 /* A call that has written or read its receipt has the verdict OK, and these bits as the `number` of
- * its answer. An answer with the verdict DECLINED may have the last two. Any other has 0 there. */
+ * its answer. One with the verdict DECLINED may have the last three. Any other has 0 there. */
 enum {
     WIRE_RECEIPT_WRITTEN = 1,  /* The procedure has run for this copy. */
     WIRE_RECEIPT_REPEATED = 2, /* The procedure has run for an earlier copy. */
@@ -47,7 +47,8 @@ enum {
     WIRE_RECEIPT_NO_TEXT = 8,  /* The text was too large to keep. */
     WIRE_RECEIPT_ANOTHER = 16, /* The slot has another request, or a higher number. */
     WIRE_RECEIPT_ERROR = 32,   /* A mistake has declined the call, and not a refusal. */
-    WIRE_RECEIPT_JSON = 64     /* The refusal is a table, and its text is JSON. */
+    WIRE_RECEIPT_JSON = 64,    /* The refusal is a table, and its text is JSON. */
+    WIRE_RECEIPT_TRAILER = 128 /* A list of keys follows the text (needs.h). */
 };
 
 /* The field of a call. `number` is 0 for an idempotency key, which is used only once. */

@@ -67,7 +67,8 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     }
     if ((context->level < WIRE_LEVEL_LIFETIMES && wire_command_needs_lifetimes(command)) ||
         (context->level < WIRE_LEVEL_MEMBERS && command->members.are_named) ||
-        (context->level < WIRE_LEVEL_BUCKETS && wire_form_marks(command->form))) {
+        (context->level < WIRE_LEVEL_BUCKETS && wire_form_marks(command->form)) ||
+        (context->level < WIRE_LEVEL_FINDING && command->finds != 0)) {
         return false;
     }
     if (context->read) {

@@ -81,11 +81,12 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
     /* A Lua call says itself why it has failed. */
     const bool has_cause = status == KV_FAILED && result != NULL && kv_result_count(result) > 0 &&
                            kv_result_value(result, 0).size > 0;
-    const char *hint = has_cause ? specific : format_hint_after(status, specific);
+    const bool lacks_keys = status == KV_CONFLICT && request->op.code == KV_OP_CALL;
+    const char *hint = has_cause ? specific : lacks_keys ? "" : format_hint_after(status, specific);
     /* For these statuses, the client's text says more than the status does. */
     const bool has_details = status == KV_DECLINED || status == KV_PROCEDURE_ERROR ||
                              status == KV_SNAPSHOT_TOO_OLD || status == KV_TOO_LARGE ||
-                             (status == KV_UNSUPPORTED && result == NULL);
+                             (status == KV_UNSUPPORTED && result == NULL) || lacks_keys;
     const bool definitive = status > 0 && !has_details;
     struct kv_buffer present = {0};
     if (definitive && !has_cause && result != NULL && kv_result_count(result) > 0 &&

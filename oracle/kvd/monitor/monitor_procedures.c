@@ -13,6 +13,7 @@
 #include "multicast/base/clock.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 #include "partition/command/borrowing.h"
+#include "partition/command/needs.h"
 
 /* A faulty procedure fails at the rate of its calls, but gets a log line only this often. */
 #define ERROR_LINE_US 1000000
@@ -108,7 +109,9 @@ const char *monitor_count_call(struct monitor *monitor, uint32_t name, kv_slice 
     if (row == NULL) {
         return "";
     }
-    if (has_ended && (bits & (WIRE_RECEIPT_REPEATED | WIRE_RECEIPT_ANOTHER)) == 0) {
+    if (wire_is_needs(bits)) {
+        latency_bump(&row->rounds, 1);
+    } else if (has_ended && (bits & (WIRE_RECEIPT_REPEATED | WIRE_RECEIPT_ANOTHER)) == 0) {
         latency_bump(&row->calls, 1);
         latency_bump(&row->refusals, is_refused && !is_error);
         if (is_error) {

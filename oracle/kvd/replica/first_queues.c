@@ -102,6 +102,7 @@ void first_queue_free_call(struct first_queues *queues, struct first_queue_call 
         HASH_DELETE(hh, queues->calls, call);
     }
     kv_buffer_close(&call->body);
+    kv_buffer_close(&call->guesses);
     kv_free(call);
 }
 
@@ -208,6 +209,7 @@ static struct first_queue_call *add_call(struct application *application, struct
                                       .after = request->after,
                                       .borrows = wire_command_borrows(command),
                                       .asked = wire_command_call(command)};
+    call->turn = call->number;
     kv_buffer_append(&call->body, request->body.data, request->body.size);
     call->asked.procedure = moved(call->asked.procedure, request->body, &call->body);
     call->asked.argument = moved(call->asked.argument, request->body, &call->body);

@@ -19,10 +19,14 @@
  *     and its client has it ordered.
  * FR8 A first run may see a state that never was. So one that meets a limit counts as an offence
  *     (LP11) only if its result holds at once. Otherwise the call takes the logged way.
+ * FK3 If a first run stops at keys that it needs, the leader takes *guesses* of them from this
+ *     node's replicas, and runs the call again, at most LOOKS_MAX times. So one NEEDS names a whole
+ *     chain of keys. It looks only at keys that the user may read, because the next name may show
+ *     their values.
  *
  * Threads. The node's.
  *
- * Tests. tests/gate/test_first_runs.py, tests/sim/node/scripts.c */
+ * Tests. tests/gate/test_first_runs.py, tests/gate/test_finding.py, tests/sim/node/scripts.c */
 #ifndef ORACLE_KVD_REPLICA_FIRST_QUEUES_H
 #define ORACLE_KVD_REPLICA_FIRST_QUEUES_H
 

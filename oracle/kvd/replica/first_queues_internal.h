@@ -22,6 +22,7 @@ struct first_queue_call {
     struct first_queue *queue;
     enum first_queue_phase phase;
     uint64_t number; /* These ascend, and name the request's wait. */
+    uint64_t turn;   /* These ascend in the order of the calls' last runs. */
     uint64_t expected_ns;
     kv_clock after;
     uint32_t runs;
@@ -30,6 +31,8 @@ struct first_queue_call {
     bool is_dropped;       /* The read has ended while it ran, and is not in `calls`. */
     struct kv_buffer body; /* empty from READY on */
     struct wire_call asked;
+    struct kv_buffer guesses; /* [FK3] a list of needs.h */
+    uint32_t looks;           /* [FK3] The call has run again this often for them. */
     struct first_queues_offer offer;
     TAILQ_ENTRY(first_queue_call) link;
     UT_hash_handle hh;

@@ -75,6 +75,8 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     const bool names_caller = wire_command_called_tag(command).size > 0;
     if (names_caller) { /* [GR2] the node names the user, not the client */
         command->caller = wire_command_caller(command, permit->user);
+        command->finds &= (uint8_t)~WIRE_FINDS_DIRECT;
+        command->finds |= command->finds != 0 && permit->is_direct ? WIRE_FINDS_DIRECT : 0;
     }
     struct wire_database_prefixes prefixes;
     const bool narrowed = wire_command_narrow(command, permit->user);

@@ -49,6 +49,11 @@ function kv.put_bytes(name, bytes, options) end
 ---@param amount integer
 function kv.add(name, amount) end
 
+---At the top level: let calls use the keys of other tags that begin with one of these prefixes.
+---@param prefix string
+---@param ... string
+function kv.borrow(prefix, ...) end
+
 ---Remove a row, if it exists.
 ---@param name kv.Name
 function kv.remove(name) end

@@ -58,6 +58,7 @@ enum lua_kind {
     LUA_FRAME_TTL,          /* a key; the reply is a ROW with its milliseconds left, or -1 */
     LUA_FRAME_SIGNAL,       /* the signal; nothing; how many calls it wakes */
     LUA_FRAME_PRINT,        /* nothing; a line */
+    LUA_FRAME_REACH,        /* nothing; the program's reach (needs.h), unless that is empty */
     LUA_FRAME_LEVEL,        /* only in a check: nothing; a feature; the level that it needs */
 
     /* Each of these ends a call or a check, and has its text in `second`. */

@@ -74,6 +74,8 @@ lua_State *program_compile(kv_slice name, kv_slice source);
 
 /* Set the globals `kv` and `print`. They refuse to use the store until library_begin_call. */
 void library_open(lua_State *lua);
+/* Return the reach (needs.h) that the top level has declared, which the interpreter keeps. */
+kv_slice library_reach(lua_State *lua);
 void library_begin_call(const struct child_request *request);
 
 #endif

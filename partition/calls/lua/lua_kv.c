@@ -10,6 +10,7 @@
 #include "partition/calls/lua/lua_internal.h"
 #include "partition/calls/lua/lua_json.h"
 #include "partition/command/call.h"
+#include "partition/command/needs.h"
 
 /* A function's first upvalue says in which form it takes and gives values. */
 enum form { AS_JSON, AS_BYTES };
@@ -25,6 +26,9 @@ static struct {
     uint64_t now_ms;
     size_t printed_bytes;
 } call;
+
+/* The registry has the program's reach under this variable's address, unless that is empty. */
+static const char reach_key;
 
 /* ---- Names ---- */
 
@@ -537,6 +541,55 @@ static int on_user(lua_State *lua)
     return 1;
 }
 
+kv_slice library_reach(lua_State *lua)
+{
+    const bool has_reach = lua_rawgetp(lua, LUA_REGISTRYINDEX, &reach_key) == LUA_TSTRING;
+    const kv_slice reach = has_reach ? string_at(lua, -1) : (kv_slice){0};
+    lua_pop(lua, 1);
+    return reach;
+}
+
+/* A key has a tag only if the closing brace comes early enough, and not at once. */
+static bool may_begin_tagged_key(kv_slice prefix)
+{
+    const bool is_open = prefix.size < WIRE_TAG_BYTES_MAX && prefix.data[0] == '{' &&
+                         memchr(prefix.data, '}', prefix.size) == NULL;
+    const uint8_t *end = memchr(prefix.data, '}', MIN(prefix.size, WIRE_TAG_BYTES_MAX));
+    return (is_open || (prefix.data[0] == '{' && end != NULL && end > prefix.data + 1)) &&
+           prefix.size <= KV_KEY_BYTES_MAX && memchr(prefix.data, '\0', prefix.size) == NULL;
+}
+
+/* [FK1] Only the top level may say what its calls can find, so no argument can widen that. */
+static int on_borrow(lua_State *lua)
+{
+    const int count = lua_gettop(lua);
+    const kv_slice before = library_reach(lua);
+    luaL_Buffer list;
+    if (call.runs) {
+        return luaL_error(lua, "kv.borrow belongs at the file's top level; move it there, and give "
+                               "it a prefix of the keys that the procedure may use");
+    }
+    luaL_checktype(lua, 1, LUA_TSTRING);
+    luaL_buffinit(lua, &list);
+    luaL_addlstring(&list, (const char *)before.data, before.size);
+    for (int i = 1; i <= count; i++) {
+        const kv_slice prefix = string_at(lua, i);
+        const uint8_t head[] = {WIRE_NEED_REACH, (uint8_t)prefix.size, (uint8_t)(prefix.size >> 8)};
+        luaL_argcheck(
+            lua, may_begin_tagged_key(prefix), i,
+            "no key with a tag begins so; write \"{shop}till\", \"{shop}\" or \"{shop:\"");
+        luaL_addlstring(&list, (const char *)head, sizeof head);
+        luaL_addlstring(&list, (const char *)prefix.data, prefix.size);
+    }
+    if (luaL_bufflen(&list) > WIRE_REACH_BYTES_MAX) {
+        return luaL_error(lua, "the arguments of kv.borrow may have 4 KiB together; give a prefix "
+                               "instead of many keys");
+    }
+    luaL_pushresult(&list);
+    lua_rawsetp(lua, LUA_REGISTRYINDEX, &reach_key);
+    return 0;
+}
+
 static int on_object(lua_State *lua)
 {
     lua_json_push_object(lua);
@@ -572,9 +625,14 @@ static int on_print(lua_State *lua)
     return 0;
 }
 
-/* The top level may test for a function. */
+/* The top level may test for a function. kv.borrow is not in the table, because one more field
+ * would double it, and every call copies it with the interpreter. */
 static int on_unknown_field(lua_State *lua)
 {
+    if (lua_type(lua, 2) == LUA_TSTRING && strcmp(lua_tostring(lua, 2), "borrow") == 0) {
+        lua_pushcfunction(lua, on_borrow);
+        return 1;
+    }
     if (!call.runs) {
         return 0;
     }

@@ -518,12 +518,14 @@ static int compare_names(const void *left, const void *right)
 }
 
 /* [LP25] A node of 0.13 would fail at such a top level. */
-static void tell_level(void)
+static void tell_level(lua_State *lua)
 {
-    if (top_level.stand_ins != 0) {
-        child_tell((struct lua_frame){
-            LUA_FRAME_LEVEL, .second = kv_slice_of_text("taking a function of a missing library"),
-            .number = WIRE_LEVEL_FINDING});
+    const char *feature = library_reach(lua).size > 0 ? "kv.borrow"
+                          : top_level.stand_ins != 0  ? "taking a function of a missing library"
+                                                      : NULL;
+    if (feature != NULL) {
+        child_tell((struct lua_frame){LUA_FRAME_LEVEL, .second = kv_slice_of_text(feature),
+                                      .number = WIRE_LEVEL_FINDING});
     }
 }
 
@@ -548,7 +550,7 @@ static void tell_level(void)
         child_fail(LUA_FRAME_ERROR, "the file has no procedure; define a global function, or "
                                     "return a table of functions");
     }
-    tell_level();
+    tell_level(lua);
     qsort(names, count, sizeof *names, compare_names);
     char *end = text;
     for (size_t i = 0; i < count; i++) {
@@ -598,6 +600,10 @@ static int call_procedure(lua_State *lua)
 [[noreturn]] void program_call(lua_State *lua, const struct child_request *request)
 {
     lua_State *thread = lua_tothread(lua, THREAD);
+    const kv_slice reach = library_reach(lua);
+    if (reach.size > 0) {
+        child_tell((struct lua_frame){LUA_FRAME_REACH, .second = reach});
+    }
     lua_pushcfunction(lua, call_procedure);
     lua_pushlightuserdata(lua, (void *)request);
     lua_pushlstring(lua, (const char *)request->function.data, request->function.size);

@@ -98,6 +98,7 @@ enum count_scope {
     X(PAST_PASSERS, WITH_HISTORY, "recorded changes that were not in order")                       \
     X(PAST_FULL, WITH_HISTORY, "reads of a history that has reached its size")                     \
     X(BORROWING_CALLS, WITH_CALLS, "calls that have borrowed keys")                                \
+    X(FINDING_CALLS, WITH_CALLS, "calls that have found keys of other tags")                       \
     X(LISTING_CALLS, WITH_CALLS, "listings by calls")                                              \
     X(DATED_CALLS, WITH_CALLS, "calls that have set expiry dates")                                 \
     X(REPEATED_CALLS, WITH_CALLS, "calls that were answered from a receipt")                       \

@@ -24,6 +24,7 @@ static struct call {
     int64_t wait_ms;
     uint64_t kills; /* the kills of Lua processes before it began */
     bool is_lua, is_abandoned;
+    bool finds; /* The caller lists no keys. */
 } calls[MIX_OPERATIONS_MAX];
 
 static kv_slice tag_of(uint32_t key)
@@ -70,16 +71,19 @@ static void draw_step(struct call *call, uint32_t i, struct mix_step tag, enum f
                      : os_one_in(2)           ? SCRIPT_ADD
                                               : SCRIPT_REPLACE;
         call->script.is_timeless = call->script.is_timeless && step->kind != SCRIPT_TTL;
+    } else if (call->finds && os_one_in(2)) {
+        step->number = step->kind == SCRIPT_GET ? 0 : step->number;
+        step->kind = SCRIPT_FOLLOW;
     }
 }
 
 /* Return the argument of script.lua. The caller frees it. */
 static char *json_of(const struct script *script)
 {
-    static const char *const kinds[] = {[SCRIPT_GET] = "get",        [SCRIPT_PUT] = "put",
-                                        [SCRIPT_AWAIT] = "await",    [SCRIPT_LIST] = "list",
-                                        [SCRIPT_ADD] = "add",        [SCRIPT_TTL] = "ttl",
-                                        [SCRIPT_REPLACE] = "replace"};
+    static const char *const kinds[] = {[SCRIPT_GET] = "get",         [SCRIPT_PUT] = "put",
+                                        [SCRIPT_AWAIT] = "await",     [SCRIPT_LIST] = "list",
+                                        [SCRIPT_ADD] = "add",         [SCRIPT_TTL] = "ttl",
+                                        [SCRIPT_REPLACE] = "replace", [SCRIPT_FOLLOW] = "follow"};
     json_t *steps = json_array();
     for (const struct script_step *step = script->steps; step->kind != SCRIPT_END; step++) {
         json_array_append_new(steps,
@@ -132,6 +136,28 @@ static void see_listing(struct mix_operation *operation, const struct script_ste
     }
 }
 
+/* The first row is the pointer, and the second what the call has read where that leads. */
+static void see_followed(struct mix_operation *operation, const struct script_step *step,
+                         uint32_t key, const struct script_reads *reads)
+{
+    const uint32_t target = reads->rows[0].value % MIX_KEYS;
+    mix_see_value(operation, key, reads->rows[0].value);
+    if (step->number == 0) {
+        mix_see_value(operation, target, reads->rows[1].value);
+    } else {
+        (void)mix_add(operation, (struct mix_step){MIX_PUT, .key = target, .value = step->number});
+    }
+}
+
+static bool follows_pointers(const struct call *call)
+{
+    bool follows = false;
+    for (uint32_t i = 0; i < SCRIPT_STEPS_MAX; i++) {
+        follows = follows || call->script.steps[i].kind == SCRIPT_FOLLOW;
+    }
+    return follows;
+}
+
 static void see_steps(struct mix_operation *operation, const struct call *call,
                       const struct script_answer *answer)
 {
@@ -144,6 +170,8 @@ static void see_steps(struct mix_operation *operation, const struct call *call,
             see_listing(operation, step, call->spans[i], &answer->reads[i]);
         } else if (step->kind == SCRIPT_GET || step->kind == SCRIPT_AWAIT) {
             mix_see_value(operation, write.key, answer->reads[i].rows[0].value);
+        } else if (step->kind == SCRIPT_FOLLOW) {
+            see_followed(operation, step, write.key, &answer->reads[i]);
         } else if (step->kind == SCRIPT_PUT) {
             (void)mix_add(operation, write);
         } else if (step->kind == SCRIPT_ADD || step->kind == SCRIPT_REPLACE) {
@@ -167,9 +195,11 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     struct mix_operation *operation = context;
     const struct call *call = &calls[operation - mix.round.operations];
     struct script_answer answer = {0};
-    /* The call's process may have been killed, and the script's date may have passed. */
+    /* The call's process may have been killed, the script's date may have passed, and a pointer may
+     * have led to the locked key. */
     if ((status == KV_FAILED && call->is_lua && call->kills != os_children.kills) ||
         (status == KV_TIMED_OUT && call->wait_ms != 0) || call->is_abandoned ||
+        (status == KV_LOCKED && follows_pointers(call) && mix_has(MIX_WITH_HELD_LOCK)) ||
         (status == KV_PROCEDURE_ERROR && call->script.end_ms != 0 &&
          (int64_t)call->script.end_ms < mix_now_ms() + MIX_SLACK_MS)) {
         return;
@@ -184,6 +214,7 @@ static void on_answer(void *context, kv_status status, kv_result *result)
     }
     if (status == KV_OK) {
         see_steps(operation, call, &answer);
+        mix_order_found_keys(operation);
     }
     mix_end(operation, status, NULL); /* A batch may run after commands with later timestamps. */
     operation->time_ms = (int64_t)(answer.time_us / OS_MS);
@@ -225,13 +256,14 @@ static void submit_call(struct mix_client *user, enum form form)
                    .is_timeless = os_one_in(2) || (form == FORM_READS && !os_one_in(4)),
                    .end_ms = ttl_ms != 0 ? (uint64_t)(mix_now_ms() + 2 * ttl_ms) : 0},
         .is_lua = op.expect.size != strlen(PROCEDURES_SCRIPT)};
+    call->finds = call->is_lua && programs_find_keys() && !os_one_in(3);
     for (uint32_t i = 0, count = (uint32_t)os_between(1, SCRIPT_STEPS_MAX - 1); i < count; i++) {
         draw_step(call, i, tag, form);
         const unsigned kind = call->script.steps[i].kind;
         const bool writes = kind == SCRIPT_PUT || kind == SCRIPT_ADD || kind == SCRIPT_REPLACE;
         const struct mix_step *step = mix_add(operation, call->spans[i]);
         operation->steps[i].kind = writes ? MIX_PUT : MIX_GET;
-        if (step->key < tag.key || step->key >= tag.to) {
+        if (!call->finds && (step->key < tag.key || step->key >= tag.to)) {
             borrowed[op.step_count++] = (kv_step){writes ? KV_STEP_BORROW : KV_STEP_BORROW_READ,
                                                   .key = mix_name(step->key)};
         }

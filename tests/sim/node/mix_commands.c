@@ -135,16 +135,30 @@ static uint32_t number_of(const struct mix_operation *operation)
     return (uint32_t)(operation - mix.round.operations);
 }
 
+static void order_pair(uint32_t earlier_number, struct mix_operation *later)
+{
+    const struct mix_operation *earlier = &mix.round.operations[earlier_number];
+    const unsigned common = (mix_keys_named(earlier) & mix_keys_written(later)) |
+                            (mix_keys_written(earlier) & mix_keys_named(later));
+    later->after |= later->submitted_after & (uint64_t)(common != 0) << earlier_number;
+}
+
+void mix_order_found_keys(struct mix_operation *operation)
+{
+    for (uint32_t i = 0; i < mix.round.count; i++) {
+        order_pair(i, operation);
+        order_pair(number_of(operation), &mix.round.operations[i]);
+    }
+}
+
 void mix_keep_order(struct mix_client *user, struct mix_operation *operation)
 {
     if (!user->keeps_order || user->token.clock != 0) {
         return;
     }
+    operation->submitted_after = user->submitted;
     for (uint32_t i = 0; i < mix.round.count; i++) {
-        const struct mix_operation *earlier = &mix.round.operations[i];
-        const unsigned common = (mix_keys_named(earlier) & mix_keys_written(operation)) |
-                                (mix_keys_written(earlier) & mix_keys_named(operation));
-        operation->after |= user->submitted & (uint64_t)(common != 0) << i;
+        order_pair(i, operation);
     }
     user->submitted |= UINT64_C(1) << number_of(operation);
 }

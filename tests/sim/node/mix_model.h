@@ -81,6 +81,7 @@ struct mix_operation {
     uint64_t began, ended;      /* moments of record.h */
     int64_t began_ms, ended_ms; /* Unix time */
     uint64_t after;             /* [MX1] the operations that must come first */
+    uint64_t submitted_after;   /* the earlier operations of a client that keeps their order */
     uint32_t step_count;
     struct mix_step steps[MIX_STEPS_MAX];
     int64_t ttl_ms;    /* for the keys that it sets; 0: none */

@@ -8,6 +8,8 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "partition/command/needs.h"
+#include "tests/sim/node/contenders.h"
 #include "tests/sim/node/mixes.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/os_children.h"
@@ -27,6 +29,28 @@ static const unsigned char shelves_text[] = {
 
 /* ---- Loading ---- */
 
+static void append_text(struct kv_buffer *source, const char *text)
+{
+    kv_buffer_append(source, text, strlen(text));
+}
+
+/* These stay in the first line, so that the text keeps its line numbers. */
+static void define_keys(struct kv_buffer *source)
+{
+    struct wire_need prefix;
+    append_text(source, "KEYS = {");
+    for (uint32_t key = 0; key < MIX_KEYS; key++) {
+        append_text(source, world_format("'%s', ", contenders_names[key]).of);
+    }
+    append_text(source, "} REACH = {");
+    for (kv_slice reach = programs_reach(); wire_needs_next(&reach, &prefix);) {
+        append_text(
+            source,
+            world_format("'%.*s', ", (int)prefix.key.size, (const char *)prefix.key.data).of);
+    }
+    append_text(source, "} ");
+}
+
 /* Users save a file in any of these forms. */
 kv_slice mix_program_source(const char *name, uint32_t version)
 {
@@ -37,7 +61,10 @@ kv_slice mix_program_source(const char *name, uint32_t version)
         world_format("%s%sVERSION = %u ", os_one_in(2) ? "\xef\xbb\xbf" : "",
                      os_one_in(2) ? "#!/usr/bin/env lua\n" : "", version);
     kv_buffer_clear(&source);
-    kv_buffer_append(&source, head.of, strlen(head.of));
+    append_text(&source, head.of);
+    if (is_script) {
+        define_keys(&source);
+    }
     for (const unsigned char *at = is_script ? script_text : shelves_text; *at != '\0'; at++) {
         kv_buffer_append(&source, "\r", has_returns && *at == '\n');
         kv_buffer_append(&source, at, 1);
@@ -72,6 +99,7 @@ static void load_small_program(kv_client *client)
                     {"function f() end\n-- \xfc", "small.lua:2: this line is not UTF-8"},
                     {"\xff\xfex", "UTF-16"},
                     {"kv.get('a')", "top level"},
+                    {"kv.borrow('shop')", "no key with a tag begins so"},
                     {"os.time()", "'os' is not available"},
                     {"x = ('x'):rep(5 << 20) function f() end", "4 MiB"}};
     const typeof(programs[0]) *program = &MIX_ANY_OF(programs);

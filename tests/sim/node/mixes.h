@@ -97,6 +97,8 @@ void mix_see_stat(struct mix_step *step, const kv_result *result, uint32_t row);
 
 /* Record that the operation keeps its order with the client's others. [MX1] */
 void mix_keep_order(struct mix_client *user, struct mix_operation *operation);
+/* Do that again for an operation whose answer has shown further keys. */
+void mix_order_found_keys(struct mix_operation *operation);
 
 /* End it with a status of the model, or one that says that it was not executed. `result` may be
  * NULL. Any other status fails the run. */

@@ -600,6 +600,9 @@ mutate(partition/calls/calls_receipt.c
   "hash_piece(&state, call->argument);"
   "if (!PLANTED(RC2_ARGUMENT_NOT_HASHED)) { @OLD@ }")
 mutate(partition/calls/calls_receipt.c
+  "!loans[i].is_found"
+  "@OLD@ || PLANTED(FK5_FOUND_KEYS_HASHED)")
+mutate(partition/calls/calls_receipt.c
   "if (order < 0) {"
   "if (order < 0 || (order > 0 && PLANTED(RC2_LOWER_NUMBER_RUNS))) {")
 mutate(partition/calls/calls_list.c
@@ -686,6 +689,9 @@ mutate(partition/engine/engine_scan.c
 mutate(oracle/kvd/replica/first_queues_run.c
   "!engine_tag_is_idle(application->engine, first_queue_tag(call->queue))"
   "(@OLD@ && !PLANTED(READ_ONLY_CALL_PASSES))")
+mutate(client/lib/operations/kv_sequence.c
+  "!must_follow(later, earlier) ||"
+  "PLANTED(FK8_REACH_NOT_HELD) || @OLD@")
 mutate(client/lib/operations/kv_coalesce.c
   "command->ttl_ms == coalesced->ttl_ms"
   "(@OLD@ || PLANTED(PUT_TAKES_OTHER_TTL))")

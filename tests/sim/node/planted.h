@@ -119,6 +119,7 @@
     X(RC2_RECEIPT_IGNORED, "rc2_receipt_ignored", 50)                                              \
     X(RC3_REFUSAL_KEEPS_WRITES, "rc3_refusal_keeps_writes", 100)                                   \
     X(RC2_ARGUMENT_NOT_HASHED, "rc2_argument_not_hashed", 100)                                     \
+    X(FK5_FOUND_KEYS_HASHED, "fk5_found_keys_hashed", 100)                                         \
     X(RC2_LOWER_NUMBER_RUNS, "rc2_lower_number_runs", 100)                                         \
     X(RC5_LISTS_NEW_RECEIPT, "rc5_lists_new_receipt", 100)                                         \
     X(Q5_RECEIPT_DROPS_SIGNAL, "q5_receipt_drops_signal", 100)                                     \
@@ -239,6 +240,7 @@
 /* These are for the profile of mixes.h. */
 #define PLANTED_MIXES_MAP(X)                                                                       \
     X(READ_ONLY_CALL_PASSES, "read_only_call_passes", 300)                                         \
+    X(FK8_REACH_NOT_HELD, "fk8_reach_not_held", 300)                                               \
     X(PUT_TAKES_OTHER_TTL, "put_takes_other_ttl", 100)                                             \
     X(RD12_DISPLACED_REMOVAL, "rd12_displaced_removal", 300)                                       \
     X(LT2_FOLLOWS_PREFERENCE, "lt2_follows_preference", 100)                                       \

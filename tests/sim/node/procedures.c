@@ -10,6 +10,7 @@
 #include "multicast/wire/level.h"
 #include "partition/calls/calls_internal.h"
 #include "partition/calls/calls_probe.h"
+#include "partition/command/needs.h"
 #include "partition/calls/kv_procedure.h"
 #include "partition/engine/engine_batch.h"
 #include "partition/kv/kv_internal.h"
@@ -140,9 +141,23 @@ static void run_step(kv_call *call, const struct script_step *step, uint64_t end
         kv_call_refuse(call, PROCEDURES_SCRIPT);
     case SCRIPT_ADD:
     case SCRIPT_TTL:
+    case SCRIPT_FOLLOW:
     case SCRIPT_REPLACE:
         KV_UNREACHABLE();
     }
+}
+
+/* [FK2] As calls_scripts.c does for a Lua process, note the keys that a step needs. */
+static bool lacks_key(kv_call *call, const struct script_step *step)
+{
+    struct calls_task *task = calls_task_of(call);
+    const kv_slice key = kv_slice_of_text(step->key);
+    if ((step->kind == SCRIPT_GET || step->kind == SCRIPT_KEEP) &&
+        calls_finding_note(task, key, WIRE_NEED_READS) == CALLS_FOUND_STOP) {
+        calls_inside_leave(task, WIRE_VERDICT_DECLINED, (kv_text){0});
+    }
+    return (step->kind == SCRIPT_PUT || step->kind == SCRIPT_KEEP) &&
+           calls_finding_note(task, key, WIRE_NEED_WRITES) == CALLS_FOUND_SKIP;
 }
 
 static void run_script(kv_call *call)
@@ -161,6 +176,9 @@ static void run_script(kv_call *call)
     }
     for (uint32_t i = 0; i < SCRIPT_STEPS_MAX && script.steps[i].kind != SCRIPT_END; i++) {
         const struct script_step *step = &script.steps[i];
+        if (lacks_key(call, step)) {
+            continue;
+        }
         run_step(call, step, script.end_ms, &answer.reads[i]);
         written_key = step->kind == SCRIPT_PUT ? step->key : written_key;
         os_sleep(script.sleep_us * (times == 0 ? 1 : times));

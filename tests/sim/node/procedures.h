@@ -42,6 +42,7 @@ struct script {
             /* Only script.lua has these. */
             SCRIPT_ADD,
             SCRIPT_TTL,
+            SCRIPT_FOLLOW, /* The key's value chooses another key: GET that, or PUT the `number`. */
             SCRIPT_REPLACE /* As PUT, but keep the TTL. */
         } kind;
         char key[SCRIPT_KEY_BYTES]; /* a whole key; LIST: the first name. An empty bound is none. */

@@ -3,6 +3,8 @@
 #include "tests/sim/node/programs.h"
 
 #include "client/lib/kv_programs.h"
+#include "partition/command/needs.h"
+#include "tests/sim/node/contenders.h"
 #include "tests/sim/node/mixes.h"
 #include "tests/sim/node/operator.h"
 #include "tests/sim/node/procedures.h"
@@ -13,12 +15,36 @@
 static struct {
     enum { PHASE_ABSENT, PHASE_LOADED, PHASE_REPLACING } phase;
     uint32_t version, confirmed;
+    struct kv_buffer reach;
 } run;
+
+/* A whole key is fixed, and so clients remember it. */
+static void draw_reach(void)
+{
+    for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+        const char *name = contenders_names[key];
+        const kv_slice prefix = kv_slice_of(name, strlen(name) - os_one_in(2));
+        (void)wire_needs_add(&run.reach, (struct wire_need){prefix, WIRE_NEED_REACH});
+    }
+}
+
+kv_slice programs_reach(void)
+{
+    return kv_buffer_slice(&run.reach);
+}
+
+bool programs_find_keys(void)
+{
+    return run.reach.size > 0;
+}
 
 void programs_maybe_load(void)
 {
     if (world.mixes ? os_one_in(4) : os_one_in(2)) {
         return;
+    }
+    if (contenders_names[0][0] == '{' && !world.level_held && !os_one_in(4)) {
+        draw_reach();
     }
     if (world.mixes) {
         mix_load_programs();

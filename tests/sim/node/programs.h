@@ -14,11 +14,16 @@
 #define KV_SIM_NODE_PROGRAMS_H
 
 #include "client/lib/kv.h"
+#include "multicast/base/bytes.h"
 
 /* The operator loads the program in some runs. Hash tags must be enabled. */
 void programs_maybe_load(void);
 
 bool programs_is_loaded(void);
+
+/* In most seeds, the program's reach (needs.h) has all keys of transactions.h. Else it is empty. */
+kv_slice programs_reach(void);
+bool programs_find_keys(void);
 
 /* Return the name of a procedure of procedures.h, or by chance that of the same in the program. */
 kv_bytes programs_draw_name(const char *procedure);

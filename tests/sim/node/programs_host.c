@@ -12,6 +12,7 @@
 #define VOID_ONE_IN 8
 
 extern const kv_procedure kv_procedures_1[]; /* procedures.c defines it. */
+kv_slice programs_reach(void); /* programs.h has this, but its kv.h clashes with kv_procedure.h. */
 
 static void check_version(struct calls_task *task, kv_slice source)
 {
@@ -42,6 +43,8 @@ OS_WRAP(calls_scripts_run, void, (struct calls_task * task, kv_slice name), (tas
         check_version(task, program->source);
     }
     os_count(COUNT_LUA_RUNS);
+    task->finding.reach = programs_reach();
+    task->finding.knows_reach = true;
     for (const kv_procedure *procedure = kv_procedures_1; procedure->name != NULL; procedure++) {
         if (kv_slice_equal(kv_slice_of_text(procedure->name), function)) {
             procedure->run(&task->call);

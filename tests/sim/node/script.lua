@@ -1,7 +1,11 @@
 -- SPDX-License-Identifier: Apache-2.0
--- luacheck: read globals VERSION
+-- luacheck: read globals VERSION KEYS REACH
 -- The procedure `script` of procedures.h, for real Lua processes. mix_calls.c writes its argument,
--- and mix_programs.c defines VERSION before this text.
+-- and mix_programs.c defines VERSION, KEYS and REACH before this text.
+
+for _, prefix in ipairs(REACH) do
+  kv.borrow(prefix)
+end
 
 local function put(step, end_ms)
   kv.signal(step.key, 1000)
@@ -49,8 +53,19 @@ local function replace(step)
   return {}
 end
 
+local function follow(step)
+  local pointer = kv.get(step.key) or 0
+  local key, value = KEYS[pointer % #KEYS + 1], 0
+  if step.number == 0 then
+    value = kv.get(key) or 0
+  else
+    kv.put(key, step.number)
+  end
+  return {{name = "", value = pointer}, {name = "", value = value}}
+end
+
 local kinds = {get = get, put = put, await = await, list = list, add = add, ttl = ttl,
-               replace = replace}
+               replace = replace, follow = follow}
 
 local function script(argument)
   local reads = {}

@@ -53,6 +53,7 @@ struct call {
     kv_bytes declared[SERIAL_KEYS];
     uint32_t tag_key; /* the first key of its tag */
     bool errs;        /* The call `refuses` by a mistake. */
+    bool finds;       /* The call borrows, but lists no keys. */
     bool borrows, refuses, is_try, only_reads, is_answered;
     struct serial_operation operation;
     kv_op op;
@@ -252,6 +253,9 @@ static void conclude(struct call *call)
     }
     if (status == KV_OK && call->script.end_ms != 0) {
         os_count(COUNT_DATED_CALLS);
+    }
+    if (status == KV_OK && call->finds) {
+        os_count(COUNT_FINDING_CALLS);
     }
     if (status == KV_LOCKED || (status == KV_OK && call->borrows)) {
         os_count(status == KV_OK ? COUNT_BORROWING_CALLS : COUNT_LOCKED_CALLS);
@@ -457,7 +461,11 @@ static void draw_call(struct call *call, struct tag tag, bool must_be_c)
     }
     prepare(call, tag.name, must_be_c ? c_script() : programs_draw_name(PROCEDURES_SCRIPT));
     call->script.depth = !is_lua(call) && os_one_in(8) ? (uint32_t)os_between(1, 2) : 0;
-    if (!call->borrows && os_one_in(3)) {
+    call->finds = call->borrows && is_lua(call) && programs_find_keys() && !os_one_in(3);
+    if (call->finds) {
+        call->op.step_count = 0;
+    }
+    if ((!call->borrows || call->finds) && os_one_in(3)) {
         declare_rows(call, tag);
     }
 }

@@ -5,7 +5,7 @@
  * The other clients then also give keys expiry dates, read their versions, and list and watch
  * single keys. So the checks of serial.h, values.h and watched.h judge what any call does to those.
  * Scripts use every function of kv_procedure.h that reaches the node, by name and by key. Calls
- * also declare rows, wait, and are tried first.
+ * also declare rows, find their keys, wait, and are tried first.
  *
  * The check `receipts` requires that all copies of a call have one run and one answer, that neither
  * another request nor a lower number runs in its slot, and that a try leaves the slot alone. The

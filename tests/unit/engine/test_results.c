@@ -43,8 +43,8 @@ static struct calls_read row(kv_slice key, const char *value)
         .fingerprint = value == NULL ? 0 : calls_result_fingerprint(secret, TEXT(value))};
 }
 
-/* Order a call whose result writes "0" to the key, and return whether that has held. */
-static bool holds_for(kv_slice key, struct guess guess)
+/* Order a call whose result writes "0" to the key. */
+static void order_result(kv_slice key, struct guess guess)
 {
     struct kv_buffer outcome = {0}, result = {0};
     calls_outcome_name_version(&outcome, guess.version == 0 ? 1 : guess.version);
@@ -66,6 +66,12 @@ static bool holds_for(kv_slice key, struct guess guess)
     submit(kv_group_set_of(leader->group), /* is_call */ false);
     kv_buffer_close(&outcome);
     kv_buffer_close(&result);
+}
+
+/* Return whether such a result has held. */
+static bool holds_for(kv_slice key, struct guess guess)
+{
+    order_result(key, guess);
     deliver();
     assert_int_equal(engine_unfinished(leader->engine), engine_unfinished(follower->engine));
     assert_int_equal(engine_digest(leader->engine), engine_digest(follower->engine));
@@ -124,9 +130,10 @@ CASE(a_sum_is_made_at_the_turn_unless_it_cannot_be)
 
 CASE(a_result_overtakes_a_call_that_has_missed_only_if_it_says_so)
 {
-    assert_false(holds((struct guess){.read = row(READ, "other")}));
-    assert_true(holds((struct guess){.may_overtake = true}));
+    order_result(WRITTEN, (struct guess){.read = row(READ, "other")});
+    order_result(WRITTEN, (struct guess){.may_overtake = true});
     assert_false(holds((struct guess){0}));
+    assert_int_equal(verdict_of(together, command_id(sequence - 1, 1)), WIRE_VERDICT_OK);
 }
 
 CASE(neither_the_program_nor_the_time_goes_back_also_after_a_restart)

@@ -47,7 +47,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
                     text.size == 0 ? "" : (const char *)text.data);
     } else if (status == KV_UNSUPPORTED && result == NULL) { /* The cluster is too old. */
         redis_error(reply, "ERR %s", kv_client_error(tenant_of(task)->link.client));
-    } else if (status == KV_LOCKED) { /* The usual text speaks of an option that calls lack. */
+    } else if (status == KV_LOCKED || status == KV_CONFLICT) { /* The usual texts do not fit. */
         redis_error(reply, "TRYAGAIN not executed: %s",
                     kv_client_error(tenant_of(task)->link.client));
     } else if (status == KV_FAILED && text.size > 0) {
