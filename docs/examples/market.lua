@@ -4,6 +4,7 @@
 -- the platform's accounts. No name comes from an argument without a prefix, so a caller cannot
 -- choose the key that is debited.
 local FEE, SELLERS = "{platform}fee", "{platform}sellers"
+kv.borrow(FEE, SELLERS)
 local FEE_PERCENT, CENTS_MAX, PAGE = 3, 1000000000000, 1000
 
 local market = {}
@@ -26,7 +27,7 @@ function market.top_up(a)
   return {wallet = kv.get("wallet")}
 end
 
--- The caller borrows FEE and SELLERS. A repeat of an order's id gives its first answer.
+-- A repeat of an order's id gives its first answer.
 function market.checkout(a)
   check_cents(a.cents)
   local done = kv.get("order/" .. a.order)

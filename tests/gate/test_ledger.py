@@ -90,7 +90,7 @@ class Grants(Secured):
             kvctl("call", "{%s}" % name, "market.top_up", '{"cents":10000}')
 
         def by_http(order):
-            fields = {"tag": "{bob}", "procedure": "market.checkout", "argument": {"order": order, "cents": 333}, **PLATFORM}
+            fields = {"tag": "{bob}", "procedure": "market.checkout", "argument": {"order": order, "cents": 333}}
             return self.call(0, "", None, fields, user="bob", Idempotency_Key=str(order))[0]
 
         def by_redis():

@@ -160,7 +160,8 @@ class BesideLuaCalls(BesideBorrowingCalls):
             return kvctl("procedures", "load", file.name, "--name=teller", "--timeout=60s", **options)
 
     def shift(self, card, keys):
-        return card.ask("borrow", keys=keys, procedure="teller.shift", value=json.dumps(keys[:2]))
+        """Half of the calls list only keys of their own tag, which is to list none. The program then finds the keys."""
+        return card.ask("borrow", keys=keys if keys[0] < keys[1] else ["{teller}shifts"] * 3, procedure="teller.shift", value=json.dumps(keys[:2]))
 
     def keep_replacing(self, app):
         loads, lost, take = 0, 0, ("call", "{teller}", "jobs.take", "--timeout=60s")

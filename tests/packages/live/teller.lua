@@ -1,4 +1,6 @@
 -- The procedure `shift` of tests/system/lending.c: it moves 1 between two keys, and counts its calls.
+kv.borrow("{live}")
+
 local function add(name, amount)
   local sum = (kv.get(name) or 0) + amount
   kv.put(name, sum)
