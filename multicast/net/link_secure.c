@@ -228,7 +228,7 @@ kv_node_id link_set_would_lose(const struct link_set *set, const struct keys *ke
     for (uint32_t i = 0; i < set->link_count; i++) {
         struct link *link = set->links[i];
         if (link_who(link)->kind == KEYS_NODE) {
-            link_take_back(link); /* [IO1] Its session is asked. */
+            link_take_back(link); /* [IO1] The TLS session is read below. */
         }
         if (link->state == LINK_OPEN && link_who(link)->kind == KEYS_NODE &&
             (link->target != NULL ? !tls_would_be_trusted(link->tls, keys)

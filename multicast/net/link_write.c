@@ -77,7 +77,7 @@ ssize_t link_send_parts(const struct link *link, struct iovec *parts, size_t cou
 /* Bytes that the kernel has taken; -1: the link has failed. */
 static ssize_t write_socket(struct link *link, struct iovec *parts, size_t count)
 {
-    KV_ASSERT(link->lent == NULL); /* [IO1] */
+    KV_ASSERT(link->lent == NULL); /* [IO1] Only one thread writes. */
     const ssize_t size = link_send_parts(link, parts, count);
     if (size >= 0) {
         link->output.written += (size_t)size;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pump: see the header.
  *
- * 1. A thread's epoll reports levels, so one read for each event loses nothing, and no thread spins.
+ * 1. A thread's epoll reports levels, so one read for each event loses nothing.
  * 2. A socket's `turn` is held during its system calls. The loop takes it only to take the socket
  *    back. All other mutexes are held only to move or copy a buffer.
  * 3. A thread may have an event for a socket that the loop has just destroyed. So the thread frees
@@ -29,7 +29,7 @@
 #define CORES_MIN           4
 #define DEFAULT_THREADS_MAX 4
 
-/* [IO3] The buffers get this part of a memory limit, and at most enough for 4,000 replies of 1 kB. */
+/* [IO3] Buffers get this part of a memory limit, and at most room for 4,000 replies of 1 kB. */
 #define LIMIT_PARTS 64
 #define BYTES_MAX   ((size_t)8 * 1024 * 1024)
 
@@ -173,7 +173,7 @@ static bool send_output(struct pump_socket *socket)
     pthread_mutex_unlock(&socket->mutex);
 
     kv_slice rest = kv_buffer_slice(&output);
-    const bool may_send = rest.size > 0 && socket->stuck.size == 0; /* [IO1] */
+    const bool may_send = rest.size > 0 && socket->stuck.size == 0; /* [IO1] in order */
     const bool flows = may_send ? pumps->calls->send(socket->owner, &rest) : rest.size == 0;
     socket->unsent -= output.size - rest.size;
     append(pumps, &socket->stuck, rest.data, rest.size);
@@ -517,7 +517,7 @@ ssize_t pump_receive(struct pump_socket *socket, kv_slice *ret)
 
 bool pump_send(struct pump_socket *socket, const struct iovec *parts, size_t count)
 {
-    KV_ASSERT(!socket->is_back); /* [IO1] */
+    KV_ASSERT(!socket->is_back); /* [IO1] The loop writes it now. */
     struct pump *pump = socket->pump;
     size_t size = 0;
     for (size_t i = 0; i < count; i++) {
@@ -559,7 +559,7 @@ struct kv_buffer pump_take_back(struct pump_socket *socket)
     (void)send_output(socket);
     const struct kv_buffer rest = take(pumps, &socket->stuck);
     pthread_mutex_unlock(&socket->turn);
-    KV_ASSERT(rest.size == socket->unsent); /* [IO5] */
+    KV_ASSERT(rest.size == socket->unsent); /* [IO5] No byte is lost. */
 
     pthread_mutex_lock(&pumps->mutex);
     remove_news(pumps, socket);

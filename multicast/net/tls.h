@@ -3,7 +3,8 @@
  *
  * Nothing blocks. Behind the handshake a read or a write is one system call, however many records
  * it has.
- * Threads. One at a time; any may call tls_who. Ownership. The socket stays the caller's; the keys are kept. */
+ * Threads. One at a time; any may call tls_who.
+ * Ownership. The socket stays the caller's; the keys are kept. */
 #ifndef KV_NET_TLS_H
 #define KV_NET_TLS_H
 

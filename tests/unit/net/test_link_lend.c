@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Links that go back and forth between a server's loop and its I/O threads, with and without TLS. */
+/* Links that move between a server's loop and its I/O threads, with and without TLS. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

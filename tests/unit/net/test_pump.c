@@ -22,7 +22,7 @@ struct end {
 
 static struct pumps *pumps;
 static uint8_t pattern[PUMP_OUTPUT_BYTES_MAX];
-static uint64_t thread_cpu_us; /* what the loop seems to have used */
+static uint64_t thread_cpu_us; /* the time that the loop seems to have used */
 
 int __real_clock_gettime(clockid_t clock, struct timespec *ret);
 int __wrap_clock_gettime(clockid_t clock, struct timespec *ret);

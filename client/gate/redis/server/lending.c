@@ -162,7 +162,8 @@ struct server_lending *server_lending_new(struct server *server)
     lending->period.data = lending;
     ev_timer_start(server->loop, &lending->period);
     if (lending->pumps != NULL) {
-        server->room.bytes_max -= MIN(pumps_bytes_max(), server->room.bytes_max / 2); /* [IO3] */
+        server->room.bytes_max -=
+            MIN(pumps_bytes_max(), server->room.bytes_max / 2); /* [IO3] one budget */
         ev_io_init(&lending->news, news_cb, pumps_fd(lending->pumps), EV_READ);
         lending->news.data = lending->pumps;
         ev_io_start(server->loop, &lending->news);
