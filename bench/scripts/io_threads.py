@@ -82,7 +82,7 @@ def row(options: argparse.Namespace, case: str) -> list[object]:
 
 
 def main() -> None:
-    parser = harness.parser(__doc__, rounds=3, seconds=1, slowdown=14,
+    parser = harness.parser(__doc__, rounds=3, seconds=1, slowdown=10,
                             cases=["redis-a-256", "redis-c-1000", "tls-a-256", "kv-a-64"])
     parser.add_argument("--threads", default="2", help="default: 2, as on four cores; or auto")
     parser.add_argument("--other", type=harness.programs, metavar="BIN")
