@@ -397,6 +397,45 @@ class LostAnswers(Console):
         self.press("Save", "may not have been saved", "lost", "20")
         self.press("Cancel", "k was saved by your earlier attempt")
 
+    def cut_off(self, name):
+        """No write of this key gets an answer, until the page calls mend()."""
+        self.page.value("{ const send = fetch; window.mend = () => { window.fetch = send; }; window.fetch = (url, options) => "
+                        f"(['PUT', 'DELETE'].includes(options.method) && url.href.includes('{name}') "
+                        "? Promise.reject(new TypeError('no answer')) : send(url, options)); }")
+
+    def test_a_new_key_in_doubt_does_not_hold_up_another(self):
+        def begin(name):
+            self.page.click("New key")
+            self.page.shows("#key h2", "New key")
+            self.page.fill("#key input", name)
+
+        begin("first")
+        self.press("Save", "may not have been saved", "lost", "1")
+        self.cut_off("first")
+        self.press("Cancel", "first may not have been saved")
+        begin("second")
+        self.press("Save", "second was saved", typed="2")
+        self.holds("second", b"2")
+        self.assertIn("first may not have been saved", self.page.text("#outcomes"))
+        self.page.value("mend()")
+        self.page.shows("#outcomes", "first was saved by your earlier attempt")
+        self.assertNotIn("may not", self.page.text("#outcomes"))
+
+    def test_a_write_that_was_never_sent_is_not_in_doubt(self):
+        self.press("Edit", "Cancel")
+        self.press("Save", "may not have been saved", "lost", "20")
+        self.cut_off("k")
+        self.press("Save", "The key was not saved. Your earlier attempt is still in doubt", typed="25")
+        self.assertIn("k may not have been saved", self.page.text("#outcomes"))
+        self.press("Cancel", "Set TTL")
+        self.press("Delete", "Delete this key?")
+        self.press("Delete it", "The key was not deleted")
+        self.assertIn("k may not have been saved", self.page.text("#outcomes"))
+        self.page.value("mend()")
+        self.page.shows("#outcomes", "k was saved by your earlier attempt")
+        self.assertNotIn("may not", self.page.text("#outcomes"))
+        self.holds("k", b"20")
+
     def test_the_question_about_json_hides_no_save(self):
         self.press("Edit", "Cancel")
         self.press("Save", "This is not saved yet", typed="1,000")

@@ -24,20 +24,22 @@ const UNUSED_VERSION = '00000000000000010001';
 export const pending = new Map();
 
 /**
- * The last failures, likewise. `doubt` names the change if it may have been executed.
- * @type {Map<string, {line: HTMLElement, doubt: string | null}>}
+ * The notices of the last failures, likewise. That of a write which may have been executed is under
+ * the hex of its own key, a space and its `done`, so that no other failure replaces it.
+ * @type {Map<string, HTMLElement>}
  */
 const failures = new Map();
 
 /** @typedef {{write: Write, slot: string | null, attempts: Attempts}} Doubt */
 
 /**
- * The writes whose answers were lost, likewise. They outlive their forms, but not their user.
+ * The writes whose answers were lost, by the hex of their own keys. They outlive their forms, but
+ * not their user.
  * @type {Map<string, Doubt>}
  */
 let doubts = new Map();
 
-/** A write that has not been executed, of a form that has no attempt in doubt. */
+/** A write that has not been executed, and that repeats no attempt in doubt. */
 class Refusal extends Error {
   /** @param {string} text @param {boolean} followsSuccess an earlier attempt was executed */
   constructor(text, followsSuccess) {
@@ -57,6 +59,9 @@ export class Conflict extends Refusal {
     this.stored = stored;
   }
 }
+
+/** @param {Doubt} doubt */
+const isOpen = (doubt) => doubts.get(toHex(doubt.write.key)) === doubt;
 
 /** @param {Write} a @param {Write} b */
 const haveOneEffect = (a, b) => compare(a.key, b.key) === 0 && a.ttl === b.ttl &&
@@ -87,8 +92,8 @@ function showOutcome(line, key, outcome) {
 
 /**
  * The writes of one form. Only a write's receipt shows that it has been executed, because another
- * writer may have stored an equal value. Nothing is written while an attempt on its page is in
- * doubt, even one of an earlier form.
+ * writer may have stored an equal value. Nothing is written while an attempt is in doubt that
+ * has the same form or the same key.
  */
 export class Attempts {
   /** @param {Uint8Array} page @param {string} done are as for `perform` */
@@ -100,7 +105,8 @@ export class Attempts {
   }
 
   get doubt() {
-    return doubts.get(toHex(this.page));
+    return [...doubts.values()].find(({attempts}) => attempts === this) ??
+      doubts.get(toHex(this.page));
   }
 
   /**
@@ -108,7 +114,7 @@ export class Attempts {
    * @param {Write} write
    */
   repeats(write) {
-    const doubt = this.doubt;
+    const doubt = doubts.get(toHex(write.key));
     return doubt !== undefined && haveOneEffect(doubt.write, write) &&
       (doubt.attempts === this || doubt.write.version === write.version);
   }
@@ -124,7 +130,7 @@ export class Attempts {
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       if (error.isInDoubt) {
-        doubtsOfUser.set(toHex(this.page), {write, slot, attempts: this});
+        doubtsOfUser.set(toHex(write.key), {write, slot, attempts: this});
       } else if (error.code === 'NO_SPACE' && write.value === null && slot !== null) {
         return this.send(write, null); // A delete needs less free space without a receipt.
       }
@@ -135,21 +141,20 @@ export class Attempts {
   /**
    * End the doubt, if there is one, and return true if its write has been executed. The outcome
    * gets a line of its own, unless that of the next write will tell it.
-   * @param {Write} [next]
+   * @param {Doubt} [doubt] @param {Write} [next]
    */
-  async settle(next) {
-    const doubt = this.doubt;
+  async settle(doubt = this.doubt, next = undefined) {
     if (!doubt) return false;
     const {write, slot, attempts} = doubt;
-    const isCovered = next && (this.repeats(next) ||
-      (attempts === this && compare(write.key, next.key) === 0));
+    const isCovered = next && compare(write.key, next.key) === 0 &&
+      (attempts === this || this.repeats(next));
     const version = await outcomeOf(write, slot).catch((error) => {
       throw new Failure(0, textOfError(error), /* isInDoubt */ true);
     });
     if (version !== null) attempts.success = {write, version};
-    if (this.doubt !== doubt) return version !== null; // Another call was faster.
-    doubts.delete(toHex(this.page));
-    dismiss(this.page);
+    if (!isOpen(doubt)) return version !== null; // Another call was faster.
+    doubts.delete(toHex(write.key));
+    dismissDoubts(write.key);
     if (!next || (version !== null && !isCovered)) {
       showOutcome(byId('outcomes').appendChild(element('p', {})), write.key,
         `was ${version === null ? 'not ' : ''}${attempts.done} by your earlier attempt`);
@@ -162,8 +167,15 @@ export class Attempts {
    * @param {Write} write
    */
   async save(write) {
-    const [wasInDoubt, isRepeat] = [this.doubt !== undefined, this.repeats(write)];
-    if (await this.settle(write) && isRepeat) return;
+    const [ofForm, ofKey] = [this.doubt, doubts.get(toHex(write.key))];
+    const [wasInDoubt, isRepeat] = [Boolean(ofForm || ofKey), this.repeats(write)];
+    try {
+      if (ofForm && ofForm !== ofKey) await this.settle(ofForm, write);
+      if (ofKey && await this.settle(ofKey, write) && isRepeat) return;
+    } catch (error) {
+      if (isRepeat) throw error;
+      throw new Refusal(`Your earlier attempt is still in doubt. ${textOfError(error)}`, false);
+    }
     const success = this.success;
     const own = success && compare(success.write.key, write.key) === 0 ? success : null;
     // The version in the way may be the form's own. It lacks the TTL that the form means to keep,
@@ -194,10 +206,24 @@ function verdictOf(error, isInDoubt, done) {
     ? `was ${done} by your earlier attempt, but not by this one` : `was not ${done}`;
 }
 
-/** @param {Uint8Array} page */
-function dismiss(page) {
-  failures.get(toHex(page))?.line.remove();
-  failures.delete(toHex(page));
+/** @param {string} id is as in `failures` */
+function dismiss(id) {
+  failures.get(id)?.remove();
+  failures.delete(id);
+}
+
+/** @param {Uint8Array} key */
+function dismissDoubts(key) {
+  for (const id of failures.keys()) if (id.startsWith(`${toHex(key)} `)) dismiss(id);
+}
+
+/** @param {Doubt} doubt */
+async function keepSettling(doubt) {
+  if (doubt.slot === null) doubts.delete(toHex(doubt.write.key)); // No receipt tells its outcome.
+  for (let tries = 0; isOpen(doubt) && tries < SETTLE_TRIES_MAX; tries++) {
+    await doubt.attempts.settle(doubt)
+      .catch(() => pause(SETTLE_PAUSE_MS, new AbortController().signal));
+  }
 }
 
 /**
@@ -205,20 +231,19 @@ function dismiss(page) {
  * until the outcome is known.
  * @param {Uint8Array} page
  */
-export async function giveUp(page) {
-  const [failure, doubt] = [failures.get(toHex(page)), doubts.get(toHex(page))];
-  if (failure?.doubt) failure.line.hidden = false;
-  else dismiss(page);
-  if (doubt?.slot === null) doubts.delete(toHex(page)); // No receipt could tell its outcome.
-  for (let tries = 0; doubt && tries < SETTLE_TRIES_MAX; tries++) {
-    if (doubt.attempts.doubt !== doubt) return;
-    await doubt.attempts.settle().catch(() => pause(SETTLE_PAUSE_MS, new AbortController().signal));
+export function giveUp(page) {
+  dismiss(toHex(page));
+  showFailures();
+  for (const doubt of doubts.values()) {
+    if ([doubt.write.key, doubt.attempts.page].some((key) => compare(key, page) === 0)) {
+      keepSettling(doubt);
+    }
   }
 }
 
 /** Call this when a key's form has been left. */
 export function showFailures() {
-  for (const {line} of failures.values()) line.hidden = false;
+  for (const line of failures.values()) line.hidden = false;
 }
 
 export function forgetOutcomes() {
@@ -240,9 +265,10 @@ export async function perform(form, page, key, done, write) {
   const line = element('p', {class: 'notice'}, name, ` is being ${done}…`);
   const link = linkTo({key: page});
   const change = `${toHex(key)} ${done}`;
-  const wasInDoubt = failures.get(toHex(page))?.doubt === change;
+  const wasInDoubt = failures.has(change);
   const writing = holding(form, write);
-  dismiss(page);
+  dismiss(toHex(page));
+  if (!doubts.has(toHex(key))) dismissDoubts(key);
   byId('outcomes').querySelector('.done')?.remove();
   byId('outcomes').append(line);
   pending.set(toHex(page), writing.catch(() => {}));
@@ -252,6 +278,8 @@ export async function perform(form, page, key, done, write) {
     // A repeat that fails says nothing about the first attempt. Only a refusal settles both.
     const isInDoubt = error instanceof Failure && (error.isInDoubt || wasInDoubt);
     const verdict = verdictOf(error, isInDoubt, done);
+    if (isInDoubt) dismiss(change);
+    if (form.isConnected) showFailures(); // The form now tells of this failure instead.
     line.className = 'error';
     line.hidden = form.isConnected;
     line.replaceChildren(element('a', {href: link}, name),
@@ -259,7 +287,7 @@ export async function perform(form, page, key, done, write) {
         line.remove(); // The doubt remains.
         byId('main').focus();
       }));
-    failures.set(toHex(page), {line, doubt: isInDoubt ? change : null});
+    failures.set(isInDoubt ? change : toHex(page), line);
     if (error instanceof Conflict || !(isInDoubt || error instanceof Refusal)) throw error;
     throw new Failure(0, `The key ${verdict}. ${textOfError(error)}`, isInDoubt);
   } finally {
