@@ -173,7 +173,10 @@ class Inputs(Case):
             ('{"key":"q","index":0,"value":"a"}\n{"key":"q","index":1,"value":"b"}', {"q": "b"}, "unused column (index)"),
             ("key,id,value\ns,1-0,a\ns,2-0,b", {"s": "b"}, "unused column (id)"),
             *((f"key,value,{name}\na,1,1\na,2,2", {"a": "2"}, f"unused column ({name})") for name in (
-                "created_by", "time_zone", "tenant_id", "candidate", "points")),
+                "created_by", "time_zone", "tenant_id", "candidate", "points", "stamp", "row_type", "pricetag", "line_no", "Unnamed: 2")),
+            ("Unnamed: 0,key,value\nx,a,1\ny,a,2", {"a": "2"}, "unused column (Unnamed: 0)"),
+            *((f"key,value,{name}\na,1,put\na,,delete", {"a": ""}, "not deleted", *named)
+              for name in ("event_type", "change_type") for named in ((), NAMED)),
             *((f"key,value,{name}\na,1,put\na,,delete", {"a": ""}, "line 3: it deletes the key", *NAMED) for name in ("action", "event", "verb")),
             ("key,value,deleted_time\na,1,\na,,2024", {"a": ""}, "line 3: it deletes the key", *NAMED),
             ("key,value,shop\na,1,x\na,1,y\na,2,x", {"a": "2"}, "line 4: it would replace"),
@@ -190,6 +193,9 @@ class Inputs(Case):
             ('{"key":"a","value":"1","expireTime":5}', {"a": "1"}, "would never expire"),
             ("key\tvalue\na\tC:\\new", {"a": "C:\\new"}, "--format escaped-tsv"),
             ("key\tvalue\na\tone\\\ntwo\tthree", {"a": "one\\", "two": "three"}, "--format escaped-tsv"),
+            *((f"key\tvalue\n{gap}a\t1\r\nb\t2\r\n", {"a": "1", "b": "2"}, "end all lines alike", "--format=escaped-tsv") for gap in ("", "\n")),
+            ("a\t1\rb\t2\r", {"a": "1\rb"}, "CR alone", "--format=escaped-tsv", *NUMBERS),
+            ("key\tvalue\na\t1\r", {"a": "1\r"}, "CR alone", "--format=escaped-tsv"),
             ("a\t\\N", {"a": "\\N"}, "--format escaped-tsv", *NUMBERS),
             ("key,value\na,\\N", {"a": "\\N"}, "a database's NULL"),
             ("|key|value|\n|-|-|\n|a|1|", {"-": "-", "a": "1"}, "printed for reading"),
@@ -208,7 +214,8 @@ class Inputs(Case):
                 self.check(data, ["import", "-", "--anyway", *options], rows, "")
 
     def test_no_part_of_a_row_that_mysql_has_escaped_is_stored(self):
-        for row in ("a\tDear Ann\\\nthanks\t2024", "a\tDear Ann\r\\\nthanks\t2024", "a\\\nthanks\tx\t2024", "a\t1\tnote\\\n\\\nthanks\tx\t2024"):
+        for row in ("a\tDear Ann\\\nthanks\t2024", "a\tDear Ann\r\\\nthanks\t2024", "a\\\nthanks\tx\t2024", "a\t1\tnote\\\n\\\nthanks\tx\t2024",
+                    'a\tsay\\\nx\t"a ""b"" c"'):
             with self.subTest(row):
                 self.check(f"key\tvalue\tyear\nb\tx\t2025\n{row}\nc\ty\tC:\\\\\n", ["import", "-"], {"b": "x", "c": "y"}, "--format escaped-tsv", 1)
         self.check("b\tx\t2025\na\tDear Ann\\\nthanks\t2024\n", ["import", "-", *NUMBERS], {}, "lines 2 to 3: backslashes", 1)
@@ -224,10 +231,14 @@ class Inputs(Case):
             ("key\tvalue\tyear\na\tDear Ann,\r\\nthanks\t2024\n", {"a": "Dear Ann,\r\nthanks"}, "--format=escaped-tsv"),
             ("a\tone\r\\\ntwo\nb\tx\r\n", {"a": "one\r\ntwo", "b": "x\r"}, "--format=escaped-tsv", *NUMBERS),
             ("a\tone\\\r\ntwo\r\nb\tx\ry\r\n", {"a": "one\r\ntwo", "b": "x\ry"}, "--format=escaped-tsv", *NUMBERS),
+            ("key\tvalue\r\na\t1\r\nb\t2\r\n", {"a": "1", "b": "2"}, "--format=escaped-tsv"),
+            ("key\tvalue\r\na\t1\nb\t2\r\n", {"a": "1", "b": "2\r"}, "--format=escaped-tsv"),
             ("key\tvalue\tpath\na\t1\tC:\\\nb\t2\tC:\\Users", {"a": "1", "b": "2"}),
             *((f"key,value,{name}\na,1,1\na,2,2", {"a": "2"}) for name in (
                 "updatetime createtime modtime lastupdate last_update last_change createdon modifiedon modification inserted_at "
-                "update_ts seq_no rownum row_number event_id commit_time timestamp_ms UPDATEDAT _id").split()),
+                "update_ts seq_no rownum row_number event_id commit_time timestamp_ms UPDATEDAT _id "
+                "time_stamp unixtime epoch event_type change_type lineno etag").split()),
+            ("Unnamed: 0,key,value\n0,a,1\n1,a,2", {"a": "2"}),
             ("key,value,action\na,1,delete\nb,2,put", {"a": "1", "b": "2"}, *NAMED),
             *((f"key,value,{name}\na,[1],no\nb,[INFO] hi,no", {"a": "[1]", "b": "[INFO] hi"}, *NAMED) for name in ("member", "field")),
             ("key, value\na, 1", {"a": "1"}),

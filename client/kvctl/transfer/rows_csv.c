@@ -91,7 +91,7 @@ static bool take_escaped(uint8_t *escape, uint8_t byte)
 }
 
 /* MySQL does not escape a CR. So in escaped TSV that is text, except before the LF of a file whose
- * first row ends with both. */
+ * first row of data ends with both. */
 static bool ends_escaped_row(struct rows *rows, kv_slice rest)
 {
     const bool is_lf = rest.data[0] == '\n';

@@ -24,6 +24,7 @@ struct csv_record {
     bool may_hold_rows;   /* a quoted cell of TSV has both a line break and a tab */
     bool escapes_quotes;  /* a quoted cell has a doubled quote */
     bool may_be_cut;      /* MySQL would have meant a tab or line break at or in it as text */
+    bool may_be_rest;     /* that is so of the line break before it */
     bool value_quoted;
     bool quotes_needless;      /* the key or value is in quotes that TSV does not need */
     uint32_t padded, unpadded; /* cells after a separator, with and without skipped spaces */

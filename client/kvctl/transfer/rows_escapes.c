@@ -78,7 +78,8 @@ void csv_note_cuts(struct rows *rows, struct csv_record *record, kv_slice text)
             record->may_be_cut |= at < end && text.data[at] == '\t';
         }
     }
-    record->may_be_cut |= continues || rows->csv.may_continue;
+    record->may_be_rest = rows->csv.may_continue;
+    record->may_be_cut |= continues || record->may_be_rest;
     rows->csv.may_continue = continues;
 }
 
@@ -98,8 +99,10 @@ void csv_check_escapes(struct rows *rows, const struct csv_record *record, kv_sl
         return;
     }
     rows->csv.has_plain_backslash |= csv_has_plain_backslash(text);
-    /* A writer that doubles quotes, or puts a line break in quotes, needs no escapes. */
-    const bool is_quoting = record->escapes_quotes || record->may_hold_rows;
+    /* A writer that doubles quotes, or puts a line break in quotes, needs no escapes. But the rest
+     * of a value may have any quotes. */
+    const bool is_quoting =
+        !record->may_be_rest && (record->escapes_quotes || record->may_hold_rows);
     if (!rows->csv.has_plain_backslash && !is_quoting &&
         (record->may_be_cut || rows_has_byte(key, '\\') || rows_has_byte(value, '\\'))) {
         rows_doubt(rows, "backslashes in or next to it may be escapes, as in the text export of "

@@ -13,11 +13,12 @@
 #define WORD_BYTES_MAX 64
 
 /* Lists have a space around each word. Words are in lower case, without '_', '-' or spaces. */
-#define UNSET_WORDS " false f no n null nil none nan nat na n/a \\n never infinity "
-#define TYPE_NAMES  " type datatype keytype valuetype redistype kind "
-#define DELETIONS   " delete deleted del d remove removed expired "
+#define UNSET_WORDS  " false f no n null nil none nan nat na n/a \\n never infinity "
+#define TYPE_NAMES   " type datatype keytype valuetype redistype kind "
+#define CHANGE_NAMES " eventtype changetype "
+#define DELETIONS    " delete deleted del d remove removed expired "
 
-#define NOT_DELETED "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"
+#define NOT_DELETED  "the key would be stored, not deleted; remove such rows, or use 'kvctl pipe'"
 #define NOT_DECODED                                                                                \
     "the text would be stored undecoded; decode it first, or write bytes as {\"hex\":...} in JSON"
 #define NO_COLLECTION                                                                              \
@@ -45,8 +46,8 @@ static const struct kind {
     {" tombstone removed ", " delet ", IS_SET, .objection = DELETES_EARLIER, .effect = NOT_DELETED},
     {" op operation ", "", IS_LISTED, .is_certain = true, .values = DELETIONS,
      .effect = NOT_DELETED},
-    {" type action event verb ", "", IS_LISTED, .objection = DELETES_EARLIER, .values = DELETIONS,
-     .effect = NOT_DELETED},
+    {" type action event verb" CHANGE_NAMES, "", IS_LISTED, .objection = DELETES_EARLIER,
+     .values = DELETIONS, .effect = NOT_DELETED},
     {" encoding valueencoding keyencoding contentencoding compression ", "", IS_LISTED,
      .is_certain = true, .values = " base64 base64url b64 hex escape gzip zlib zstd snappy lz4 ",
      .effect = NOT_DECODED},
@@ -66,7 +67,7 @@ static const struct kind {
 #define KINDS (sizeof kinds / sizeof kinds[0])
 
 /* A column's meanings have a bit for each kind, and these. An `id` identifies unless it is a whole
- * number, as that of a database's row is. */
+ * number, as that of a database's row is. So does pandas' index, once it is named `Unnamed: 0`. */
 #define IDENTIFIES (1U << KINDS)
 #define MAY_NUMBER (2U << KINDS)
 
@@ -77,8 +78,9 @@ static const struct kind {
 #define LOG_WORDS                                                                                  \
     " time date datetime timestamp mtime ctime ts create created creation insert inserted update " \
     "updated mod modified modification change changed version rev revision seq sequence offset "   \
-    "lsn row event op operation action verb ttl expires expiry expiration "
-#define LOG_FILLERS " last at on in id no nr num number index utc s sec seconds ms millis us ns "
+    "lsn row event op operation action verb ttl expires expiry expiration epoch etag lineno "
+#define LOG_FILLERS                                                                                \
+    " last at on in id no nr num number index utc unix stamp s sec seconds ms millis us ns "
 
 /* The spelling of the lists, with its spaces. */
 struct word {
@@ -190,8 +192,8 @@ uint32_t rows_meanings_of(const struct rows *rows, kv_slice name)
     /* Consul's session is a lease. */
     const bool is_lease = rows->json.writer == ROWS_WRITER_CONSUL && rows_is_named(name, "session");
     const struct word word = word_of(is_lease ? kv_slice_of_text("lease") : name);
-    uint32_t meanings = is_of_log(name) ? 0 : IDENTIFIES;
-    meanings |= has(" id ", &word) ? MAY_NUMBER : 0;
+    uint32_t meanings = is_of_log(name) || has(CHANGE_NAMES, &word) ? 0 : IDENTIFIES;
+    meanings |= has(" id unnamed:0 ", &word) ? MAY_NUMBER : 0;
     for (size_t i = 0; i < KINDS; i++) {
         if ((!are_named(rows) || kinds[i].is_certain || kinds[i].objection != NULL) &&
             (has(kinds[i].names, &word) || has_stem(name, kinds[i].stems))) {

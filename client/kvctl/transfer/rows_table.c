@@ -172,6 +172,7 @@ static enum rows_found next_record(struct rows *rows)
 {
     const kv_slice text = rows_rest(rows);
     const size_t mark = format_input_mark((const char *)text.data, text.size);
+    const enum rows_line_end line_end = rows->csv.line_end;
     struct csv_record record;
     if (text.size == 0 && rows->ended) {
         return ROWS_END;
@@ -189,7 +190,14 @@ static enum rows_found next_record(struct rows *rows)
     const bool is_end_mark = /* PostgreSQL's */
         rows->csv.is_escaped && kv_slice_equal(written, kv_slice_of_text("\\."));
     if (record.count == 0 || is_end_mark || take_later_header(rows, &record, written)) {
+        rows->csv.line_end = line_end; /* Only a row of data decides it. */
         return ROWS_SKIPPED;
+    }
+    if (rows->csv.header_ends_with_lf && rows->csv.line_end == ROWS_LINE_CRLF) {
+        rows_doubt(rows,
+                   "the header ends with LF but the first row with CR LF, so a CR may be text "
+                   "or part of the line end; end all lines alike, and write a CR that is "
+                   "text as \\r");
     }
     return csv_take_record(rows, &record, written);
 }
@@ -441,6 +449,9 @@ static void take_header(struct rows *rows, kv_slice text, const struct csv_recor
     const size_t mark = format_input_mark((const char *)text.data, text.size);
     const kv_slice above = kv_slice_of(rows_rest(rows).data, rows_rest(rows).size - text.size);
     use_header(rows, record, kv_slice_of(text.data + mark, record->text_size - mark));
+    /* Databases often write no header, so another program may have added this one. */
+    rows->csv.header_ends_with_lf = rows->csv.line_end == ROWS_LINE_LF;
+    rows->csv.line_end = ROWS_LINE_UNKNOWN;
     if (begins_with_rule(rows, rows_after(text, record->size))) {
         rows_doubt(rows, "the header has a rule below it, so this table was printed for reading, "
                          "and its padding and rule would be stored; export it as CSV, as psql "
@@ -569,6 +580,16 @@ static char take_declared_separator(struct rows *rows)
     return (char)line.data[at];
 }
 
+/* A lone CR is text in escaped TSV, so lines that end with one would become a single row. */
+static void check_lone_crs(struct rows *rows)
+{
+    const kv_slice text = rows_rest(rows);
+    if (rows->csv.is_escaped && rows_has_byte(text, '\r') && !rows_has_byte(text, '\n')) {
+        rows_doubt(rows, "its lines seem to end with CR alone, which is text in escaped TSV; end "
+                         "them with LF, and write a CR that is text as \\r");
+    }
+}
+
 enum rows_found rows_begin_csv(struct rows *rows, const char *separators)
 {
     char candidates[8];
@@ -592,5 +613,8 @@ enum rows_found rows_begin_csv(struct rows *rows, const char *separators)
     if (declared != 0 && separators[0] != declared) {
         rows_warn(rows, "its line sep= is ignored, because --format names another separator");
     }
-    return by_numbers ? begin_by_numbers(rows, separators) : begin_by_header(rows, separators);
+    const enum rows_found found =
+        by_numbers ? begin_by_numbers(rows, separators) : begin_by_header(rows, separators);
+    check_lone_crs(rows);
+    return found;
 }
