@@ -30,6 +30,7 @@ function many(count) for i = 1, count do kv.add("{n:many}" .. i, 1) end end
 function late() kv.borrow("{") end
 function await_row(key) if not kv.get(key) then kv.wait("never") end end
 function credit(a) local key = kv.get("{n:slot}to") kv.add(key, 1) kv.add("given", 1) end
+function slow_get(key) for _ = 1, 3000000 do end return kv.get(key) end
 function spin(rounds) for _ = 1, rounds do end end
 """
 
@@ -131,6 +132,10 @@ class Keys(Finding):
         results = [answer["result"] for answer in pipe(*operations)]
         self.assertEqual([results[at + 1:at + 4] for at in range(0, 40, 4)],
                          [[str(10 * i + 1), str(10 * i + 2), str(10 * i + 2)] for i in range(10)])
+
+    def test_a_get_does_not_overtake_a_read_only_call_that_may_find_its_key(self):
+        call, get = pipe({**piped("p.slow_get", "{n:read}x"), "read_only": True}, {"op": "get", "key": "{n:read}x"})
+        self.assertLess(call["place"], get["place"])
 
     def test_too_many_keys_or_rounds_end_as_not_executed(self):
         code, said = self.run_call("p.many", 1001)
@@ -237,6 +242,20 @@ class Busy(Finding):
     def test_a_call_may_find_a_thousand_keys(self):
         self.assertEqual(self.run_call("p.many", 1000), (0, "null"))
         self.assertEqual(kvctl("get", "{n:many}1000"), "1")
+
+
+class Apart(Finding):
+    cluster = ("--nodes", 3, "--partitions", 2, "--replicas", 1)
+
+    def test_remembered_keys_are_forgotten_when_their_partition_fails(self):
+        own, lender = (int(line.split()[1]) for line in kvctl("where", "{a}", "{b}").splitlines())
+        self.assertNotEqual(own, lender)
+        node = json.loads(kvctl("status", "-o", "json"))["groups"][lender]["members"][0]["node"]
+        wire = Wire(self.another_gate("--timeout=2s").redis)
+        self.assertEqual(wire("kv.call", "{a}", "p.maybe_pay", "1"), b"$null")
+        kvctl("cluster", "pause", node)
+        self.addCleanup(kvctl, "cluster", "resume", node)
+        self.assertIn(b"$null", [wire("kv.call", "{a}", "p.maybe_pay", "0") for _ in range(2)])
 
 
 class Levels(CallCase):

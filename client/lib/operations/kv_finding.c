@@ -423,8 +423,9 @@ static kv_status begin_round(kv_client *client, struct kv_call *call)
     }
     if (!has_time(finding, now)) {
         kv_set_error(client,
-                     "the call still needed other keys after %u rounds; not executed; do not make "
-                     "a key's name from a busy row, the time or a random number",
+                     "the call still needed other keys after %u rounds; not executed; read many "
+                     "keys with one kv.get, and do not make a key's name from a busy row, the "
+                     "time or a random number",
                      finding->rounds);
         return KV_CONFLICT;
     }
@@ -471,6 +472,10 @@ static void conclude(kv_client *client, const struct kv_finding *finding, kv_sta
 {
     if (result == NULL && finding->has_secret) {
         hide_names(client, status);
+    }
+    /* [FK7] The next call may not use the key whose partition has not answered. */
+    if (finding->has_remembered && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT)) {
+        forget_fixed(client, finding);
     }
     if (status == KV_OK && !finding->has_remembered &&
         (kv_result_number(result) & WIRE_RECEIPT_REPEATED) == 0) {
