@@ -52,7 +52,7 @@ void link_set_start_threads(struct link_set *set, uint32_t count)
     if (set->pumps != NULL && !link_set_add(set, pumps_fd(set->pumps), EPOLLIN, LINK_ID_PUMPS)) {
         pumps_destroy(&set->pumps);
     }
-    if (set->pumps != NULL) { /* [IO3] Their buffers are part of all queues. */
+    if (set->pumps != NULL) { /* [IO3] The limit on all queues includes the threads. */
         set->settings.waiting_bytes_max -=
             net_min(pumps_bytes_max(), set->settings.waiting_bytes_max / 2);
     }
