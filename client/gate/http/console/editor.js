@@ -98,7 +98,8 @@ export class Editor {
     /** @type {Draft} */
     this.draft = drafts.get(toHex(key)) || {
       base: entry, name: nameOf(prefix), expiry: expiryFor(entry),
-      attempts: new Attempts(key, 'saved'), ...formOf(entry ? entry.value : new Uint8Array(), false),
+      attempts: new Attempts(key, 'saved'),
+      ...formOf(entry ? entry.value : new Uint8Array(), false),
     };
     const draft = this.draft;
     this.name = element('input', {class: 'name', autocapitalize: 'none', value: draft.name});
