@@ -458,3 +458,11 @@ void node_reads_close(struct node_member *member)
     member->serve->reads = NULL;
     member->serve->read_capacity = 0;
 }
+
+bool node_lags_in_level(const struct node *node, const struct node_member *member,
+                        const struct net_route *route)
+{
+    return node->settings.level_max != 0 &&
+           member->application.ops->status(member->application.state).level.number <
+               MAX(node_level(node), route->version);
+}
